@@ -59,6 +59,12 @@ export type NodeEventBody =
   | { kind: 'ids-forgotten'; count: number }
   /** A stored message cannot be read, and is left where it is. */
   | { kind: 'record-unreadable'; record: string; code: string; message: string }
+  /** A handler on this node threw or rejected. `error` is the original value, which need not be an `Error`. */
+  | { kind: 'handler-failed'; agent: string; type: string; id: string; attempt: number; error: unknown }
+  /** A handler is still running after its `ctx.signal` was aborted. `reason` says why it was aborted. */
+  | { kind: 'handler-stuck'; agent: string; type: string; id: string; runningMs: number; reason: string }
+  /** The event loop was blocked for longer than `failureTimeout`, so peers may have declared this node dead. */
+  | { kind: 'event-loop-blocked'; blockedMs: number; failureTimeout: number }
   | LinkEvent
   | OverlayEvent
   /** Something went on without what it follows, of which nobody could say in time what became of it. */
