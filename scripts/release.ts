@@ -1,0 +1,58 @@
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+
+/** The latest release. Upgrade tests and benchmarks compare the working tree with it. */
+export const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
+
+const REPOSITORY = join(import.meta.dirname, '..')
+const COMPLETE_MARKER = '.installed'
+
+/**
+ * Returns the root of a runnable copy of the release, with the dependencies of its own lock file. Import
+ * `src/index.ts` or run `src/cli/main.ts` from there.
+ *
+ * The first call needs the git history and the npm registry. The copy is cached in the temporary directory, because
+ * Node.js does not run TypeScript under `node_modules/.cache`. Several processes may call this at the same time.
+ */
+export function releaseRoot(): string {
+  const root = join(tmpdir(), `phoenix-release-${RELEASED_COMMIT}`)
+  if (!existsSync(join(root, COMPLETE_MARKER))) install(root)
+  if (process.getuid !== undefined && statSync(root).uid !== process.getuid()) {
+    throw new Error(`${root} belongs to another user. Set TMPDIR to a directory of your own.`)
+  }
+  return root
+}
+
+function install(root: string): void {
+  const staging = mkdtempSync(`${root}-`)
+  try {
+    execFileSync('tar', ['-x', '-C', staging], { input: archive() })
+    execFileSync('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], { cwd: staging })
+    writeFileSync(join(staging, COMPLETE_MARKER), '')
+    publish(staging, root)
+  } finally {
+    rmSync(staging, { recursive: true, force: true })
+  }
+}
+
+function archive(): Buffer {
+  try {
+    return execFileSync('git', ['archive', RELEASED_COMMIT], { cwd: REPOSITORY, maxBuffer: Infinity, stdio: 'pipe' })
+  } catch (cause) {
+    throw new Error(`Cannot read commit ${RELEASED_COMMIT}. In a shallow clone, run "git fetch --unshallow".`, {
+      cause
+    })
+  }
+}
+
+function publish(staging: string, root: string): void {
+  try {
+    renameSync(staging, root)
+  } catch (cause) {
+    // Another process may have finished first.
+    if (existsSync(join(root, COMPLETE_MARKER))) return
+    throw new Error(`${root} holds an incomplete copy of the release. Delete it and try again.`, { cause })
+  }
+}
