@@ -57,11 +57,11 @@ function bind({ host, transport, port }: Endpoint): Promise<string | undefined> 
     const failed = (error: NodeJS.ErrnoException): void => resolve(error.code ?? error.message)
     if (transport === 'udp') {
       const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4').once('error', failed)
-      socket.bind({ port, address: host }, () => socket.close(() => resolve(undefined)))
+      socket.bind({ port, address: host, exclusive: true }, () => socket.close(() => resolve(undefined)))
       return
     }
     const server = createServer().once('error', failed)
-    server.listen({ host, port }, () => server.close(() => resolve(undefined)))
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)))
   })
 }
 

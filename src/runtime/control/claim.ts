@@ -61,7 +61,8 @@ function listen(server: Server, path: string): Promise<string | undefined> {
     // The socket is bound within this call: it never exists with wider rights, not even for a moment.
     const mask = isMainThread ? process.umask(0o177) : undefined
     try {
-      server.listen(path)
+      // Without `exclusive`, node:cluster gives every worker the same socket, and each would hold the lock.
+      server.listen({ path, exclusive: true })
     } finally {
       if (mask !== undefined) process.umask(mask)
     }

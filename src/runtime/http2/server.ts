@@ -109,7 +109,7 @@ export class Http2Server implements ExchangeHost {
       this.#events.refused(socket.remoteAddress ?? '', refusalOf(socket, error))
     )
     const { host, port } = this.#options
-    server.listen(port, host)
+    server.listen({ port, host, exclusive: true })
     try {
       await once(server, 'listening')
     } catch (cause) {

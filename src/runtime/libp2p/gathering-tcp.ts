@@ -13,7 +13,9 @@ import { beforeUpgrades } from './upgrades.ts'
 export function gatheringTcp(
   options: { shared?: boolean; attend?: (server: Server) => void } = {}
 ): (components: TCPComponents) => Transport {
-  const create = tcp({ dialOpts: { noDelay: true }, listenOpts: { noDelay: true } })
+  // libp2p passes these to `server.listen()`. Without `exclusive`, node:cluster workers share one port, even port 0.
+  const listenOpts = { noDelay: true, exclusive: true }
+  const create = tcp({ dialOpts: { noDelay: true }, listenOpts })
   return (components) => {
     const transport = create(components)
     if (options.shared) sharePorts(transport)

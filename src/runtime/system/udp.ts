@@ -25,7 +25,7 @@ export const udp: Datagrams = {
           new MeshError('ERR_LISTEN', `cannot take datagrams at ${address} port ${port}: ${cause.message}`, { cause })
         )
       })
-      socket.bind(port, address, resolve)
+      socket.bind({ port, address, exclusive: true }, resolve)
     })
     socket.removeAllListeners('error')
     // What the kernel says of a datagram that did not leave, or found nobody: it is lost, as others are.

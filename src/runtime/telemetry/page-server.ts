@@ -74,7 +74,7 @@ export class PageServer {
     gate?.attend(server)
     server.on('connection', (socket) => gate?.guest(socket))
     this.#server = server
-    server.listen(port, host)
+    server.listen({ port, host, exclusive: true })
     await once(server, 'listening')
     // A connection that the system could not hand over, for want of descriptors: nobody else would take the error.
     server.on('error', () => {})

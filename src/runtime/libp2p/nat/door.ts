@@ -37,7 +37,7 @@ export class Door {
     const transport = components.transportManager.getTransports().find((one) => one[Symbol.toStringTag] === 'quic')
     if (transport === undefined || sighting?.address.getComponents()[0]?.name !== 'ip4') return undefined
     const socket = createSocket('udp4')
-    socket.bind()
+    socket.bind({ exclusive: true })
     await once(socket, 'listening')
     return new Door(components, transport, socket, hostOf(sighting.address))
   }
