@@ -140,24 +140,51 @@ export function wasThrown(error: unknown): boolean {
   return error instanceof RemoteError && error.thrown
 }
 
-/** What of an arbitrary thrown value may cross a link. Never throws, whatever was thrown. */
+/**
+ * Extracts the name, code and message of any thrown value, never its stack. Properties are read by name, so plain
+ * objects and errors of other realms work. A numeric code becomes its decimal text. Never throws.
+ */
 export function toRemoteShape(error: unknown): RemoteErrorShape {
-  const shape: RemoteErrorShape = { name: 'HandlerError', code: 'ERR_HANDLER', message: '', retryable: false }
+  return {
+    name: textOf(propertyOf(error, 'name')) || 'HandlerError',
+    code: textOf(propertyOf(error, 'code')) || 'ERR_HANDLER',
+    message: textOf(propertyOf(error, 'message')) ?? summaryOf(error).toWellFormed(),
+    retryable: propertyOf(error, 'retryable') === true
+  }
+}
+
+/** The message of a thrown value, preceded by its code if it has one. Never throws. */
+export function describeThrown(error: unknown): string {
+  const { code, message } = toRemoteShape(error)
+  return code === 'ERR_HANDLER' || message.startsWith(`${code}:`) ? message : `${code}: ${message}`
+}
+
+/** Reads a property of any value. Returns undefined if a getter or a proxy throws. */
+export function propertyOf(value: unknown, key: string): unknown {
   try {
-    if (!(error instanceof Error)) return { ...shape, message: String(error) }
-    const { name, message, code, retryable } = error as {
-      name: unknown
-      message: unknown
-      code?: unknown
-      retryable?: unknown
-    }
-    return {
-      name: typeof name === 'string' ? name : shape.name,
-      code: typeof code === 'string' ? code : shape.code,
-      message: String(message),
-      retryable: retryable === true
-    }
+    return (value as Record<string, unknown> | undefined)?.[key]
   } catch {
-    return { ...shape, message: 'something that cannot be read was thrown' }
+    return undefined
+  }
+}
+
+function textOf(value: unknown): string | undefined {
+  if (typeof value === 'string') return value.toWellFormed()
+  return typeof value === 'number' || typeof value === 'bigint' ? String(value) : undefined
+}
+
+/** Describes a value that has no message. Nested objects are omitted, because they may hold stacks or credentials. */
+function summaryOf(value: unknown): string {
+  try {
+    if (typeof value === 'function') return `[function ${value.name}]`
+    if (typeof value !== 'object' || value === null) return String(value)
+    const text = typeof value.toString === 'function' ? String(value) : undefined
+    if (text !== undefined && text !== '[object Object]') return text
+    const fields = Object.entries(value).filter(
+      ([key, field]) => key !== 'stack' && ['string', 'number', 'boolean'].includes(typeof field)
+    )
+    return JSON.stringify(Object.fromEntries(fields))
+  } catch {
+    return 'The thrown value has no readable message'
   }
 }

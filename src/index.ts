@@ -110,3 +110,4 @@ export type {
   Subscription
 } from './runtime/pubsub/types.ts'
 export type { Acquired, AcquireOptions, RateLimit, RateLimitOptions, RateLimits } from './runtime/rates/types.ts'
+export type { Logger, LogLevel } from './runtime/telemetry/log.ts'

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { MeshError } from '../../protocols/errors.ts'
+import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import type { Node } from '../node/node.ts'
 
@@ -44,7 +44,9 @@ async function run(node: Node, path: string, main: Main | undefined): Promise<vo
     await main?.(node)
   } catch (cause) {
     // What the node refused has its own code; anything else says nothing without the name of the module.
-    throw cause instanceof MeshError ? cause : refusal(path, `its default export threw: ${textOf(cause)}`, cause)
+    throw cause instanceof MeshError
+      ? cause
+      : refusal(path, `its default export threw: ${toRemoteShape(cause).message}`, cause)
   }
 }
 
@@ -54,13 +56,8 @@ async function load(path: string): Promise<Record<string, unknown> & { default?:
   try {
     return await import(pathToFileURL(resolve(path)).href)
   } catch (cause) {
-    throw refusal(path, textOf(cause), cause)
+    throw refusal(path, toRemoteShape(cause).message, cause)
   }
-}
-
-/** A module may throw anything, also what is no Error. */
-function textOf(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause)
 }
 
 /** What else is in it the node looks at. */

@@ -47,6 +47,17 @@ export function collect(value: string, previous: string[] = []): string[] {
 export const milliseconds = whole('a whole number of milliseconds')
 export const count = whole('a whole number')
 
+const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+const MAX_DURATION_MS = 2 ** 40
+
+/** Parses `1500`, `90s` or `2h` into milliseconds. */
+export function duration(text: string): number {
+  const [, amount, unit = 'ms'] = /^(\d+)(ms|s|m|h|d)?$/.exec(text) ?? []
+  const ms = Number(amount) * UNIT_MS[unit]!
+  if (ms <= MAX_DURATION_MS) return ms
+  throw new InvalidArgumentError('It must be whole milliseconds or have a unit (90s, 15m, 2h, 7d), up to 34 years.')
+}
+
 function whole(what: string): (text: string) => number {
   return (text) => {
     if (!/^\d{1,10}$/.test(text)) throw new InvalidArgumentError(`It must be ${what}.`)

@@ -55,6 +55,7 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT): Prom
   const node = await createNode({
     name: 'phoenix-command',
     listen: [],
+    logger: false,
     bootstrap: addressesOrFile(bootstrap),
     start: false
   })

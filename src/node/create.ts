@@ -8,10 +8,10 @@ import { systemClock } from '../runtime/system/clock.ts'
 import { systemDice } from '../runtime/system/dice.ts'
 import { busyTime } from '../runtime/system/load.ts'
 import { udp } from '../runtime/system/udp.ts'
-import { createLog } from '../runtime/telemetry/log.ts'
 import { assemble } from './assemble.ts'
 import { openRules } from './authority/rules.ts'
 import { type NodeOptions, resolveConfig } from './config/config.ts'
+import { withDefaultLogger } from './event-log.ts'
 import { gatewaysOf } from './gateway/gateways.ts'
 import type { Node } from './node.ts'
 import { openTracer } from './tracing/open.ts'
@@ -39,18 +39,19 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
   const identity = await loadIdentity(given.dataDir, passphrase)
   // Nobody needs it from here on, and the configuration is there for everybody to read.
   const config = { ...given, security: { ...security, passphrase: undefined } }
+  const logging = withDefaultLogger(config, config.name ?? identity.peer.slice(-8))
   const network = await createLibp2pNetwork({
     ...{ identity, listen: config.listen, relay: config.relay, nat: config.nat },
     ...{ privateNetwork: config.privateNetwork, gate: config.security.connections },
     tcp: config.transports.tcp,
     quic: config.transports.quic
   })
-  const log = config.debug ? createLog(config.name ?? identity.peer.slice(-8)) : undefined
   const { dataDir } = config
   const gateways = gatewaysOf(config, systemDice)
   const tracer = await openTracer(config, { network, clock: systemClock, dice: systemDice })
   const world = {
-    ...{ tracer, network, gateways, rules, datagrams: udp, clock: systemClock, dice: systemDice, busy: busyTime, log },
+    ...{ tracer, network, gateways, rules, datagrams: udp, clock: systemClock, dice: systemDice, busy: busyTime },
+    logging,
     identity: new HostKey(seedOf(identity))
   }
   if (dataDir === undefined) return assemble(config, world, network.libp2p)

@@ -96,9 +96,21 @@ const KEPT = 1024
 /** A source of events that any number of readers follow, each from the moment it began. */
 export class EventHub<T> {
   readonly #readers = new Set<{ push(event: T): void; close(): void }>()
+  readonly #backlog: T[] = []
+  #collecting: boolean
   #closed = false
 
+  /** With `backlog`, events emitted before `endBacklog()` are kept for the first reader that has no filter. */
+  constructor({ backlog = false }: { backlog?: boolean } = {}) {
+    this.#collecting = backlog
+  }
+
+  endBacklog(): void {
+    this.#collecting = false
+  }
+
   emit(event: T): void {
+    if (this.#collecting && this.#backlog.length < KEPT) this.#backlog.push(event)
     for (const reader of this.#readers) reader.push(event)
   }
 
@@ -114,6 +126,10 @@ export class EventHub<T> {
         if (wanted === undefined || wanted(event)) reader.push(event as S)
       },
       close: () => reader.close()
+    }
+    if (wanted === undefined && !signal?.aborted) {
+      this.endBacklog()
+      for (const event of this.#backlog.splice(0)) filtered.push(event)
     }
     if (this.#closed || signal?.aborted) reader.close()
     else {

@@ -1,5 +1,5 @@
 import type { ErrorCode } from '../../protocols/errors.ts'
-import { MeshError, RemoteError, wasThrown } from '../../protocols/errors.ts'
+import { describeThrown, MeshError, RemoteError, wasThrown } from '../../protocols/errors.ts'
 
 /** What an error says of the message that it befell. */
 
@@ -83,5 +83,7 @@ export function whyGivenUp(
   if (code === undefined) return cause
   const text = code === 'ERR_TTL' ? 'its time to live has passed' : `${attempts} attempts failed`
   const told = code === 'ERR_MAX_RETRIES' && isUncoordinated(cause) ? 'ERR_COORDINATION_TIMEOUT' : code
-  return new MeshError(told, `${template.name} has not acknowledged: ${text}`, { cause, details: { attempts } })
+  // The message repeats the cause, because dead letters, HTTP and the CLI carry only a code and a message.
+  const last = cause === undefined ? '' : `, the last: ${describeThrown(cause)}`
+  return new MeshError(told, `${template.name} has not acknowledged: ${text}${last}`, { cause, details: { attempts } })
 }

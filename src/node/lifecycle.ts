@@ -31,6 +31,7 @@ export class Lifecycle {
     parts.load?.start()
     // A simulation's event loop is never late: its time stands still meanwhile.
     if (parts.world.busy !== undefined) parts.shedder.start(parts.world.busy)
+    parts.events.endBacklog()
   }
 
   async #openGateways(): Promise<void> {
@@ -107,6 +108,7 @@ export class Lifecycle {
     await parts.host.stop()
     await parts.persistence.close()
     await parts.world.tracer?.stop()
+    parts.log.flush()
     parts.events.close()
   }
 }

@@ -8,6 +8,8 @@ import type { NodeEventBody } from './events.ts'
 
 export interface LoadShedderParts {
   clock: Clock
+  /** An event loop that is blocked for longer than this many ms is reported. */
+  failureTimeout: number
   counters: Counters
   coalescer: Coalescer
   emit: (event: NodeEventBody) => void
@@ -35,12 +37,14 @@ export class LoadShedder {
 
   /** `busy`: ms that the process has worked, all told. */
   start(busy: () => number): void {
-    const { clock } = this.#parts
+    const { clock, failureTimeout, emit } = this.#parts
     const due = clock.monotonic() + PERIOD
     const before = busy()
     this.#timer = clock.after(PERIOD, () => {
       const now = clock.monotonic()
       this.late = Math.max(0, now - due)
+      if (this.late > failureTimeout)
+        emit({ kind: 'event-loop-blocked', blockedMs: Math.round(this.late), failureTimeout })
       // Late with little to do is the machine's doing: to take less would help nobody.
       this.#overload.observe(Math.min(this.late, Math.max(0, busy() - before)), now)
       this.start(busy)

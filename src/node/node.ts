@@ -134,7 +134,7 @@ export interface Node extends AsyncDisposable {
   explain(sent: Pick<Receipt, 'id'>): Explanation
   /**
    * What happens on this node from now on, `at` in wall-clock ms; see `NodeEvent`. Ends with the node, the loop or `signal`. A reader that is slow
-   * loses the oldest: 1,024 wait for it.
+   * loses the oldest: 1,024 wait for it. The first reader also gets the events that were raised during start-up.
    *
    * @example
    * for await (const event of node.events()) if (event.kind === 'dead-letter') console.warn(event.agent, event.code)

@@ -37,6 +37,7 @@ import type { NodeConfig } from './config/config.ts'
 import type { ConsensusGroups } from './consensus/groups.ts'
 import type { Delivery } from './delivery/delivery.ts'
 import { lossesOf, lost } from './delivery/losses.ts'
+import { EventLog } from './event-log.ts'
 import { EventHub, type NodeEvent, type NodeEventBody } from './events.ts'
 import { SentLog } from './explain/sent-log.ts'
 import { createAgents, createKeys, createRegistry } from './fabric/agents.ts'
@@ -64,7 +65,8 @@ export class Services {
   readonly name: string
   readonly host: Host
   readonly clock: Clock
-  readonly events = new EventHub<NodeEvent>()
+  readonly events = new EventHub<NodeEvent>({ backlog: true })
+  readonly log: EventLog
   readonly counters = new Counters()
   readonly authority: NodeAuthority
   readonly links: LinkTable
@@ -118,6 +120,7 @@ export class Services {
     this.host = host
     this.clock = clock
     this.name = config.name ?? host.peer.slice(-8)
+    this.log = new EventLog(world.logging ?? config, this.name, clock)
     const { counters, events, emit, handling, readers } = this
     const ground = { config, world, emit }
     const random = (): number => dice.random()
@@ -159,7 +162,11 @@ export class Services {
       unbelieved: (name) => atlas.unbelieved(name)
     })
 
-    const shedder = (this.shedder = new LoadShedder({ clock, ...telling }))
+    const shedder = (this.shedder = new LoadShedder({
+      clock,
+      failureTimeout: config.limits.failureTimeout,
+      ...telling
+    }))
     const policy = (this.policy = new ProtectionPolicy(config.security.policy))
     const registry = (this.registry = createRegistry(ground, {
       ...{ ...telling, shedder, authority, policy, keys: () => this.keys }
@@ -284,6 +291,7 @@ export class Services {
   readonly emit = (event: NodeEventBody): void => {
     const told = { at: this.clock.now(), ...event }
     this.world.log?.(told)
+    this.log.write(told)
     this.events.emit(told)
     this.told.set(event.kind, (this.told.get(event.kind) ?? 0) + 1)
     if (event.kind === 'agent-up') this.delivery.wake(event.name)

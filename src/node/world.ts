@@ -2,6 +2,7 @@ import type { HostKey } from '../runtime/keys/host-key.ts'
 import type { Clock, Datagrams, Dice, Disk, Network } from '../runtime/ports.ts'
 import type { FollowedFile } from '../runtime/system/followed-file.ts'
 import type { Tracer } from '../runtime/tracing/types.ts'
+import type { LogConfig } from './event-log.ts'
 import type { NodeEvent } from './events.ts'
 import type { Gateway } from './gateway/gateway.ts'
 
@@ -28,6 +29,8 @@ export interface World {
   gateways?: readonly Gateway[] | undefined
   /** Puts on record what is done with messages, where somebody wants that. */
   tracer?: Tracer | undefined
-  /** Takes every event, where somebody wants to read them. */
+  /** Where events are logged. A simulated node has none, and logs only to a configured logger. */
+  logging?: LogConfig | undefined
+  /** Observes every event synchronously, for tests. */
   log?: ((event: NodeEvent) => void) | undefined
 }

@@ -101,7 +101,7 @@ export const bootstrap: Check = async (config, signal) => {
   if (addresses.length === 0) return [ok('bootstrap', 'none: this node is the first of its mesh')]
   const { createNode } = await import('../../node/create.ts')
   const { tcp, quic } = config.transports
-  await using node = await createNode({ name: 'phoenix-doctor', listen: [], transports: { tcp, quic } })
+  await using node = await createNode({ name: 'phoenix-doctor', logger: false, listen: [], transports: { tcp, quic } })
   const dial = async (address: string): Promise<Finding> => {
     const bound = AbortSignal.any([signal, AbortSignal.timeout(DIAL_TIMEOUT)])
     try {

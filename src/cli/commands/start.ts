@@ -1,10 +1,9 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Node } from '../../node/node.ts'
 import { registerAgents } from '../agents-module.ts'
 import type { Cli, Register } from '../cli.ts'
-import { narrate } from '../narration.ts'
-import { collect, withJson } from '../options.ts'
+import { collect, duration, withJson } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openDoor } from '../serve.ts'
 import type { NodeFlags } from '../settings/flags.ts'
@@ -12,12 +11,25 @@ import type { Settings } from '../settings/layers.ts'
 
 interface Flags extends NodeFlags {
   config?: string
+  drainTimeout: number
   printConfig?: boolean
   json?: boolean
 }
 
+/** Fits within the 30 s that Kubernetes allows between SIGTERM and SIGKILL. */
+const DRAIN_TIMEOUT_MS = 25_000
+
 export const start: Register = (program, cli) => {
   withNodeFlags(program.command('start').description('run a node until Ctrl-C'))
+    .addOption(
+      new Option(
+        '--drain-timeout <ms>',
+        'how long running handlers may take after SIGTERM or Ctrl-C, such as 90000 or 90s'
+      )
+        .argParser(duration)
+        .default(DRAIN_TIMEOUT_MS, '25s')
+    )
+    .option('--log-level <level>', 'debug, info (default), warn, error or silent')
     .option('--print-config', 'show each value and where it came from, and end')
     .addHelpText('after', EXAMPLES)
     .action(async (flags: Flags) => {
@@ -26,7 +38,7 @@ export const start: Register = (program, cli) => {
       const { unknown, ...settings } = await readSettings(flags, cli.env)
       for (const variable of unknown) output.note(`${variable} names no setting and is left alone`)
       if (flags.printConfig) printConfig(output, settings)
-      else await run(cli, output, settings)
+      else await run(cli, output, settings, flags.drainTimeout)
     })
 }
 
@@ -48,11 +60,19 @@ export function withNodeFlags(command: Command): Command {
 /** ms that the default export of a module of agents is given to register its own, before the node is said to run. A guess. */
 const PATIENCE = 2_000
 
-async function run(cli: Cli, output: Output, { options, config, agents }: Settings): Promise<void> {
+async function run(
+  cli: Cli,
+  output: Output,
+  { options, config, agents }: Settings,
+  drainTimeout: number
+): Promise<void> {
   if (config.dataDir === undefined) throw new MeshError('ERR_NO_DATA_DIR', 'phoenix start needs a data folder: --data')
   await using door = await openDoor(config.dataDir)
   const { createNode } = await import('../../node/create.ts')
-  await using node = await createNode({ ...options, start: true })
+  const { jsonLogger, textLogger } = await import('../../runtime/telemetry/log.ts')
+  const logger = config.logger ?? (output.json || config.debug ? jsonLogger : textLogger)(cli.stderr)
+  const logLevel = config.logLevel ?? (config.debug ? 'debug' : 'info')
+  await using node = await createNode({ ...options, logger, logLevel, start: true })
   const interrupted = new Promise<void>((resolve) => {
     if (cli.signal.aborted) resolve()
     cli.signal.addEventListener('abort', () => resolve(), { once: true })
@@ -61,9 +81,9 @@ async function run(cli: Cli, output: Output, { options, config, agents }: Settin
   await Promise.race([running, interrupted, new Promise((resolve) => setTimeout(resolve, PATIENCE).unref())])
   door.answer(node)
   announce(output, node, names)
-  void narrate(node, output)
   await Promise.race([interrupted, running.then(() => interrupted)])
-  output.note('stopping')
+  output.note(`stopping: running handlers have up to ${drainTimeout / 1_000} s; a second signal stops at once`)
+  await node.stop({ drain: true, timeout: drainTimeout })
 }
 
 const NO_AGENTS = { names: [], running: Promise.resolve() }

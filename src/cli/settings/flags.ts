@@ -12,14 +12,15 @@ export interface NodeFlags {
   agents?: string
   voter?: string[]
   debug?: boolean
+  logLevel?: string
 }
 
 /** Flags that are not called as what they set. */
-const NAMES: Record<string, string> = { dataDir: '--data', 'controlPlane.voters': '--voter' }
+const NAMES: Record<string, string> = { dataDir: '--data', logLevel: '--log-level', 'controlPlane.voters': '--voter' }
 
 export function flagLayer(flags: NodeFlags): Layer {
-  const { listen, bootstrap, data, name, region, zone, agents, voter, debug } = flags
-  const given = { listen, dataDir: data, name, region, zone, agents, debug, 'controlPlane.voters': voter }
+  const { listen, bootstrap, data, name, region, zone, agents, voter, debug, logLevel } = flags
+  const given = { listen, dataDir: data, name, region, zone, agents, debug, logLevel, 'controlPlane.voters': voter }
   const settings = new Map<string, unknown>(Object.entries(given).filter(([, value]) => value !== undefined))
   if (bootstrap !== undefined) settings.set('bootstrap', addressesOrFile(bootstrap))
   return { settings, source: (key) => NAMES[key] ?? `--${key}` }

@@ -8,6 +8,7 @@ import type { OverlayOptions } from '../../core/overlay/options.ts'
 import type { FormatRules } from '../../core/selection/format.ts'
 import type { LinkFormat } from '../../runtime/delivery/data-formats.ts'
 import type { RelayConfig } from '../../runtime/libp2p/relay.ts'
+import type { Logger, LogLevel } from '../../runtime/telemetry/log.ts'
 import type { ErlangConfig, ErlangOptions } from '../erlang/config.ts'
 import type { Http2Config, Http2Options } from '../http2/config.ts'
 import { refusedKey } from './keys.ts'
@@ -121,6 +122,13 @@ export interface NodeOptions {
    */
   debug?: boolean | undefined
   /**
+   * A pino-compatible logger that receives the node's events, rate-limited. `false` turns logging off.
+   * Default: warnings and errors go to standard error.
+   */
+  logger?: Logger | false | undefined
+  /** The lowest level logged. Default: `'debug'` with `logger` or `debug`, otherwise `PHOENIX_LOG_LEVEL` or `'warn'`. */
+  logLevel?: LogLevel | undefined
+  /**
    * The group of hosts that agree (Raft) on what the mesh as a whole must know: where agents are placed, what was delivered
    * in the coordinated mode, who joined and left. Every node is given the same list: it opens the group `'control-plane'` when it starts, as
    * a voter where the list names it, else as a client. `voters` are PeerIds, an odd number of hosts is best; they count at the group's
@@ -173,6 +181,8 @@ export interface NodeConfig {
   readonly formatFor: FormatRules
   readonly compression: boolean
   readonly debug: boolean
+  readonly logger?: Logger | false | undefined
+  readonly logLevel?: LogLevel | undefined
   readonly controlPlane: { readonly voters: readonly string[] }
   /** Rules, or the path of their file. */
   readonly authority: string | readonly Rule[]

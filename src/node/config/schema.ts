@@ -1,6 +1,8 @@
 import { isMultiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
+import { propertyOf } from '../../../protocols/errors.ts'
 import { MAX_MEMBERS } from '../../../protocols/raft/constants.ts'
+import { LOG_LEVELS, type Logger } from '../../runtime/telemetry/log.ts'
 import { authority } from './authority.ts'
 import { limits } from './limits.ts'
 import { observability } from './observability.ts'
@@ -91,6 +93,13 @@ const controlPlane = v.strictObject(
 const KEY = 'must be the key of a private network or the path of its file'
 const privateNetwork = v.optional(v.pipe(v.string(KEY), v.minLength(1, KEY), v.regex(/^[^\0]*$/, KEY)))
 
+const logger = v.custom<Logger | false>(
+  (given) =>
+    given === false ||
+    ['debug', 'info', 'warn', 'error'].every((level) => typeof propertyOf(given, level) === 'function'),
+  'must be false or a logger with the methods debug, info, warn and error'
+)
+
 const options = v.strictObject(
   {
     name: label,
@@ -108,6 +117,8 @@ const options = v.strictObject(
     formatFor: v.optional(formatFor, {}),
     compression: v.optional(flag, true),
     debug: v.optional(flag, false),
+    logger: v.optional(logger),
+    logLevel: v.optional(v.picklist(LOG_LEVELS, `must be one of ${LOG_LEVELS.join(', ')}`)),
     controlPlane: v.optional(controlPlane, {}),
     authority: v.optional(authority, []),
     privateNetwork,

@@ -255,11 +255,6 @@ export class DeadLetterOffice implements DeadLetters {
   }
 }
 
-const GIVEN_UP: ReadonlySet<string> = new Set(['ERR_MAX_RETRIES', 'ERR_COORDINATION_TIMEOUT', 'ERR_TTL'])
-
-/** What ended it, and what the last attempt failed of, where that is not the same. Never throws, whatever was thrown. */
 function reasonOf(error: unknown): string {
-  const { code, message } = toRemoteShape(error)
-  const cause = GIVEN_UP.has(code) ? (error as MeshError).cause : undefined
-  return cause === undefined ? message : `${message}, the last: ${toRemoteShape(cause).message}`
+  return toRemoteShape(error).message
 }

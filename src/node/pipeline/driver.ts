@@ -1,6 +1,6 @@
 import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
-import { MeshError } from '../../../protocols/errors.ts'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { PipelineStats } from '../../../protocols/pipeline/messages.ts'
 import { PipelineMachine } from '../../core/pipeline/machine.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan } from '../../core/pipeline/types.ts'
@@ -255,7 +255,7 @@ export function lossError(
   unfinished: readonly number[]
 ): MeshError {
   const { sequence, stage, error, attempts } = loss
-  const why = error instanceof Error ? error.message : String(error)
+  const why = toRemoteShape(error).message
   const text = `stage '${stage.name}' of pipeline '${pipeline}' failed on item ${sequence} after ${attempts} attempts: ${why}`
   const details = { pipeline, reason, stage: stage.name, sequence, attempts, unfinished }
   return new MeshError('ERR_PIPELINE', text, { cause: error, details })

@@ -1,0 +1,100 @@
+import { describeThrown } from '../../protocols/errors.ts'
+import type { Logger } from '../runtime/telemetry/log.ts'
+import type { NodeEvent } from './events.ts'
+
+/** The log level of each event kind. Kinds that are not listed are warnings, which the default log shows. */
+const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
+  'handler-failed': 'error',
+  'event-loop-blocked': 'error',
+  'filter-error': 'error',
+  'pipeline-stopped': 'error',
+  'storage-damaged': 'error',
+  'record-unreadable': 'error',
+  unlogged: 'error',
+  'consensus-failed': 'error',
+  'snapshot-failed': 'error',
+  'certificate-refused': 'error',
+  'authority-unreadable': 'error',
+
+  'peer-joined': 'info',
+  'peer-left': 'info',
+  reachability: 'info',
+  refused: 'info',
+  'slow-consumer': 'info',
+  expired: 'info',
+  reclaimed: 'info',
+  'circuit-closed': 'info',
+  'overlay-changed': 'info',
+  'consensus-leader': 'info',
+  'pipeline-reconfigured': 'info',
+  'certificate-reloaded': 'info',
+  'authority-changed': 'info',
+  'key-revoked': 'info',
+
+  'peer-suspect': 'debug',
+  'agent-up': 'debug',
+  'agent-down': 'debug',
+  'agent-moved': 'debug',
+  'circuit-half-opened': 'debug',
+  'transport-changed': 'debug',
+  'member-recorded': 'debug'
+}
+
+export function levelOf(kind: NodeEvent['kind']): keyof Logger {
+  return LEVELS[kind] ?? 'warn'
+}
+
+/** The event's fields, without its error and without application data. */
+export function fieldsOf(event: NodeEvent): Record<string, unknown> {
+  const { error: _error, item: _item, input: _input, ...fields }: Record<string, unknown> = { ...event }
+  return fields
+}
+
+/** The log message for an event. A kind without a case is logged as its name, its `message` and its other fields. */
+export function messageOf(event: NodeEvent): string {
+  switch (event.kind) {
+    case 'handler-failed':
+      return (
+        `handler-failed: agent "${event.agent}" threw on "${event.type}" ` +
+        `(message ${event.id}, attempt ${event.attempt}): ${describeThrown(event.error)}`
+      )
+    case 'handler-stuck':
+      return (
+        `handler-stuck: agent "${event.agent}" is still handling "${event.type}" (message ${event.id}) after ` +
+        `${Math.round(event.runningMs)} ms, although its signal was aborted (${event.reason}). ` +
+        'The handler keeps its slot until it returns. Pass ctx.signal to the calls that it awaits.'
+      )
+    case 'event-loop-blocked':
+      return (
+        `event-loop-blocked: the event loop was blocked for ${event.blockedMs} ms, longer than ` +
+        `limits.failureTimeout (${event.failureTimeout} ms). Peers may have declared this node dead and sent its ` +
+        'jobs elsewhere. Unless the process was suspended, the usual cause is a handler that does synchronous work. ' +
+        'Move that work to a worker thread, or raise limits.failureTimeout on every node.'
+      )
+    case 'peer-joined':
+      return `joined by ${event.name}, PeerId ${event.peer}`
+    case 'peer-left':
+      return `${event.name} is gone (${event.reason})`
+    case 'bootstrap-failed':
+      return `${event.code}: ${event.message}; trying again`
+    case 'consensus-failed':
+      return `${event.code}: ${event.message}; this node takes no part in group "${event.group}" until it restarts`
+    case 'certificate-reloaded':
+      return `${event.key} was reloaded and applies to new connections`
+    case 'certificate-refused':
+      return `${event.message}; the previous certificate stays in use`
+    case 'certificate-expiring':
+      return `${event.key} expires on ${new Date(event.until).toUTCString()}; renew it`
+    default:
+      return genericMessage(event)
+  }
+}
+
+function genericMessage(event: NodeEvent): string {
+  const { kind, at: _at, message, ...fields } = fieldsOf(event)
+  const text = message ?? ('error' in event ? describeThrown(event.error) : undefined)
+  const pairs = Object.entries(fields)
+    .filter(([, value]) => value !== undefined)
+    .map(([key, value]) => `${key}=${typeof value === 'bigint' ? value : JSON.stringify(value)}`)
+  return [`${kind}:`, ...(text === undefined ? [] : [text]), ...pairs].join(' ')
+}
