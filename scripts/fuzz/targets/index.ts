@@ -5,6 +5,7 @@ import { members } from './members.ts'
 import { outside } from './outside.ts'
 import { replicas } from './replicas.ts'
 import { security } from './security.ts'
+import { storage } from './storage.ts'
 import { structures } from './structures.ts'
 import type { Target } from './target.ts'
 
@@ -17,5 +18,6 @@ export const targets: readonly Target[] = [
   ...structures,
   ...replicas,
   ...security,
+  ...storage,
   ...outside
 ]

@@ -10,7 +10,7 @@ export const letters: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/node/delivery/letter-box.ts',
-    find: 'this.putBack({ id, record, agent, name: nameOf(Draft.of(message.outgoing())), claim, peer, coordinated })',
+    find: 'this.putBack({ id, record, body, agent, name: nameOf(Draft.of(message.outgoing())), claim, peer, coordinated })',
     replace: ''
   },
   {
@@ -35,7 +35,7 @@ export const letters: readonly Mutant[] = [
     promise,
     scenario,
     file: 'src/node/delivery/dead-letters.ts',
-    find: "const others: Change[] = record === '' ? [] : [{ key: record, value: undefined }]",
+    find: "const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]",
     replace:
       "if (record !== '') await this.#parts.store().write([{ key: record, value: undefined }])\n      const others: Change[] = []"
   },
@@ -44,8 +44,8 @@ export const letters: readonly Mutant[] = [
     promise,
     scenario,
     file: 'src/node/delivery/dead-letters.ts',
-    find: 'if (template.durable) consignment.replaces = lying.record',
-    replace: 'if (template.durable) void store().write([{ key: lying.record, value: undefined }])'
+    find: 'if (template.durable) consignment.replaces = deletionOf(lying)',
+    replace: 'if (template.durable) void store().write(deletionOf(lying))'
   },
   {
     name: 'the number of a letter is given up',

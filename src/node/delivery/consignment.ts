@@ -11,6 +11,7 @@ import type { Refusals } from '../../core/routing/refusals.ts'
 import type { Wish } from '../../core/routing/wish.ts'
 import type { Draft } from '../../runtime/delivery/composer.ts'
 import type { Tracked } from '../../runtime/delivery/conversation.ts'
+import type { Change } from '../../runtime/storage/types.ts'
 
 /** Hears how a transmission ended: `error` undefined where it was acknowledged. */
 export interface Consignor {
@@ -68,6 +69,8 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
   admitted = false
   attempts = 0
   spared = 0
+  /** How many receivers died while they handled it. Stored with the attempt state. */
+  crashes = 0
   state: Parcel['state'] = 'new'
   at = 0
   slot = -1
@@ -81,8 +84,8 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
   writes = 0
   /** The record is on disk. */
   stored = false
-  /** What else its record's first write changes: the letter that it was. */
-  replaces: string | undefined
+  /** The deletion of the dead letter that it was, written together with its record. */
+  replaces: readonly Change[] | undefined
   /** It was a dead letter, so it was accepted once: it is delivered or a letter again. */
   resent = false
   /** What it is known by where its sender named it, and what it says: digests. */

@@ -6,12 +6,14 @@ import type { Receipt } from '../../agent/types.ts'
 import type { Claim } from '../../core/delivery/numbering.ts'
 import { RETRY_BASE, RETRY_MOST } from '../../core/delivery/retry.ts'
 import { Draft } from '../../runtime/delivery/composer.ts'
+import type { LetterHead } from '../../runtime/delivery/letter-record.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import type { Change, Store } from '../../runtime/storage/types.ts'
 import type { NodeEventBody } from '../events.ts'
 import type { DeadLetter as LostItem } from '../pipeline/port.ts'
 import type { Consignment } from './consignment.ts'
-import type { LetterBox, Lying } from './letter-box.ts'
+import { deletionOf, type LetterBox, type Lying } from './letter-box.ts'
+import { attemptKey, restoreSequence } from './shelf.ts'
 
 /** A message that was accepted and given up. */
 export interface Letter {
@@ -120,10 +122,13 @@ export class DeadLetterOffice implements DeadLetters {
   async #keep(lost: Undelivered, letter: Pick<Letter, 'agent' | 'code' | 'reason' | 'attempts'>): Promise<void> {
     const { record, claim, claimedAt, coordinated } = lost
     const draft = lost.draft ?? (await this.#parts.load(record))
-    const others: Change[] = record === '' ? [] : [{ key: record, value: undefined }]
+    const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]
     const peer = claim === undefined ? '' : claimedAt
     const kept = { peer, number: claim?.at ?? 0, ...(coordinated === '' ? {} : { coordinated }) }
-    await this.#add({ ...letter, ...kept, id: draft.idText }, draft, claim, others)
+    const head: Omit<LetterHead, 'at'> = { ...letter, ...kept, id: draft.idText }
+    // A stored message stays where it is: copying an expired backlog would double it on disk.
+    if (this.#parts.store().version(record) !== 0) head.body = [record, draft.extra?.sequence ?? 0]
+    await this.#add(head, draft, claim, others)
   }
 
   #pause(ms: number): Promise<void> {
@@ -150,7 +155,7 @@ export class DeadLetterOffice implements DeadLetters {
   }
 
   async #add(
-    given: Omit<Parameters<LetterBox['add']>[0], 'at'>,
+    given: Omit<LetterHead, 'at'>,
     draft: Draft,
     claim: Claim | undefined,
     others: readonly Change[]
@@ -194,6 +199,7 @@ export class DeadLetterOffice implements DeadLetters {
       if (head.pipeline !== undefined) return await this.#feed(lying, head.pipeline[0], message.data)
       const draft = Draft.of(message.outgoing())
       draft.extra = { ...draft.extra, deadline: undefined }
+      if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })
       return await this.#resend(lying, draft, head.attempts)
     } catch (error) {
       if (this.#parts.store().version(lying.record) !== 0) box.putBack(lying)
@@ -233,8 +239,8 @@ export class DeadLetterOffice implements DeadLetters {
     consignment.claimedAt = consignment.storedAt = lying.peer
     consignment.transmitted = lying.claim !== undefined
     consignment.coordinated = lying.coordinated
-    if (template.durable) consignment.replaces = lying.record
-    else await store().write([{ key: lying.record, value: undefined }])
+    if (template.durable) consignment.replaces = deletionOf(lying)
+    else await store().write(deletionOf(lying))
     const receipt = ship(consignment)
     // It is under way, and known there by its name.
     box.letGo(lying)

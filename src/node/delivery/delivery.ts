@@ -99,7 +99,7 @@ export class Delivery {
     const templates = new Map<AttributeSet, Template>()
     const consignments: Consignment[] = []
     const { limits, protect } = this.#parts
-    for await (const stored of this.#shelf.recover(this.#unreadable)) {
+    for await (const stored of this.#shelf.recover(this.#box.bodies(), this.#unreadable)) {
       const { record, message, accepted, attempts, spared, peer, number, content, coordinated } = stored
       const { attributes } = message
       let template = templates.get(attributes)
@@ -109,6 +109,7 @@ export class Delivery {
       consignment.record = record
       if (consignment.name !== undefined) consignment.content = content
       consignment.attempts = attempts
+      consignment.crashes = stored.crashes
       // What was under way when that life ended has not failed.
       consignment.spared = Math.min(attempts, spared + 1)
       if (peer !== undefined && number > 0) {

@@ -4,6 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Claim } from '../../core/delivery/numbering.ts'
 import { Draft } from '../../runtime/delivery/composer.ts'
 import { decodeLetter, encodeLetter, type LetterHead } from '../../runtime/delivery/letter-record.ts'
+import { decodeRecord } from '../../runtime/delivery/outbox-record.ts'
 import type { Change, Store } from '../../runtime/storage/types.ts'
 import { nameOf } from './named-sends.ts'
 import type { Numbers } from './numbers.ts'
@@ -12,6 +13,8 @@ import type { Numbers } from './numbers.ts'
 export interface Lying {
   readonly id: string
   readonly record: string
+  /** The outbox record that holds its message, if the letter's own record does not. */
+  readonly body: string | undefined
   readonly agent: string
   /** What the message is known by where its sender named it. */
   readonly name: string | undefined
@@ -49,10 +52,17 @@ export class LetterBox {
     for await (const [record, value] of this.#store().entries(PREFIX)) {
       this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))
       try {
-        const { head, message } = decodeLetter(value, this.#decoder)
+        const letter = await this.#decode(value)
+        if (letter === undefined) {
+          // The outbox may use the lost record's key again.
+          await this.#store().write([{ key: record, value: undefined }])
+          throw new MeshError('ERR_CORRUPT', 'The message of this dead letter was lost in a repair.')
+        }
+        const { head, message } = letter
+        const body = head.body?.[0]
         const { id, agent, peer, number, coordinated = '' } = head
         const claim = number === 0 ? undefined : this.#numbers.for(peer).restore(number)
-        this.putBack({ id, record, agent, name: nameOf(Draft.of(message.outgoing())), claim, peer, coordinated })
+        this.putBack({ id, record, body, agent, name: nameOf(Draft.of(message.outgoing())), claim, peer, coordinated })
       } catch (error) {
         unreadable(record, error)
       }
@@ -73,9 +83,9 @@ export class LetterBox {
     const record = PREFIX + (++this.#last).toString(16).padStart(14, '0')
     const gone = this.#crowd()
     const { agent, peer, coordinated = '' } = head
-    const lying = { id, record, agent, name: nameOf(draft), claim, peer, coordinated }
+    const lying = { id, record, body: head.body?.[0], agent, name: nameOf(draft), claim, peer, coordinated }
     this.putBack(lying)
-    const changes = gone.map((letter): Change => ({ key: letter.record, value: undefined }))
+    const changes = gone.flatMap(deletionOf)
     changes.push(...others, { key: record, value: encodeLetter({ ...head, id }, draft) })
     try {
       await this.#store().write(changes)
@@ -101,7 +111,19 @@ export class LetterBox {
   /** Undefined where it has left meanwhile. `ERR_STORAGE`, `ERR_CORRUPT`. */
   async read({ record }: Lying): Promise<{ head: LetterHead; message: WireMessage } | undefined> {
     const bytes = await this.#store().get(record)
-    return bytes === undefined ? undefined : decodeLetter(bytes, this.#decoder)
+    return bytes === undefined ? undefined : this.#decode(bytes)
+  }
+
+  async #decode(bytes: Uint8Array): Promise<{ head: LetterHead; message: WireMessage } | undefined> {
+    const { head, message } = decodeLetter(bytes, this.#decoder)
+    if (message !== undefined) return { head, message }
+    const body = await this.#store().get(head.body![0])
+    return body && { head, message: decodeRecord(body, this.#decoder).message }
+  }
+
+  /** The outbox records that belong to dead letters. */
+  bodies(): Set<string> {
+    return new Set(this.lying(undefined).flatMap(({ body }) => body ?? []))
   }
 
   /** Of a letter that was taken: resolves when it was sent again, is gone or lies here again. Undefined where none was. */
@@ -151,7 +173,7 @@ export class LetterBox {
   async drop(id: string): Promise<void> {
     const lying = this.take(id)
     try {
-      await this.#store().write([{ key: lying.record, value: undefined }])
+      await this.#store().write(deletionOf(lying))
     } catch (error) {
       this.putBack(lying)
       throw error
@@ -182,4 +204,9 @@ export class LetterBox {
     for (let n = 2; this.#lying.has(free); n++) free = `${id}#${n}`
     return free
   }
+}
+
+/** The changes that delete a dead letter and its message. */
+export function deletionOf({ record, body }: Lying): Change[] {
+  return (body === undefined ? [record] : [record, body]).map((key) => ({ key, value: undefined }))
 }

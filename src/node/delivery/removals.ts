@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../runtime/ports.ts'
 import type { Change, Store } from '../../runtime/storage/types.ts'
+import { attemptKey } from './shelf.ts'
 
 /** ms that a settled message's record may stay on disk though nothing else is written. A guess. */
 const LINGER = 1_000
@@ -24,6 +25,8 @@ export class Removals {
   add(record: string, named: readonly Change[] | undefined): void {
     if (this.#changes.length === 0) queueMicrotask(this.#removeAll)
     this.#changes.push({ key: record, value: undefined })
+    const state = attemptKey(record)
+    if (this.#store().version(state) !== 0) this.#changes.push({ key: state, value: undefined })
     if (named !== undefined) this.#changes.push(...named)
   }
 

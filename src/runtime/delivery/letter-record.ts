@@ -21,17 +21,20 @@ export interface LetterHead {
   coordinated?: string | undefined
   /** Where a stage could not process it: the pipeline's id, the stage, the item's number. */
   pipeline?: [id: string, stage: string, sequence: number] | undefined
+  /** The outbox record that still holds the message, and the message's position in total order or 0. */
+  body?: [record: string, sequence: number] | undefined
 }
 
 const VERSION = 1
 
-/** version(1) head-length head (MessagePack), then the message with its header spelled out. */
+/** version(1) head-length head (MessagePack), then the message with its header spelled out, unless `body` is set. */
 export function encodeLetter(head: LetterHead, draft: Draft): Uint8Array {
   const packed = pack(head)
   const out = Buffer.allocUnsafe(1 + MAX_VARINT + packed.length)
   out[0] = VERSION
   const at = writeVarint(out, 1, packed.length)
   out.set(packed, at)
+  if (head.body !== undefined) return out.subarray(0, at + packed.length)
   return encodeBehind(out, at + packed.length, draft)
 }
 
@@ -39,10 +42,10 @@ export function encodeLetter(head: LetterHead, draft: Draft): Uint8Array {
 export function decodeLetter(
   bytes: Uint8Array,
   decoder: StandaloneDecoder
-): { head: LetterHead; message: WireMessage } {
+): { head: LetterHead; message: WireMessage | undefined } {
   if (bytes[0] !== VERSION) throw new MeshError('ERR_CORRUPT', `a letter of version ${bytes[0]}`)
   const cursor = new Cursor().open(bytes)
   cursor.position = 1
   const head = unpack(cursor.take(cursor.varint())) as LetterHead
-  return { head, message: decoder.decode(bytes.subarray(cursor.position)) }
+  return { head, message: head.body === undefined ? decoder.decode(bytes.subarray(cursor.position)) : undefined }
 }
