@@ -1,4 +1,4 @@
-import type { Server, Socket } from 'node:net'
+import type { LookupFunction, Server, Socket } from 'node:net'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { GateRules } from '../core/admission/options.ts'
@@ -237,6 +237,10 @@ export interface Gatekeeper {
   attend(server: Server): void
   /** Such a server has accepted one: it counts among those from its address, and ends where other rules do not allow it. */
   guest(socket: Socket): void
+  /** Whether the rules permit traffic with an IP address, optionally for a known peer. */
+  permitsAddress(ip: string, peer?: string): boolean
+  /** Opens an outbound socket, and closes it if later rules forbid its address. See `gatedConnect`. */
+  connect<S extends Socket>(host: string, open: (lookup: LookupFunction) => S): S
   /** Something that the peer sent was refused. Whoever earns that too often is shut out for a while. */
   misconduct(peer: string): void
   /**

@@ -101,6 +101,7 @@ export function createDatagrams({ config, world }: Ground, parts: DatagramsParts
     if (dropped) late(peer)
   }
   return new DatagramDriver({
+    gate: world.network.gate,
     ...{ ...shared, clock, dice, datagrams, host: network.host, listen: datagram.listen },
     ...{ serve: registry.serve, arrivals: { deliver: registry.deliver, late: tellLate } },
     lost: () => void counters.datagramsLost++,

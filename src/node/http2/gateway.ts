@@ -72,9 +72,9 @@ export class Http2Gateway implements Gateway {
     certificates: Certificates
   ): Outside {
     const { messageBytes: maxBytes, handshakeTimeout, dice } = this.#options
-    const { clock } = inside
+    const { clock, gate } = inside
     const headers = { 'user-agent': USER_AGENT, ...(token !== undefined && { authorization: `Bearer ${token}` }) }
-    const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout }, clock, dice)
+    const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, dice)
     const random = (): number => dice.random()
     return new Outside({ peer, origin, region, zone, clock, maxBytes, agents, inside, random })
   }

@@ -13,7 +13,7 @@ import type { StreamLink } from '../links/link.ts'
 import type { LinkTable } from '../links/table.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
-import type { Clock, DatagramSocket, Datagrams, Dice, Host } from '../ports.ts'
+import type { Clock, DatagramSocket, Datagrams, Dice, Gatekeeper, Host } from '../ports.ts'
 import type { AcknowledgedMessage, Arrivals } from './arrived.ts'
 import { Association } from './association.ts'
 import type { Awaited } from './deliveries.ts'
@@ -30,6 +30,7 @@ export interface DatagramParts {
   links: LinkTable
   membership: Membership
   host: Pick<Host, 'addresses'>
+  gate?: Gatekeeper | undefined
   composer: Composer
   order: Pick<CausalDriver, 'arriveBeside'>
   serve: Serve
@@ -200,7 +201,8 @@ export class DatagramDriver implements LinkHandler, DatagramRoad {
     const answer = decodeAnswer(body)
     this.#sessions.complete(association, answer, () => this.#offer(association))
     const { path } = association
-    path.told(answer.addresses)
+    const { gate } = this.#parts
+    path.told(answer.addresses.filter(({ address }) => gate?.permitsAddress(address, association.peer) ?? true))
     path.try()
   }
 

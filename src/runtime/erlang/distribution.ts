@@ -6,6 +6,7 @@ import { OURS } from '../../../protocols/distributed-erlang/constants.ts'
 import type { Identity } from '../../../protocols/distributed-erlang/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Handshake } from '../../core/erlang/handshake.ts'
+import { gatedConnect } from '../gated-connect.ts'
 import { BackOff } from '../links/back-off.ts'
 import type { Clock, Dice, Gatekeeper } from '../ports.ts'
 import type { Certificates } from '../tls/certificates.ts'
@@ -143,7 +144,7 @@ export class Distribution {
     await this.#backOff.wait(node)
     try {
       const [name, host] = node.split('@') as [string, string]
-      const port = await this.#options.mapper.port(host, name)
+      const port = await this.#options.mapper.port(host, name, this.#options.gate)
       if (port === undefined) throw new MeshError('ERR_PEER_UNREACHABLE', `${host} has no Erlang node ${name}`)
       await this.#greet(await this.#connect(host, port), node)
       this.#backOff.open(node)
@@ -156,8 +157,10 @@ export class Distribution {
   }
 
   async #connect(host: string, port: number): Promise<Socket> {
-    const { tls } = this.#options
-    const socket = tls === undefined ? connect({ host, port }) : secureSocket(tls, host, port)
+    const { tls, gate } = this.#options
+    const socket = gatedConnect(gate, { host, port }, (target) =>
+      tls === undefined ? connect(target) : secureSocket(tls, target)
+    )
     try {
       const signal = AbortSignal.timeout(PATIENCE)
       await once(socket, tls === undefined ? 'connect' : 'secureConnect', { signal })
@@ -165,6 +168,7 @@ export class Distribution {
       return socket
     } catch (cause) {
       socket.destroy()
+      if (cause instanceof MeshError) throw cause
       throw new MeshError('ERR_PEER_UNREACHABLE', `nobody answers at ${host}:${port}`, { cause })
     }
   }

@@ -10,6 +10,8 @@ import {
 } from '../../../protocols/distributed-erlang/epmd.ts'
 import type { Registration } from '../../../protocols/distributed-erlang/messages.ts'
 import { type ErrorCode, MeshError } from '../../../protocols/errors.ts'
+import { gatedConnect } from '../gated-connect.ts'
+import type { Gatekeeper } from '../ports.ts'
 
 /** ms that a port mapper may take for an answer. A guess: it looks into a list. */
 const PATIENCE = 5_000
@@ -48,9 +50,9 @@ export class PortMapper {
     }
   }
 
-  /** Undefined where the host has no such node. Rejects with `ERR_PEER_UNREACHABLE`. */
-  async port(host: string, name: string): Promise<number | undefined> {
-    return decodePort(await this.#answer(host, encodePortPlease(name)))
+  /** Undefined where the host has no such node. Rejects with `ERR_PEER_UNREACHABLE` or `ERR_FORBIDDEN`. */
+  async port(host: string, name: string, gate?: Gatekeeper): Promise<number | undefined> {
+    return decodePort(await this.#answer(host, encodePortPlease(name), gate))
   }
 
   /** The nodes of this host. */
@@ -59,8 +61,8 @@ export class PortMapper {
   }
 
   /** All that it says before it closes. */
-  async #answer(host: string, request: Uint8Array): Promise<Buffer> {
-    const socket = await this.#ask(host, request)
+  async #answer(host: string, request: Uint8Array, gate?: Gatekeeper): Promise<Buffer> {
+    const socket = await this.#ask(host, request, 'ERR_PEER_UNREACHABLE', gate)
     const timer = setTimeout(() => socket.destroy(new Error('it does not answer')), PATIENCE)
     const chunks: Buffer[] = []
     let size = 0
@@ -79,12 +81,13 @@ export class PortMapper {
     }
   }
 
-  async #ask(host: string, request: Uint8Array, code: ErrorCode = 'ERR_PEER_UNREACHABLE'): Promise<Socket> {
-    const socket = connect({ host, port: this.#port })
+  async #ask(host: string, request: Uint8Array, code: ErrorCode, gate?: Gatekeeper): Promise<Socket> {
+    const socket = gatedConnect(gate, { host, port: this.#port }, (target) => connect(target))
     try {
       await once(socket, 'connect', { signal: AbortSignal.timeout(PATIENCE) })
     } catch (cause) {
       socket.destroy()
+      if (cause instanceof MeshError) throw cause
       const remedy = '`epmd -daemon` starts one, and so does any Erlang node'
       throw new MeshError(code, `no port mapper (epmd) answers at ${host}:${this.#port}: ${remedy}`, { cause })
     }

@@ -1,6 +1,7 @@
 import { isIP, type Socket } from 'node:net'
 import { connect, createServer, type Server, TLSSocket, type TlsOptions } from 'node:tls'
 import type { MeshError } from '../../../protocols/errors.ts'
+import type { ConnectTarget } from '../gated-connect.ts'
 import type { Certificates } from '../tls/certificates.ts'
 import { refusalOf } from '../tls/refusal.ts'
 
@@ -19,8 +20,8 @@ export function secureServer(
   return server
 }
 
-export function secureSocket(tls: Certificates, host: string, port: number): TLSSocket {
-  return connect({ ...tls.secure, rejectUnauthorized: tls.secure.ca !== undefined, host, port })
+export function secureSocket(tls: Certificates, target: ConnectTarget): TLSSocket {
+  return connect({ ...tls.secure, rejectUnauthorized: tls.secure.ca !== undefined, ...target })
 }
 
 /** Whether a node that has connected is on the host that its certificate is for: otherwise one that was broken into could be any. */

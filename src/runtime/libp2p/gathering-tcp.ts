@@ -1,4 +1,4 @@
-import type { Server, Socket } from 'node:net'
+import type { LookupFunction, Server, Socket } from 'node:net'
 import type { Transport } from '@libp2p/interface'
 import { type TCPComponents, tcp } from '@libp2p/tcp'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -11,11 +11,12 @@ import { beforeUpgrades } from './upgrades.ts'
  * on loopback as `echo` in `npm run bench`.
  */
 export function gatheringTcp(
-  options: { shared?: boolean; attend?: (server: Server) => void } = {}
+  options: { shared?: boolean; attend?: (server: Server) => void; lookup?: LookupFunction } = {}
 ): (components: TCPComponents) => Transport {
   // libp2p passes these to `server.listen()`. Without `exclusive`, node:cluster workers share one port, even port 0.
   const listenOpts = { noDelay: true, exclusive: true }
-  const create = tcp({ dialOpts: { noDelay: true }, listenOpts })
+  const dialOpts = { noDelay: true, lookup: options.lookup }
+  const create = tcp({ dialOpts, listenOpts })
   return (components) => {
     const transport = create(components)
     if (options.shared) sharePorts(transport)

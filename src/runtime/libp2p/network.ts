@@ -82,8 +82,10 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     transports: [
       ...(options.tcp === false
         ? []
-        : [gatheringTcp({ shared: options.nat === true, attend: (server) => gate.attend(server) })]),
-      ...(options.quic === true ? [quicTransport(limits)] : []),
+        : [
+            gatheringTcp({ shared: options.nat === true, attend: (server) => gate.attend(server), lookup: gate.lookup })
+          ]),
+      ...(options.quic === true ? [quicTransport(limits, gate.lookup)] : []),
       relayTransport(limits, options.listen.length === 0 || options.nat === true)
     ].map(boundSilence(limits.addressDialTimeout)),
     connectionEncrypters: [swiftNoise()],

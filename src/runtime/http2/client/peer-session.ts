@@ -2,6 +2,8 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect, type Outgoing
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { MAX_FRAME_BYTES, MAX_STREAMS, PROTOCOLS } from '../../../../protocols/http2/constants.ts'
+import { gatedConnect } from '../../gated-connect.ts'
+import type { Gatekeeper } from '../../ports.ts'
 import type { Certificates } from '../../tls/certificates.ts'
 
 /** As the server's: what may come of a response before it is read. */
@@ -23,22 +25,19 @@ export class PeerSession {
     this.#gone = gone
   }
 
-  /** Rejects with `ERR_PEER_UNREACHABLE`. `gone` is called when the connection is no use any longer, for whatever reason. */
+  /** Rejects with `ERR_PEER_UNREACHABLE` or `ERR_FORBIDDEN`. Calls `gone` when the connection becomes unusable. */
   static async open(
     origin: string,
     certificates: Certificates,
     timeout: number,
+    gate: Gatekeeper | undefined,
     gone: (session: PeerSession) => void
   ): Promise<PeerSession> {
     const { hostname, port } = new URL(origin)
     const host = hostname.replace(/^\[|\]$/g, '')
-    const socket: TLSSocket = connectTls({
-      ...certificates.secure,
-      host,
-      port: Number(port || 443),
-      servername: nameOf(host),
-      ALPNProtocols: [...PROTOCOLS]
-    })
+    const socket: TLSSocket = gatedConnect(gate, { host, port: Number(port || 443) }, (target) =>
+      connectTls({ ...certificates.secure, ...target, servername: nameOf(host), ALPNProtocols: [...PROTOCOLS] })
+    )
     const session = connect(origin, {
       createConnection: () => socket,
       settings: { enablePush: false, maxFrameSize: MAX_FRAME_BYTES, initialWindowSize: STREAM_WINDOW }
@@ -54,6 +53,7 @@ export class PeerSession {
       if (!certificates.admit(socket)) throw new Error('its certificate is revoked')
     } catch (cause) {
       session.destroy()
+      if (cause instanceof MeshError) throw cause
       const why = cause instanceof Error ? cause.message : String(cause)
       throw new MeshError('ERR_PEER_UNREACHABLE', `${origin} cannot be reached: ${why}`, { cause })
     }

@@ -1,6 +1,6 @@
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { Clock, Dice } from '../../ports.ts'
+import type { Clock, Dice, Gatekeeper } from '../../ports.ts'
 import type { Certificates } from '../../tls/certificates.ts'
 import { PeerSession } from './peer-session.ts'
 import { Pool } from './pool.ts'
@@ -15,6 +15,7 @@ export interface Http2PeerOptions {
   headers: OutgoingHttpHeaders
   /** ms to connect, and to answer a ping. */
   handshakeTimeout: number
+  gate?: Gatekeeper | undefined
 }
 
 export interface Ask {
@@ -55,9 +56,9 @@ export class Http2Peer {
   /** Who was not reached is not tried again at once: whoever asks meanwhile hears so, and may ask another. */
   async #open(gone: (session: PeerSession) => void): Promise<PeerSession> {
     if (this.#clock.monotonic() < this.#until) throw this.#failure
-    const { origin, certificates, handshakeTimeout } = this.#options
+    const { origin, certificates, handshakeTimeout, gate } = this.#options
     try {
-      const session = await PeerSession.open(origin, certificates, handshakeTimeout, gone)
+      const session = await PeerSession.open(origin, certificates, handshakeTimeout, gate, gone)
       this.#failures = 0
       return session
     } catch (error) {

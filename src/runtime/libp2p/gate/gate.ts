@@ -1,4 +1,4 @@
-import type { Server, Socket } from 'node:net'
+import { isIP, type LookupFunction, type Server, type Socket } from 'node:net'
 import type { Connection, ConnectionGater, Libp2p, MultiaddrConnection, PeerId, Stream } from '@libp2p/interface'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { Admission, type Subnet } from '../../../core/admission/admission.ts'
@@ -9,9 +9,10 @@ import type { Gatekeeper } from '../../ports.ts'
 import { systemClock } from '../../system/clock.ts'
 import { parsePeer } from '../dialer.ts'
 import { attend } from './door.ts'
+import { filteredLookup } from './lookup.ts'
 import { Listed, type Who } from './rules.ts'
 import { watchStreams } from './streams.ts'
-import { ipOf, subnetsOf } from './subnets.ts'
+import { ipOf, remoteIpOf, subnetsOf } from './subnets.ts'
 
 export type GateOptions = Partial<GateRules & AdmissionLimits & ConductLimits>
 
@@ -47,7 +48,7 @@ export class Gate implements Gatekeeper {
   readonly #held = new Map<string, number>()
   /** Who was turned away last, and until when (monotonic ms). */
   #away: (Obstacle & { readonly until: number }) | undefined
-  /** Of other protocols, with the address that they come from. */
+  /** Inbound and outbound sockets of the gateways, with their remote addresses. */
   readonly #guests = new Map<Socket, string>()
   #libp2p: Libp2p | undefined
   #rules!: GateRules
@@ -76,7 +77,7 @@ export class Gate implements Gatekeeper {
   use(rules: GateRules): void {
     this.#list(rules)
     for (const connection of this.#libp2p?.getConnections() ?? []) {
-      const who = { peer: connection.remotePeer.toString(), ip: ipOf(connection.remoteAddr) }
+      const who = { peer: connection.remotePeer.toString(), ip: remoteIpOf(connection) }
       if (!this.#permits(who, true)) connection.abort(forbidden(who))
     }
     for (const [socket, ip] of this.#guests) if (!this.#permits({ ip }, false)) socket.destroy()
@@ -92,6 +93,38 @@ export class Gate implements Gatekeeper {
       this.#guests.delete(socket)
       this.#admission.ended(subnets)
     })
+  }
+
+  permitsAddress(ip: string, peer?: string): boolean {
+    return this.#permits({ ip, peer }, false)
+  }
+
+  /** Resolves a name to those of its addresses that the rules permit. */
+  readonly lookup: LookupFunction = filteredLookup(
+    (ip) => this.permitsAddress(ip),
+    (host, ip) => this.#refuseDial(host, ip)
+  )
+
+  connect<S extends Socket>(host: string, open: (lookup: LookupFunction) => S): S {
+    if (isIP(host) > 0 && !this.permitsAddress(host)) throw this.#refuseDial(host, host)
+    const socket = open(this.lookup)
+    socket.once('close', () => this.#guests.delete(socket))
+    socket.once('connect', () => {
+      const ip = socket.remoteAddress
+      if (ip === undefined) return
+      // The rules may have changed while the socket was connecting.
+      if (this.permitsAddress(ip)) this.#guests.set(socket, ip)
+      else socket.destroy(this.#refuseDial(host, ip))
+    })
+    return socket
+  }
+
+  #refuseDial(host: string, ip: string): MeshError {
+    const target = host === ip ? ip : `${host} (${ip})`
+    const message = `The rules in security.connections do not allow connections to ${target}.`
+    const error = new MeshError('ERR_FORBIDDEN', message, { details: { host, ip } })
+    this.onRefused(ip, error)
+    return error
   }
 
   /** How many refusals the peer has earned that are not forgotten yet. */
@@ -134,7 +167,7 @@ export class Gate implements Gatekeeper {
   }
 
   #subnetsOf(connections: readonly Connection[]): readonly Subnet[] {
-    return connections.flatMap(({ remoteAddr }) => this.#boundsOf(ipOf(remoteAddr)))
+    return connections.flatMap((connection) => this.#boundsOf(remoteIpOf(connection)))
   }
 
   /** The node whose connections these are. */
@@ -169,9 +202,9 @@ export class Gate implements Gatekeeper {
     return ip === undefined || this.#unlimited.has({ ip }) ? [] : subnetsOf(ip)
   }
 
-  #count({ remotePeer, remoteAddr }: Connection, stream: Stream): void {
-    const peer = remotePeer.toString()
-    const from = this.#boundsOf(ipOf(remoteAddr))[0]?.name ?? peer
+  #count(connection: Connection, stream: Stream): void {
+    const peer = connection.remotePeer.toString()
+    const from = this.#boundsOf(remoteIpOf(connection))[0]?.name ?? peer
     if (this.#opened.take(from, 1, systemClock.monotonic())) return
     const error = new MeshError('ERR_LIMIT', `too many new streams a second from ${from}`, { details: { peer } })
     stream.abort(error)
@@ -260,7 +293,7 @@ export class Gate implements Gatekeeper {
 }
 
 function whoIs(peer: PeerId, wire: MultiaddrConnection): Who & { readonly peer: string } {
-  return { peer: peer.toString(), ip: ipOf(wire.remoteAddr) }
+  return { peer: peer.toString(), ip: remoteIpOf(wire) }
 }
 
 function forbidden({ peer, ip }: Who): MeshError {

@@ -1,15 +1,27 @@
+import { isIP, type Socket } from 'node:net'
 import { parseIPv4, parseIPv6 } from '@chainsafe/is-ip/parse'
+import type { Connection, MultiaddrConnection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { Subnet } from '../../../core/admission/admission.ts'
 
 /** IPv6 addresses that stand for IPv4 ones begin with these bytes (RFC 4291, 2.5.5.2). */
 const MAPPED = '00000000000000000000ffff'
 
-/** The IP address that a connection really comes from or goes to; undefined where that is a relay's. */
+/** The IP address in a multiaddr. Undefined for a DNS name and for a relayed address. */
 export function ipOf(address: Multiaddr): string | undefined {
-  const [first, ...rest] = address.getComponents()
+  const [first, ...rest] = address.getComponents().filter(({ name }) => name !== 'ip6zone')
   if (first === undefined || rest.some(({ name }) => name === 'p2p-circuit')) return undefined
-  return first.name === 'ip4' || first.name === 'ip6' ? first.value : undefined
+  // Sockets do not resolve an IP address that is written as a name, such as /dns4/10.0.0.1.
+  return isIP(first.value ?? '') > 0 ? first.value : undefined
+}
+
+/**
+ * The IP address at the other end of a direct connection. A connection that was dialled by name keeps the name as its
+ * multiaddr, so that a redial resolves it again. Only its socket, which libp2p does not expose, has the address.
+ */
+export function remoteIpOf(connection: Connection | MultiaddrConnection): string | undefined {
+  const wire = (connection as { maConn?: object }).maConn ?? connection
+  return ipOf(connection.remoteAddr) ?? (wire as { socket?: Socket }).socket?.remoteAddress
 }
 
 /** A /24 is the least that is routed by itself. Four times what an address may have: all 1,000 places of a node, for a cluster in one network (a guess). */
