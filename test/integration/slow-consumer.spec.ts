@@ -9,7 +9,7 @@ type Script = typeof import('./slow-consumer-script.ts')
 
 const script = new URL('./slow-consumer-script.ts', import.meta.url)
 
-/** Seconds at least; `npm run soak` sets a minute. */
+/** Seconds at least; `npm run soak:slow-consumer` sets a minute. */
 const SECONDS = Number(process.env.SOAK_SECONDS ?? 4)
 const MIB = 2 ** 20
 /**
