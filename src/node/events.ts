@@ -14,6 +14,7 @@ import type { StorageEvent } from '../runtime/storage/types.ts'
 import type { CertificateEvent } from '../runtime/tls/certificates.ts'
 import type { AuthorityEvent } from './authority/events.ts'
 import type { GroupEvent } from './consensus/events.ts'
+import type { SequenceResetEvent } from './delivery/numbers.ts'
 import type { PipelineEvent } from './pipeline/port.ts'
 
 /** What `node.events()` tells. `at` is wall-clock ms. */
@@ -65,6 +66,7 @@ export type NodeEventBody =
   | { kind: 'handler-stuck'; agent: string; type: string; id: string; runningMs: number; reason: string }
   /** The event loop was blocked for longer than `failureTimeout`, so peers may have declared this node dead. */
   | { kind: 'event-loop-blocked'; blockedMs: number; failureTimeout: number }
+  | SequenceResetEvent
   | LinkEvent
   | OverlayEvent
   /** Something went on without what it follows, of which nobody could say in time what became of it. */

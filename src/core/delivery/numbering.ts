@@ -7,6 +7,8 @@ export const BLOCK = 1_024
 export interface Claim extends Due {
   /** Of a former life. */
   readonly restored: boolean
+  /** How often this process has sent a message under the number. */
+  transmissions: number
 }
 
 /** Places of settled numbers that are given back at once. A guess. */
@@ -32,9 +34,21 @@ export class Numbering {
   #reserved: number
   #confirmed: number
 
-  /** `bound`: what a former life reserved, 1 where there was none. */
-  constructor(bound = 1) {
-    this.#next = this.#reserved = this.#confirmed = bound
+  /** `bound` is the stored reservation, or 1 if there is none. `first`, the first number to assign, is not below it. */
+  constructor(bound = 1, first = bound) {
+    this.#reserved = this.#confirmed = bound
+    this.#next = first
+  }
+
+  /** The latest bound that was handed out for writing. */
+  get reserved(): number {
+    return this.#reserved
+  }
+
+  /** Skips past every reservation, so that the next number cannot leave before another write. Returns that number. */
+  skip(): number {
+    this.#next += 2 * BLOCK
+    return this.#next
   }
 
   /** Every number below it is settled for good. */
@@ -49,14 +63,14 @@ export class Numbering {
 
   /** The next number, in use from here on. */
   take(): Claim {
-    const claim = { at: this.#next++, slot: 0, restored: false }
+    const claim = { at: this.#next++, slot: 0, restored: false, transmissions: 0 }
     this.#taken.push(claim)
     return claim
   }
 
-  /** A number that a former life used and has not settled. Before the first `take`. */
+  /** Holds a number of an earlier process. It must not be below a floor that was already sent. */
   restore(number: number): Claim {
-    const claim = { at: number, slot: -1, restored: true }
+    const claim = { at: number, slot: -1, restored: true, transmissions: 0 }
     this.#restored.add(claim)
     return claim
   }

@@ -213,7 +213,7 @@ export class Attempts implements WriteAheadOwner {
       } else if (claim === undefined) {
         this.#carrier.carry(freight, peer)
       } else {
-        const place = { epoch: numbers.epoch, number: claim.at, floor: numbers.for(peer).floor }
+        const place = numbers.transmit(peer, claim)
         this.#carrier.carry(freight, peer, place)
       }
     } catch (error) {

@@ -57,7 +57,7 @@ export class Delivery {
   constructor(parts: DeliveryParts) {
     const { store, clock, emit, limits, feed } = parts
     this.#parts = parts
-    this.#numbers = new Numbers(store)
+    this.#numbers = new Numbers(parts)
     this.#shelf = new Shelf(store)
     this.#box = new LetterBox(store, this.#numbers, limits.deadLetters)
     this.letters = new DeadLetterOffice({
@@ -93,7 +93,7 @@ export class Delivery {
 
   /** Takes up what a former life left: letters first, whose numbers are in use. `ERR_STORAGE`. */
   async load(): Promise<void> {
-    await this.#numbers.load(this.#parts.clock)
+    await this.#numbers.load()
     await this.#box.load(this.#unreadable)
     await this.#ids.load(this.#unreadable)
     const templates = new Map<AttributeSet, Template>()

@@ -1,4 +1,4 @@
-import { type ErrorCode, MeshError } from '../../../protocols/errors.ts'
+import { type ErrorCode, MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { destinationOf, type Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
 import { Dispatch } from '../../core/delivery/dispatch.ts'
@@ -9,6 +9,7 @@ import { Wakeup } from '../../runtime/wakeup.ts'
 import { codeOf, isAway, isFinal, isVoided, stopped, wasUnaccepted, whyGivenUp } from '../failures.ts'
 import type { Bury } from './at-least-once.ts'
 import { Attempts, type AttemptsOwner, type AttemptsParts } from './attempts.ts'
+import { Collisions, collision } from './collisions.ts'
 import type { Consignment, Consignor } from './consignment.ts'
 import type { NamedSends } from './named-sends.ts'
 import { Packer } from './packer.ts'
@@ -35,6 +36,7 @@ export class Dispatcher implements Consignor, AttemptsOwner {
   readonly packer: Packer
   readonly #parts: DispatcherParts
   readonly #attempts: Attempts
+  readonly #collisions: Collisions
   readonly #outbox: Outbox<Consignment>
   readonly #dispatch: Dispatch<Consignment>
   readonly #all = new Roster<Consignment>()
@@ -52,6 +54,7 @@ export class Dispatcher implements Consignor, AttemptsOwner {
     this.#parts = parts
     this.packer = new Packer(parts, this)
     this.#attempts = new Attempts(parts, this)
+    this.#collisions = new Collisions(parts)
     this.#outbox = new Outbox(parts.random)
     this.#dispatch = new Dispatch(WINDOW, parts.random)
     this.#removals = new Removals(parts.store, parts.clock)
@@ -179,6 +182,7 @@ export class Dispatcher implements Consignor, AttemptsOwner {
 
   #done(consignment: Consignment): void {
     const { store, names } = this.#parts
+    this.#parts.numbers.verify(consignment)
     this.#parts.numbers.release(consignment)
     const named = consignment.name === undefined ? undefined : names.done(consignment)
     // A name alone nobody would bring back.
@@ -247,18 +251,24 @@ export class Dispatcher implements Consignor, AttemptsOwner {
   }
 
   recognised(consignment: Consignment): void {
-    consignment.again = true
-    this.settle(consignment, undefined, undefined)
+    this.#collisions.check(consignment, (error) => {
+      consignment.again = error === undefined
+      this.settle(consignment, error, undefined)
+    })
   }
 
   settle(consignment: Consignment, error: unknown, delay: number | undefined, outcome?: Outcome): void {
     const code = error === undefined ? undefined : codeOf(error)
     this.#attempts.settled(consignment, error)
     const barred = consignment.template.group !== undefined && !this.#placed(consignment, error)
-    this.#attempts.ended(consignment, code, error, outcome)
+    const collided = code === 'ERR_FENCED' && !wasThrown(error)
+    this.#attempts.ended(consignment, code, error, collided ? 'neutral' : outcome)
     if (error === undefined) this.#outbox.acknowledge(consignment, this.#sink)
     else if (this.#stopped) {
       if (!consignment.gone) this.#abandon(consignment, stopped())
+    } else if (collided && consignment.state === 'in-flight') {
+      const resend = this.#collisions.resolve(consignment)
+      this.failed(consignment, collision(consignment.peer), 0, !resend, resend)
     } else if (goesElsewhere(this.#parts, consignment, error, consignment.wanted)) {
       this.failed(consignment, error, 0, false, true)
     } else this.failed(consignment, error, delay, barred || isFinal(error))

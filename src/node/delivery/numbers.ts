@@ -1,4 +1,6 @@
-import { Numbering } from '../../core/delivery/numbering.ts'
+import type { Place } from '../../../protocols/point-to-point/codec.ts'
+import { type Claim, Numbering } from '../../core/delivery/numbering.ts'
+import { firstNumber, SequenceHistory, type StoredHistory } from '../../core/delivery/sequence-history.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import type { Change, Store } from '../../runtime/storage/types.ts'
 import type { Consignment } from './consignment.ts'
@@ -8,51 +10,114 @@ type Claimed = Pick<Consignment, 'claim' | 'claimedAt' | 'storedClaim' | 'stored
 
 const EPOCH = 'meta/epoch'
 const PREFIX = 'numbers/'
+const HISTORY_PREFIX = 'sequence-history/'
 
-/** The numberings of this node, one for each host that it sends to, and the epoch that they belong to. */
+/** The peer has received messages from another copy of this data folder. This node started a new sequence for it. */
+export interface SequenceResetEvent {
+  kind: 'sequence-reset'
+  peer: string
+  message: string
+}
+
+export interface NumbersParts {
+  store: () => Store
+  clock: Clock
+  random: () => number
+  emit: (event: SequenceResetEvent) => void
+}
+
+interface Sequence {
+  readonly peer: string
+  readonly numbering: Numbering
+  readonly history: SequenceHistory
+}
+
+/** This node's producer sequences, one per receiving host, and their stored state. */
 export class Numbers {
+  readonly #parts: NumbersParts
   readonly #store: () => Store
-  readonly #byPeer = new Map<string, Numbering>()
-  /** The one that was asked for last: asked for some times for each message. */
-  #peer: string | undefined
-  #numbering = new Numbering()
-  /** Writes of bounds on their way. */
+  readonly #byPeer = new Map<string, Sequence>()
+  /** The last lookup, which is repeated several times per message. */
+  #last: Sequence | undefined
+  /** Reservations that are being written. */
   readonly #securing = new Map<string, Promise<void>>()
+  /** When the store was created, in wall-clock ms. */
   #epoch = 0
+  /** The store's age in ms when this process opened it. Undefined if this process created it. */
+  #age: number | undefined
 
-  constructor(store: () => Store) {
-    this.#store = store
+  constructor(parts: NumbersParts) {
+    this.#parts = parts
+    this.#store = parts.store
   }
 
-  /** Names the numberings: when the store was made, wall-clock ms. */
-  get epoch(): number {
-    return this.#epoch
-  }
-
-  async load(clock: Clock): Promise<void> {
+  async load(): Promise<void> {
+    const now = Math.floor(this.#parts.clock.now())
     const known = await this.#store().get(EPOCH)
     if (known === undefined) {
-      this.#epoch = Math.floor(clock.now())
+      this.#epoch = now
       await this.#store().write([{ key: EPOCH, value: numeral(this.#epoch) }])
     } else {
       this.#epoch = Number(Buffer.from(known).toString())
+      this.#age = now - this.#epoch
     }
     for await (const [key, value] of this.#store().entries(PREFIX)) {
-      this.#byPeer.set(key.slice(PREFIX.length), new Numbering(Number(Buffer.from(value).toString())))
+      const peer = key.slice(PREFIX.length)
+      const history = await this.#store().get(HISTORY_PREFIX + peer)
+      this.#open(peer, Number(Buffer.from(value).toString()), history && JSON.parse(Buffer.from(history).toString()))
     }
   }
 
   for(peer: string): Numbering {
-    if (peer === this.#peer) return this.#numbering
-    let numbering = this.#byPeer.get(peer)
-    if (numbering === undefined) {
-      this.#byPeer.set(peer, (numbering = new Numbering()))
-      // Nothing outlives the process, its epoch included: there is nothing to secure.
-      if (!this.#store().durable) numbering.confirm(Number.POSITIVE_INFINITY)
-    }
-    this.#peer = peer
-    this.#numbering = numbering
-    return numbering
+    return this.#sequenceOf(peer).numbering
+  }
+
+  history(peer: string): SequenceHistory {
+    return this.#sequenceOf(peer).history
+  }
+
+  /** Counts a transmission under the number and returns the position to send with it. */
+  transmit(peer: string, claim: Claim): Place {
+    const { numbering, history } = this.#sequenceOf(peer)
+    claim.transmissions++
+    return { epoch: history.epochOf(claim.at), number: claim.at, floor: numbering.floor }
+  }
+
+  /** The receiver has acknowledged the message's number. */
+  verify({ claim, claimedAt }: Claimed): void {
+    if (claim === undefined || !this.history(claimedAt).verify(claim.at)) return
+    this.#store().writeLater(this.#historyChanges(claimedAt))
+  }
+
+  /** Ensures that later numbers have a higher epoch than this collided one. Returns false if no epoch is left to try. */
+  supersede(peer: string, claim: Claim): boolean {
+    const { numbering, history } = this.#sequenceOf(peer)
+    if (history.isSuperseded(claim.at)) return true
+    if (!history.mayReset) return false
+    const { clock, random, emit } = this.#parts
+    history.reset(numbering.skip(), Math.floor(clock.now()), random)
+    const message =
+      'The peer has received messages from another copy of this data folder, which was restored or cloned. ' +
+      'Sending continues with new sequence numbers.'
+    emit({ kind: 'sequence-reset', peer, message })
+    return true
+  }
+
+  #sequenceOf(peer: string): Sequence {
+    if (this.#last?.peer !== peer) this.#last = this.#byPeer.get(peer) ?? this.#open(peer, 1, undefined)
+    return this.#last
+  }
+
+  #open(peer: string, bound: number, stored: StoredHistory | undefined): Sequence {
+    // The history can reach the disk without the reservation that follows it.
+    const used = Math.max(bound, stored?.epochStart ?? 0)
+    const first = this.#age === undefined ? used : firstNumber(used, this.#age, this.#parts.random)
+    const numbering = new Numbering(bound, first)
+    // An in-memory store ends with the process, so it needs no reservations.
+    if (!this.#store().durable) numbering.confirm(Number.POSITIVE_INFINITY)
+    const sequence = { peer, numbering, history: new SequenceHistory(this.#epoch, first, stored) }
+    this.#byPeer.set(peer, sequence)
+    return sequence
   }
 
   /** The message's number is settled, or was never used. */
@@ -78,7 +143,16 @@ export class Numbers {
     const bound = numbering.reserve()
     if (bound === undefined) return undefined
     changes.push({ key: PREFIX + peer, value: numeral(bound) })
+    changes.push(...this.#historyChanges(peer))
     return { done: () => numbering.confirm(bound), failed: () => numbering.failed() }
+  }
+
+  #historyChanges(peer: string): Change[] {
+    const { numbering, history } = this.#sequenceOf(peer)
+    const key = HISTORY_PREFIX + peer
+    const stored = history.toStored(numbering.floor, numbering.reserved)
+    if (stored !== undefined) return [{ key, value: Buffer.from(JSON.stringify(stored)) }]
+    return this.#store().version(key) === 0 ? [] : [{ key, value: undefined }]
   }
 
   /** Resolves once the numbers taken may leave, for what is not stored itself. `ERR_STORAGE`. */
