@@ -18,6 +18,7 @@ const PAIRS: Record<string, () => Promise<Contender>> = {
   choosing: async () => (await import('./ours/pair.ts')).choosing,
   datagram: async () => (await import('./ours/pair.ts')).datagram,
   flooded: async () => (await import('./ours/flooded.ts')).flooded,
+  release: async () => (await import('./ours/release.ts')).release,
   signed: async () => (await import('./ours/pair.ts')).ours,
   authenticated: async () => (await import('./ours/pair.ts')).ours,
   encrypted: async () => (await import('./ours/pair.ts')).ours,
@@ -33,6 +34,7 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   fdatasync: async () => (await import('./baselines/fdatasync.ts')).plainFile,
   jetstream: async () => (await import('./baselines/jetstream.ts')).jetstream,
   structuredClone: async () => (await import('./baselines/clone.ts')).clone,
+  'shared-queue': async () => (await import('./baselines/shared-queue.ts')).sharedQueue,
   plumtree: async () => (await import('./ours/publish.ts')).publish,
   ours: async () => (await import('./ours/solo.ts')).ours
 }

@@ -1,55 +1,98 @@
 /**
- * How fast the mesh is, as ratios against libp2p used plainly and against the best loops one could write by hand.
+ * Measures the mesh against baselines: plain libp2p, hand-written loops, brokers and the latest release.
  *
- *   npm run bench                              every case, five runs of each contender, some minutes
- *   npm run bench -- --only one-way,requests   cases whose name starts so
- *   npm run bench -- --json                    one object a line
- *   npm run bench -- --short                   one small run of each kind of case and of its first baseline: shows that it works, says nothing about speed
+ *   npm run bench                              every case, five runs each
+ *   npm run bench -- --only one-way,requests   the cases whose names start with one of these
+ *   npm run bench -- --only release            the working tree against the latest release
+ *   npm run bench -- --runs 3                  another number of runs
+ *   npm run bench -- --quick                   the cases in docs/speed.md, most of them once
+ *   npm run bench -- --write-docs              measures the cases in docs/speed.md and rewrites its tables
+ *   npm run bench -- --json                    one JSON object per line
+ *   npm run bench -- --short                   a smoke test of each kind of case; its figures mean nothing
+ *
+ * The exit code is 1 if a case failed to run. A missed goal is marked in the output only.
  */
+import { readFileSync, writeFileSync } from 'node:fs'
+import { enableCompileCache } from 'node:module'
 import { argumentsOf } from '../arguments.ts'
 import { cases, kinds } from './cases/index.ts'
+import type { Case } from './cases/types.ts'
 import { Comparison, type Pace, type Row } from './harness/compare.ts'
 import { folderText } from './harness/folder.ts'
 import { table } from './harness/table.ts'
+import { PAGE, renderPage, tabledCases } from './report/page.ts'
+import { QUICK } from './report/tables.ts'
 
 const { values: options } = argumentsOf(import.meta.url, {
   options: {
     json: { type: 'boolean', default: false },
     short: { type: 'boolean', default: false },
+    quick: { type: 'boolean', default: false },
+    'write-docs': { type: 'boolean', default: false },
     only: { type: 'string' },
-    runs: { type: 'string', default: '5' }
+    runs: { type: 'string' }
   }
 })
-
-const SHORT: Pace = { runs: 1, divisor: 100, maxSize: 4, baselines: 1, used: true }
-const LONG: Pace = { runs: Number(options.runs), divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
-const pace = options.short ? SHORT : LONG
-const only = options.only?.split(',')
-const asked = (options.short && only === undefined ? kinds : cases).filter(
-  ({ name }) => only === undefined || only.some((start) => name.startsWith(start))
-)
-if (asked.length === 0) {
-  console.error(`No case starts with ${options.only}. There are: ${cases.map(({ name }) => name).join(', ')}`)
-  process.exit(2)
+if (options.runs !== undefined && !/^[1-9]\d*$/.test(options.runs)) usage('--runs must be a positive whole number.')
+if (options['write-docs'] && (options.short || options.only !== undefined)) {
+  usage('--write-docs takes all tables from one run, so it cannot be combined with --only or --short.')
 }
 
-for (const { name, lacks } of asked) {
-  if (lacks !== undefined) console.error(`Skipped: ${name}, since this machine has no ${lacks}`)
-}
+// Every measurement starts new processes. A shared compile cache shortens their startup, which is not measured.
+const { directory } = enableCompileCache()
+if (directory !== undefined) process.env['NODE_COMPILE_CACHE'] ??= directory
 
 const rows: Row[] = []
-const comparison = new Comparison(pace, progress)
-for (const it of asked.filter(({ lacks }) => lacks === undefined)) {
-  const made = await comparison.compare(it)
-  rows.push(...made)
-  if (options.json) for (const row of made) console.log(JSON.stringify(row))
-}
+const missing = new Map<string, string>()
+const comparison = new Comparison(progress)
+for (const it of selectedCases()) await run(it)
 progress('')
-if (!options.json) {
-  console.log(table(rows))
-  console.log(`Disk: ${folderText()}`)
+if (!options.json) console.log(`${table(rows)}\nDisk: ${folderText()}`)
+if (options['write-docs']) {
+  const command = `npm run bench -- ${process.argv.slice(2).join(' ')}`
+  writeFileSync(PAGE, renderPage(readFileSync(PAGE, 'utf8'), { command, seconds: process.uptime(), rows, missing }))
+}
+
+function selectedCases(): readonly Case[] {
+  const available = options.quick || options['write-docs'] ? tabledCases(cases) : cases
+  const prefixes = options.only?.split(',')
+  if (prefixes === undefined) return options.short ? kinds : available
+  const selected = available.filter(({ name }) => prefixes.some((prefix) => name.startsWith(prefix)))
+  if (selected.length > 0) return selected
+  return usage(`No case starts with ${options.only}. The cases are: ${available.map(({ name }) => name).join(', ')}`)
+}
+
+function paceOf({ name }: Case): Pace {
+  if (options.short) return { runs: 1, divisor: 100, maxSize: 4, baselines: 1, used: true }
+  const full: Pace = { runs: 5, divisor: 1, maxSize: Infinity, baselines: Infinity, used: false }
+  const pace = options.quick ? { ...full, runs: 1, ...QUICK[name] } : full
+  return { ...pace, runs: Number(options.runs ?? pace.runs) }
+}
+
+/** A case that fails does not cost the results of the others. */
+async function run(it: Case): Promise<void> {
+  if (it.lacks !== undefined) {
+    console.error(`Skipped ${it.name}: this machine has no ${it.lacks}.`)
+    missing.set(it.name, `skipped: needs ${it.lacks}`)
+    return
+  }
+  try {
+    for (const row of await comparison.compare(it, paceOf(it))) {
+      rows.push(row)
+      if (options.json) console.log(JSON.stringify(row))
+    }
+  } catch (error) {
+    console.error(`${it.name} failed:`, error)
+    missing.set(it.name, 'failed')
+    process.exitCode = 1
+  }
 }
 
 function progress(text: string): void {
   if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${text}`)
+}
+
+function usage(text: string): never {
+  console.error(text)
+  process.exit(2)
 }

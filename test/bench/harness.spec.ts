@@ -80,7 +80,17 @@ describe('the benchmark harness', () => {
 
   it('prints what a case tells beside its figure', () => {
     const both = { value: 1, baseline: 1 }
-    const plain: Row = { case: 'a', unit: 'b', value: 3, baseline: 2, ratio: 1.5, runs: 1, cpu: both, peakMiB: both }
+    const plain: Row = {
+      case: 'a',
+      unit: 'b',
+      value: 3,
+      baseline: 2,
+      ratio: 1.5,
+      runs: 1,
+      messages: 9,
+      cpu: both,
+      peakMiB: both
+    }
     assert.match(table([plain]), /1$/)
     assert.match(table([{ ...plain, extra: { 'read/s': 1_234, MB: 5 } }]), /read\/s 1,234, MB 5\.00$/)
   })

@@ -16,8 +16,8 @@ async function measure(asked: Job): Promise<Measurement> {
   const flooded = await measurePair(asked, LONG)
   const [needed, taken] = [calm.receiverSeconds!, flooded.receiverSeconds!]
   const extra = {
-    kept: 1 - Math.max(0, taken - needed) / flooded.seconds,
-    'by processor time': needed / taken,
+    'throughput kept': 1 - Math.max(0, taken - needed) / flooded.seconds,
+    'CPU time ratio': needed / taken,
     ...flooded.extra
   }
   return { ...flooded, extra }
@@ -34,7 +34,7 @@ export const floodCases: readonly Case[] = Object.keys(floods)
     lacks: process.platform === 'linux' ? undefined : '/proc',
     unit: 'of the throughput',
     measure,
-    value: ({ extra }) => extra!.kept!,
+    value: ({ extra }) => extra!['throughput kept']!,
     ours: ask(flood),
     against: [{ name: 'limit', limit: 0.8, atLeast: 1 }]
   }))

@@ -25,9 +25,11 @@ import { gossip, gossipMap } from './gossip.ts'
 import { http2Bulk, http2Requests } from './http2.ts'
 import { local, localRequests, localStream, pipeline } from './local.ts'
 import { oneWay } from './one-way.ts'
+import { pools } from './pools.ts'
 import { protectedOneWay, replayWindow } from './protected.ts'
 import { lonePublish, overlayPublish, publish } from './publish.ts'
 import { quicOneWay, streamed, streamMemory } from './quic.ts'
+import { releaseCases } from './release.ts'
 import { requests } from './requests.ts'
 import { spilling } from './spill.ts'
 import type { Case } from './types.ts'
@@ -59,6 +61,7 @@ export const cases: readonly Case[] = [
   localRequests,
   localStream,
   pipeline,
+  ...pools,
   ...formatCases,
   ...authority,
   ...floodCases,
@@ -78,7 +81,8 @@ export const cases: readonly Case[] = [
   exactlyOnceMqtt,
   ...spilling,
   ...consensus,
-  ...erlang
+  ...erlang,
+  ...releaseCases
 ]
 
 /** The first case of each kind of work: all that has to run to show that every part of the benchmark does. */

@@ -30,6 +30,8 @@ export interface Case {
   unit: string
   measure(job: Job): Promise<Measurement>
   value(measurement: Measurement): number
+  /** Combines the values of all runs. Default: the median. */
+  summarize?(values: readonly number[]): number
   ours: Job
   /** Where several differ in what they ask of the same machinery: its name. Else whoever is measured, and the pattern, are the kind. */
   kind?: string

@@ -10,6 +10,8 @@ export interface Row {
   /** Ratio of the two medians. */
   ratio: number
   runs: number
+  /** Operations measured in each run. */
+  messages: number
   /** What the ratio has to be, where anything is demanded. */
   aim?: string
   met?: boolean
@@ -45,25 +47,24 @@ function paced(job: Job, { divisor, maxSize, used }: Pace): Job {
   return { ...job, messages: share(job.messages), warmUp: share(job.warmUp), size: Math.min(job.size, maxSize), used }
 }
 
-/** Compares cases at one pace. A job that several cases share is measured once a run. */
+/** Measures cases against their baselines. A job that several cases share is measured once per run. */
 export class Comparison {
-  readonly #pace: Pace
   readonly #progress: (text: string) => void
   readonly #measured = new Map<string, Measurement>()
 
-  constructor(pace: Pace, progress: (text: string) => void) {
-    this.#pace = pace
+  constructor(progress: (text: string) => void) {
     this.#progress = progress
   }
 
-  /** Runs every contender of a case in turn, as often as the pace says, so that all see the same weather. */
-  async compare(it: Case): Promise<Row[]> {
-    const baselines = it.against.slice(0, this.#pace.baselines)
+  /** Interleaves the contenders and reverses their order in every other run, so that drift affects all alike. */
+  async compare(it: Case, pace: Pace): Promise<Row[]> {
+    const baselines = it.against.slice(0, pace.baselines)
     const jobs = [...baselines.map((against) => ('job' in against ? against.job : undefined)), it.ours]
     const measured: Measurement[][] = jobs.map(() => [])
-    for (let run = 1; run <= this.#pace.runs; run++) {
-      for (const [i, job] of jobs.entries()) {
-        if (job !== undefined) measured[i]!.push(await this.#measure(it, paced(job, this.#pace), run))
+    for (let run = 1; run <= pace.runs; run++) {
+      const order = [...jobs.entries()]
+      for (const [i, job] of run % 2 === 0 ? order.reverse() : order) {
+        if (job !== undefined) measured[i]!.push(await this.#measure(it, paced(job, pace), run))
       }
     }
     const ours = measured.at(-1)!
@@ -74,7 +75,7 @@ export class Comparison {
     const key = JSON.stringify([job, run])
     const known = this.#measured.get(key)
     if (known !== undefined) return known
-    this.#progress(`${it.name} ${job.contender} ${run}/${this.#pace.runs}`)
+    this.#progress(`${it.name} ${job.contender}, run ${run}`)
     const measurement = await it.measure(job)
     this.#measured.set(key, measurement)
     return measurement
@@ -86,7 +87,7 @@ function row(it: Case, against: Against, ours: Measurement[], theirs: Measuremen
     value: median(ours.map(figure)),
     baseline: theirs.length === 0 ? 0 : median(theirs.map(figure))
   })
-  const value = median(ours.map(it.value))
+  const value = (it.summarize ?? median)(ours.map(it.value))
   const extra = extraOf(ours)
   const baseline = 'limit' in against ? against.limit : median(theirs.map(it.value))
   const ratio = value / baseline
@@ -97,6 +98,7 @@ function row(it: Case, against: Against, ours: Measurement[], theirs: Measuremen
     baseline,
     ratio,
     runs: ours.length,
+    messages: ours[0]!.messages,
     ...aim(against, ratio),
     cpu: both(({ cpuSeconds, messages }) => (cpuSeconds / messages) * 100_000),
     peakMiB: both(({ peakMiB }) => peakMiB),

@@ -1,8 +1,22 @@
 import type { Row } from './compare.ts'
 
-const HEAD = ['case', 'unit', 'baseline', 'ours', 'ratio', 'aim', '', 'CPU s/100k', 'peak MiB', 'runs', 'also']
+const HEAD = [
+  'case',
+  'unit',
+  'baseline',
+  'mesh',
+  'ratio',
+  'goal',
+  '',
+  'CPU µs/op (mesh : baseline)',
+  'peak MiB',
+  'runs',
+  'details'
+]
+/** From seconds per 100,000 operations to µs per operation. */
+const TO_MICROSECONDS = 10
 
-function figure(value: number): string {
+export function figure(value: number): string {
   const digits = Math.abs(value) >= 100 ? 0 : Math.abs(value) >= 10 ? 1 : 2
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
 }
@@ -16,7 +30,7 @@ function cells(row: Row): string[] {
     figure(row.ratio),
     row.aim ?? '',
     row.met === undefined ? '' : row.met ? '✓' : '✗',
-    `${figure(row.cpu.value)} : ${figure(row.cpu.baseline)}`,
+    `${figure(row.cpu.value * TO_MICROSECONDS)} : ${figure(row.cpu.baseline * TO_MICROSECONDS)}`,
     `${figure(row.peakMiB.value)} : ${figure(row.peakMiB.baseline)}`,
     String(row.runs),
     Object.entries(row.extra ?? {})

@@ -28,7 +28,7 @@ export const flooded: Contender = {
       expect: async () => {
         attacker ??= await attack(job.flood!, receiver.address)
       },
-      sent: async () => ({ 's of the attacker': cpuSecondsOf(attacker!.pid!) }),
+      sent: async () => ({ 'attacker CPU s': cpuSecondsOf(attacker!.pid!) }),
       close: async () => {
         if (attacker?.connected) attacker.disconnect()
         await receiver.close()

@@ -6,6 +6,7 @@ import { match, resolve } from './curves.ts'
 import { gossip, gossipMap } from './gossip.ts'
 import { local, localRuled } from './local.ts'
 import { localRequests, localStream, pipeline } from './local-calls.ts'
+import { makespan, rollingRestart } from './pools.ts'
 import { lonePublish, publish } from './publish.ts'
 import { replayWindow } from './replay-window.ts'
 import { recovery, storing } from './store.ts'
@@ -20,6 +21,9 @@ const SOLOS: Partial<Record<Pattern, Solo>> = {
   'local-requests': localRequests,
   'local-stream': localStream,
   pipeline,
+  'pool-sends': makespan,
+  'pool-requests': makespan,
+  'rolling-restart': rollingRestart,
   resolve,
   match,
   store: storing,

@@ -70,8 +70,8 @@ class Spilling {
     await this.#all.promise
     return {
       [HEAP_HELD]: megabytes(after.heap - this.#before.heap),
-      'with garbage at most': megabytes(peak.heap - this.#before.heap),
-      'resident at most': megabytes(peak.resident - this.#before.resident),
+      'peak heap MB': megabytes(peak.heap - this.#before.heap),
+      'peak resident MB': megabytes(peak.resident - this.#before.resident),
       'spilled/s': this.#messages / spilling,
       'read/s': this.#messages / this.#seconds()
     }

@@ -43,7 +43,7 @@ export const compaction: Solo = async (job) => {
   )
   while ((await follower.calls.read(cluster.names[0]!, keyOf(0))) === undefined);
   const { seconds } = restart
-  extra['s with the start of the process'] = birth.seconds
+  extra['s including process startup'] = birth.seconds
   if (!(await follower.calls.isCompacted(cluster.names[0]!))) throw new Error(`a log of ${applied} is not compacted`)
   await cluster.settled()
   await writing.check()

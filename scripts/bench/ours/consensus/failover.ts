@@ -54,7 +54,7 @@ export const failover: Solo = async (job) => {
   await cluster.stop()
   const sorted = took.toSorted((a, b) => a - b)
   const p90 = sorted[Math.ceil(sorted.length * 0.9) - 1]!
-  const extra = { 'p90 ms': p90, 'median ms': sorted[sorted.length >> 1]!, 'most ms': sorted.at(-1)!, 'steal %': steal }
+  const extra = { 'p90 ms': p90, 'median ms': sorted[sorted.length >> 1]!, 'max ms': sorted.at(-1)!, 'steal %': steal }
   return { messages: job.messages, seconds, cpuSeconds, peakMiB, ...latency.percentiles(), extra }
 }
 

@@ -1,0 +1,91 @@
+/** The contents of the generated tables in docs/speed.md. */
+import type { Pace } from '../harness/compare.ts'
+
+/** `id` is `case/baseline`. `extras` names the additional figures of the case that the row shows. */
+export type TableRow = readonly [id: string, measured: string, baseline: string, extras?: readonly string[]]
+
+/** Keyed by the name in the page's `<!-- table NAME -->` marker. */
+export const TABLES: Readonly<Record<string, readonly TableRow[]>> = {
+  messages: [
+    ['one-way/plain', 'At-most-once messages', 'Plain libp2p'],
+    ['one-way/batched', 'At-most-once messages', 'Batched loop'],
+    ['acknowledged/batched', 'At-least-once messages', 'Batched loop with acknowledgements'],
+    ['requests/stream-per-request', 'Requests, 256 in flight', 'One libp2p stream per request'],
+    ['requests/batched', 'Requests, 256 in flight', 'Batched loop'],
+    ['batching/flushed', 'Effect of batching', 'A flush after each message'],
+    ['bulk-64KiB/batched', '64 KiB messages', 'Batched loop'],
+    ['causal/unordered', 'Causal order among ten nodes', 'No ordering']
+  ],
+  latency: [
+    ['lone-normal/plain', 'One acknowledged message on an idle link', 'Plain libp2p'],
+    ['echo-p50/plain', 'One request at a time, median', 'Plain libp2p'],
+    ['datagram-p50/plain', 'One real-time request at a time over UDP, median', 'Plain libp2p'],
+    ['control-64KiB/idle', 'A control request during bulk traffic', 'An idle link']
+  ],
+  pools: [
+    ['pool-makespan/shared-queue', 'Uneven jobs as messages', 'One shared queue'],
+    ['pool-makespan-requests/shared-queue', 'Uneven jobs as requests', 'One shared queue'],
+    ['rolling-restart/limit', 'Requests during a rolling restart', 'Target', ['failed calls', 'restarts']]
+  ],
+  local: [
+    ['local/structuredClone', 'Local messages', '`structuredClone` of the data'],
+    ['local-requests/local', 'Local requests', 'Local messages'],
+    ['local-stream/local', 'A local stream', 'Local messages'],
+    ['pipeline/local-requests', 'A pipeline of one stage', 'Local requests']
+  ],
+  transports: [
+    ['quic-one-way/quic-batched', 'At-most-once messages over QUIC', 'Batched loop over QUIC'],
+    ['http2-requests/bare-http2', 'JSON requests over HTTP/2, 32 in flight', 'A bare `node:http2` server'],
+    ['erlang-one-way/erlang-nodes', 'Messages to an Erlang process', 'Erlang to Erlang'],
+    ['erlang-calls/erlang-nodes', '`gen_server:call`, 256 in flight', 'Erlang to Erlang']
+  ],
+  topics: [
+    ['publish/gossipsub', 'Publications', 'gossipsub'],
+    ['gossip/gossipsub', 'Gossip messages', 'gossipsub']
+  ],
+  storage: [
+    ['durable/fdatasync-64', 'Durable messages', 'A file synced every 64 records'],
+    ['durable/fdatasync-1', 'Durable messages', 'A file synced after each record'],
+    ['durable-jetstream/jetstream', 'Durable messages', 'NATS JetStream'],
+    ['durable-lone/fdatasync-1', 'One durable message at a time', 'One `fdatasync`'],
+    ['exactly-once/durable', 'Exactly-once messages', 'Durable messages'],
+    ['exactly-once-mqtt/mqtt', 'Exactly-once messages', 'Mosquitto, QoS 2'],
+    ['recovery-100000/limit', 'Startup with undelivered messages', 'Target']
+  ],
+  consensus: [
+    ['consensus/fdatasync-by-three', 'Proposals', 'Three processes that sync each record, per process'],
+    ['consensus-etcd/etcd', 'Proposals', 'etcd'],
+    ['consensus-lone-etcd/etcd', 'One proposal at a time', 'etcd'],
+    ['consensus-reads-etcd/etcd', 'Linearizable reads', 'etcd'],
+    ['consensus-failover/1500-ms', 'From killing the leader to the next write', 'Target', ['median ms', 'max ms']]
+  ],
+  security: [
+    ['signed/unprotected', 'Signed messages', 'Link encryption only'],
+    ['authenticated/unprotected', 'Messages with HMAC-SHA-256', 'Link encryption only'],
+    ['encrypted/unprotected', 'End-to-end encrypted messages', 'Link encryption only'],
+    ['authority-decision/limit', 'CPU time of a repeated authorization, 1,000 rules', 'Target'],
+    ['authority-new-decision/limit', 'The same for a new target and type', 'Target']
+  ],
+  floods: [['flooded-by-connections/limit', 'A connection flood from 250 addresses', 'Target', ['CPU time ratio']]]
+}
+
+/** The rows of the formats table, by contender. */
+export const FORMATS: Readonly<Record<string, string>> = {
+  messagepack: 'MessagePack',
+  protobuf: 'Protobuf',
+  json: 'JSON',
+  'erlang-term': 'Erlang terms',
+  'messagepack+zstd': 'MessagePack, zstd',
+  'messagepack+brotli': 'MessagePack, Brotli',
+  'messagepack+gzip': 'MessagePack, gzip',
+  'protobuf+zstd': 'Protobuf, zstd',
+  'json+zstd': 'JSON, zstd'
+}
+
+/** `--quick` runs each case once at its full size, with these exceptions. */
+export const QUICK: Readonly<Record<string, Partial<Pace>>> = {
+  'one-way': { runs: 3 },
+  acknowledged: { runs: 3 },
+  requests: { runs: 3 },
+  'consensus-failover': { divisor: 10 }
+}
