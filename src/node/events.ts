@@ -5,6 +5,7 @@ import type { CausalEvent } from '../runtime/causality/driver.ts'
 import type { GossipEvent } from '../runtime/gossip/types.ts'
 import type { KeyEvent } from '../runtime/keys/events.ts'
 import type { LinkEvent } from '../runtime/links/table.ts'
+import type { DuplicateIdentityEvent } from '../runtime/membership/types.ts'
 import type { SequencerEvent } from '../runtime/ordering/sequencer.ts'
 import type { OverlayEvent } from '../runtime/overlay/types.ts'
 import type { Reachability } from '../runtime/ports.ts'
@@ -67,6 +68,7 @@ export type NodeEventBody =
   /** The event loop was blocked for longer than `failureTimeout`, so peers may have declared this node dead. */
   | { kind: 'event-loop-blocked'; blockedMs: number; failureTimeout: number }
   | SequenceResetEvent
+  | DuplicateIdentityEvent
   | LinkEvent
   | OverlayEvent
   /** Something went on without what it follows, of which nobody could say in time what became of it. */

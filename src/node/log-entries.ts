@@ -6,6 +6,7 @@ import type { NodeEvent } from './events.ts'
 const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'handler-failed': 'error',
   'event-loop-blocked': 'error',
+  'duplicate-identity': 'error',
   'filter-error': 'error',
   'pipeline-stopped': 'error',
   'storage-damaged': 'error',

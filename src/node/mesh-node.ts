@@ -65,6 +65,7 @@ export class MeshNode implements Node {
     this.#services = services
     this.#lifecycle = new Lifecycle(services)
     this.#libp2p = libp2p
+    services.membership.onDisplaced = () => void this.stop({ drain: false })
     const { peer } = services.host
     this.name = services.name
     this.peerId = peerIdFromString(peer)

@@ -78,12 +78,24 @@ async function run(
     cli.signal.addEventListener('abort', () => resolve(), { once: true })
   })
   const { names, running } = agents === undefined ? NO_AGENTS : await registerAgents(node, agents)
+  const displaced = displacement(node)
   await Promise.race([running, interrupted, new Promise((resolve) => setTimeout(resolve, PATIENCE).unref())])
   door.answer(node)
   announce(output, node, names)
-  await Promise.race([interrupted, running.then(() => interrupted)])
+  const error = await Promise.race([interrupted, running.then(() => interrupted), displaced])
+  if (error !== undefined) throw error
   output.note(`stopping: running handlers have up to ${drainTimeout / 1_000} s; a second signal stops at once`)
   await node.stop({ drain: true, timeout: drainTimeout })
+}
+
+/** Resolves once the node has stopped, with an error if it gave way to another copy with its identity. */
+async function displacement(node: Node): Promise<MeshError | undefined> {
+  let error: MeshError | undefined
+  for await (const event of node.events()) {
+    if (event.kind === 'duplicate-identity' && event.action === 'stopping')
+      error = new MeshError('ERR_IDENTITY', event.message)
+  }
+  return error
 }
 
 const NO_AGENTS = { names: [], running: Promise.resolve() }

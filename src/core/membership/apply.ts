@@ -45,14 +45,16 @@ function memberFor(view: View, item: DeltaItem, from: string): Known | undefined
   return member
 }
 
-/**
- * What others believe of us. A former life with a higher incarnation (its clock was ahead, and our own signature
- * proves it) makes us begin a new one above it; an accusation we refute.
- */
+/** Handles a claim about this node: outbids a record that another process signed, and refutes an accusation. */
 function applyToOurselves(view: View, item: DeltaItem): void {
   const { own } = view
-  if (item.incarnation > own.incarnation) {
-    if (item.record !== undefined) view.sink.push({ kind: 'sign', incarnation: item.incarnation + 1 })
+  const record = item.record?.record
+  const isLater = item.incarnation === own.incarnation && record !== undefined && record.expires > own.record.expires
+  if (item.incarnation > own.incarnation || isLater) {
+    if (record === undefined || view.leaving) return
+    const { incarnation, action } = view.conflict.outranked(record, view.now)
+    if (incarnation !== undefined) view.sink.push({ kind: 'sign', incarnation })
+    if (action !== undefined) view.sink.push({ kind: 'duplicate', action, addresses: record.addresses })
     return
   }
   if (view.leaving || item.state === 'alive' || !outranks(item, own)) return

@@ -34,6 +34,8 @@ export type MembershipEffect =
   | { kind: 'flush' }
   /** Sign our record for this incarnation and hand it in as `record`. */
   | { kind: 'sign'; incarnation: number }
+  /** Another process at these addresses runs with our identity. */
+  | { kind: 'duplicate'; action: 'continuing' | 'stopping'; addresses: readonly string[] }
   /** A member's addresses, for the address book. */
   | { kind: 'learn'; peer: string; addresses: readonly string[] }
   /** A PeerId that was learnt, or a multiaddr. */

@@ -166,6 +166,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     const newLife = signed.record.incarnation !== view.own.incarnation
     if (signed.record.incarnation < view.own.incarnation) return
     view.own.signed = signed
+    view.conflict.signed(signed.record, view.now)
     if (newLife) {
       view.own.refutation = 0
       for (const contact of view.contacts.values()) contact.sent = contact.acked = 0

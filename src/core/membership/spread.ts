@@ -84,6 +84,8 @@ export function onSummary(view: View, contact: Contact, hash: number): void {
 
 export function onDigest(view: View, contact: Contact, digest: Digest): void {
   const aboutUs = digest.items.find((item) => item.peer === view.own.peer)
+  const incarnation = aboutUs === undefined || view.leaving ? undefined : view.conflict.mentioned(aboutUs, view.now)
+  if (incarnation !== undefined) view.sink.push({ kind: 'sign', incarnation })
   if (digest.complete || aboutUs !== undefined) {
     contact.declined = aboutUs === undefined && digest.closed
     contact.acked = aboutUs === undefined ? 0 : believable(view, aboutUs)

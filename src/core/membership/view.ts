@@ -4,6 +4,7 @@ import { tierOf } from '../routing/topology.ts'
 import { isLive } from './claim.ts'
 import { Contact } from './contact.ts'
 import type { MembershipEffect } from './effects.ts'
+import { IdentityConflict } from './identity-conflict.ts'
 import { Known } from './known.ts'
 import type { MembershipOptions } from './options.ts'
 import type { MembershipEvent } from './types.ts'
@@ -31,6 +32,7 @@ export class View {
   readonly random: Random
   readonly known = new Map<string, Known>()
   readonly contacts = new Map<string, Contact>()
+  readonly conflict = new IdentityConflict()
   readonly news = new Map<string, News>()
   /** Somebody may be missing: the view was full once, and who finds it full tells it of nobody but himself. */
   partial = false

@@ -14,6 +14,7 @@ export function createView({ config, world, emit }: Ground, links: LinkTable, na
     links,
     clock,
     dice,
+    emit,
     self: { name, region, zone },
     report: (error) => emit({ kind: 'bootstrap-failed', code: error.code, message: error.message }),
     options: {

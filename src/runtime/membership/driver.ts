@@ -18,6 +18,7 @@ const LEAVE_TIMEOUT = 500
 
 /** The one switch from the machine's effects to deeds. */
 export class Driver implements MembershipDriver {
+  onDisplaced: () => void = () => {}
   readonly #init: MembershipInit
   readonly #machine: MembershipMachine
   readonly #links: OverlayLinks
@@ -34,6 +35,8 @@ export class Driver implements MembershipDriver {
   #announced = 0
   /** Monotonic ms. */
   #stoppedAt = 0
+  /** The latest change of incarnation. */
+  #signing: Promise<void> = Promise.resolve()
   #ticker: Timer | undefined
 
   constructor(init: MembershipInit) {
@@ -182,7 +185,10 @@ export class Driver implements MembershipDriver {
         this.#look()
         break
       case 'sign':
-        this.#signer.sign(this.#machine.self, effect.incarnation).catch(() => {})
+        this.#signing = this.#signer.sign(this.#machine.self, effect.incarnation).catch(() => {})
+        break
+      case 'duplicate':
+        this.#duplicate(effect)
         break
       case 'learn':
         this.#init.host.learn(effect.peer, effect.addresses)
@@ -197,6 +203,19 @@ export class Driver implements MembershipDriver {
         void this.#hangUp(effect.peer)
         break
     }
+  }
+
+  #duplicate({ action, addresses }: Extract<MembershipEffect, { kind: 'duplicate' }>): void {
+    const message =
+      `Another running node has this node's identity. This copy is ${action}. ` +
+      'Give each node its own data folder, and start new nodes with an empty one.'
+    this.#init.emit?.({ kind: 'duplicate-identity', peer: this.self.peer, addresses, action, message })
+    if (action === 'continuing') return
+    // The last record tells the other copy, so it has to be sent first.
+    void this.#signing.then(() => {
+      this.#handle({ kind: 'flush' })
+      this.onDisplaced()
+    })
   }
 
   /** The version is computed once for all who wait: ten thousand agents may register at once. */

@@ -30,6 +30,8 @@ export class OverlayLinks implements LinkHandler {
   readonly #inbox: Inbox
   /** Connected peers that do not speak it. */
   readonly #foreign = new Set<string>()
+  /** The open links that each peer has sent on. */
+  readonly #inbound = new Map<string, Set<Link>>()
 
   /** `members`: how many the view takes. */
   constructor(
@@ -68,16 +70,25 @@ export class OverlayLinks implements LinkHandler {
     for (const peer of to) {
       if (!this.#host.isConnected(peer)) continue
       try {
-        this.#links.to(peer, OVERLAY_PROTOCOL, 'control').send(kind, body, isCounted(message))
+        for (const link of this.#linksTo(peer)) link.send(kind, body, isCounted(message))
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
       }
     }
   }
 
+  /** Several inbound links may come from several processes with one identity. Our own link would reach only one. */
+  #linksTo(peer: string): Iterable<Link> {
+    const inbound = this.#inbound.get(peer)
+    return inbound !== undefined && inbound.size > 1 ? inbound : [this.#links.to(peer, OVERLAY_PROTOCOL, 'control')]
+  }
+
   frame(link: Link, kind: number, body: Uint8Array): void {
     const message = decodeMessage(kind, body)
     if (!this.#listener.isRunning()) return
+    if (link.direction === 'inbound' && !link.closed) {
+      this.#inbound.set(link.peer, (this.#inbound.get(link.peer) ?? new Set<Link>()).add(link))
+    }
     this.#listener.heard(link.peer)
     this.#inbox.push(link, message, body.byteLength)
   }
@@ -87,7 +98,10 @@ export class OverlayLinks implements LinkHandler {
     if (this.#listener.isRunning() && this.#host.isConnected(from)) this.#listener.receive(from, message)
   }
 
-  closed({ peer }: Link, error: Error | undefined): void {
+  closed(link: Link, error: Error | undefined): void {
+    const { peer } = link
+    const inbound = this.#inbound.get(peer)
+    if (inbound?.delete(link) && inbound.size === 0) this.#inbound.delete(peer)
     if (!(error instanceof MeshError) || error.code !== 'ERR_UNSUPPORTED') return
     this.#foreign.add(peer)
     this.#listener.foreign(peer)

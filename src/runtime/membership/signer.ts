@@ -1,6 +1,7 @@
 import { MAX_ADDRESSES } from '../../../protocols/overlay/constants.ts'
 import type { OverlayRecord, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import { signRecord } from '../../../protocols/overlay/record.ts'
+import { fingerprint } from '../../core/fingerprint.ts'
 import type { Clock, Host, Timer } from '../ports.ts'
 
 /** Signs our record, and signs it again at half of its life and when the addresses have changed. */
@@ -23,8 +24,10 @@ export class Signer {
   /** Every record expires later than the one before, whatever the wall clock does: the later counts. */
   async sign(former: OverlayRecord, incarnation: number): Promise<void> {
     this.#stopped = false
-    const expires = Math.max(former.expires + 1, Math.floor(this.#clock.now() + this.#lifetime))
     const addresses = this.#host.addresses().slice(0, MAX_ADDRESSES)
+    // Digests tell records apart by expiry, so two processes that sign at the same wall-clock time must differ in it.
+    const jitter = fingerprint(`${addresses} ${this.#clock.monotonic()}`) % Math.ceil(this.#lifetime / 1_000)
+    const expires = Math.max(former.expires + 1, Math.floor(this.#clock.now() + this.#lifetime) + jitter)
     const record = { ...former, addresses, incarnation, expires }
     this.#record = record
     const signed = await signRecord(record, (bytes) => this.#host.sign(bytes))

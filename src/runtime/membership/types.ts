@@ -39,6 +39,18 @@ export interface MembershipDriverOptions extends Partial<MembershipOptions> {
   leaveTimeout?: number
 }
 
+/** Another running node has this node's identity, usually because a data folder was copied. */
+export interface DuplicateIdentityEvent {
+  kind: 'duplicate-identity'
+  /** The shared PeerId. */
+  peer: string
+  /** Where the other copy listens. */
+  addresses: readonly string[]
+  /** What this copy does. */
+  action: 'continuing' | 'stopping'
+  message: string
+}
+
 export interface MembershipInit {
   host: Host
   links: Links
@@ -48,10 +60,13 @@ export interface MembershipInit {
   options?: MembershipDriverOptions
   /** Told what failed and will be tried again: `ERR_BOOTSTRAP`, one for each attempt. Must not throw. */
   report?: (error: MeshError) => void
+  emit?: (event: DuplicateIdentityEvent) => void
 }
 
 /** The membership as the node's assembly holds it: its doors to the world besides what the floors above may ask. */
 export interface MembershipDriver extends Membership {
+  /** Called when the node must stop because another copy keeps its identity. */
+  onDisplaced: () => void
   /** Signs our record and begins to join. The host listens already. */
   start(): Promise<void>
   /** Says farewell (bounded by `leaveTimeout`) and stops. Waits in `announced` and `joined` reject with `ERR_STOPPED`. */
