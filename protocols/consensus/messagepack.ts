@@ -1,6 +1,8 @@
 /** Bytes of a text whose length is in its first byte. */
 const SHORT_TEXT = 31
 
+const DOUBLE = new DataView(new ArrayBuffer(8))
+
 /** Of ASCII, and so short that its length is in its first byte. */
 export function isShort(text: string): boolean {
   if (text.length > SHORT_TEXT) return false
@@ -100,13 +102,22 @@ export class Reader {
     return token === 0xdc ? this.#number(2) : Number.POSITIVE_INFINITY
   }
 
-  /** -1 where it is none, or one that a double holds. */
+  /** A non-negative safe integer, or -1 for any other value. */
   whole(): number {
     const token = this.byte() ?? 0xff
     if (token < 0x80) return token
+    if (token === 0xcb) return this.#largeWhole()
     const number =
       token === 0xcc ? this.#number(1) : token === 0xcd ? this.#number(2) : token === 0xce ? this.#number(4) : -1
     return number >= 0 ? number : -1
+  }
+
+  /** Numbers from 2^32 on are written as doubles. All indexes and terms of a recovered group are that large. */
+  #largeWhole(): number {
+    if (this.#at + 8 > this.#bytes.length) return -1
+    for (let i = 0; i < 8; i++) DOUBLE.setUint8(i, this.#bytes[this.#at++]!)
+    const value = DOUBLE.getFloat64(0)
+    return Number.isSafeInteger(value) && value >= 2 ** 32 ? value : -1
   }
 
   nil(): boolean {

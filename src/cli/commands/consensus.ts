@@ -4,6 +4,7 @@ import type { Cli, Register } from '../cli.ts'
 import { withSession } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
+import { consensusRecover } from './consensus-recover.ts'
 
 type Flags = SessionFlags & { json?: boolean; to?: string }
 
@@ -43,6 +44,7 @@ export const consensus: Register = (program, cli) => {
     const taken = (await call('snapshot')) as { group: string; index: number; term: number }
     return [taken, `${taken.group}: all up to ${taken.index} of term ${taken.term}`]
   })
+  consensusRecover(group, cli)
 }
 
 function action(cli: Cli, command: Command, ask: (call: (name: string) => Promise<unknown>) => Promise<Printed>): void {
@@ -62,8 +64,8 @@ function action(cli: Cli, command: Command, ask: (call: (name: string) => Promis
 const STATUS = ['GROUP', 'ROLE', 'TERM', 'LEADER', 'COMMIT', 'APPLIED', 'VOTERS']
 const MEMBERS = ['GROUP', 'PEER', 'PART', 'STATE', 'LOG']
 
-function statusRow({ group, role, term, leader, commit, applied, voters, ended }: PrintedStatus): string[] {
-  const part = ended == null ? role : `${role}, since ${ended.code}`
+function statusRow({ group, role, term, leader, commit, applied, voters, ended, recovery }: PrintedStatus): string[] {
+  const part = [role, recovery, ended && `since ${ended.code}`].filter(Boolean).join(', ')
   return [group, part, text(term), leader ?? '-', text(commit), text(applied), text(voters.length)]
 }
 

@@ -16,6 +16,8 @@ export function beat(state: State): void {
 export function onHeartbeat(state: State, { from, commit, round }: MessageOf<'heartbeat'>): void {
   const { last } = state.log
   if (commit > last) throw new RangeError(`entry ${commit} is committed, and was here; the log ends with ${last}`)
-  state.commit = Math.max(state.commit, commit)
+  // A log that went back in time may hold entries that this leader has since replaced. Only an entry of the current term
+  // proves that the log matches. Until there is one, appends carry the commit index.
+  if (state.log.lastTerm === state.term) state.commit = Math.max(state.commit, commit)
   state.send(from, { kind: 'heartbeat-reply', round })
 }

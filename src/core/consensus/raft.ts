@@ -17,7 +17,7 @@ import type { RaftOptions } from './options.ts'
 import { knowsCommit, readIndex } from './read-index.ts'
 import { Outlet, type Ready } from './ready.ts'
 import { append, broadcast, onAppend } from './replication.ts'
-import { onSnapshot, onSnapshotReply, onSnapshotStatus } from './snapshot.ts'
+import { install, onSnapshot, onSnapshotReply, onSnapshotStatus } from './snapshot.ts'
 import { type Start, State } from './state.ts'
 import { transferTo } from './transfer.ts'
 import type { EntryContent, HardState, Message, Role, Snapshot, SnapshotMeta } from './types.ts'
@@ -39,6 +39,13 @@ export type RaftInput =
   | { kind: 'persisted'; number: number }
   | { kind: 'applied'; index: number }
   | { kind: 'campaign' }
+  /** While it abstains, the replica neither leads nor campaigns. */
+  | { kind: 'abstain'; abstains: boolean }
+  /** Replaces the log with the first snapshot of a new epoch. */
+  | { kind: 'start-epoch'; snapshot: Snapshot }
+
+/** A live view of the state, for reading only. */
+export type RaftView = Readonly<Pick<State, 'id' | 'role' | 'term' | 'commit' | 'applied' | 'log' | 'configuration'>>
 
 export type Refusal = 'not-leader' | 'transferring' | 'changing' | 'invalid'
 
@@ -130,6 +137,14 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
       case 'campaign':
         campaign(state)
         break
+      case 'abstain':
+        state.abstains = input.abstains
+        if (input.abstains) state.becomeFollower(state.term, undefined)
+        break
+      case 'start-epoch':
+        state.becomeFollower(input.snapshot.term, undefined)
+        install(state, input.snapshot)
+        break
     }
   }
 
@@ -153,6 +168,10 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
   knows(peer: string): boolean {
     const { log, commit } = this.#state
     return log.configurations.knows(peer, commit)
+  }
+
+  get view(): RaftView {
+    return this.#state
   }
 
   status(): Status {

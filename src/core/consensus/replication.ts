@@ -49,6 +49,7 @@ function sendAppend(state: State, to: string, progress: Progress, must: boolean)
 export function onAppend(state: State, message: MessageOf<'append'>): void {
   const { log } = state
   const { from, prevIndex, prevTerm, entries } = message
+  if (prevIndex <= state.commit) checkCommitted(state, message)
   if (prevIndex < state.commit) {
     // What is committed agrees with any leader (thesis 3.6.3), whether it is still there or not.
     state.send(from, { kind: 'append-reply', index: state.commit, rejected: undefined })
@@ -62,4 +63,17 @@ export function onAppend(state: State, message: MessageOf<'append'>): void {
   const last = prevIndex + entries.length
   state.commit = Math.max(state.commit, Math.min(message.commit, last))
   state.send(from, { kind: 'append-reply', index: last, rejected: undefined })
+}
+
+/** Throws if the leader contradicts a committed entry, which means that voters who elected it had lost data. */
+function checkCommitted({ log, commit }: State, { prevIndex, prevTerm, entries }: MessageOf<'append'>): void {
+  const overlap = Math.min(entries.length, commit - prevIndex)
+  const index = prevIndex + overlap
+  const term = overlap === 0 ? prevTerm : entries[overlap - 1]!.term
+  const own = log.term(index)
+  if (own === undefined ? term <= log.snapshot.term : term === own) return
+  throw new RangeError(
+    `The leader lacks committed entry ${index}, so other voters run on older copies of their data. ` +
+      'Stop all members and run "phoenix consensus recover" on the node whose data you want to keep.'
+  )
 }

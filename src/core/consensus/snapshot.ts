@@ -74,7 +74,7 @@ export function onSnapshot(state: State, message: MessageOf<'snapshot'>): void {
 }
 
 /** A log that has the snapshot's last entry only learns that it is committed (thesis, figure 5.3, step 6). */
-function install(state: State, snapshot: Snapshot): void {
+export function install(state: State, snapshot: Snapshot): void {
   state.commit = snapshot.index
   if (state.log.matches(snapshot.index, snapshot.term)) return
   state.log.restore(snapshot)

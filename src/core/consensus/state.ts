@@ -66,6 +66,8 @@ export class State {
   awaited = { index: 0, ticks: 0 }
   /** An election by force may be under way in this term: no lease holds any more. */
   forced = false
+  /** The replica is restored or fenced, and must not campaign. */
+  abstains = false
   incoming: Incoming | undefined
   /** What has taken the log's place and is not yet given to the disk. */
   installed: Snapshot | undefined
@@ -98,7 +100,7 @@ export class State {
 
   /** Whether its vote could count: whoever may not stand for election waits for a leader. */
   get electable(): boolean {
-    return this.log.configurations.mayVote(this.id, this.commit)
+    return !this.abstains && this.log.configurations.mayVote(this.id, this.commit)
   }
 
   /** The entry up to which a quorum has the log on disk. */

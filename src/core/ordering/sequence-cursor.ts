@@ -56,7 +56,11 @@ export class SequenceCursor {
   skip(index: number, last: Iterable<LastOf>): Missing[] {
     const missing: Missing[] = []
     for (const { key: sequence, number, index: at } of last) {
-      if (at < this.next) continue
+      if (at < this.next) {
+        // Nothing was missed, but the numbers jump when a group is recovered.
+        if (this.#last.has(sequence)) this.#note(sequence, number)
+        continue
+      }
       const known = this.#last.get(sequence)
       this.#note(sequence, number)
       const from = known === undefined ? undefined : known + 1

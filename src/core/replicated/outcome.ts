@@ -37,10 +37,15 @@ export function keep(outcome: Outcome): Kept {
     case 'number':
       return outcome
     case 'string':
-      return outcome.value.isWellFormed() ? outcome : pack(outcome.value)
+      return outcome.value.isWellFormed() ? outcome : packOwned(outcome.value)
     default:
-      return pack(outcome.value)
+      return packOwned(outcome.value)
   }
+}
+
+/** An idle session keeps its outcomes indefinitely, so they must not be views of the encoder's shared buffer. */
+function packOwned(value: unknown): Uint8Array {
+  return new Uint8Array(pack(value))
 }
 
 export function recall(kept: Kept): Outcome {

@@ -2,6 +2,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { type Command, decodeCommand } from './command.ts'
 import { malformed } from './malformed.ts'
 import { failure, type Kept, keep, recall, success } from './outcome.ts'
+import { Sequences } from './sequences.ts'
 import { SESSION_WINDOW, type Session } from './session.ts'
 import { Sessions } from './sessions.ts'
 import { framesOf, join, type PartState, statesOf } from './snapshot.ts'
@@ -64,6 +65,11 @@ export class ReplicatedState {
     const states: PartState[] = [[SESSIONS, this.#sessions.toData()]]
     for (const [name, machine] of this.#parts) states.push([name, machine.snapshot()])
     return framesOf(states)
+  }
+
+  /** Moves sequence numbers past those of lost entries. All other counters are log indexes and need no change. */
+  startEpoch(epoch: number): void {
+    for (const part of this.#parts.values()) if (part instanceof Sequences) part.skipTo(epoch)
   }
 
   /** All of it at once. */

@@ -48,6 +48,14 @@ export class Sequences implements StateMachine {
     return last === undefined && number > 1 ? { first: number } : number
   }
 
+  /** Continues every sequence, known or not, above `floor`. */
+  skipTo(floor: number): void {
+    this.#floor = this.#highest = floor
+    for (const keys of [this.#older, this.#younger]) {
+      for (const [key, { index }] of keys) keys.set(key, { number: floor, index })
+    }
+  }
+
   #lastOf(key: string): Last | undefined {
     return this.#younger.get(key) ?? this.#older.get(key)
   }

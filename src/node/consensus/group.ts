@@ -145,6 +145,11 @@ abstract class Group implements ConsensusGroup {
   }
 
   status(): ConsensusStatus {
+    const { recovery } = this.parts.client
+    return { ...this.#raftStatus(), ...(recovery && { recovery }) }
+  }
+
+  #raftStatus(): ConsensusStatus {
     const { replica, client } = this.parts
     if (!client.isMember) {
       const { term, leader, seen } = client

@@ -81,7 +81,8 @@ export class ConsensusGroups implements OrderingGroups {
     this.#parts = parts
     const { self, clock, dice, links, membership, maxFrame, store, marks, emit, admits, refusal } = parts
     const random = (): number => dice.random()
-    this.#replicas = new Replicas({ self, clock, random, links, store, marks, maxFrame, emit, admits })
+    const isAlive = (peer: string): boolean => membership.member(peer) !== undefined
+    this.#replicas = new Replicas({ self, clock, random, links, store, marks, maxFrame, emit, admits, isAlive })
     const claimants = (group: string): string[] => claimantsOf(group, membership).filter((peer) => admits(peer, group))
     this.#driver = new ConsensusDriver({ self, clock, dice, links, membership, claimants, refusal })
   }

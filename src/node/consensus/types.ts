@@ -132,6 +132,11 @@ export interface ConsensusStatus {
    * what it holds cannot be trusted (`ERR_CORRUPT`). Undefined while it does, or is no member.
    */
   readonly ended: { readonly code: string; readonly message: string } | undefined
+  /**
+   * Present while this node may not vote. `'restored'`: its data is an older copy and it has not caught up yet.
+   * `'fenced'`: the group was recovered on another node, and `changeVoters` has not added this one again.
+   */
+  readonly recovery?: 'restored' | 'fenced'
   /** A leader's: how far the others are. */
   readonly progress: readonly { readonly peer: string; readonly state: string; readonly match: number }[]
 }

@@ -1,10 +1,11 @@
 import type { MeshError } from '../../../protocols/errors.ts'
-import { Raft, type RaftEffect, type RaftInput, type Status } from '../../core/consensus/raft.ts'
+import { nextEpoch } from '../../core/consensus/epoch.ts'
+import { Raft, type RaftEffect, type RaftInput, type RaftView, type Status } from '../../core/consensus/raft.ts'
 import type { Ready } from '../../core/consensus/ready.ts'
-import type { Entry, Message, Role, Snapshot } from '../../core/consensus/types.ts'
+import type { Configuration, Entry, Message, Role, Snapshot } from '../../core/consensus/types.ts'
 import type { Random, Sink } from '../../core/machine.ts'
 import { attemptAll } from '../attempt-all.ts'
-import type { Clock } from '../ports.ts'
+import type { Clock, Timer } from '../ports.ts'
 import { Applier } from './applier.ts'
 import { Changes } from './changes.ts'
 import { CommitNotices } from './commit-notices.ts'
@@ -31,6 +32,9 @@ export interface EngineParts {
 /** Ticks between two looks at whether the disk's last record has a witness. A guess: a second. */
 const WITNESS_TICKS = 10
 
+/** A commit index that no write has carried for this long is written by itself. */
+const SAVE_COMMIT_MS = 20
+
 const IGNORE: Sink<RaftEffect> = { push() {} }
 
 /** The driver of `Raft`, whose docstring says what a driver owes it: what goes in, and what becomes of what comes out. */
@@ -55,6 +59,9 @@ export class Engine {
   #gathering = false
   #changed = false
   #ticks = 0
+  #saveTimer: Timer | undefined
+  /** The state machine is ahead of the commit index, so no ordinary snapshot may be taken. */
+  #startingEpoch = false
 
   /** Throws `ERR_CORRUPT` where the state machine cannot be restored. */
   constructor(parts: EngineParts) {
@@ -73,18 +80,19 @@ export class Engine {
       send: parts.send,
       installed: (installed) => this.#installed(installed),
       persisted: (number) => this.input({ kind: 'persisted', number }),
-      failed: (error) => this.#fail(error)
+      failed: (error) => this.fail(error)
     })
     this.snapshots = new Snapshots({
       ...{ clock, store, state, options, snapshot, history: this.applier.history },
       describe: (index) => {
+        if (this.#startingEpoch) return undefined
         // It may not have been told yet.
         this.#tellApplied()
         return this.#raft.describe(index)
       },
       compact: (index, taken) => this.input({ kind: 'compact', index, snapshot: taken }),
       checkAlive: () => this.checkAlive(),
-      failed: (error) => this.#fail(error),
+      failed: (error) => this.fail(error),
       refused: (error) => {
         const { code, message } = failureOf(error, group)
         if (this.ended === undefined) parts.report({ kind: 'snapshot-failed', group, code, message })
@@ -109,13 +117,46 @@ export class Engine {
     return this.#raft.status()
   }
 
+  get view(): RaftView {
+    return this.#raft.view
+  }
+
+  /** Stops or resumes leading and campaigning. */
+  abstain(abstains: boolean): void {
+    this.#changed = true
+    this.input({ kind: 'abstain', abstains })
+  }
+
+  /**
+   * Applies the whole log, committed or not, and replaces it with the snapshot of a new epoch above `previous`. Resolves
+   * with the epoch once that is on disk; the replica then still abstains. The caller must withhold messages meanwhile.
+   */
+  async startEpoch(configuration: Configuration, previous: number): Promise<number> {
+    const { clock, state } = this.#parts
+    this.#startingEpoch = true
+    this.abstain(true)
+    // Stepping down rejects pending proposals. They must not be acknowledged by the entries applied below.
+    await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+    this.checkAlive()
+    const { log, term } = this.view
+    const epoch = nextEpoch(Math.max(log.last, term, previous), clock.now())
+    this.applier.apply(log.slice(this.applier.index + 1, log.last, Infinity))
+    state.startEpoch?.(epoch)
+    const data = await this.snapshots.capture()
+    this.input({ kind: 'start-epoch', snapshot: { index: epoch, term: epoch, configuration, data } })
+    this.checkAlive()
+    await this.applier.waiters.wait(epoch, {})
+    this.#startingEpoch = false
+    return epoch
+  }
+
   input(input: RaftInput, sink = IGNORE): void {
     if (this.ended !== undefined) return
     try {
       this.#raft.handle(input, this.#parts.clock.monotonic(), sink)
     } catch (error) {
       // One of its promises would be broken: whatever the reason, what it holds cannot be trusted.
-      this.#fail(error)
+      this.fail(error)
     }
     this.#carryOutSoon()
   }
@@ -179,7 +220,7 @@ export class Engine {
         this.#carry(ready)
       }
     } catch (error) {
-      this.#fail(error)
+      this.fail(error)
     }
     this.#carrying = false
     if (this.ended === undefined) this.changes.look(() => this.status)
@@ -191,6 +232,7 @@ export class Engine {
     if (write !== undefined && (this.changes.written(write.entries) || write.snapshot !== undefined))
       this.#changed = true
     if (write !== undefined || afterPersist.length > 0) this.#persistence.add(write, afterPersist)
+    if (write?.sync === false) this.#saveCommitSoon()
     for (const message of atOnce) {
       if (message.kind === 'append') this.#notices.outdate(message.to)
       this.#parts.send(message)
@@ -202,6 +244,17 @@ export class Engine {
     for (const context of abandonedReads) this.reads.refused(context, this.notLeader())
     if (reads.length + abandonedReads.length > 0) this.#askReads()
     if (soft !== undefined) this.#softChange(soft)
+  }
+
+  /** A busy group carries the commit index in its log writes, so this syncs only after the last write of a burst. */
+  #saveCommitSoon(): void {
+    const commit = this.#persistence.unsavedCommit
+    if (commit === undefined || this.ended !== undefined) return
+    this.#saveTimer ??= this.#parts.clock.after(SAVE_COMMIT_MS, () => {
+      this.#saveTimer = undefined
+      if (this.#persistence.unsavedCommit === commit) this.#persistence.saveCommit()
+      else this.#saveCommitSoon()
+    })
   }
 
   #softChange({ role, leader }: { role: Role; leader: string | undefined }): void {
@@ -238,7 +291,7 @@ export class Engine {
     try {
       this.applier.restore(snapshot)
     } catch (error) {
-      this.#fail(error)
+      this.fail(error)
       return
     }
     this.snapshots.installed(snapshot)
@@ -249,17 +302,23 @@ export class Engine {
   // ---- ending ------------------------------------------------------------------------------------------------------
 
   /** It must not go on as though nothing had happened: it steps out, and the others go on without it. */
-  #fail(cause: unknown): void {
+  fail(cause: unknown): void {
     if (this.ended !== undefined) return
     const { group, report } = this.#parts
     const error = failureOf(cause, group)
-    this.end(error)
+    this.#end(error)
     report({ kind: 'consensus-failed', group, code: error.code, message: error.message })
   }
 
-  end(error: MeshError): void {
+  stop(reason: MeshError): void {
+    this.#persistence.saveCommit()
+    this.#end(reason)
+  }
+
+  #end(error: MeshError): void {
     if (this.ended !== undefined) return
     this.ended = error
+    this.#saveTimer?.cancel()
     this.#persistence.stop()
     this.#notices.stop()
     this.proposals.refused(error)

@@ -1,12 +1,9 @@
 import { createHash } from 'node:crypto'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Disk } from '../ports.ts'
-import { storageError } from '../storage/failure.ts'
 import type { Store } from '../storage/types.ts'
+import { readMark, writeMark } from './marks.ts'
 import { corrupt } from './records.ts'
-
-/** Bytes of a mark at most: a number and the group's name. */
-const MAX_BYTES = 4_096
 
 /**
  * How often this host has taken up a group. It stands in the store and, a moment later, in a mark beside it, so a store
@@ -49,7 +46,7 @@ export class Generation {
     if (this.#marks === undefined) return
     const next = (await this.#stored()) + 1
     await this.#store.write([{ key: this.#key, value: Buffer.from(String(next)) }])
-    await this.#mark(this.#marks, next)
+    await writeMark(this.#marks, this.#file, `${next} ${this.#group}\n`)
   }
 
   async #stored(): Promise<number> {
@@ -58,37 +55,7 @@ export class Generation {
   }
 
   async #marked(marks: Disk): Promise<number> {
-    try {
-      // To open a file makes it.
-      if (!(await marks.list()).includes(this.#file)) return 0
-      const file = await marks.open(this.#file)
-      try {
-        return numberOf(Buffer.from(await file.read(0, MAX_BYTES)).toString())
-      } finally {
-        await file.close()
-      }
-    } catch (cause) {
-      throw storageError(`the mark of the group ${this.#group} cannot be read`, cause)
-    }
-  }
-
-  async #mark(marks: Disk, number: number): Promise<void> {
-    const aside = `${this.#file}.new`
-    try {
-      const file = await marks.open(aside)
-      try {
-        await file.truncate(0)
-        // The name is for people.
-        await file.write(Buffer.from(`${number} ${this.#group}\n`), 0)
-        await file.sync()
-      } finally {
-        await file.close()
-      }
-      await marks.rename(aside, this.#file)
-      await marks.sync()
-    } catch (cause) {
-      throw storageError(`the mark of the group ${this.#group} cannot be written`, cause)
-    }
+    return numberOf((await readMark(marks, this.#file)) ?? '0')
   }
 }
 

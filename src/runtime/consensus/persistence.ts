@@ -1,5 +1,5 @@
 import type { Write } from '../../core/consensus/ready.ts'
-import type { Message, Snapshot } from '../../core/consensus/types.ts'
+import type { HardState, Message, Snapshot } from '../../core/consensus/types.ts'
 import type { RaftStore } from './raft-store.ts'
 
 interface Pending {
@@ -24,6 +24,8 @@ export class Persistence {
   readonly #parts: PersistenceParts
   #pending: Pending[] = []
   #over = false
+  /** A commit index that the disk has not been given yet. */
+  #unsaved: HardState | undefined
 
   constructor(parts: PersistenceParts) {
     this.#parts = parts
@@ -39,12 +41,14 @@ export class Persistence {
     const pending = { number: write?.number, messages, snapshot: write?.snapshot, made }
     this.#pending.push(pending)
     if (made) {
-      // Of a write that need not be synced the disk is told nothing: it knows how far the log is committed from the next
-      // one, or from the leader. A record that may be lost unnoticed would leave a gap among those that may not.
+      // A new commit index needs no sync of its own. It goes with the next write, or with `saveCommit`.
+      this.#unsaved = write?.hardState ?? this.#unsaved
       this.#settle()
       return
     }
-    this.#parts.store.write(write).then(
+    const hardState = write.hardState ?? this.#unsaved
+    this.#unsaved = undefined
+    this.#parts.store.write({ ...write, hardState }).then(
       () => {
         pending.made = true
         this.#settle()
@@ -54,6 +58,20 @@ export class Persistence {
         if (!this.#over) this.#parts.failed(error)
       }
     )
+  }
+
+  get unsavedCommit(): number | undefined {
+    return this.#unsaved?.commit
+  }
+
+  /** Writes the commit index, so that a restarted replica can apply its log without a leader. */
+  saveCommit(): void {
+    const hardState = this.#unsaved
+    if (this.#over || hardState === undefined) return
+    this.#unsaved = undefined
+    this.#parts.store.write({ hardState, snapshot: undefined, entries: [] }).catch((error) => {
+      if (!this.#over) this.#parts.failed(error)
+    })
   }
 
   stop(): void {

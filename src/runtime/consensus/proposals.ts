@@ -1,4 +1,5 @@
 import { MeshError } from '../../../protocols/errors.ts'
+import { join } from '../../core/replicated/snapshot.ts'
 import type { Committed, Outcome } from './types.ts'
 
 interface Proposal extends PromiseWithResolvers<Committed> {
@@ -41,9 +42,17 @@ export class Proposals {
     return proposal.promise
   }
 
-  /** What the turn has gathered. It is `accepted` or `refused` next. */
+  /**
+   * The commands of this turn, to be `accepted` or `refused` next. They are copied into one exact buffer, because the log
+   * keeps them and the originals are views of frames or encoder buffers.
+   */
   get gathered(): Uint8Array[] {
-    return this.#gathered.map(({ data }) => data)
+    if (this.#gathered.length === 0) return []
+    const commands = this.#gathered.map(({ data }) => data)
+    const batch = join(commands)
+    if (commands.length === 1) return [batch]
+    let end = 0
+    return commands.map(({ length }) => batch.subarray(end, (end += length)))
   }
 
   /** The first of what was gathered stands at `index`. */

@@ -1,7 +1,16 @@
-import type { Write } from '../../core/consensus/ready.ts'
+import type { Write as RaftWrite } from '../../core/consensus/ready.ts'
 import type { HardState, Snapshot } from '../../core/consensus/types.ts'
 import type { Change, Store } from '../storage/types.ts'
-import { type Base, encodeBase, encodeLogRecord, encodeWitness } from './records.ts'
+import {
+  type Base,
+  encodeBase,
+  encodeLogRecord,
+  encodeRecovery,
+  encodeWitness,
+  type RecoveryRecord
+} from './records.ts'
+
+type Write = Pick<RaftWrite, 'hardState' | 'snapshot' | 'entries'>
 
 /** Bytes of a value that holds a part of a snapshot: one record of the store is not to become large. A guess. */
 const PART_BYTES = 1_048_576
@@ -35,6 +44,10 @@ export class Keys {
   /** How often the group was taken up. */
   get generation(): string {
     return `${this.#prefix}/g`
+  }
+
+  get recovery(): string {
+    return `${this.#prefix}/r`
   }
 
   record(number: number): string {
@@ -120,6 +133,10 @@ export class RaftStore {
     if (this.#synced === this.#witnessed) return
     this.#witnessed = this.#synced
     this.#store.writeLater([{ key: this.#keys.witness, value: encodeWitness(this.#synced) }])
+  }
+
+  saveRecovery(record: RecoveryRecord): Promise<void> {
+    return this.#store.write([{ key: this.#keys.recovery, value: encodeRecovery(record) }])
   }
 
   async #append(write: Write): Promise<void> {

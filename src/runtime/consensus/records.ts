@@ -10,6 +10,7 @@ import {
   writeConfiguration,
   writeEntries
 } from '../../../protocols/raft/entries.ts'
+import { MAX_FORMER_MEMBERS, type RecoveryState } from '../../core/consensus/recovery-guard.ts'
 import type { Entry, HardState, SnapshotMeta } from '../../core/consensus/types.ts'
 
 /** A replica's records in the store, as bytes. Each begins with its version. */
@@ -87,6 +88,42 @@ export function encodeWitness(number: number): Uint8Array {
 /** Throws `ERR_CORRUPT`. */
 export function decodeWitness(bytes: Uint8Array): number {
   return decode(bytes, (reader) => reader.number())
+}
+
+/** Stored only for groups that were restored, recovered or fenced. */
+export interface RecoveryRecord extends RecoveryState {
+  /** The latest restore of the data folder that this group has noticed. */
+  readonly restoreId: string
+  /**
+   * Set if the operator has confirmed a recovery, which the next open completes. It holds the folder's restore id at that
+   * time, so that restoring a backup cannot replay the request.
+   */
+  readonly request: string | undefined
+}
+
+const MAX_RESTORE_ID_BYTES = 4_096
+
+export function encodeRecovery({ restored, request, restoreId, epoch, announcer, former }: RecoveryRecord): Uint8Array {
+  const writer = new ByteWriter()
+    .number(VERSION)
+    .number(Number(restored))
+    .number(Number(request !== undefined))
+  if (request !== undefined) writer.text(request)
+  writer.text(restoreId).number(epoch).text(announcer).number(former.length)
+  for (const peer of former) writer.text(peer)
+  return new Uint8Array(writer.view())
+}
+
+/** Throws `ERR_CORRUPT`. */
+export function decodeRecovery(bytes: Uint8Array): RecoveryRecord {
+  return decode(bytes, (reader) => ({
+    restored: reader.number(1) === 1,
+    request: reader.number(1) === 1 ? reader.text(MAX_RESTORE_ID_BYTES, 0) : undefined,
+    restoreId: reader.text(MAX_RESTORE_ID_BYTES, 0),
+    epoch: reader.number(),
+    announcer: reader.text(MAX_PEER_BYTES, 0),
+    former: Array.from({ length: reader.number(MAX_FORMER_MEMBERS) }, () => reader.text(MAX_PEER_BYTES))
+  }))
 }
 
 function decode<T>(bytes: Uint8Array, read: (reader: Reader) => T): T {

@@ -5,16 +5,15 @@ import { Acquaintances } from './acquaintances.ts'
 import type { WaitUntilApplied } from './applied-waiters.ts'
 import { CatchUp } from './catch-up.ts'
 import { heirOf } from './changes.ts'
-import { Engine, type EngineParts } from './engine.ts'
+import { Engine } from './engine.ts'
 import { refusalOf } from './errors.ts'
 import { checkMembers } from './members.ts'
-import type { Committed, Followed, ReplicaStatus } from './types.ts'
+import { Recovery, type RecoveryParts } from './recovery.ts'
+import type { Committed, Followed, RecoveryStatus, ReplicaStatus } from './types.ts'
 
-export interface ReplicaParts extends EngineParts {
+export interface ReplicaParts extends RecoveryParts {
   /** Bytes of a command at most. */
   readonly maxCommand: number
-  /** PeerIds of those who found the group, as this node was told. */
-  readonly founders: readonly string[]
 }
 
 /** The machine's own default. */
@@ -26,6 +25,7 @@ export class Replica {
   readonly #parts: ReplicaParts
   readonly #engine: Engine
   readonly #acquaintances: Acquaintances
+  readonly #recovery: Recovery
   #reconfiguring = false
 
   /** Throws `ERR_CORRUPT` where the state machine cannot be restored. */
@@ -34,6 +34,14 @@ export class Replica {
     this.#parts = parts
     this.#engine = new Engine(parts)
     this.#acquaintances = new Acquaintances(parts.founders, (peer) => this.#engine.knows(peer), parts.self)
+    this.#recovery = new Recovery(parts, this.#engine)
+  }
+
+  /** Applies the entries known to be committed and completes a requested recovery. Call it before ticks and messages. */
+  async start(): Promise<void> {
+    await this.reached(this.#engine.view.commit)
+    await this.#recovery.start()
+    this.#engine.checkAlive()
   }
 
   // ---- what is asked of it -----------------------------------------------------------------------------------------
@@ -145,8 +153,16 @@ export class Replica {
     const { applied } = this
     const status = { ...this.#engine.status, applied }
     if (this.#engine.ended !== undefined) return { ...status, role: 'follower', leader: undefined, followers: [] }
+    if (this.recovery === 'fenced') {
+      return { ...status, configuration: { voters: [this.#recovery.announcer], outgoing: [], learners: [] } }
+    }
     const learns = status.role === 'follower' && status.configuration.learners.includes(status.id)
     return { ...status, role: learns ? 'learner' : status.role }
+  }
+
+  /** Why the replica does not vote, if it is restored or fenced. */
+  get recovery(): RecoveryStatus | undefined {
+    return this.#recovery.status
   }
 
   /** Index of the last entry that `query` sees. */
@@ -180,7 +196,13 @@ export class Replica {
 
   /** A stranger's message is as good as lost. */
   receive(message: Message): void {
-    if (this.#acquaintances.has(message.from)) this.#engine.input({ kind: 'receive', message })
+    const known = this.#acquaintances.has(message.from)
+    if (this.#recovery.admit(message, known)) this.#engine.input({ kind: 'receive', message })
+  }
+
+  /** A client has seen `index` committed, which may reveal that the log went back in time. */
+  clientSaw(index: number, peer: string): void {
+    this.#recovery.clientSaw(index, peer)
   }
 
   /** Somebody who should know says that these are the members. */
@@ -196,6 +218,7 @@ export class Replica {
   /** So much time has passed. */
   tick(): void {
     this.#engine.tick()
+    this.#recovery.tick()
   }
 
   /** A link to the peer has closed, or takes no more: something sent to it is lost. */
@@ -204,7 +227,7 @@ export class Replica {
   }
 
   stop(): void {
-    this.#engine.end(new MeshError('ERR_STOPPED', `the replica of ${this.group} is stopped`))
+    this.#engine.stop(new MeshError('ERR_STOPPED', `the replica of ${this.group} is stopped`))
   }
 }
 

@@ -26,6 +26,8 @@ export interface ReplicasParts {
   /** Bytes of a frame that every node takes. */
   readonly maxFrame: number
   emit(event: ConsensusEvent): void
+  /** Whether the peer is in the mesh now. Former members are sent fences only then. Default: true. */
+  isAlive?: ((peer: string) => boolean) | undefined
   /** Whether the host may take part in a group, as a voter or a learner. Default: everybody may. */
   admits?: ((peer: string, group: string) => boolean) | undefined
 }
@@ -87,8 +89,14 @@ export class Replicas implements LinkHandler {
         ...parts,
         options: this.#optionsOf(options),
         maxCommand: this.#maxCommand,
-        founders: voters
+        founders: voters,
+        isAlive: this.#parts.isAlive ?? (() => true)
       })
+      await replica.start()
+      if (this.#stopped) {
+        replica.stop()
+        throw stoppedError()
+      }
       this.#groups.set(group, replica)
       if (this.#timer === undefined) this.#tickFrom(clock.monotonic())
       return replica

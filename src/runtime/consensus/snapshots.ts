@@ -1,6 +1,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { Snapshot, SnapshotMeta } from '../../core/consensus/types.ts'
+import { join } from '../../core/replicated/snapshot.ts'
 import type { Clock } from '../ports.ts'
 import type { History } from './history.ts'
 import type { RaftStore } from './raft-store.ts'
@@ -57,6 +58,11 @@ export class Snapshots {
     const ended = taken.then(over, over)
     this.#taking = ended
     return taken
+  }
+
+  /** Serializes the current state without storing it. Rejects with `ERR_LIMIT` if it is too large. */
+  capture(): Promise<Uint8Array> {
+    return this.#joined(this.#parts.state.capture())
   }
 
   /** Something was applied, and the machine knows. */
@@ -128,9 +134,7 @@ export class Snapshots {
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
       since = clock.monotonic()
     }
-    if (made.length === 1) return made[0]!
-    const { buffer, byteOffset, byteLength } = Buffer.concat(made)
-    return new Uint8Array(buffer, byteOffset, byteLength)
+    return join(made)
   }
 }
 

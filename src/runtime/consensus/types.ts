@@ -23,6 +23,8 @@ export interface Replicated {
   capture(): Iterable<Uint8Array>
   /** Throws `ERR_CORRUPT`. */
   restore(bytes: Uint8Array): void
+  /** Raises counters that are not log indexes to `epoch`, after committed entries may have been lost. */
+  startEpoch?(epoch: number): void
 }
 
 /** What was proposed and is committed and applied. */
@@ -76,8 +78,15 @@ export const DEFAULT_OPTIONS: ReplicaOptions = {
   raft: {}
 }
 
+/** Why a replica does not vote: its data is an older copy, or the group was recovered on another node. */
+export type RecoveryStatus = 'restored' | 'fenced'
+
+export type RecoveryPhase = RecoveryStatus | 'rejoined' | 'recovered' | 'conflict'
+
 export type ConsensusEvent =
   /** The replica has stepped out until the node is started again: its disk, or what it holds, cannot be trusted. */
   | { kind: 'consensus-failed'; group: string; code: string; message: string }
   /** No snapshot could be taken, so the log goes on growing; it is tried again later. */
   | { kind: 'snapshot-failed'; group: string; code: string; message: string }
+  /** A step in a restore or recovery. `message` says what to do. `peer` is the other node of a `'conflict'`. */
+  | { kind: 'consensus-recovery'; group: string; phase: RecoveryPhase; message: string; peer?: string }

@@ -152,8 +152,9 @@ describe('replication', () => {
 
   it('never cuts off what is committed', () => {
     const node = new LoneNode({ log: logOf(1, 1), hardState: { commit: 2 } })
-    node.receive('b', 2, append(0, 0, logOf(2, 2)))
+    node.receive('b', 2, append(0, 0, logOf(1)))
     assert.equal(node.sent('append-reply')[0]!.index, 2, 'the leader is told what is committed')
+    assert.throws(() => node.receive('b', 2, append(0, 0, logOf(2, 2))), /The leader lacks committed entry 2/)
     assert.throws(() => node.receive('b', 2, append(2, 1, [logOf(2, 2)[1]!])), RangeError)
   })
 

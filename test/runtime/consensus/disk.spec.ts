@@ -120,7 +120,7 @@ describe('a replica and its disk', () => {
       await waiting
       if (who === 'leader') assert.equal(await cluster.run(proposed), 'ERR_STORAGE')
       assert.deepEqual(
-        victim.events.map(({ kind, code }) => [kind, code]),
+        victim.events.map((event) => [event.kind, 'code' in event && event.code]),
         [['consensus-failed', 'ERR_STORAGE']]
       )
       assert.equal(victim.role, 'follower')
@@ -199,7 +199,7 @@ describe('a replica and its disk', () => {
     await assert.rejects(cluster.open(0), { code: 'ERR_CORRUPT', details: { ...lost, stored: 1, marked: 2 } })
   })
 
-  it('ends where a leader knows that it had more than it has', async () => {
+  it('catches up when a leader knows that it had more than it has', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -209,10 +209,11 @@ describe('a replica and its disk', () => {
     const host = await cluster.boot(i)
     // As where the whole folder is an older one: nothing here can tell.
     const keys = await keysOf(host.store, 'raft/orders/w/')
-    await cluster.run(host.store.write([keys.at(-1)!, 'raft/orders/e'].map((key) => ({ key, value: undefined }))))
+    await cluster.run(host.store.write([...keys.slice(1), 'raft/orders/e'].map((key) => ({ key, value: undefined }))))
     const replica = await cluster.open(i)
-    await cluster.until('it has ended', () => replica.ended !== undefined)
-    assert.deepEqual([replica.ended!.code, leader.role], ['ERR_CORRUPT', 'leader'])
+    await cluster.until('it notices', () => replica.recovery === 'restored')
+    await cluster.until('it votes again', () => replica.recovery === undefined)
+    assert.deepEqual([host.ledger.lines, replica.ended, leader.role], [numbered(3), undefined, 'leader'])
   })
 
   it('does not begin where the snapshot that took the place of its log is gone', async () => {

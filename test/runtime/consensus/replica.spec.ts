@@ -300,7 +300,7 @@ describe('a replica', () => {
     const proposed = leader.replica.propose(bytes('x'))
     await assert.rejects(cluster.run(proposed), { code: 'ERR_CORRUPT' })
     assert.deepEqual(
-      leader.events.map(({ kind, code }) => [kind, code]),
+      leader.events.map((event) => [event.kind, 'code' in event && event.code]),
       [['consensus-failed', 'ERR_CORRUPT']]
     )
     // What was under way has come by then.

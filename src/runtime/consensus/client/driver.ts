@@ -91,14 +91,14 @@ export class ConsensusDriver implements LinkHandler {
     switch (kind) {
       case Kind.call: {
         // What is asked outlives the frame.
-        const { group, calls } = decodeCalls(body.slice())
+        const { group, calls } = decodeCalls(new Uint8Array(body))
         link.consumed(body.length)
         const asker = this.#askerOf(link)
         for (const call of calls) this.#take(group, call, asker)
         break
       }
       case Kind.answer:
-        for (const answer of decodeAnswers(body.slice())) this.#answered(link.peer, answer)
+        for (const answer of decodeAnswers(new Uint8Array(body))) this.#answered(link.peer, answer)
         link.consumed(body.length)
         break
       case Kind.cancel: {

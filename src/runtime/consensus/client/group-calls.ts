@@ -3,6 +3,8 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { LeaderSearch } from '../../../core/consensus/leader-search.ts'
 import { Alarm } from '../../delivery/alarm.ts'
 import type { Clock, Dice } from '../../ports.ts'
+import { RECOVERY_MESSAGES } from '../recovery.ts'
+import type { RecoveryStatus } from '../types.ts'
 import { Ask, type AskOwner } from './ask.ts'
 import { type Expiring, Pending } from './pending.ts'
 import { Route } from './route.ts'
@@ -26,6 +28,7 @@ export interface GroupCallsParts {
   told(members: readonly string[]): void
   /** Why this node's own replica takes no part any more. */
   ended(): MeshError | undefined
+  recovery(): RecoveryStatus | undefined
   /** For the next ask. */
   number(): number
   /** Its answers are its own until `settled`. */
@@ -142,6 +145,10 @@ export class GroupCalls {
     const { group } = this.#parts
     const cause = this.#parts.ended()
     const text = `no leader of ${group} answered in time`
+    const recovery = this.#parts.recovery()
+    if (cause === undefined && recovery !== undefined) {
+      return new MeshError('ERR_NO_QUORUM', `${text}. ${RECOVERY_MESSAGES[recovery]}`, { details: { group, recovery } })
+    }
     if (cause === undefined) return new MeshError('ERR_NO_QUORUM', text, { details: { group } })
     const why = `${text}; this node's own part in it has ended: ${cause.message}`
     return new MeshError('ERR_NO_QUORUM', why, { cause, details: { group, ended: cause.code } })

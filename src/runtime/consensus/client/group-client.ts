@@ -4,13 +4,14 @@ import { cloneData } from '../../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Timer } from '../../ports.ts'
+import type { RecoveryStatus } from '../types.ts'
 import { GroupCalls, type GroupCallsParts } from './group-calls.ts'
 import { GroupReads } from './group-reads.ts'
 import { membersOf } from './members.ts'
 import { type Proposal, Proposals } from './proposals.ts'
 import type { Asked, Consistency, LocalReplica, Wait } from './types.ts'
 
-export interface GroupClientParts extends Omit<GroupCallsParts, 'told' | 'ended'> {
+export interface GroupClientParts extends Omit<GroupCallsParts, 'told' | 'ended' | 'recovery'> {
   readonly replica: LocalReplica
 }
 
@@ -23,6 +24,7 @@ export class GroupClient {
   readonly #leave: () => void
   #term = 0
   #member = false
+  #lostLeader = false
   /** Whoever leads has said how far the log is, since this was opened: 0 before. */
   #last = 0
   #members: GroupClientParts['members']
@@ -36,7 +38,12 @@ export class GroupClient {
     this.#parts = parts
     const { dice, members, replica } = parts
     this.#members = members
-    this.#calls = new GroupCalls({ ...parts, told: (now) => replica.vouchFor(now), ended: () => replica.ended })
+    this.#calls = new GroupCalls({
+      ...parts,
+      told: (now) => replica.vouchFor(now),
+      ended: () => replica.ended,
+      recovery: () => this.recovery
+    })
     this.#reads = new GroupReads(this.#calls, replica, (left) => this.#leftOut(left))
     this.#proposals = new Proposals({
       nonce: () => Buffer.from(dice.bytes(16)).toString('base64url'),
@@ -77,6 +84,12 @@ export class GroupClient {
     return this.#calls.leader.search.found
   }
 
+  /** A restore does not affect a node that is only a client. */
+  get recovery(): RecoveryStatus | undefined {
+    const { recovery } = this.#parts.replica
+    return this.#member || recovery === 'fenced' ? recovery : undefined
+  }
+
   get term(): number {
     return this.#term
   }
@@ -94,6 +107,7 @@ export class GroupClient {
   propose(part: string, body: unknown, wait: Wait): Promise<Asked> {
     const pending = this.#calls.pending<Asked>(wait, this.#calls.noQuorum)
     if (pending.settled) return pending.promise
+    if (this.#lostLeader) this.#reportSeen(wait)
     try {
       const proposal: Proposal = {
         ...{ part, body: cloneData(body), ask: undefined, settled: false },
@@ -170,7 +184,16 @@ export class GroupClient {
 
   /** What the peer was given will not be answered. */
   lost(peer: string): void {
+    if (this.#proposals.lost(peer)) this.#lostLeader = true
     this.#calls.lost(peer)
+  }
+
+  /** Tells the group the highest index seen here, so that it notices if its log went back while it was unreachable. */
+  #reportSeen({ timeout = LEADERLESS }: Wait): void {
+    this.#lostLeader = false
+    if (this.#member) return
+    const read = { op: 'read', least: this.seen, part: 'sequences', question: pack({ last: '' }) } as const
+    this.#calls.lead(read, { timeout }).catch(() => {})
   }
 
   close(error: MeshError): void {

@@ -44,6 +44,8 @@ export class Proposals {
   #session: SessionNumbers | undefined
   #opening: Ask | undefined
   #nonce: string | undefined
+  /** The peer that answered last. */
+  #leader: string | undefined
   #waiting: Proposal[] = []
   /** Callers that gave up since those were looked through. */
   #dropped = 0
@@ -71,6 +73,16 @@ export class Proposals {
     if (this.#waiting.length === 0) this.#opening?.reject(new MeshError('ERR_ABORTED', 'nobody waits for the session'))
   }
 
+  /**
+   * The link to a peer has closed. If it was the leader, the group may come back from a backup in which the session is
+   * unknown or its id is given to another client. Later proposals therefore use a new session. Returns whether they do.
+   */
+  lost(peer: string): boolean {
+    if (peer !== this.#leader) return false
+    this.#leader = this.#session = undefined
+    return true
+  }
+
   close(error: Error): void {
     for (const proposal of this.#waiting.splice(0)) proposal.reject(error)
   }
@@ -83,7 +95,8 @@ export class Proposals {
     const body = { open: this.#nonce }
     const command = encodeCommand({ session: 0, number: 0, oldest: 0, part: 'sessions', body })
     this.#opening = this.#parts.propose(command, {
-      answered: (_, answer) => {
+      answered: (ask, answer) => {
+        this.#leader = ask.peer
         this.#opening = undefined
         this.#nonce = undefined
         const [ok, value, message] = outcomeOf(answer)
@@ -140,6 +153,7 @@ export class Proposals {
   #ownerOf(sent: Sent): AskOwner {
     return {
       answered: (ask, answer) => {
+        this.#leader = ask.peer
         this.#settle(sent)
         this.#answered(sent, ask, answer)
       },
@@ -173,7 +187,7 @@ export class Proposals {
   #retry(proposal: Proposal): void {
     if (proposal.settled) return
     this.#waiting.push(proposal)
-    this.#open()
+    this.#pump()
   }
 }
 

@@ -3,6 +3,7 @@ import type { Answer, Call, CallBody } from '../../../../protocols/consensus/mes
 import { pack } from '../../../../protocols/envelope/messagepack.ts'
 import { MeshError, toRemoteShape } from '../../../../protocols/errors.ts'
 import type { Clock } from '../../ports.ts'
+import { refusalOf } from '../errors.ts'
 import { LeaderReads, type Reader, respond } from './leader-reads.ts'
 import { LongPolls, type Waiter } from './long-polls.ts'
 import { membersOf } from './members.ts'
@@ -66,6 +67,17 @@ export class ConsensusServer {
       asker.answer(failure(call.id, refusal, undefined))
       return
     }
+    const { replica } = served
+    if (replica.recovery === 'fenced') {
+      asker.answer(failure(call.id, refusalOf('not-leader', name, undefined), replica))
+      return
+    }
+    const seen = indexSeenBy(call)
+    if (seen > replica.applied) replica.clientSaw(seen, asker.peer)
+    this.#dispatch(served, call, asker, refused)
+  }
+
+  #dispatch(served: Served, call: Call, asker: Asker, refused: () => MeshError | undefined): void {
     const { replica, polls } = served
     if (call.op === 'await') polls.await(call, waiterOf(call.id, asker, replica, refused))
     else if (call.op === 'follow') polls.follow(call, waiterOf(call.id, asker, replica, refused))
@@ -119,6 +131,12 @@ export class ConsensusServer {
 }
 
 const NOTHING = pack(undefined)
+
+/** An index that the caller has seen committed. A watch proves nothing, because a program may start it at any index. */
+function indexSeenBy(call: Call): number {
+  if (call.op === 'read') return call.least ?? 0
+  return call.op === 'follow' && call.part === 'sequences' ? call.from - 1 : 0
+}
 
 /** `refused`: asked again, since other rules may hold by the time that something happens. */
 function waiterOf(id: number, asker: Asker, replica: LocalReplica, refused: () => MeshError | undefined): Waiter {

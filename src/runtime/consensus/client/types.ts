@@ -24,6 +24,8 @@ export type LocalReplica = Pick<
   Replica,
   | 'applied'
   | 'ended'
+  | 'recovery'
+  | 'clientSaw'
   | 'propose'
   | 'readIndex'
   | 'reached'

@@ -1,0 +1,70 @@
+import { createInterface } from 'node:readline'
+import type { Command } from 'commander'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { RecoverySummary } from '../../runtime/consensus/recovery-plan.ts'
+import type { Cli } from '../cli.ts'
+import { withData } from '../options.ts'
+import { Output } from '../output.ts'
+import { dataOf } from '../session.ts'
+
+interface Flags {
+  data?: string
+  json?: boolean
+  yes?: boolean
+  dryRun?: boolean
+}
+
+const HELP = `
+Use this only if a majority of the voters is lost for good. Stop the node first, and recover one survivor only.
+
+Examples:
+  $ phoenix consensus recover config --data ./data --dry-run
+  $ phoenix consensus recover config --data ./data --yes`
+
+export function consensusRecover(parent: Command, cli: Cli): void {
+  withData(parent.command('recover').description('rebuild a group that lost its majority from this stopped node'))
+    .argument('<group>')
+    .option('--dry-run', "show this node's log position and change nothing")
+    .option('-y, --yes', 'confirm that writes which this node lacks are lost')
+    .addHelpText('after', HELP)
+    .action((group: string, flags: Flags) => recover(cli, group, flags))
+}
+
+async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
+  const { showIdentity } = await import('../identity.ts')
+  const { withRecoveryPlan } = await import('../../runtime/consensus/offline.ts')
+  const output = new Output(cli, flags)
+  const data = dataOf(cli, flags)
+  const { peerId } = await showIdentity(data, cli.env.PHOENIX_PASSPHRASE || undefined)
+  output.note(`Reading the store in ${data}`)
+  await withRecoveryPlan(data, group, peerId, async ({ summary, confirm }) => {
+    if (flags.dryRun) return output.value({ ...summary, recovered: false }, describe(summary))
+    output.note(describe(summary))
+    if (!flags.yes && (flags.json || (await askForName(cli)) !== group)) {
+      const text = 'Nothing was changed. Recovery discards all writes that this node lacks. Pass --yes to confirm.'
+      throw new MeshError('ERR_USAGE', text, { details: { ...summary } })
+    }
+    await confirm()
+    const next = 'Start the node: it opens the group as its only voter. Then add voters with changeVoters().'
+    output.value({ ...summary, recovered: true }, `Recovered ${JSON.stringify(group)}. ${next}`)
+  })
+}
+
+function describe({ survivor, removed, lastTerm, lastIndex, unconfirmed, superseded }: RecoverySummary): string {
+  return [
+    `survivor    ${survivor}`,
+    `last term   ${lastTerm}`,
+    `last index  ${lastIndex} (includes ${unconfirmed} not known to be committed)`,
+    ...removed.map((peer) => `to fence    ${peer.replace(/\p{Cc}/gu, '·')}`),
+    ...(superseded ? ['Warning: this group was already recovered on another node, which may have newer data.'] : [])
+  ].join('\n')
+}
+
+/** Resolves with undefined if there is no terminal, or if the prompt is cancelled. */
+async function askForName({ stdin, stderr, signal }: Cli): Promise<string | undefined> {
+  if (!('isTTY' in stdin && stdin.isTTY)) return undefined
+  stderr.write("Writes that this node lacks will be lost. Type the group's name to continue: ")
+  using lines = createInterface({ input: stdin, signal })
+  for await (const line of lines) return line
+  return undefined
+}
