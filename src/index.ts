@@ -29,6 +29,7 @@ export {
 export { type ErrorCode, MeshError, RemoteError } from '../protocols/errors.ts'
 export type { Agent } from './agent/agent.ts'
 export type { DelegateHolder, DelegateOptions } from './agent/delegate.ts'
+export type { GatherOptions, GatherResult } from './agent/gather.ts'
 export type {
   AgentHandlers,
   AgentState,

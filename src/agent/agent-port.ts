@@ -1,5 +1,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { AgentCallOptions } from '../node/calls/calling.ts'
+import type { Schedule } from '../node/delivery/scheduled-send.ts'
 import type { SendParticulars } from '../node/delivery/sending.ts'
 import type { Evidence, PublishOptions, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
 import type { DelegateHolder, DelegateOptions } from './delegate.ts'
@@ -10,6 +11,14 @@ import type { MessageOptions, Receipt, WaitOptions } from './types.ts'
 export interface AgentNode {
   post(template: Template, data: unknown, particulars: SendParticulars | undefined): Promise<Receipt>
   ship(template: Template, data: unknown, particulars: SendParticulars | undefined): Promise<Receipt>
+  schedule(
+    template: Template,
+    data: unknown,
+    particulars: SendParticulars | undefined,
+    when: Schedule
+  ): Promise<Receipt>
+  /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
+  cancel(source: string, id: string): Promise<boolean>
   /** The number in total order of what goes to all members of a name. */
   place(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
   /** Those known now; an instance left out is its host's choice. */

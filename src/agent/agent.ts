@@ -1,9 +1,11 @@
+import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { AgentCallOptions } from '../node/calls/calling.ts'
 import type { Evidence, PublishOptions, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
 import type { AgentNode } from './agent-port.ts'
 import type { DelegateHolder, DelegateOptions } from './delegate.ts'
+import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
 import type { Inbox } from './inbox.ts'
 import {
   checkMessage,
@@ -153,6 +155,23 @@ export class Agent {
   }
 
   /**
+   * Withdraws this agent's scheduled, queued or running send, and aborts the `ctx.signal` of a running handler. The send
+   * settles with `ERR_ABORTED` and does not become a dead letter. Resolves with true if it was still unsettled.
+   * Rejects with `ERR_CONFIG`, `ERR_STOPPED` or `ERR_STORAGE`.
+   *
+   * @example
+   * const { id } = await planner.send('worker', job, { delay: 60_000 })
+   * await planner.cancel(id)
+   */
+  async cancel(id: string): Promise<boolean> {
+    if (typeof id !== 'string' || id === '') {
+      throw new MeshError('ERR_CONFIG', 'id must be a non-empty string, such as receipt.id', { details: { key: 'id' } })
+    }
+    this.#assertOpen()
+    return this.#node.cancel(this.#sends.source, id)
+  }
+
+  /**
    * Asks an agent and resolves with its reply. Rejects with what the handler threw, `ERR_NO_RESPONDERS` at once where
    * nobody has that name, `ERR_NO_HANDLER`, `ERR_OVERLOADED`, `ERR_CIRCUIT_OPEN`, `ERR_QUEUE_FULL` (beyond the handler's concurrency and the mailbox behind it,
    * 256 and 2,000 by default), `ERR_TTL` (it was not begun within its `ttl`), `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_LINK_CLOSED`.
@@ -182,6 +201,29 @@ export class Agent {
     checkRequestOptions(options)
     const template = this.#requests.for(target, options)
     return this.#node.stream(template, data, this.#callOptions(template, options, undefined))
+  }
+
+  /**
+   * Asks every instance of an agent and yields each reply or error in order of arrival. Leaving the loop cancels the
+   * remaining requests. Throws `ERR_CONFIG`; the loop throws `ERR_NO_RESPONDERS` or `ERR_ABORTED`.
+   *
+   * @example
+   * for await (const { peer, reply, error } of planner.gather('worker', null, { type: 'status' })) {
+   *   console.log(peer, error ? error.code : reply.data)
+   * }
+   */
+  gather(
+    target: Target,
+    data: unknown,
+    options: GatherOptions = NO_OPTIONS
+  ): AsyncIterableIterator<GatherResult, void> {
+    this.#assertOpen()
+    checkGatherOptions(options)
+    // Building the template reports a bad attribute once, instead of once per instance.
+    this.#requests.for(target, options)
+    const copy = cloneData(data)
+    const shared = { ...options, trace: this.#node.parent(options.trace) }
+    return gather(this.#node, target, shared, (member, signal) => this.request(member, copy, { ...shared, signal }))
   }
 
   /**

@@ -18,9 +18,19 @@ export async function toEverybody(
   send: (member: Target, number: number | undefined) => Promise<Receipt>,
   place?: () => Promise<number>
 ): Promise<Receipt[]> {
-  const { name, peer, instance } = partsOf(target)
+  const { name } = partsOf(target)
   // Nothing is awaited where somebody is known: what the caller changes later is not sent.
   if (node.members(name).length === 0) await node.resolve(name, wait)
+  const members = matchingMembers(node, target)
+  const number = place === undefined ? undefined : await place()
+  // `async`, so that what one member's send throws keeps none of the others from being sent.
+  const ends = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))
+  return receiptsOf(members, await Promise.allSettled(ends))
+}
+
+/** The known instances that match the target. Throws `ERR_NO_RESPONDERS` if there are none. */
+export function matchingMembers(node: Pick<AgentNode, 'members'>, target: Target): Place[] {
+  const { name, peer, instance } = partsOf(target)
   const members = node
     .members(name)
     .filter((one) => (peer ?? one.peer) === one.peer && (instance ?? one.instance) === one.instance)
@@ -29,10 +39,7 @@ export async function toEverybody(
       details: { agent: name }
     })
   }
-  const number = place === undefined ? undefined : await place()
-  // `async`, so that what one member's send throws keeps none of the others from being sent.
-  const ends = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))
-  return receiptsOf(members, await Promise.allSettled(ends))
+  return members
 }
 
 /**

@@ -53,7 +53,7 @@ const PROTECTION = ['sign', 'authenticate', 'encrypt'] as const
 const SEND_OPTIONS = new Set([
   ...MESSAGE_OPTIONS,
   ...PROTECTION,
-  ...['delivery', 'key', 'durable', 'to'],
+  ...['delivery', 'key', 'durable', 'to', 'delay', 'at'],
   ...['maxRetries', 'retryStrategy', 'acknowledgmentRequired', 'duplicateDetection', 'guarantee', 'signal', 'timeout']
 ])
 /** The members of `RequestOptions`, and of what a message is: whoever spreads one's characteristics means no harm. */
@@ -78,6 +78,10 @@ export function checkRequestOptions(options: RequestOptions): void {
 }
 
 function refuse(options: object, key: string, call: string): void {
+  if (key === 'to') {
+    const message = 'request() and stream() have no option "to". To ask every instance, use gather().'
+    throw new MeshError('ERR_CONFIG', message, { details: { key } })
+  }
   if (key !== 'durable') throw misplaced(call, key)
   // Asked not to do what it cannot do, it does not.
   if ((options as Record<string, unknown>)[key]) throw unbuilt(key)

@@ -109,13 +109,20 @@ export class SettledReceipt implements Receipt {
   }
 }
 
-/** The receipt of a message that is on disk: `settled` is what comes of it. */
+/** The receipt of a message that is on disk or scheduled: `settled` is what comes of it. */
 export class StoredReceipt extends SettledReceipt {
   readonly #end: Promise<Receipt>
 
   /** `peer`: whom it is meant for, or `''`. */
-  constructor(draft: Draft, attempts: number, peer: string, log: ReceiptLog, end: Promise<Receipt>) {
-    super(draft, 'stored', attempts, peer, log, undefined)
+  constructor(
+    draft: Draft,
+    attempts: number,
+    peer: string,
+    log: ReceiptLog,
+    end: Promise<Receipt>,
+    status: 'stored' | 'scheduled' = 'stored'
+  ) {
+    super(draft, status, attempts, peer, log, undefined)
     log.stored++
     this.#end = end
   }

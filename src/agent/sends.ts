@@ -4,6 +4,7 @@ import type { AgentNode } from './agent-port.ts'
 import { toEverybody } from './everybody.ts'
 import { checkMessage, checkSendOptions } from './options.ts'
 import { orderedParticulars, particularsOf } from './particulars.ts'
+import { scheduleOf } from './schedule-options.ts'
 import type { Template, Templates } from './templates.ts'
 import type { Receipt, SendOptions, Target } from './types.ts'
 
@@ -32,12 +33,17 @@ export class Sends {
         : orderedParticulars(this.#node, template, options, place)
     if (options.signal?.aborted)
       throw new MeshError('ERR_ABORTED', 'the caller aborted', { cause: options.signal.reason })
+    if (isScheduled(options)) {
+      return this.#node.schedule(template, data, particulars, scheduleOf(options, this.#node.wallClock()))
+    }
     return template.delivery === 'at-most-once'
       ? this.#node.post(template, data, particulars)
       : this.#node.ship(template, data, particulars)
   }
 
   all(target: Target, data: unknown, options: SendOptions): Promise<Receipt[]> {
+    // The recipients of a scheduled message are chosen when it is due, so there is only one receipt.
+    if (isScheduled(options)) return this.one(target, data, options).then((receipt) => [receipt])
     const { to: _, ...rest } = options
     checkMessage(options)
     const template = this.#templates.for(target, rest)
@@ -55,4 +61,8 @@ export class Sends {
     const place = this.#node.place(template, id, key, Math.min(timeout, template.timeout))
     return this.#node.bounded(place, { signal })
   }
+}
+
+function isScheduled({ delay, at }: SendOptions): boolean {
+  return delay !== undefined || at !== undefined
 }

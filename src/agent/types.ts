@@ -241,6 +241,14 @@ export interface SendOptions extends MessageOptions {
    * not take it, rejects as the first of them, with `details.receipts` of those that did and `details.refused`.
    */
   to?: 'one' | 'all' | undefined
+  /**
+   * Sends the message after this many ms, at most 2 ** 40. `send` resolves at once with the status `'scheduled'`, or with
+   * `'stored'` if the message is `durable` and so survives restarts. `receipt.settled` gives the outcome. `ttl` counts from
+   * the due time, and `to: 'all'` reaches the instances known at that time.
+   */
+  delay?: number | undefined
+  /** Like `delay`, but sends at this time on the sender's clock. A time in the past means now. */
+  at?: Date | undefined
   /** Attempts after the first. Default 3 (the specification's). */
   maxRetries?: number | undefined
   /** Default `'exponential'`, with full jitter. */
@@ -275,7 +283,7 @@ export interface RequestOptions extends MessageOptions {
 /** What became of a message. */
 export interface Receipt {
   readonly id: string
-  readonly status: 'sent' | 'stored' | 'delivered' | 'duplicate'
+  readonly status: 'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'
   readonly attempts: number
   /** What carried it: `'tcp'`, `'quic'`, `'datagram'`, `'relay'`, `'http2'`, `'erlang'`, `'local'`, `'memory'` (the simulated mesh). `node.explain` says why. */
   readonly transport: string

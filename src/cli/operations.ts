@@ -1,7 +1,7 @@
 import * as v from 'valibot'
 import { toJson } from '../../protocols/envelope/json.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
-import { MeshError } from '../../protocols/errors.ts'
+import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
 import type { RequestOptions, SendOptions, Target } from '../agent/types.ts'
 import { bounded } from '../node/calls/waiting.ts'
@@ -39,6 +39,7 @@ const shape = {
   explainPublication: v.object({ topic: v.string(), data: v.unknown(), options: v.optional(explained, {}) }),
   explainSent: v.object({ id: v.string() }),
   send: v.object({ ...target, data: v.unknown(), options: v.optional(v.record(v.string(), v.unknown()), {}) }),
+  cancel: v.object({ id: v.string() }),
   publish: v.object({
     topic: v.string(),
     data: v.unknown(),
@@ -99,7 +100,17 @@ export function operationsOf(node: Node): Operations {
     },
     send: async (params, signal) => {
       const { data, options, ...to } = check(shape.send, params)
+      // JSON has no dates.
+      if (typeof options.at === 'string') options.at = new Date(options.at)
       return (await sender(signal)).send(targetOf(to), data, { ...(options as SendOptions), signal })
+    },
+    cancel: async (params, signal) => (await sender(signal)).cancel(check(shape.cancel, params).id),
+    gather: async function* (params, signal) {
+      const { data, options, ...to } = check(shape.send, params)
+      const results = (await sender(signal)).gather(targetOf(to), data, { ...(options as RequestOptions), signal })
+      for await (const { peer, instance, reply, error } of results) {
+        yield reply ? { peer, instance, reply: plain(reply) } : { peer, instance, error: toRemoteShape(error) }
+      }
     },
     deadLetters: async function* (params) {
       for await (const letter of node.deadLetters.list(check(shape.letters, params))) yield printed(letter)

@@ -58,6 +58,17 @@ export function duration(text: string): number {
   throw new InvalidArgumentError('It must be whole milliseconds or have a unit (90s, 15m, 2h, 7d), up to 34 years.')
 }
 
+/** Parses an ISO 8601 date and time into UTC. A time without an offset is local. */
+export function dateTime(text: string): string {
+  const [, day] = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:?\d\d)?$/.exec(text) ?? []
+  const date = new Date(text)
+  // `Date` would turn February 30 into a day in March.
+  if (day === undefined || Number.isNaN(date.getTime()) || !new Date(day).toJSON()?.startsWith(day)) {
+    throw new InvalidArgumentError('It must be a date and time such as 2030-01-31T09:00:00Z.')
+  }
+  return date.toISOString()
+}
+
 function whole(what: string): (text: string) => number {
   return (text) => {
     if (!/^\d{1,10}$/.test(text)) throw new InvalidArgumentError(`It must be ${what}.`)

@@ -4,6 +4,7 @@ import type { Cli, Register } from './cli.ts'
 import { agents } from './commands/agents.ts'
 import { auth } from './commands/auth.ts'
 import { bench } from './commands/bench.ts'
+import { cancel } from './commands/cancel.ts'
 import { certificates } from './commands/certificates.ts'
 import { completion } from './commands/completion.ts'
 import { consensus } from './commands/consensus.ts'
@@ -11,6 +12,7 @@ import { counters } from './commands/counters.ts'
 import { deadLetters } from './commands/dead-letters.ts'
 import { doctor } from './commands/doctor.ts'
 import { explain } from './commands/explain.ts'
+import { gather } from './commands/gather.ts'
 import { gossip } from './commands/gossip.ts'
 import { keys } from './commands/keys.ts'
 import { peers } from './commands/peers.ts'
@@ -26,7 +28,9 @@ const COMMANDS: readonly Register[] = [
   peers,
   agents,
   request,
+  gather,
   send,
+  cancel,
   publish,
   subscribe,
   explain,

@@ -30,18 +30,34 @@ const JOIN_TIMEOUT = 10_000
 export async function openSession(cli: Cli, flags: SessionFlags): Promise<Session> {
   if (flags.bootstrap !== undefined) return join(cli, flags.bootstrap, flags.joinTimeout)
   const data = dataOf(cli, flags)
-  const client = await connectControl(data)
-  if (client !== undefined) {
-    return {
-      call: (name, params) => client.call(name, params, cli.signal),
-      stream: (name, params) => client.stream(name, params, cli.signal),
-      [Symbol.asyncDispose]: () => client.close()
-    }
-  }
+  const running = await connect(cli, data)
+  if (running !== undefined) return running
   const { PHOENIX_BOOTSTRAP: bootstrap } = cli.env
   if (bootstrap !== undefined && flags.data === undefined) return join(cli, bootstrap.split(','), flags.joinTimeout)
   const advice = 'start one with: phoenix start --data …, or join a mesh with --bootstrap'
   throw new MeshError('ERR_STOPPED', `no node is running on the data folder ${data}; ${advice}`, { details: { data } })
+}
+
+/** A session for a `feature` that outlives the command, and so cannot use a temporary node. */
+export async function openRunningSession(cli: Cli, flags: SessionFlags, feature: string): Promise<Session> {
+  if (flags.bootstrap !== undefined) {
+    throw new MeshError('ERR_USAGE', `${feature} needs a node that keeps running. Use --data instead of --bootstrap.`)
+  }
+  const data = dataOf(cli, flags)
+  const running = await connect(cli, data)
+  if (running !== undefined) return running
+  const message = `${feature} needs a running node, and the data folder ${data} has none. Run phoenix start first.`
+  throw new MeshError('ERR_STOPPED', message, { details: { data } })
+}
+
+async function connect(cli: Cli, data: string): Promise<Session | undefined> {
+  const client = await connectControl(data)
+  if (client === undefined) return undefined
+  return {
+    call: (name, params) => client.call(name, params, cli.signal),
+    stream: (name, params) => client.stream(name, params, cli.signal),
+    [Symbol.asyncDispose]: () => client.close()
+  }
 }
 
 /** A variable that is empty says nothing. */

@@ -16,6 +16,7 @@ import type { CertificateEvent } from '../runtime/tls/certificates.ts'
 import type { AuthorityEvent } from './authority/events.ts'
 import type { GroupEvent } from './consensus/events.ts'
 import type { SequenceResetEvent } from './delivery/numbers.ts'
+import type { SchedulerEvent } from './delivery/scheduled-handoff.ts'
 import type { PipelineEvent } from './pipeline/port.ts'
 
 /** What `node.events()` tells. `at` is wall-clock ms. */
@@ -74,6 +75,7 @@ export type NodeEventBody =
   /** Something went on without what it follows, of which nobody could say in time what became of it. */
   | CausalEvent
   | SequencerEvent
+  | SchedulerEvent
   | CircuitEvent
   | PathChange
   | PubSubEvent

@@ -57,6 +57,7 @@ function watchAgent(agent: Agent, follow: Follow): Agent {
     state: watch(agent.state, follow, {
       entries: (...given) => watchIterable(agent.state.entries(...given), 'part', follow)
     }),
+    gather: (...given) => watchIterator(agent.gather(...given), 'part', follow),
     stream: (...given) => watchIterable(agent.stream(...given), 'part', follow),
     subscribe: (...given) => watchIterable(agent.subscribe(...given), 'reading', follow)
   })
@@ -85,7 +86,7 @@ function watchElection(election: Election, follow: Follow): Election {
 
 /** Its `settled` may be far away; of a message whose fate is known it is at hand. */
 function watchReceipt(receipt: Receipt, follow: Follow): Receipt {
-  return receipt.status === 'stored' ? watch(receipt, follow) : receipt
+  return receipt.status === 'stored' || receipt.status === 'scheduled' ? watch(receipt, follow) : receipt
 }
 
 function watchPipeline(pipeline: Pipeline, follow: Follow): Pipeline {

@@ -157,7 +157,7 @@ export async function agents(node: Node, data: { total: number }): Promise<void>
   is<Receipt>(await settled)
   is<string>(id + transport + route)
   is<number>(attempts)
-  is<'sent' | 'stored' | 'delivered' | 'duplicate'>(status)
+  is<'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'>(status)
   const receipts = await planner.send({ name: 'worker', peer: node.peerId }, data, { to: 'all' })
   is<Receipt[]>(receipts)
   await planner.send({ name: 'worker', peer: node.peerId.toString(), instance: 'i' }, data)

@@ -1,9 +1,10 @@
+import { Option } from 'commander'
 import type { Receipt } from '../../agent/types.ts'
 import type { Register } from '../cli.ts'
-import { guarantee, milliseconds, priorities, withSession, withTarget } from '../options.ts'
+import { dateTime, duration, guarantee, milliseconds, priorities, withSession, withTarget } from '../options.ts'
 import { Output } from '../output.ts'
 import { payload } from '../payload.ts'
-import { openSession, type SessionFlags } from '../session.ts'
+import { openRunningSession, openSession, type SessionFlags } from '../session.ts'
 
 interface Flags extends SessionFlags {
   json?: boolean
@@ -16,6 +17,8 @@ interface Flags extends SessionFlags {
   durable?: boolean
   id?: string
   priority?: string
+  delay?: number
+  at?: string
   ttl?: number
   timeout?: number
 }
@@ -29,6 +32,8 @@ export const send: Register = (program, cli) => {
     .option('--id <id>', 'a name of your own: sent again it is the same message')
     .addOption(priorities())
     .option('--all', 'to each member of the group, with a receipt for each')
+    .option('--delay <ms>', 'send it later, such as 1500, 90s or 2h; add --durable to survive restarts', duration)
+    .addOption(new Option('--at <time>', 'send it at this ISO 8601 time').argParser(dateTime).conflicts('delay'))
     .option('--ttl <ms>', 'after which the message is worthless', milliseconds)
     .option('--timeout <ms>', 'how long to wait for the receipt', milliseconds)
     .addHelpText(
@@ -38,16 +43,32 @@ export const send: Register = (program, cli) => {
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
       const data = await payload(argument, cli.stdin, output)
-      const { type, id, key, peer, instance, delivery, durable, priority, ttl, timeout } = flags
-      const options = { type, id, key, delivery, durable, priority, ttl, timeout, ...(flags.all && { to: 'all' }) }
-      await using session = await openSession(cli, flags)
+      const { type, id, key, peer, instance, delivery, durable, priority, ttl, timeout, delay, at } = flags
+      const options = {
+        type,
+        id,
+        key,
+        delivery,
+        durable,
+        priority,
+        ttl,
+        timeout,
+        delay,
+        at,
+        ...(flags.all && { to: 'all' })
+      }
+      const scheduled = delay !== undefined || at !== undefined
+      await using session = await (scheduled
+        ? openRunningSession(cli, flags, 'A send with --delay or --at')
+        : openSession(cli, flags))
       const receipts = (await session.call('send', { agent, peer, instance, data, options })) as Receipt | Receipt[]
       output.value(receipts, [receipts].flat().map(line).join('\n'))
     })
 }
 
 function line(receipt: Receipt): string {
-  return receipt.status === 'stored' ? `stored ${receipt.id}` : sentLine(receipt)
+  const { status, id } = receipt
+  return status === 'stored' || status === 'scheduled' ? `${status} ${id}` : sentLine(receipt)
 }
 
 function sentLine({ id, status, peer, attempts, transport, route }: Receipt): string {

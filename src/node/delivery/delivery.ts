@@ -19,6 +19,7 @@ import { Dispatcher } from './dispatcher.ts'
 import { LetterBox } from './letter-box.ts'
 import { contentOf, NamedSends } from './named-sends.ts'
 import { Numbers } from './numbers.ts'
+import { Scheduler } from './scheduler.ts'
 import type { SendingParts, SendParticulars } from './sending.ts'
 import { SentIds } from './sent-ids.ts'
 import { Shelf } from './shelf.ts'
@@ -43,6 +44,7 @@ const LOCAL_MESSAGES = 32_768
 /** The sending side of the three guarantees: which path a message takes, and what of it outlives the process. */
 export class Delivery {
   readonly letters: DeadLetterOffice
+  readonly scheduler: Scheduler
   readonly #parts: DeliveryParts
   readonly #atMostOnce: AtMostOnce
   readonly #atLeastOnce: AtLeastOnce
@@ -89,6 +91,14 @@ export class Delivery {
       ...{ numbers: this.#numbers, shelf: this.#shelf, names: this.#names, places: this.#places },
       bury: (lost, code, error) => this.letters.bury(lost, code, error)
     })
+    this.scheduler = new Scheduler({
+      ...parts,
+      atMostOnce: this.#atMostOnce,
+      dispatcher: this.#dispatcher,
+      names: this.#names,
+      places: this.#places,
+      letters: this.letters
+    })
   }
 
   /** Takes up what a former life left: letters first, whose numbers are in use. `ERR_STORAGE`. */
@@ -121,6 +131,7 @@ export class Delivery {
       consignments.push(consignment)
     }
     this.#dispatcher.resume(consignments)
+    await this.scheduler.load()
   }
 
   /** Resolves when the message was handed to its link and the link takes more. */
@@ -158,10 +169,12 @@ export class Delivery {
   }
 
   async drained(): Promise<void> {
+    await this.scheduler.drain()
     await Promise.all([this.#atLeastOnce.drained(), this.#dispatcher.drained()])
   }
 
   stop(): void {
+    this.scheduler.stop()
     this.#dispatcher.stop()
     this.#atLeastOnce.stop()
   }

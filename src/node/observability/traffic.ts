@@ -49,6 +49,7 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
   return [
     gauge('phoenix_link_queued_bytes', 'What waits for a link to take it', by('lane', queued)),
     gauge('phoenix_outbox_messages', 'Messages sent at least once that are neither acknowledged nor given up', outbox),
+    gauge('phoenix_scheduled_messages', 'Messages that are waiting for their due time', delivery.scheduler.size),
     gauge('phoenix_dead_letters', 'Messages that were given up and are kept', deadLetters),
     gauge('phoenix_retained_publications', 'Publications that the log of this node keeps', pubsub.stats().retained),
     gauge(

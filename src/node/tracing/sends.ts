@@ -14,6 +14,8 @@ export function recordedSends(node: Node, tracer: Tracer, transportTo: (peer: st
     ...node,
     post: recordedSend(node.post, tracer),
     ship: recordedSend(node.ship, tracer),
+    schedule: (template, data, particulars, when) =>
+      recordedSend((...send) => node.schedule(...send, when), tracer)(template, data, particulars),
     request: recordedRequest(node.request, tracer, transportTo),
     stream: (template, data, options) => {
       const parent = options.particulars?.parent

@@ -1,6 +1,7 @@
 import { Console } from 'node:console'
 import { pino } from 'pino'
 import { propertyOf, toRemoteShape } from '../../../protocols/errors.ts'
+import { escapeControls } from './escape.ts'
 
 /** In order of severity. */
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
@@ -43,14 +44,6 @@ export function serializeError(error: unknown, depth = 0): SerializedError {
 export function truncate(text: string): string {
   if (text.length <= MAX_TEXT_LENGTH) return text
   return `${text.slice(0, MAX_TEXT_LENGTH / 2)}…${text.slice(-MAX_TEXT_LENGTH / 2)}`
-}
-
-/** Replaces control characters, line separators and bidirectional overrides with JSON escapes. */
-export function escapeControls(text: string): string {
-  return text.replace(
-    /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
-  )
 }
 
 /** Writes one JSON object per line. */

@@ -1,0 +1,65 @@
+import { setMaxListeners } from 'node:events'
+import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { aborted } from '../node/calls/waiting.ts'
+import { leavable } from '../node/leavable.ts'
+import type { AgentNode } from './agent-port.ts'
+import { matchingMembers } from './everybody.ts'
+import { checkMessage, checkRequestOptions, partsOf } from './options.ts'
+import type { MessageOptions, Target } from './types.ts'
+
+/** `timeout` applies to each instance. Default: `limits.requestTimeout`. */
+export type GatherOptions = MessageOptions
+
+/** The answer of one instance. `instance` is undefined for a host that is known only through the directory. */
+export type GatherResult = { readonly peer: string; readonly instance: string | undefined } & (
+  | { readonly reply: Message<Payload>; readonly error?: undefined }
+  | { readonly reply?: undefined; readonly error: MeshError }
+)
+
+/** Throws `ERR_CONFIG` naming the option. */
+export function checkGatherOptions(options: GatherOptions): void {
+  if (typeof options !== 'object' || options === null) {
+    throw new MeshError('ERR_CONFIG', 'The options of gather() must be an object.', { details: { key: 'options' } })
+  }
+  const key = ['key', 'idempotent', 'to'].find((name) => name in options)
+  if (key !== undefined) {
+    const message = `gather() has no option "${key}": it asks every instance once.`
+    throw new MeshError('ERR_CONFIG', message, { details: { key } })
+  }
+  if (options.type !== undefined && (typeof options.type !== 'string' || options.type === '')) {
+    throw new MeshError('ERR_CONFIG', 'type must be a non-empty string', { details: { key: 'type' } })
+  }
+  checkRequestOptions(options)
+  checkMessage(options)
+}
+
+/** Scatter-gather. The requests leave when iteration starts, and unanswered ones are cancelled when it ends. */
+export function gather(
+  node: Pick<AgentNode, 'members' | 'resolve'>,
+  target: Target,
+  { signal: callerSignal, timeout }: GatherOptions,
+  request: (member: Target, signal: AbortSignal) => Promise<Message<Payload>>
+): AsyncIterableIterator<GatherResult, void> {
+  const { name } = partsOf(target)
+  return leavable(callerSignal, async function* (signal) {
+    if (signal.aborted) throw aborted(signal)
+    if (node.members(name).length === 0) await node.resolve(name, { signal, timeout })
+    const members = matchingMembers(node, target)
+    // Every request listens to this signal.
+    setMaxListeners(0, signal)
+    const arrivals = members.map(() => Promise.withResolvers<GatherResult>())
+    let arrived = 0
+    for (const { peer, instance } of members) {
+      request({ name, peer, instance }, signal).then(
+        (reply) => arrivals[arrived++]!.resolve({ peer, instance, reply }),
+        (error: MeshError) => arrivals[arrived++]!.resolve({ peer, instance, error })
+      )
+    }
+    for (const { promise } of arrivals) {
+      const result = await promise
+      if (signal.aborted) throw aborted(signal)
+      yield result
+    }
+  })
+}

@@ -1,0 +1,24 @@
+import { MeshError } from '../../../protocols/errors.ts'
+import { escapeControls } from '../../runtime/telemetry/escape.ts'
+import type { Register } from '../cli.ts'
+import { withData } from '../options.ts'
+import { Output } from '../output.ts'
+import { openRunningSession } from '../session.ts'
+
+export const cancel: Register = (program, cli) => {
+  withData(program.command('cancel').description('cancel a scheduled, queued or running message of phoenix send'))
+    .argument('<id>', 'the id that phoenix send printed, or was given with --id')
+    .addHelpText(
+      'after',
+      '\nExamples:\n  $ phoenix send worker report --delay 1h --id report-7\n  $ phoenix cancel report-7'
+    )
+    .action(async (id: string, flags: { data?: string; json?: boolean }) => {
+      await using session = await openRunningSession(cli, flags, 'phoenix cancel')
+      const shown = escapeControls(id)
+      if (!(await session.call('cancel', { id }))) {
+        const message = `Message "${shown}" has already settled, or was not sent with phoenix send on this node.`
+        throw new MeshError('ERR_NO_SUCH_MESSAGE', message, { details: { id } })
+      }
+      new Output(cli, flags).value({ id, cancelled: true }, `cancelled ${shown}`)
+    })
+}
