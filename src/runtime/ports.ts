@@ -263,6 +263,10 @@ export interface Network {
  * file by the file's `sync`, its name by the folder's. All the rest may be there, in part or not at all.
  */
 export interface Disk {
+  /** The folder's name in messages. */
+  readonly path?: string
+  /** Names of its subfolders, in no order. Only verification and repair need them. */
+  folders?(): Promise<string[]>
   /** Names of the files in it, in no order. */
   list(): Promise<string[]>
   /** Opens for reading and writing; a file that is not there is made, empty. */

@@ -159,6 +159,7 @@ export class SimulatedDisk {
 
 /** A folder of the disk in one life of its node. */
 class Attached implements Disk {
+  readonly path: string
   readonly #disk: SimulatedDisk
   readonly #clock: Clock
   readonly #life: number
@@ -169,6 +170,16 @@ class Attached implements Disk {
     this.#clock = clock
     this.#life = life
     this.#folder = folder
+    this.path = folder.slice(0, -1)
+  }
+
+  folders(): Promise<string[]> {
+    return this.#after(0, () => {
+      const below = [...this.#disk.files().keys()].filter(
+        (path) => path.startsWith(this.#folder) && !isIn(this.#folder, path)
+      )
+      return [...new Set(below.map((path) => path.slice(this.#folder.length).split('/')[0]!))]
+    })
   }
 
   list(): Promise<string[]> {

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { open, readdir, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createNode, type MeshError, type Node } from '../../src/index.ts'
+import { FileDisk } from '../../src/runtime/storage/file-disk.ts'
+import { repairDisk } from '../../src/runtime/storage/integrity.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { record } from '../kit/record.ts'
 import { smallDisk } from '../kit/small-disk.ts'
 import { until } from '../kit/until.ts'
 
@@ -54,6 +55,12 @@ async function segmentOf(dataDir: string): Promise<string> {
   return join(folder, sizes.sort((a, b) => b.size - a.size)[0]!.name)
 }
 
+async function startAfterRepair(dataDir: string): Promise<Node> {
+  await assert.rejects(createNode({ dataDir }), { code: 'ERR_CORRUPT' })
+  assert.equal((await repairDisk(new FileDisk(dataDir))).length, 1)
+  return createNode({ dataDir })
+}
+
 describe('a disk that is full, read-only or damaged', () => {
   it('that is full: a send that cannot be stored says so, what was stored is delivered, and with room it goes on', async function () {
     await using disk = await smallDisk(512 * 1024)
@@ -100,10 +107,7 @@ describe('a disk that is full, read-only or damaged', () => {
     const file = await open(await segmentOf(folder.path), 'r+')
     await file.write(Buffer.alloc(16, 0xa5), 0, 16, 100_000)
     await file.close()
-    await using node = await createNode({ dataDir: folder.path, start: false })
-    const events = record(node.events())
-    await node.start()
-    await events.first(({ kind }) => kind === 'storage-damaged')
+    await using node = await startAfterRepair(folder.path)
     const received = await receive(node)
     await until('all but what was damaged', () => received.size >= 199)
     assert.equal(received.size, 199)
@@ -116,7 +120,7 @@ describe('a disk that is full, read-only or damaged', () => {
       await store(node, 200, 1_000)
     }
     await truncate(await segmentOf(folder.path), 100_000)
-    await using node = await createNode({ dataDir: folder.path })
+    await using node = await startAfterRepair(folder.path)
     const received = await receive(node)
     // About 1,500 bytes a message are before it.
     const gapless = (): boolean => received.size >= 60 && [...received].every((number) => number < received.size)

@@ -7,7 +7,6 @@ import { createNodeOn } from '../../src/node/create.ts'
 import type { Disk } from '../../src/runtime/ports.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { hostProcess } from '../kit/host-process.ts'
-import { record } from '../kit/record.ts'
 
 const script = new URL('../integration/scripts.ts', import.meta.url)
 const taken = { code: 'ERR_CONFIG', details: { key: 'dataDir' } }
@@ -105,16 +104,12 @@ describe('the data folder of a node', () => {
     await assert.rejects(life(), forgotten)
   })
 
-  it('tells of damage when the node starts, and starts', async () => {
+  it('is refused if it is damaged', async () => {
     await using folder = await temporaryFolder()
     await mkdir(join(folder.path, 'store'))
     await writeFile(join(folder.path, 'store', '000000000001.log'), Buffer.alloc(100, 7))
-    await using node = await createNode({ dataDir: folder.path, start: false })
-    const events = record(node.events())
-    await node.start()
-    const damage = await events.first(({ kind }) => kind === 'storage-damaged')
-    assert.ok(damage.kind === 'storage-damaged')
-    assert.deepEqual([damage.file, damage.offset], ['000000000001.log', 0])
+    const details = { file: join(folder.path, 'store', '000000000001.log'), offset: 0 }
+    await assert.rejects(createNode({ dataDir: folder.path }), refusesWith({ code: 'ERR_CORRUPT', details }))
   })
 })
 

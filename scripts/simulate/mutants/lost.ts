@@ -34,8 +34,8 @@ export const lost: readonly Mutant[] = [
     promise,
     scenario: 'durable',
     file: 'src/runtime/storage/recovery.ts',
-    find: 'return { synced: this.#synced, tail }',
-    replace: 'return { synced: this.#synced, tail: [] }'
+    find: 'return { synced: this.#synced, tail, doubtful }',
+    replace: 'return { synced: this.#synced, tail: [], doubtful }'
   },
   {
     name: 'a message is called stored before it is',

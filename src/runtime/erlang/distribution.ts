@@ -72,7 +72,7 @@ export class Distribution {
     server.on('connection', (socket: Socket) => gate?.guest(socket))
     this.#server = server
     try {
-      await once(server.listen(port, listen), 'listening')
+      await once(server.listen({ port, host: listen, exclusive: true }), 'listening')
     } catch (cause) {
       throw new MeshError('ERR_LISTEN', `cannot listen for Erlang nodes on port ${port}`, { cause })
     }

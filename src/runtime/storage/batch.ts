@@ -60,3 +60,17 @@ export function eachChange(
     if (size !== DELETED) at += size
   }
 }
+
+/** The keys of a damaged batch, as far as its lengths are plausible. */
+export function salvageKeys(batch: Buffer): string[] {
+  const keys = new Set<string>()
+  for (let at = 0; at + LENGTHS <= batch.length; ) {
+    const end = at + LENGTHS + batch.readUInt32LE(at)
+    const size = batch.readUInt32LE(at + 4)
+    const next = end + (size === DELETED ? 0 : size)
+    if (end === at + LENGTHS || next > batch.length) break
+    keys.add(batch.toString('utf8', at + LENGTHS, end))
+    at = next
+  }
+  return [...keys]
+}

@@ -37,6 +37,8 @@ export class Compaction {
   readonly #store: Compacted
   #running: Promise<void> | undefined
   #stopped = false
+  /** A segment with current values that cannot be read. It stays, or their keys would silently disappear. */
+  #damaged: Segment | undefined
 
   constructor(store: Compacted) {
     this.#store = store
@@ -63,6 +65,7 @@ export class Compaction {
     const { segments, segmentBytes } = log
     if (segments.length < 2) return false
     if (directory.keysIn(segments[0]!) === 0) return true
+    if (segments[0] === this.#damaged) return false
     return (
       log.bytes > 2 * (directory.bytes + segmentBytes) ||
       segments.length > SPARE_SEGMENTS + (2 * log.bytes) / segmentBytes
@@ -75,8 +78,7 @@ export class Compaction {
       const oldest = log.segments[0]!
       if (directory.keysIn(oldest) > 0 && !(await this.#copyFew(oldest))) await this.#copy(oldest)
       if (this.#stopped) return
-      directory.forget(oldest)
-      await log.dropOldest()
+      if (directory.keysIn(oldest) === 0) await log.dropOldest()
     }
   }
 
@@ -108,7 +110,7 @@ export class Compaction {
 
   /** A chunk at a time, so that it takes a bounded share of each group. Keys in what is damaged stay where they are. */
   async #copy(oldest: Segment): Promise<void> {
-    const { log } = this.#store
+    const { log, directory } = this.#store
     const gaps: { offset: number; bytes: number }[] = []
     for await (const records of scan(oldest.file, HEADER_BYTES, (gap) => gaps.push(gap), oldest.end)) {
       let changes: Change[] = []
@@ -129,7 +131,11 @@ export class Compaction {
       await log.sync()
       if (this.#stopped) return
     }
-    for (const gap of gaps) await log.setAside(oldest, gap)
+    await log.sync()
+    if (directory.keysIn(oldest) === 0) return
+    this.#damaged = oldest
+    if (gaps.length === 0) gaps.push({ offset: oldest.end, bytes: 0 })
+    for (const gap of gaps) log.reportDamage(oldest, gap)
   }
 
   #isCurrent(key: string, segment: Segment, record: number, offset: number): boolean {

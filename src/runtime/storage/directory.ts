@@ -140,12 +140,6 @@ export class Directory {
     this.#free.push(row)
   }
 
-  /** Deletes the keys whose values stand in a segment: it goes, and they could not be read. */
-  forget(segment: Segment): void {
-    if (this.keysIn(segment) === 0) return
-    for (const key of this.in(segment)) this.delete(key)
-  }
-
   /**
    * A map in which keys come and go keeps, once it is old, what was ever in it (`NumberedTable` says why): here the key of
    * every message. A large one stays, since to copy it takes as long as many messages do.

@@ -24,5 +24,5 @@ export function corruptError(file: string, offset: number): MeshError {
 
 /** A file's name for messages. */
 export function pathOf(disk: Disk, name: string): string {
-  return 'path' in disk && disk.path ? `${disk.path}/${name}` : name
+  return disk.path ? `${disk.path}/${name}` : name
 }

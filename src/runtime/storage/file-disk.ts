@@ -1,4 +1,4 @@
-import { close, constants, fdatasync, fstatSync, ftruncate, open, read, write } from 'node:fs'
+import { close, constants, type Dirent, fdatasync, fstatSync, ftruncate, open, read, write } from 'node:fs'
 import { open as openHandle, readdir, rename, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile } from '../ports.ts'
@@ -15,16 +15,24 @@ const THROUGH = process.platform === 'linux' ? constants.O_RDWR | constants.O_DS
 
 /** A folder of the operating system's, made when the first file is opened in it. */
 export class FileDisk implements Disk {
-  readonly #path: string
+  readonly path: string
 
   constructor(path: string) {
-    this.#path = path
+    this.path = path
   }
 
-  async list(): Promise<string[]> {
+  list(): Promise<string[]> {
+    return this.#names((entry) => entry.isFile())
+  }
+
+  folders(): Promise<string[]> {
+    return this.#names((entry) => entry.isDirectory())
+  }
+
+  async #names(wanted: (entry: Dirent) => boolean): Promise<string[]> {
     try {
-      const entries = await readdir(this.#path, { withFileTypes: true })
-      return entries.filter((entry) => entry.isFile()).map(({ name }) => name)
+      const entries = await readdir(this.path, { withFileTypes: true })
+      return entries.filter(wanted).map(({ name }) => name)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
       throw error
@@ -33,29 +41,29 @@ export class FileDisk implements Disk {
 
   async open(name: string): Promise<DiskFile> {
     await this.#make()
-    const fd = await openAs(join(this.#path, name), FLAGS)
+    const fd = await openAs(join(this.path, name), FLAGS)
     return new OpenFile(fd, fstatSync(fd).size)
   }
 
   remove(name: string): Promise<void> {
-    return unlink(join(this.#path, name))
+    return unlink(join(this.path, name))
   }
 
   rename(from: string, to: string): Promise<void> {
-    return rename(join(this.#path, from), join(this.#path, to))
+    return rename(join(this.path, from), join(this.path, to))
   }
 
   sync(): Promise<void> {
-    return syncFolder(this.#path)
+    return syncFolder(this.path)
   }
 
   folder(name: string): Disk {
-    return new FileDisk(join(this.#path, name))
+    return new FileDisk(join(this.path, name))
   }
 
   async #make(): Promise<void> {
     // Each folder made is a name in the one above it.
-    for (const made of await makeFolder(this.#path)) await syncFolder(dirname(made))
+    for (const made of await makeFolder(this.path)) await syncFolder(dirname(made))
   }
 }
 

@@ -1,5 +1,5 @@
-import { MeshError } from '../../../protocols/errors.ts'
 import type { Place } from './directory.ts'
+import { corruptError } from './failure.ts'
 import { HEADER_BYTES, isIntact } from './record.ts'
 
 /** Values that stand no further apart are read at once, with what is between them. A guess: a read costs 20 µs. */
@@ -50,8 +50,7 @@ export async function readValues(places: readonly Place[]): Promise<Uint8Array[]
 
 function assertIntact(bytes: Buffer, at: number, { segment, record, length }: Place): void {
   if (bytes.length < at + HEADER_BYTES + length || !isIntact(bytes, at, length)) {
-    const message = `the record at ${record} of ${segment.name} is not what was written`
-    throw new MeshError('ERR_CORRUPT', message, { details: { file: segment.name, offset: record } })
+    throw corruptError(segment.path, record)
   }
 }
 

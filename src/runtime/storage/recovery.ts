@@ -1,11 +1,13 @@
-import type { Disk } from '../ports.ts'
 import { HEADER_BYTES } from './record.ts'
 import { type Found, type Gap, scan } from './scan.ts'
 import type { Segment } from './segment.ts'
-import type { StorageReport } from './types.ts'
+import { classifyTail } from './torn-write.ts'
 
 /** A record that is known to have been synced, and where it is. */
 export type Visit = (record: Found, segment: Segment) => void
+
+/** Called for each damaged range of synced records. Recovery skips the range unless the handler rejects. */
+export type DamageHandler = (segment: Segment, gap: Gap) => Promise<void>
 
 /** What stands behind the last witness: intact, in order, perhaps promised, perhaps not on disk for good. */
 export interface Recovered {
@@ -13,32 +15,27 @@ export interface Recovered {
   readonly synced: number
   /** The records right behind it, contiguous. */
   readonly tail: readonly Found[]
+  /** Discarded bytes behind the tail that are probably, but not certainly, an interrupted write. */
+  readonly doubtful: Gap | undefined
 }
 
 /**
  * Reads the segments of a log and tells `visit` of every record that was promised, in order. What a crash tore off at
- * the end is left out silently; what is damaged before it is set aside and reported.
+ * the end is left out silently; what is damaged before it goes to `onDamage`. Nothing is written.
  */
-export async function recover(
-  disk: Disk,
-  segments: readonly Segment[],
-  visit: Visit,
-  report: StorageReport
-): Promise<Recovered> {
-  for (const segment of segments) if (segment.first === 0) await restoreHeader(disk, segment, report)
-  const recovery = new Recovery(disk, visit, report)
+export async function recover(segments: readonly Segment[], visit: Visit, onDamage: DamageHandler): Promise<Recovered> {
+  for (const segment of segments) if (segment.first === 0) await restoreHeader(segment, onDamage)
+  const recovery = new Recovery(visit, onDamage)
   for (const [i, segment] of segments.entries()) {
     // Without a header and without a record it is no segment.
-    if (segment.first === 0) await disk.rename(segment.name, `${segment.name}.corrupt`)
-    else await recovery.read(segment, segments.slice(i + 1))
+    if (segment.first > 0) await recovery.read(segment, segments.slice(i + 1))
   }
   return recovery.end()
 }
 
 class Recovery {
-  readonly #disk: Disk
   readonly #visit: Visit
-  readonly #report: StorageReport
+  readonly #onDamage: DamageHandler
   /** Every record up to this index had been synced, says the best witness so far. */
   #synced = 0
   /** Index of the last intact record. */
@@ -48,10 +45,9 @@ class Recovery {
   /** Damage behind `#synced`, with the index that was due there. */
   #gaps: { readonly gap: Gap; readonly segment: Segment; readonly due: number }[] = []
 
-  constructor(disk: Disk, visit: Visit, report: StorageReport) {
-    this.#disk = disk
+  constructor(visit: Visit, onDamage: DamageHandler) {
     this.#visit = visit
-    this.#report = report
+    this.#onDamage = onDamage
   }
 
   /** One segment after the other. From the index on with which one of the `later` begins it counts for nothing. */
@@ -80,18 +76,27 @@ class Recovery {
   }
 
   async end(): Promise<Recovered> {
+    const doubtful = await this.#judgeLastWrite()
     const tail: Found[] = []
     for (const { record } of this.#held) {
       if (record.index !== this.#synced + tail.length + 1) break
       tail.push(record)
     }
-    // Whole records behind a hole: a crash may write pages in any order, but so does rot look. A person may judge.
-    const [torn] = this.#gaps
-    if (torn !== undefined && tail.length < this.#held.length) {
-      const { gap, segment } = torn
-      await setAside(this.#disk, segment, { offset: gap.offset, bytes: segment.end - gap.offset }, this.#report)
+    return { synced: this.#synced, tail, doubtful }
+  }
+
+  /** Treats a hole in the last write as damage if no crash can have made it. Returns what remains doubtful. */
+  async #judgeLastWrite(): Promise<Gap | undefined> {
+    while (this.#gaps.length > 0) {
+      const { gap, segment, due } = this.#gaps[0]!
+      const verdict = classifyTail(await segment.read(gap.offset, gap.bytes), gap.offset)
+      const next = this.#held.find(({ record }) => record.index >= due)?.record.index
+      if (verdict === 'torn' && next === undefined) return undefined
+      const damaged = verdict === 'damaged' || (verdict === 'unclear' && next !== undefined)
+      if (!damaged) return { offset: gap.offset, bytes: segment.end - gap.offset }
+      await this.#witness(Math.max(next ?? due, this.#synced + 1))
     }
-    return { synced: this.#synced, tail }
+    return undefined
   }
 
   #miss(segment: Segment, gap: Gap): void {
@@ -107,37 +112,18 @@ class Recovery {
     for (const { record, segment } of promised) this.#visit(record, segment)
     const damaged = this.#gaps.filter(({ due }) => due <= index)
     this.#gaps = this.#gaps.filter(({ due }) => due > index)
-    for (const { gap, segment } of damaged) await setAside(this.#disk, segment, gap, this.#report)
+    for (const { gap, segment } of damaged) {
+      await this.#onDamage(segment, gap)
+      segment.repaired.add(gap.offset)
+    }
   }
 }
 
 /** A damaged header said where the segment begins; its first record says so as well. */
-async function restoreHeader(disk: Disk, segment: Segment, report: StorageReport): Promise<void> {
-  await setAside(disk, segment, { offset: 0, bytes: Math.min(HEADER_BYTES, segment.end) }, report)
+async function restoreHeader(segment: Segment, onDamage: DamageHandler): Promise<void> {
+  await onDamage(segment, { offset: 0, bytes: Math.min(HEADER_BYTES, segment.end) })
   for await (const [record] of scan(segment.file, HEADER_BYTES, () => {})) {
     segment.first = record!.index
     return
   }
-}
-
-/** Keeps a copy of damaged bytes beside their segment, for whoever wants to look at them; reports what is new. */
-export async function setAside(
-  disk: Disk,
-  segment: Segment,
-  { offset, bytes }: Gap,
-  report: StorageReport
-): Promise<void> {
-  const name = `${segment.name}.${offset}.corrupt`
-  const known = (await disk.list()).includes(name)
-  const aside = await disk.open(name)
-  try {
-    // An earlier start has seen it.
-    if (known && aside.size === bytes) return
-    await aside.write(await segment.file.read(offset, bytes), 0)
-    await aside.sync()
-  } finally {
-    await aside.close()
-  }
-  await disk.sync()
-  report({ kind: 'storage-damaged', file: segment.name, offset, bytes })
 }

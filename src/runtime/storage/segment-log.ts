@@ -1,7 +1,8 @@
 import type { Disk, DiskFile } from '../ports.ts'
-import { closedError, storageError } from './failure.ts'
+import { damageEvent } from './damage.ts'
+import { closedError, corruptError, storageError } from './failure.ts'
 import { Group } from './group.ts'
-import { setAside, type Visit } from './recovery.ts'
+import type { DamageHandler, Visit } from './recovery.ts'
 import { type Gap, scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import { Segments } from './segments.ts'
@@ -16,6 +17,8 @@ export interface LogOptions {
    */
   readonly durable?: boolean | undefined
   readonly report?: StorageReport | undefined
+  /** Decides on damage that is found at opening. By default, unrepaired damage is `ERR_CORRUPT`. */
+  readonly onDamage?: DamageHandler | undefined
   /** Told of each record that is there when the log is opened, in order. */
   readonly visit?: Visit | undefined
   /** Runs before those who wait for the records up to `last` go on; they stand in `segment` from `base` on. */
@@ -63,6 +66,8 @@ export class SegmentLog {
   #underWay = new Group()
   #running: Promise<void> | undefined
   #closed = false
+  /** Damaged ranges that were reported, as `<segment>:<offset>`. */
+  readonly #reported = new Set<string>()
 
   constructor(disk: Disk, options: LogOptions, segments: Segment[], last: number) {
     this.#disk = disk
@@ -131,10 +136,13 @@ export class SegmentLog {
     return this.#underWay.isEmpty ? Promise.resolve() : this.#underWay.ended
   }
 
-  /** The records from an index on, up to the last that was appended when it was asked for. */
-  async *read(from: number): AsyncGenerator<readonly [index: number, record: Uint8Array]> {
+  /**
+   * The records from an index on, up to the last that was appended when it was asked for. Damaged records are reported
+   * and skipped, so the indexes have a hole. With `strict`, unrepaired damage is `ERR_CORRUPT`.
+   */
+  async *read(from: number, strict = false): AsyncGenerator<readonly [index: number, record: Uint8Array]> {
     await this.sync()
-    const to = this.#last
+    const to = this.#written
     let due = from
     for (
       let segment = this.#segments.after(undefined);
@@ -142,22 +150,38 @@ export class SegmentLog {
       segment = this.#segments.after(segment)
     ) {
       const fence = Math.min(this.#segments.after(segment)?.first ?? Number.POSITIVE_INFINITY, to + 1)
+      due = Math.max(due, segment.first)
       if (due >= fence) continue
+      const gaps: Gap[] = []
       const release = segment.hold()
       try {
-        for await (const records of scan(segment.file, segment.before(due), ignore, segment.end)) {
-          for (const { index, payload } of records) {
+        for await (const records of scan(segment.file, segment.before(due), (gap) => gaps.push(gap), segment.end)) {
+          for (const { index, offset, payload } of records) {
             if (index < due) continue
             if (index >= fence) break
+            if (index > due)
+              this.#skipped(
+                segment,
+                gaps.findLast((gap) => gap.offset < offset),
+                strict
+              )
             due = index + 1
             // A copy, so that whoever keeps a record keeps no more than that.
             yield [index, new Uint8Array(payload)]
           }
         }
+        if (due < fence) this.#skipped(segment, gaps.at(-1), strict)
       } finally {
         release()
       }
     }
+  }
+
+  /** `gap` is undefined if the file ends too early. */
+  #skipped(segment: Segment, gap: Gap | undefined, strict: boolean): void {
+    const lost = gap ?? { offset: segment.end, bytes: 0 }
+    this.reportDamage(segment, lost)
+    if (strict && !segment.repaired.has(lost.offset)) throw corruptError(segment.path, lost.offset)
   }
 
   /** Lets go of the segments whose every record is older than `index`. */
@@ -170,9 +194,12 @@ export class SegmentLog {
     return this.#segments.dropOldest()
   }
 
-  /** Keeps a copy of what is damaged in a segment, and reports it. */
-  setAside(segment: Segment, gap: Gap): Promise<void> {
-    return setAside(this.#disk, segment, gap, this.#options.report ?? ignore)
+  /** Reports each unrepaired range once. */
+  reportDamage(segment: Segment, gap: Gap): void {
+    const id = `${segment.number}:${gap.offset}`
+    if (segment.repaired.has(gap.offset) || this.#reported.has(id)) return
+    this.#reported.add(id)
+    this.#options.report?.(damageEvent(this.#disk, segment, gap))
   }
 
   async close(): Promise<void> {

@@ -1,6 +1,6 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../ports.ts'
-import { storageError } from './failure.ts'
+import { pathOf, storageError } from './failure.ts'
 import { FORMAT, HEADER_BYTES, readSegmentHeader, segmentHeader } from './record.ts'
 
 const NAME = /^(\d{12})\.log$/
@@ -12,6 +12,10 @@ const MARK_BYTES = 131_072
 export class Segment {
   readonly number: number
   readonly name: string
+  /** For messages. */
+  readonly path: string
+  /** Offsets of the damaged ranges that a repair has given up. */
+  readonly repaired = new Set<number>()
   /**
    * Index of its first record. All before it had been synced when the segment got its name: what an older segment holds
    * from this index on was never promised, and counts for nothing. 0 where the header is damaged
@@ -25,9 +29,10 @@ export class Segment {
   #readers = 0
   #retired = false
 
-  constructor(number: number, first: number, file: DiskFile, end: number) {
+  constructor(disk: Disk, number: number, first: number, file: DiskFile, end: number) {
     this.number = number
     this.name = nameOf(number)
+    this.path = pathOf(disk, this.name)
     this.first = first
     this.file = file
     this.end = end
@@ -81,15 +86,12 @@ export class Segment {
   }
 }
 
-/**
- * Makes a segment that holds the records given, all or nothing: it is synced under another name first. `bytes` are
- * whole records, the first of index `first`.
- */
-export async function createSegment(disk: Disk, number: number, first: number, bytes: Uint8Array): Promise<Segment> {
+/** Creates an empty segment atomically: it is synced under another name first. */
+export async function createSegment(disk: Disk, number: number, first: number): Promise<Segment> {
   const name = nameOf(number)
   const file = await disk.open(name + NEW)
   try {
-    await file.write(Buffer.concat([segmentHeader(first), bytes]), 0)
+    await file.write(segmentHeader(first), 0)
     await file.sync()
     await disk.rename(name + NEW, name)
     await disk.sync()
@@ -99,18 +101,17 @@ export async function createSegment(disk: Disk, number: number, first: number, b
     await disk.remove(name + NEW).catch(() => {})
     throw error
   }
-  return new Segment(number, first, file, HEADER_BYTES + bytes.length)
+  return new Segment(disk, number, first, file, HEADER_BYTES)
 }
 
-/** Opens what is there, in its order, into `segments`; what a crash left unfinished is removed. */
+/** Opens what is there, in its order, into `segments`. */
 export async function openSegments(disk: Disk, segments: Segment[]): Promise<void> {
   const names = await disk.list()
-  for (const name of names) if (name.endsWith(NEW)) await disk.remove(name)
   for (const name of names.sort()) {
     const number = Number(NAME.exec(name)?.[1] ?? Number.NaN)
     if (Number.isNaN(number)) continue
     const file = await disk.open(name)
-    const segment = new Segment(number, 0, file, file.size)
+    const segment = new Segment(disk, number, 0, file, file.size)
     segments.push(segment)
     const header = readSegmentHeader(await segment.read(0, HEADER_BYTES))
     if (header !== undefined && header.format > FORMAT) {
@@ -119,6 +120,15 @@ export async function openSegments(disk: Disk, segments: Segment[]): Promise<voi
     }
     segment.first = header?.first ?? 0
   }
+}
+
+/** Removes the temporary files that a crash left. */
+export async function removeUnfinished(disk: Disk): Promise<void> {
+  for (const name of await disk.list()) if (name.endsWith(NEW)) await disk.remove(name)
+}
+
+export function isSegmentName(name: string): boolean {
+  return NAME.test(name)
 }
 
 function nameOf(number: number): string {

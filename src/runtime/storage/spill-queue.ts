@@ -122,9 +122,12 @@ export class SpillQueue<T> {
   async #read(log: SegmentLog, taken: Spilled<T>[], count: number, bytes: number): Promise<void> {
     let size = 0
     while (taken.length < count && size < bytes && this.#next <= log.last) {
-      this.#reader ??= log.read(this.#next)
+      const end = this.#reader === undefined ? log.last : 0
+      this.#reader ??= log.read(this.#next, true)
       const { done, value } = await this.#reader.next()
       if (done) {
+        // A new reader that finds nothing has only records ahead that a repair gave up.
+        this.#next = Math.max(this.#next, end + 1)
         this.#reader = undefined
         continue
       }

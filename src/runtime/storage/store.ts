@@ -52,7 +52,7 @@ export interface StoreOptions {
 
 /**
  * Opens the store of a folder, or makes one. Rejects with `ERR_STORAGE` naming `dataDir` where the folder cannot be
- * read or written, or holds a newer version's store; whatever is intact in a damaged one is there, the rest reported.
+ * read or written, or holds a newer version's store, and with `ERR_CORRUPT` where it is damaged.
  *
  * @example
  * const store = await openStore(new FileDisk('./data/store'), { report: (event) => console.warn(event) })

@@ -41,7 +41,7 @@ export interface Store {
   close(): Promise<void>
 }
 
-/** Bytes on disk that are not what was written: they were set aside in `<file>.<offset>.corrupt`, and all around them is intact. */
+/** A running node found damaged bytes, or discarded a doubtful last write after a crash. */
 export interface StorageEvent {
   kind: 'storage-damaged'
   file: string
@@ -49,6 +49,31 @@ export interface StorageEvent {
   offset: number
   /** 0 where the file ends too early: what stood behind `offset` is not there. */
   bytes: number
+  /** The file's full path, and what to do. */
+  message?: string
 }
 
 export type StorageReport = (event: StorageEvent) => void
+
+export interface DataProgress {
+  readonly phase: 'verify' | 'backup' | 'restore'
+  /** Bytes read in this phase. */
+  readonly done: number
+  readonly total: number
+}
+
+/** Options of long operations on a data folder. */
+export interface DataOptions {
+  readonly signal?: AbortSignal | undefined
+  readonly onProgress?: ((progress: DataProgress) => void) | undefined
+}
+
+export interface BackupResult {
+  /** The archive's absolute path. */
+  readonly path: string
+  readonly files: number
+  /** The archive's size. */
+  readonly bytes: number
+  /** The archive's SHA-256, in hexadecimal. */
+  readonly sha256: string
+}

@@ -245,8 +245,7 @@ describe('a replica and its disk', () => {
     cluster.crash(0)
     const [[path, size]] = [...cluster.disk(0).files()].filter(([name]) => !name.includes('/')) as [[string, number]]
     cluster.disk(0).damage(path, Math.floor(size / 2), 16)
-    await cluster.boot(0)
-    await assert.rejects(cluster.open(0), { code: 'ERR_CORRUPT' })
+    await assert.rejects(cluster.boot(0), { code: 'ERR_CORRUPT' })
     cluster.crash(0)
     // It is one of three: the others need nobody.
     await cluster.propose('after')

@@ -5,7 +5,7 @@ import { LogGround } from './log-ground.ts'
 
 const RECORD = 'x'.repeat(76)
 /** What a file that ends too early is reported with. */
-const END = { kind: 'storage-damaged', bytes: 0 } as const
+const END = { bytes: 0 } as const
 /** In the file. */
 const RECORD_BYTES = HEADER_BYTES + RECORD.length
 
@@ -37,54 +37,51 @@ describe('a damaged log', () => {
     ['end, and the next one’s beginning', RECORD_BYTES - 5, 10]
   ]
   for (const [part, at, length] of parts) {
-    it(`keeps all around a record whose ${part} is damaged, sets that aside and reports it once`, async () => {
+    it(`is refused if a record's ${part} is damaged, and keeps all other records in a repair`, async () => {
       const ground = await filled(10)
       const [file] = ground.files
       ground.disk.damage(file!, offsetOf(4) + at, length)
-      await ground.open()
+      const damage = await ground.repair()
       const lost = at + length > RECORD_BYTES ? [4, 5] : [4]
       const kept = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10].filter((index) => !lost.includes(index))
       assert.deepEqual(await indices(ground), kept)
       const offset = offsetOf(4)
       const bytes = lost.length * RECORD_BYTES
-      assert.deepEqual(ground.events, [{ kind: 'storage-damaged', file, offset, bytes }])
+      assert.deepEqual(damage, [{ file, offset, bytes }])
       assert.equal(ground.disk.files().get(`${file}.${offset}.corrupt`), bytes)
       await ground.add(RECORD)
       await ground.reopen()
       assert.deepEqual(await indices(ground), [...kept, 11])
-      assert.equal(ground.events.length, 1)
+      assert.equal(ground.events.length, 0)
     })
   }
 
   it('keeps the records of a segment whose header is damaged', async () => {
     const ground = await filled(5)
     ground.disk.damage(ground.files[0]!, 0, HEADER_BYTES)
-    await ground.open()
+    const damage = await ground.repair()
     assert.deepEqual(await indices(ground), [1, 2, 3, 4, 5])
     assert.deepEqual(
-      ground.events.map(({ offset, bytes }) => [offset, bytes]),
+      damage.map(({ offset, bytes }) => [offset, bytes]),
       [[0, HEADER_BYTES]]
     )
   })
 
   for (const bytes of [0, 10]) {
-    it(`is opened, and reported, where a file was cut off to ${bytes} bytes`, async () => {
+    it(`needs a repair if a file was cut off to ${bytes} bytes`, async () => {
       const ground = new LogGround()
       await ground.open({ segmentBytes: 1 })
       for (let i = 0; i < 3; i++) await ground.add(RECORD)
       await ground.run(ground.log.close())
-      const [former, file] = ground.files
+      const [, file] = ground.files
       const handle = await ground.run(ground.disk.attach(ground.time.clock()).open(file!))
       await ground.run(handle.truncate(bytes))
-      await ground.open()
+      const damage = await ground.repair()
       assert.deepEqual(await indices(ground), [1, 3])
-      assert.deepEqual(ground.events, [{ kind: 'storage-damaged', file, offset: 0, bytes }])
+      assert.deepEqual(damage, [{ file, offset: 0, bytes }])
       await ground.reopen()
       assert.deepEqual(await indices(ground), [1, 3])
-      // The file is out of the way by now, and what stands before it ends too early.
-      assert.deepEqual(ground.events.slice(1), [{ ...END, file: former, offset: offsetOf(2) }])
-      await ground.reopen()
-      assert.equal(ground.events.length, 2)
+      assert.deepEqual(ground.events, [])
     })
   }
 
@@ -92,7 +89,7 @@ describe('a damaged log', () => {
     ['the end of a log that ended in good order', 1],
     ['a file that has a successor', 3]
   ] as const) {
-    it(`misses, and reports once, what was cut off between two records at ${what}`, async () => {
+    it(`detects what was cut off between two records at ${what}`, async () => {
       const ground = new LogGround()
       await ground.open()
       for (let life = 0; life < lives; life++) {
@@ -103,15 +100,15 @@ describe('a damaged log', () => {
       const [file] = ground.files
       const handle = await ground.run(ground.disk.attach(ground.time.clock()).open(file!))
       await ground.run(handle.truncate(offsetOf(3)))
-      await ground.open()
+      const damage = await ground.repair()
       const all = Array.from({ length: 3 * lives }, (_, i) => i + 1)
       const kept = all.filter((index) => index !== 3)
       assert.deepEqual(await indices(ground), kept)
-      assert.deepEqual(ground.events, [{ ...END, file, offset: offsetOf(3) }])
+      assert.deepEqual(damage, [{ ...END, file, offset: offsetOf(3) }])
       await ground.add(RECORD)
       await ground.reopen()
       assert.deepEqual(await indices(ground), [...kept, 3 * lives + 1])
-      assert.equal(ground.events.length, 1)
+      assert.equal(ground.events.length, 0)
     })
   }
 
@@ -123,10 +120,9 @@ describe('a damaged log', () => {
     const [file] = ground.files
     const handle = await ground.run(ground.disk.attach(ground.time.clock()).open(file!))
     await ground.run(handle.truncate(HEADER_BYTES))
-    await ground.open()
-    // The second was at the end of a life that crashed, and so was written again.
-    assert.deepEqual(await indices(ground), [2, 3])
-    assert.deepEqual(ground.events, [{ ...END, file, offset: HEADER_BYTES }])
+    const damage = await ground.repair()
+    assert.deepEqual(await indices(ground), [3])
+    assert.deepEqual(damage, [{ ...END, file, offset: HEADER_BYTES }])
   })
 
   it('has lost silently, after a crash, what was cut off its end between two records: nobody may have been promised it', async () => {
@@ -138,19 +134,52 @@ describe('a damaged log', () => {
     assert.deepEqual(ground.events, [])
   })
 
-  it('cuts a torn tail silently', async () => {
+  it('cuts a torn tail silently, wherever the write stopped', async () => {
+    for (let bytes = 1; bytes < RECORD_BYTES; bytes++) {
+      const ground = await filled(3)
+      const handle = await ground.run(ground.disk.attach(ground.time.clock()).open(ground.files[0]!))
+      await ground.run(handle.truncate(offsetOf(3) + bytes))
+      await ground.open()
+      assert.deepEqual([await indices(ground), ground.events], [[1, 2], []])
+    }
+  })
+
+  it('is refused if garbage lies between intact records of the last write', async () => {
+    const ground = await filled(1, 5)
+    ground.disk.damage(ground.files[0]!, offsetOf(3), RECORD_BYTES)
+    await ground.repair()
+    assert.deepEqual(await indices(ground), [1, 2, 4, 5])
+  })
+
+  it('reports damage once that appears while it is open, and fails a strict reader', async () => {
+    const ground = await filled(3)
+    await ground.open()
+    ground.disk.damage(ground.files[0]!, offsetOf(2) + 30, 1)
+    assert.deepEqual(await indices(ground), [1, 3])
+    await assert.rejects(ground.run(ground.log.read(2, true).next()), { code: 'ERR_CORRUPT' })
+    assert.deepEqual(
+      ground.events.map(({ offset }) => offset),
+      [offsetOf(2)]
+    )
+  })
+
+  it('cuts a tail that ends in garbage, and reports it', async () => {
     const ground = await filled(5)
     ground.disk.damage(ground.files[0]!, offsetOf(5) + 40, RECORD_BYTES - 40)
     await ground.open()
     assert.deepEqual(await indices(ground), [1, 2, 3, 4])
-    assert.deepEqual(ground.events, [])
+    assert.deepEqual(
+      ground.events.map(({ offset }) => offset),
+      [offsetOf(5)]
+    )
     await ground.add('again')
     assert.equal((await ground.records(5))[0]?.[1], 'again')
   })
 
   it('takes nothing from behind a hole in the last group, which perhaps nobody was promised, and keeps it aside', async () => {
     const ground = await filled(1, 5)
-    ground.disk.damage(ground.files[0]!, offsetOf(3), RECORD_BYTES)
+    const handle = await ground.run(ground.disk.attach(ground.time.clock()).open(ground.files[0]!))
+    await ground.run(handle.write(Buffer.alloc(RECORD_BYTES), offsetOf(3)))
     await ground.open()
     assert.deepEqual(await indices(ground), [1, 2])
     assert.deepEqual(
@@ -172,9 +201,9 @@ describe('a damaged log', () => {
     await ground.run(ground.log.close())
     const end = ground.disk.files().get(file!)!
     ground.disk.damage(file!, end - 3 * RECORD_BYTES - 3 * HEADER_BYTES + 4, 4)
-    await ground.open()
+    const damage = await ground.repair()
     assert.deepEqual(await indices(ground), [1, 2, 3, 5, 6, 7])
-    assert.equal(ground.events.length, 1)
+    assert.equal(damage.length, 1)
   })
 
   it('that a newer version wrote is not touched', async () => {

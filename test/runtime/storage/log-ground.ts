@@ -1,3 +1,5 @@
+import assert from 'node:assert/strict'
+import { type Damage, repairDisk, verifyDisk } from '../../../src/runtime/storage/integrity.ts'
 import { openLog } from '../../../src/runtime/storage/open-log.ts'
 import type { LogOptions, SegmentLog } from '../../../src/runtime/storage/segment-log.ts'
 import type { StorageEvent } from '../../../src/runtime/storage/types.ts'
@@ -23,6 +25,20 @@ export class LogGround {
   async reopen(options: LogOptions = {}): Promise<SegmentLog> {
     await this.run(this.log.close())
     return this.open(options)
+  }
+
+  /** Asserts that the log is refused, then repairs and opens it. Returns the damage. */
+  async repair(): Promise<Omit<Damage, 'keys'>[]> {
+    const before = this.disk.files()
+    await assert.rejects(this.open(), { code: 'ERR_CORRUPT', message: /\d{12}\.log .*phoenix data repair/ })
+    const disk = this.disk.attach(this.#clock)
+    const found = await this.run(verifyDisk(disk))
+    assert.deepEqual(this.disk.files(), before)
+    assert.deepEqual(await this.run(repairDisk(disk)), found)
+    assert.deepEqual(await this.run(verifyDisk(disk)), [])
+    for (const { file } of found) assert.equal(this.disk.files().get(`${file}.original.corrupt`), before.get(file))
+    await this.open()
+    return found.map(({ file, offset, bytes }) => ({ file, offset, bytes }))
   }
 
   crash(): void {

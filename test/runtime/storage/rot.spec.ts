@@ -31,16 +31,17 @@ describe('a store whose bytes rot while it is open', () => {
     assert.equal(text(await lives.run(lives.store.get('rotten'))), 'new')
   })
 
-  it('sets the damage aside when it clears the segment away, and keeps what is around it', async () => {
+  it('reports damage that compaction finds, and keeps the segment until the key has a new value', async () => {
     const lives = await rotten()
     for (let i = 0; i < 40; i++) await lives.run(lives.write(change('filler', `${i}${'.'.repeat(400)}`)))
     await lives.time.advance(100)
     assert.equal(lives.events.length, 1)
-    const { file, offset, bytes } = lives.events[0]!
-    assert.equal(lives.disk.files().get(`store/${file}.${offset}.corrupt`), bytes)
-    assert.ok(!lives.disk.files().has(`store/${file}`), 'the segment is there still')
+    const { file, message } = lives.events[0]!
+    assert.match(message!, /phoenix data repair/)
     for (const key of ['before', 'behind']) assert.equal(text(await lives.run(lives.store.get(key))), 'intact')
-    assert.equal(await lives.run(lives.store.get('rotten')), undefined)
-    assert.equal(lives.store.version('rotten'), 0)
+    await assert.rejects(lives.run(lives.store.get('rotten')), { code: 'ERR_CORRUPT' })
+    await lives.run(lives.write(change('rotten', 'new')))
+    await lives.time.advance(100)
+    assert.ok(!lives.disk.files().has(`store/${file}`))
   })
 })

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import type { Disk, DiskFile } from '../../../../src/runtime/ports.ts'
 import { DEFAULT_LIMITS, type LogLimits } from '../../../../src/runtime/pubsub/limits.ts'
 import { PublicationLog } from '../../../../src/runtime/pubsub/log/publication-log.ts'
+import { repairDisk } from '../../../../src/runtime/storage/integrity.ts'
 import { seededDice } from '../../../../src/testing/dice.ts'
 import { SimulatedDisk } from '../../../../src/testing/disk.ts'
 import { Time } from '../../../../src/testing/time.ts'
@@ -174,10 +175,15 @@ describe('the log of what a node publishes', () => {
     await bench.time.run(log.close(), 1_000)
     const [path] = [...bench.disk.files()].find(([name]) => name.endsWith('.log'))!
     bench.disk.damage(path, 5_000, 10)
+    await assert.rejects(bench.log(), { code: 'ERR_CORRUPT' })
+    const damage = await bench.time.run(repairDisk(bench.disk.attach(bench.time.clock())), 1_000)
     const next = await bench.log()
     const found = await bench.read(next, 0)
     assert.ok(found.length >= 197 && found.length < 200, String(found.length))
-    assert.deepEqual(bench.told, ['storage-damaged'])
+    assert.deepEqual(
+      damage.map(({ file }) => file),
+      [path]
+    )
   })
 
   it('without a disk is the newest part of it', async () => {
