@@ -69,5 +69,8 @@ export const FRAME = {
   /** Reads a log. Not counted: it waits for no credit. */
   fetch: 0x19,
   /** Part of a log. Counted. */
-  entries: 0x1a
+  entries: 0x1a,
+  /** Work for a member of a queue group. Counted. */
+  assign: 0x1b,
+  report: 0x1c
 } as const

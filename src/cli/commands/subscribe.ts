@@ -13,6 +13,7 @@ interface Flags extends SessionFlags {
   durable?: boolean
   name?: string
   from?: From
+  queue?: string
 }
 
 type From = 'now' | 'start' | { sequence: number } | { time: number }
@@ -32,6 +33,7 @@ export const subscribe: Register = (program, cli) => {
         'at-least-once'
       ])
     )
+    .option('--queue <name>', 'join a queue group: each publication goes to one of its members')
     .option('--durable', 'resume behind what the last one of this --name was handed')
     .option('--name <name>', 'what the durable subscription is called')
     .option(
@@ -41,7 +43,7 @@ export const subscribe: Register = (program, cli) => {
     )
     .addHelpText(
       'after',
-      `\nExamples:\n  $ phoenix subscribe 'orders.*.created'\n  $ phoenix subscribe 'orders.>' --count 10 --json\n  $ phoenix subscribe 'orders.>' --durable --name audit --from start`
+      `\nExamples:\n  $ phoenix subscribe 'orders.*.created'\n  $ phoenix subscribe 'orders.>' --count 10 --json\n  $ phoenix subscribe 'orders.>' --durable --name audit --from start\n  $ phoenix subscribe 'jobs.>' --queue workers --delivery at-least-once`
     )
     .action(async (pattern: string, flags: Flags) => {
       await using session = await openSession(cli, flags)
@@ -51,8 +53,8 @@ export const subscribe: Register = (program, cli) => {
 
 async function follow(cli: Cli, session: Session, pattern: string, flags: Flags): Promise<void> {
   const output = new Output(cli, flags)
-  const { overflow, delivery, durable, name, from } = flags
-  const options = { overflow, delivery, durable, name, from }
+  const { overflow, delivery, durable, name, from, queue } = flags
+  const options = { overflow, delivery, durable, name, from, queue }
   let left = flags.count ?? Number.POSITIVE_INFINITY
   if (left === 0) return
   try {

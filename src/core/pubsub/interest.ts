@@ -48,6 +48,21 @@ export function readInterest(value: unknown): InterestEntry | undefined {
   return { pattern, delivery: assured ? 'at-least-once' : 'at-most-once', count, linked: linked === true }
 }
 
+/** One member of a queue group, as its node announces it. */
+export interface QueueInterest extends Pick<InterestEntry, 'pattern' | 'delivery'> {
+  queue: string
+  member: number
+}
+
+/** Returns undefined unless the announced value describes a member of a queue group. */
+export function readQueueInterest(value: unknown): QueueInterest | undefined {
+  const { queue, member, acknowledges } = Object(value) as Record<string, unknown>
+  if (typeof queue !== 'string' || typeof member !== 'number') return undefined
+  const pattern = readInterest(value)?.pattern
+  if (pattern === undefined || !Number.isSafeInteger(member) || member < 0) return undefined
+  return { pattern, queue, member, delivery: acknowledges === true ? 'at-least-once' : 'at-most-once' }
+}
+
 export function readChannels(value: unknown): ReadonlySet<number> {
   if (!Array.isArray(value) || value.length > CHANNELS) return NONE
   return new Set(value.filter((channel) => Number.isInteger(channel) && channel >= 0 && channel < CHANNELS))

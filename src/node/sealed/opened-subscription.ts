@@ -2,6 +2,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { authorOf } from '../../agent/source.ts'
+import type { QueueIterator } from '../../runtime/pubsub/queue-subscription.ts'
 import type { LogPlace, SubscribeOptions, Subscription, SubscriptionStats } from '../../runtime/pubsub/types.ts'
 import type { AssuredIterator, Postponement } from '../../runtime/pubsub/unopened.ts'
 import type { Author } from '../../runtime/sealed/opener.ts'
@@ -87,7 +88,7 @@ export class OpenedSubscription implements Subscription {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Message> {
-    const inner = this.#inner[Symbol.asyncIterator]()
+    const inner: AsyncIterator<Message> & Partial<QueueIterator> = this.#inner[Symbol.asyncIterator]()
     const reading = this.#parts.reading?.()
     const next = (): Promise<IteratorResult<Message>> => {
       reading?.ended()
@@ -101,7 +102,11 @@ export class OpenedSubscription implements Subscription {
       if (result.done === true && this.#failure !== undefined) throw this.#failure
       if (result.done === true) return result
       if (!this.#parts.unsealing.concerns(result.value)) return handed(result)
-      return this.#open(result.value as WireMessage, inner).then((isFor) => (isFor ? handed(result) : next()))
+      return this.#open(result.value as WireMessage, inner).then((isFor) => {
+        if (isFor) return handed(result)
+        inner.decline?.()
+        return next()
+      })
     }
     const left = () => {
       reading?.ended()

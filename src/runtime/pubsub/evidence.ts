@@ -8,6 +8,7 @@ import type { LocalSubscriptions } from './local.ts'
 import type { Logs } from './log/logs.ts'
 import { isOrdered, type OrderedPublisher } from './ordered/ordered-publisher.ts'
 import type { Publication, Publisher } from './publisher.ts'
+import type { QueueDispatcher } from './queue-dispatcher.ts'
 import { Reach } from './reach.ts'
 import type { LocalSubscription } from './subscription.ts'
 import type { Evidence, PublishOptions } from './types.ts'
@@ -24,6 +25,7 @@ export interface EvidenceComponents {
   /** Those who read there are subscriptions too. */
   logs: Pick<Logs, 'readers' | 'watch'>
   grace: number
+  queues: Pick<QueueDispatcher, 'count'>
 }
 
 /** The specification's request time-out. */
@@ -113,7 +115,7 @@ export class EvidenceDesk {
       await Promise.race([committed, reach.settled.promise])
       reach.evidence.sequence = await committed
       reach.late = 'ERR_TIMEOUT'
-      reach.sent(self, 0, 'group', left)
+      reach.sent(self, this.#c.queues.count(topic), 'group', left)
       await reach.settled.promise
     } finally {
       acknowledgements.forget(token)
@@ -137,7 +139,7 @@ export class EvidenceDesk {
       if (!('local' in handed)) return
       const { readers, begin } = logs.watch(topic, handed.sequence, (peer) => heard(peer, 1))
       left += readers
-      reach.sent(self, handed.local, handed.path, left)
+      reach.sent(self, handed.local + handed.groups, handed.path, left)
       unwatch = begin()
       await reach.settled.promise
     } finally {

@@ -1,17 +1,29 @@
+import type { QueueDropReason } from '../../core/pubsub/queue-group.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { PubSubStats, RefusalReason } from './stats.ts'
 import type { PubSubComponents } from './types.ts'
 
 /** What did not arrive, or was not let in: each is counted, and told of no more than once a second. */
 export class Incidents {
-  readonly #components: Pick<PubSubComponents, 'order' | 'emit'>
+  readonly #components: Pick<PubSubComponents, 'order' | 'emit' | 'overflow'>
   readonly #stats: PubSubStats
   readonly #coalescer: Coalescer
 
-  constructor(components: Pick<PubSubComponents, 'order' | 'emit'>, stats: PubSubStats, coalescer: Coalescer) {
+  constructor(
+    components: Pick<PubSubComponents, 'order' | 'emit' | 'overflow'>,
+    stats: PubSubStats,
+    coalescer: Coalescer
+  ) {
     this.#components = components
     this.#stats = stats
     this.#coalescer = coalescer
+  }
+
+  queueDropped(queue: string, count: number, reason: QueueDropReason): void {
+    this.#components.overflow.dropped(count)
+    this.#coalescer.note(`queue ${reason} ${queue}`, count, (_notes, messages) =>
+      this.#components.emit({ kind: 'queue-dropped', queue, reason, messages })
+    )
   }
 
   refused(peer: string, reason: RefusalReason): void {

@@ -4,13 +4,17 @@ import {
   InterestTable,
   type PeerInterest,
   readChannels,
-  readInterest
+  readInterest,
+  readQueueInterest
 } from '../../core/pubsub/interest.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Admission } from './admission.ts'
+import type { QueueDispatcher } from './queue-dispatcher.ts'
 
 export const SUBSCRIPTION_PREFIX = 'subscription/'
 export const CHANNELS_KEY = 'subscription-channels'
+/** Announced by every node that dispatches its publications to queue groups. */
+export const QUEUES_KEY = 'queue-groups'
 
 /** Keeps the interest table in step with the membership view. */
 export class InterestView {
@@ -19,6 +23,7 @@ export class InterestView {
   /** Of those that are at-least-once. What a peer wanted stays while it may only be cut off: `onAway` decides how long. */
   readonly assured: InterestTable
   readonly #membership: Membership
+  readonly #queues: Pick<QueueDispatcher, 'set' | 'down'>
   readonly #admission: Pick<Admission, 'reads'>
   readonly #unsubscribe: () => void
   readonly #peers = new Set<string>()
@@ -41,7 +46,13 @@ export class InterestView {
   onUnwanted: (peer: string) => void = () => {}
   onTooMany: (peer: string) => void = () => {}
 
-  constructor(membership: Membership, patternsPerPeer: number, admission: Pick<Admission, 'reads' | 'onChange'>) {
+  constructor(
+    membership: Membership,
+    patternsPerPeer: number,
+    admission: Pick<Admission, 'reads' | 'onChange'>,
+    queues: Pick<QueueDispatcher, 'set' | 'down'>
+  ) {
+    this.#queues = queues
     this.#admission = admission
     this.table = new InterestTable(patternsPerPeer)
     this.assured = new InterestTable(patternsPerPeer)
@@ -115,6 +126,7 @@ export class InterestView {
   #down(member: Member, reason: string): void {
     const { peer } = member.record
     this.#peers.delete(peer)
+    this.#queues.down(peer, reason !== 'left')
     this.table.removePeer(peer)
     this.assured.generation++
     this.onDown(peer)
@@ -140,7 +152,10 @@ export class InterestView {
     else if (!key.startsWith(SUBSCRIPTION_PREFIX)) return false
     else {
       const entry = readInterest(value)
-      this.#want(peer, key, entry && this.#admission.reads(peer, entry.pattern) ? entry : undefined)
+      const allowed = entry !== undefined && this.#admission.reads(peer, entry.pattern)
+      const member = allowed ? readQueueInterest(value) : undefined
+      this.#queues.set(peer, key, member)
+      this.#want(peer, key, allowed && member === undefined ? entry : undefined)
     }
     return true
   }

@@ -1,3 +1,4 @@
+import type { QueueGroupLimits } from '../../core/pubsub/queue-group.ts'
 import { DEFAULT_STREAM_LIMITS, type StreamLimits } from '../../core/pubsub/stream.ts'
 
 export interface PubSubLimits {
@@ -42,6 +43,7 @@ export interface PubSubLimits {
   unverifiedBytes: number
   stream: StreamLimits
   log: LogLimits
+  queue: QueueGroupLimits
 }
 
 /** What a node keeps of what it publishes, for those who read it later. */
@@ -86,6 +88,7 @@ export const DEFAULT_LIMITS: PubSubLimits = {
   recency: { validity: 60_000, skew: 60_000 },
   unverifiedBytes: 8 * 2 ** 20,
   stream: DEFAULT_STREAM_LIMITS,
+  queue: { messages: 100_000, bytes: 32 * 2 ** 20, retention: 600_000 },
   log: {
     recent: { messages: 16_384, bytes: 8 * 2 ** 20 },
     retention: { messages: 10_000_000, bytes: 64 * 2 ** 20, age: 7 * 24 * 3_600_000 },

@@ -7,7 +7,7 @@ import type { LogPlace, SubscribeOptions } from './types.ts'
 
 const SUBSCRIBE_KEYS = new Set([
   ...['filter', 'delivery', 'overflow', 'highWatermark', 'lowWatermark', 'maxQueue', 'redirect'],
-  ...['durable', 'name', 'from']
+  ...['durable', 'name', 'from', 'queue']
 ])
 /** The message's own options come along: whoever made the message has read them. */
 const PUBLISH_KEYS = new Set([
@@ -35,6 +35,7 @@ export function checkSubscribe(options: SubscribeOptions): QueueLimits {
   if (!DELIVERIES.has(options.delivery ?? 'at-most-once'))
     throw refuse('delivery', `${options.delivery} is not supported`)
   if (!OVERFLOWS.has(options.overflow ?? 'reject')) throw refuse('overflow', `${options.overflow} is not supported`)
+  checkQueue(options)
   checkLog(options)
   if (deliveryOf(options) === 'at-least-once' && (options.overflow ?? 'reject') !== 'reject')
     throw refuse('overflow', `${options.overflow} lets go of messages, which at-least-once never does`)
@@ -70,6 +71,22 @@ function checkLog(options: SubscribeOptions): void {
   checkFrom(options.from)
   if (durable && typeof options.from === 'object' && 'after' in options.from)
     throw refuse('from.after', 'a durable subscription remembers its own places')
+}
+
+function checkQueue(options: SubscribeOptions): void {
+  if (options.queue === undefined) return
+  if (!isName(options.queue)) throw refuse('queue', `must be a string of 1 to ${NAME_LENGTH} characters`)
+  for (const key of ['durable', 'name', 'from'] as const) {
+    if (options[key] === undefined || options[key] === false) continue
+    throw refuse(
+      'queue',
+      `cannot be combined with "${key}". For jobs that survive restarts, use send() with "durable".`
+    )
+  }
+  for (const key of ['overflow', 'redirect', 'highWatermark', 'lowWatermark'] as const) {
+    if (options[key] === undefined) continue
+    throw refuse('queue', `cannot be combined with "${key}", because the backlog stays at the publisher`)
+  }
 }
 
 function isName(name: unknown): boolean {

@@ -1,5 +1,7 @@
 import { DestinationKind } from '../../../protocols/causality/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import { encodeAssignment } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
 import { Acknowledgements } from './acknowledgements.ts'
@@ -21,6 +23,8 @@ import { OrderedPublications } from './ordered/ordered-publications.ts'
 import { Outbound } from './outbound.ts'
 import { Pressure } from './pressure.ts'
 import { Publisher } from './publisher.ts'
+import { QueueDispatcher } from './queue-dispatcher.ts'
+import { QueueMembers } from './queue-members.ts'
 import { Receiver } from './receiver.ts'
 import { Routes } from './routes.ts'
 import { emptyStats, type PubSubStats } from './stats.ts'
@@ -38,6 +42,8 @@ export class PubSubParts {
   readonly ordered: OrderedPublications | undefined
   readonly subscriptions: Subscriptions
   readonly logs: Logs
+  readonly queues: QueueDispatcher
+  readonly #queueMembers: QueueMembers
   readonly freshness: Freshness
   readonly #components: PubSubComponents
   readonly #stopped = new AbortController()
@@ -67,7 +73,31 @@ export class PubSubParts {
     const incidents = (this.#incidents = new Incidents(components, stats, coalescer))
     const pressure = (this.#pressure = new Pressure(clock, limits.stall, emit))
     const patience = (this.#patience = new Pressure(clock, limits.retention, emit))
-    const view = (this.#view = new InterestView(membership, limits.patternsPerPeer, admission))
+    const self = host.peer
+    const dropped = incidents.queueDropped.bind(incidents)
+    const queues = (this.queues = new QueueDispatcher({
+      self,
+      clock,
+      dice,
+      limits,
+      dropped,
+      send: (peer, assignment) => {
+        if (peer === self) this.#queueMembers.assigned(self, assignment)
+        else this.#outbound.send([peer], FRAME.assign, encodeAssignment(assignment))
+      },
+      relieved: () => this.publisher.pump()
+    }))
+    const queueMembers = (this.#queueMembers = new QueueMembers({
+      ...components,
+      self,
+      admission,
+      coalescer,
+      limits,
+      dropped,
+      dispatcher: queues,
+      stopped: this.#stopped.signal
+    }))
+    const view = (this.#view = new InterestView(membership, limits.patternsPerPeer, admission, queues))
     const local = (this.#local = new LocalSubscriptions<LocalSubscription>(limits.topics))
     const assuredLocal = (this.#assuredLocal = new LocalSubscriptions<AssuredSubscription>(limits.topics))
     const channels = (this.#channels = new Channels(membership, broadcast, clock, limits, view))
@@ -101,7 +131,7 @@ export class PubSubParts {
       open: () => this.publisher.pump(),
       read: () => this.evidence.changed()
     }))
-    const shared = { self: host.peer, clock, view, local, assuredLocal, acknowledgements, outbound, limits, stats }
+    const shared = { self, queues, clock, view, local, assuredLocal, acknowledgements, outbound, limits, stats }
     const publisher = (this.publisher = new Publisher({
       ...{ ...shared, codec, order, routes, window, wide, assured: assuring, logs }
     }))
@@ -115,10 +145,12 @@ export class PubSubParts {
     })
     this.freshness = new Freshness(clock, limits.recency)
     this.#receiver = new Receiver({
+      queueMembers,
       ...{ ...shared, host, order, arrivals, admission, channels, pressure, wide, assured, assuring, logs },
       ...{ freshness: this.freshness, incidents, lost }
     })
     this.subscriptions = new Subscriptions({
+      queueMembers,
       ...{ components, limits, admission, local, assuredLocal, channels, pressure, patience, assured, logs },
       ...{ coalescer, announcer, evidence: this.evidence, ordered: this.ordered, stopped: this.#stopped.signal }
     })
@@ -142,6 +174,7 @@ export class PubSubParts {
     this.#view.onDown = (peer) => {
       this.#outbound.over(peer)
       this.#acknowledgements.gone(peer)
+      this.#queueMembers.down(peer)
       this.#assured.repair.down(peer)
     }
     this.#view.onBorn = (peer) => {
@@ -176,6 +209,7 @@ export class PubSubParts {
     this.evidence.stop()
     this.#stopped.abort(error)
     await this.subscriptions.close()
+    this.queues.stop()
     this.ordered?.stop()
     await this.logs.stop()
     this.#view.stop()

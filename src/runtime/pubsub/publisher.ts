@@ -17,6 +17,7 @@ import type { PubSubLimits } from './limits.ts'
 import type { LocalSubscriptions } from './local.ts'
 import type { Logs } from './log/logs.ts'
 import type { Outbound } from './outbound.ts'
+import type { QueueDispatcher } from './queue-dispatcher.ts'
 import type { Routes } from './routes.ts'
 import type { PubSubStats } from './stats.ts'
 import type { LocalSubscription } from './subscription.ts'
@@ -42,6 +43,7 @@ export interface PublisherComponents {
   window: Window
   wide: WidePublisher
   logs: Logs
+  queues: QueueDispatcher
 }
 
 /** A message as it leaves. */
@@ -59,6 +61,8 @@ export interface Handed {
   local: number
   /** Subscriptions elsewhere, as far as known. */
   remote: number
+  /** Queue groups whose backlog took it. */
+  groups: number
   /** Its number in this node's log. */
   sequence: number
 }
@@ -112,7 +116,7 @@ export class Publisher {
     let known = local.matching(topic).length + assuredLocal.matching(topic).length
     for (const { subscribers } of view.table.match(topic)) known += subscribers
     for (const { subscribers } of view.assuredOf(topic)) known += subscribers
-    return known
+    return known + this.#c.queues.count(topic)
   }
 
   explain(topic: string): RouteExplanation {
@@ -123,18 +127,22 @@ export class Publisher {
     const assured = assuredLocal.matching(topic).length
     if (assured > 0) explanation.readers.unshift({ ...here, subscribers: assured, delivery: 'at-least-once' })
     if (once > 0) explanation.readers.unshift({ ...here, subscribers: once, delivery: 'at-most-once' })
+    explanation.readers.push(...this.#c.queues.explain(topic))
+    if (explanation.path.chosen === 'local' && this.#c.queues.hasRemote(topic)) {
+      explanation.path = { chosen: 'direct', reason: 'over the link to one member of each queue group' }
+    }
     return explanation
   }
 
   /** Resolves once handed over: at once, or after what keeps the topic back. */
   async publish(message: Message, options: PublishOptions): Promise<Evidence> {
     const publication = this.encode(message)
-    const { path, local, remote } = await this.submit(publication, undefined, options)
+    const { path, local, remote, groups } = await this.submit(publication, undefined, options)
     return {
       id: message.id,
       topic: publication.topic,
       path,
-      subscribers: local + remote,
+      subscribers: local + remote + groups,
       peers: local > 0 ? [{ peer: this.#c.self, subscribers: local }] : [],
       acknowledged: false
     }
@@ -182,7 +190,7 @@ export class Publisher {
     const route = this.#c.routes.of(topic)
     if (this.#c.order?.full === true) return false
     if (this.#fenced.size > 0 && this.#fenced.has(topic)) return false
-    if (this.#c.logs.log.full) return false
+    if (this.#c.logs.log.full || this.#c.queues.blocked(topic)) return false
     if (route.wide && !this.#c.window.open) return false
     if (this.#c.local.matching(topic).some((subscription) => subscription.pressing)) return false
     return this.#c.outbound.ready(route.linked.peers) && this.#assuredOpen(topic)
@@ -226,7 +234,12 @@ export class Publisher {
     let reached = local.deliver(self, topic, bytes, false)
     if (assuredLocal.size > 0) reached += assuredLocal.deliver(self, topic, bytes, false)
     stats.delivered += reached
-    return { path, local: reached, remote, sequence }
+    const groups = this.#c.queues.push(topic, bytes)
+    return { path: groups > 0 ? this.#pathWithQueues(path, topic) : path, local: reached, remote, groups, sequence }
+  }
+
+  #pathWithQueues(path: Handed['path'], topic: string): Handed['path'] {
+    return path === 'local' && this.#c.queues.hasRemote(topic) ? 'direct' : path
   }
 
   #schedule(): void {

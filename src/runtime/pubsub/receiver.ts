@@ -15,6 +15,7 @@ import {
 } from '../../../protocols/publish-subscribe/codec.ts'
 import { channelName, FRAME, PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
 import type { SignedPacket } from '../../../protocols/publish-subscribe/messages.ts'
+import { decodeReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Clock, Host, Verdict } from '../ports.ts'
@@ -33,6 +34,8 @@ import type { LocalSubscriptions } from './local.ts'
 import type { Logs } from './log/logs.ts'
 import type { Outbound } from './outbound.ts'
 import type { Pressure } from './pressure.ts'
+import type { QueueDispatcher } from './queue-dispatcher.ts'
+import type { QueueMembers } from './queue-members.ts'
 import type { PubSubStats, RefusalReason } from './stats.ts'
 import { Streams } from './streams.ts'
 import type { LocalSubscription } from './subscription.ts'
@@ -57,6 +60,8 @@ export interface ReceiverComponents {
   admission: Admission
   order: CausalDriver | undefined
   logs: Logs
+  queues: QueueDispatcher
+  queueMembers: QueueMembers
   freshness: Freshness
   incidents: Incidents
   lost(publisher: string, channel: number, packets: number): void
@@ -74,7 +79,8 @@ export class Receiver implements LinkHandler {
     FRAME.sync,
     FRAME.skip,
     FRAME.numbered,
-    FRAME.entries
+    FRAME.entries,
+    FRAME.assign
   ])
   readonly #c: ReceiverComponents
   readonly #streams: Streams
@@ -100,10 +106,12 @@ export class Receiver implements LinkHandler {
   closed(link: Link): void {
     this.#c.logs.unlinked(link.peer, link.direction)
     this.#c.assured.closed(link)
+    this.#c.queueMembers.closed(link)
     if (link.direction !== 'outbound') return
     this.#c.order?.severed(link.peer)
     this.#c.outbound.forget(link.peer)
     this.#c.assuring.unlinked(link.peer)
+    this.#c.queues.unlinked(link.peer)
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
@@ -115,6 +123,8 @@ export class Receiver implements LinkHandler {
       wide.repair(link.peer, decodeRepair(body))
     } else if (kind === FRAME.taken) {
       assuring.acknowledged(link.peer, decodeTaken(body))
+    } else if (kind === FRAME.report) {
+      this.#c.queues.report(link.peer, decodeReport(body))
     } else if (kind === FRAME.fetch) {
       this.#c.logs.fetch(link.peer, body)
     } else {
@@ -128,6 +138,7 @@ export class Receiver implements LinkHandler {
     if (kind === FRAME.messages) this.#batch(Way.link, peer, body)
     else if (kind === FRAME.numbered) this.#c.assured.frame(link, body)
     else if (kind === FRAME.entries) this.#c.logs.entries(peer, body)
+    else if (kind === FRAME.assign) this.#c.queueMembers.frame(link, body)
     else if (kind === FRAME.asked) {
       const { token, batch } = decodeAsked(body)
       const subscribers = this.#batch(Way.link, peer, batch)
@@ -145,7 +156,9 @@ export class Receiver implements LinkHandler {
 
   /** Returns how many local subscriptions the messages reached. */
   #batch(way: Way, publisher: string, batch: Uint8Array): number {
-    return this.#c.arrivals.batch(way, publisher, batch, this.#c.local)
+    return (
+      this.#c.arrivals.batch(way, publisher, batch, this.#c.local) + this.#c.queueMembers.offerPlain(publisher, batch)
+    )
   }
 
   /** The link proves who sent it: the signature need not be looked at. */

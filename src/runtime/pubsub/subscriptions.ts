@@ -14,6 +14,7 @@ import type { Logs } from './log/logs.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './options.ts'
 import type { OrderedPublications } from './ordered/ordered-publications.ts'
 import type { Pressure } from './pressure.ts'
+import type { QueueMembers } from './queue-members.ts'
 import { LocalSubscription } from './subscription.ts'
 import type { PubSubComponents, SubscribeOptions, Subscription } from './types.ts'
 
@@ -37,6 +38,7 @@ export interface SubscriptionsParts {
   readonly patience: Pressure
   readonly assured: AssuredReceiver
   readonly logs: Logs
+  readonly queueMembers: QueueMembers
   readonly evidence: EvidenceDesk
   readonly ordered: OrderedPublications | undefined
   readonly coalescer: Coalescer
@@ -63,9 +65,13 @@ export class Subscriptions {
     validatePattern(pattern)
     const limits = checkSubscribe(options)
     const { subscriptions: most } = this.#parts.limits
-    if (this.#parts.local.size + this.#parts.assuredLocal.size + this.#reading.size >= most) {
+    if (
+      this.#parts.local.size + this.#parts.assuredLocal.size + this.#reading.size + this.#parts.queueMembers.size >=
+      most
+    ) {
       throw new MeshError('ERR_LIMIT', `more than ${most} subscriptions on one node`)
     }
+    if (options.queue !== undefined) return this.#join(options.queue, pattern, options, limits, owner, onClosed)
     if (readsLogs(options)) return this.#read(pattern, options, limits, owner, onClosed)
     const delivery = deliveryOf(options)
     const wish = { pattern, delivery, linked: delivery === 'at-most-once' && options.overflow === 'reject' }
@@ -92,6 +98,19 @@ export class Subscriptions {
     // Whoever does not wait for it need not handle that it failed.
     subscription.ready.catch(() => {})
     this.#parts.evidence.changed()
+    return subscription
+  }
+
+  #join(queue: string, ...[pattern, options, limits, owner, closed]: SubscriptionParts): Subscription {
+    const { queueMembers, ordered, evidence } = this.#parts
+    const { subscription, announce } = queueMembers.open(pattern, { ...options, queue }, limits, owner, (member) => {
+      void ordered?.leave(member)
+      closed(member)
+    })
+    subscription.ready = ordered?.join(subscription, options, announce) ?? announce()
+    // Awaiting `ready` is optional.
+    subscription.ready.catch(() => {})
+    evidence.changed()
     return subscription
   }
 
@@ -155,8 +174,9 @@ export class Subscriptions {
   }
 
   async close(): Promise<void> {
-    const { local, assuredLocal } = this.#parts
-    for (const subscription of [...local.all(), ...assuredLocal.all()]) await subscription.close()
+    const { local, assuredLocal, queueMembers } = this.#parts
+    for (const subscription of [...local.all(), ...assuredLocal.all(), ...queueMembers.all()])
+      await subscription.close()
     // What could not be written is handed out again in the next life.
     await Promise.allSettled([...this.#reading].map((subscription) => subscription.close()))
   }

@@ -1,6 +1,7 @@
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { QueueOptions } from '../../core/flow/queue-options.ts'
 import type { RouteExplanation } from '../../core/pubsub/explain.ts'
+import type { QueueDropReason } from '../../core/pubsub/queue-group.ts'
 import type { Path } from '../../core/pubsub/route.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { Links } from '../links/types.ts'
@@ -109,6 +110,12 @@ export interface SubscribeOptions extends QueueOptions {
    * stopped. Like `durable` it makes the delivery at-least-once, at the subscription's own pace: nobody waits for it.
    */
   from?: SubscribeFrom | undefined
+  /**
+   * Joins the queue group of this name (1 to 128 characters). Each publication goes to one idle member of the group.
+   * With `delivery: 'at-least-once'`, a message that a member leaves unacknowledged goes to another member. Cannot be
+   * combined with `durable`, `from`, `overflow` or the watermarks.
+   */
+  queue?: string | undefined
 }
 
 export type RedirectTarget = string | { name: string; peer?: { toString(): string } | undefined }
@@ -222,6 +229,8 @@ export type PubSubEvent =
    * where the publisher began anew.
    */
   | { kind: 'lost'; publisher: string; channel: number | undefined; packets: number | undefined }
+  /** Publications for a queue group were discarded. At most one event a second for each group and reason. */
+  | { kind: 'queue-dropped'; queue: string; reason: QueueDropReason; messages: number }
   | OrderedEvent
 
 /** What outlives the process. */

@@ -16,6 +16,10 @@ export class WaitingLoops<Loop extends object> {
     return this.#waiting[0]?.loop
   }
 
+  get length(): number {
+    return this.#waiting.length
+  }
+
   wait(loop: Loop): Promise<IteratorResult<Message>> {
     return new Promise((resolve, reject) => this.#waiting.push({ loop, resolve, reject }))
   }
