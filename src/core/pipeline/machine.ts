@@ -75,7 +75,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
         this.#succeeded(this.#running(input), input.value, effects)
         break
       case 'failed':
-        this.#failed(this.#running(input), input.error, effects)
+        this.#failed(this.#running(input), input.error, input.crashed === true, effects)
         break
       case 'timer':
         this.#retry(this.#items.get(input.sequence), effects)
@@ -107,7 +107,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     if (this.room <= 0) throw new RangeError('an item entered a full pipeline')
     const line = this.#lines.at(-1)!
     const sequence = this.#next++
-    const item: Item = { sequence, line, original: value, value, stage: 0, state: 'waiting', attempts: 0 }
+    const item: Item = { sequence, line, original: value, value, stage: 0, state: 'waiting', attempts: 0, crashes: 0 }
     this.#items.set(sequence, item)
     this.#held++
     line.unfinished++
@@ -125,6 +125,8 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   #startWaiting(line: Line, index: number, effects: Effects): void {
     if (line !== this.#lines[0]) return
     const stage = line.stages[index]!
+    if (stage.due.size > 0) this.#startRetries(stage, effects)
+    if (stage.isolated || stage.due.size > 0) return
     while (stage.running < stage.plan.concurrency && stage.next < this.#next) {
       const item = this.#items.get(stage.next)
       if (item !== undefined && item.line !== line) return
@@ -141,7 +143,20 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     }
   }
 
+  /** An item that one more crash would mark as poison runs alone, so that another item cannot cause that crash. */
+  #startRetries(stage: Stage, effects: Effects): void {
+    for (const item of stage.due) {
+      const suspect = item.crashes > 0 && item.crashes === stage.plan.maxCrashes - 1
+      if (stage.isolated || (suspect && stage.calls > 0)) return
+      stage.due.delete(item)
+      stage.isolated = suspect
+      stage.counters.retried++
+      this.#call(item, stage, effects)
+    }
+  }
+
   #call(item: Item, stage: Stage, effects: Effects): void {
+    stage.calls++
     item.state = 'running'
     item.attempts++
     const { sequence, attempts: attempt, value } = item
@@ -153,8 +168,9 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     const { line, stage: index } = item
     const stage = stageOf(item)
     stage.counters.out++
-    stage.running--
+    leaveStage(item)
     item.value = value
+    item.crashes = 0
     item.attempts = 0
     item.stage++
     if (item.stage < line.stages.length) {
@@ -167,18 +183,26 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     this.#startWaiting(line, index, effects)
   }
 
-  #failed(item: Item | undefined, error: unknown, effects: Effects): void {
+  #failed(item: Item | undefined, error: unknown, crashed: boolean, effects: Effects): void {
     if (item === undefined) return
     const { plan, counters } = stageOf(item)
     const { sequence, attempts } = item
     counters.failed++
-    if (attempts <= plan.retries) {
+    const poison = crashed && ++item.crashes >= plan.maxCrashes
+    if (attempts <= plan.retries && !poison) {
       const longest = Math.min(plan.maxRetryDelay, plan.retryDelay * 2 ** Math.min(attempts - 1, 30))
+      endCall(stageOf(item))
       item.state = 'pausing'
       effects.push({ kind: 'set-timer', sequence, delay: longest * this.#random() })
+      this.#startWaiting(item.line, item.stage, effects)
       return
     }
     const loss: Loss = { sequence, stage: plan, item: item.original, input: item.value, error, attempts }
+    if (poison) this.#clearSuspicion(item.stage)
+    if (poison && plan.onError !== 'dead-letter') {
+      counters.deadLettered++
+      effects.push({ kind: 'poisoned', loss })
+    }
     if (plan.onError === 'skip' || plan.onError === 'dead-letter') {
       const skip = plan.onError === 'skip'
       counters[skip ? 'skipped' : 'deadLettered']++
@@ -193,11 +217,15 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     }
   }
 
+  /** A poison item explains the crashes that the other items of its stage were charged with. */
+  #clearSuspicion(stage: number): void {
+    for (const item of this.#items.values()) if (item.stage === stage) item.crashes = 0
+  }
+
   #retry(item: Item | undefined, effects: Effects): void {
     if (item?.state !== 'pausing') return
-    const stage = stageOf(item)
-    stage.counters.retried++
-    this.#call(item, stage, effects)
+    stageOf(item).due.add(item)
+    this.#startWaiting(item.line, item.stage, effects)
   }
 
   #withdraw(item: Item | undefined, effects: Effects): void {
@@ -272,7 +300,14 @@ function recall(item: Item, effects: Effects): void {
   if (item.state === 'pausing') effects.push({ kind: 'cancel-timer', sequence: item.sequence })
 }
 
+function endCall(stage: Stage): void {
+  stage.calls--
+  stage.isolated = false
+}
+
 function leaveStage(item: Item): void {
+  if (item.state === 'running') endCall(stageOf(item))
+  if (item.state === 'pausing') stageOf(item).due.delete(item)
   if (item.state === 'waiting') stageOf(item).queued--
   if (item.state === 'running' || item.state === 'pausing') stageOf(item).running--
 }

@@ -15,6 +15,8 @@ export interface Item {
   state: ItemState
   /** Attempts made at this stage. */
   attempts: number
+  /** Attempts at this stage during which the worker was lost. */
+  crashes: number
 }
 
 /** A stage at work. Items start here in the order that they entered the pipeline, whatever the concurrency before it. */
@@ -26,6 +28,12 @@ export interface Stage {
   /** At most `plan.concurrency`. A pause before a retry keeps the slot, or a later item would overtake. */
   running: number
   queued: number
+  /** Calls in flight: `running` without the items that pause. */
+  calls: number
+  /** Pausing items whose retry delay has passed, oldest first. They wait here only for an isolated call. */
+  readonly due: Set<Item>
+  /** True while a suspected poison item has the stage to itself. */
+  isolated: boolean
 }
 
 /** The stages of one configuration, and what is on them. */
@@ -38,7 +46,16 @@ export interface Line {
 export function createLine(plans: readonly StagePlan[], first: number, before: Line | undefined): Line {
   const stages = plans.map((plan): Stage => {
     const same = before?.stages.find((stage) => stage.plan.name === plan.name)
-    return { plan, counters: same?.counters ?? zeroes(), next: first, running: 0, queued: 0 }
+    return {
+      plan,
+      counters: same?.counters ?? zeroes(),
+      next: first,
+      running: 0,
+      queued: 0,
+      calls: 0,
+      due: new Set(),
+      isolated: false
+    }
   })
   return { stages, unfinished: 0 }
 }

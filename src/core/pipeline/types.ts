@@ -14,6 +14,8 @@ export interface StagePlan {
   retryDelay: number
   /** ms that the doubling ends at. */
   maxRetryDelay: number
+  /** An item is given up once this many workers were lost during its attempts, even if it has retries left. */
+  maxCrashes: number
   /** ms that one attempt may take; the caller of stages holds to it. */
   timeout: number
 }
@@ -44,7 +46,8 @@ export type PipelineInput =
   /** An item: it gets the number that `nextSequence` told. Only while `room` is above 0. */
   | { kind: 'enter'; value: unknown }
   | { kind: 'succeeded'; sequence: number; attempt: number; value: unknown }
-  | { kind: 'failed'; sequence: number; attempt: number; error: unknown }
+  /** `crashed`: the worker was lost while it may have been running the item. */
+  | { kind: 'failed'; sequence: number; attempt: number; error: unknown; crashed?: boolean }
   /** The timer asked for under this number fired. */
   | { kind: 'timer'; sequence: number }
   /** Whoever got the result has taken it: there is room for another item. */
@@ -77,6 +80,8 @@ export type PipelineEffect =
   /** In the order that items entered. */
   | { kind: 'result'; sequence: number; value: unknown }
   | { kind: 'skipped' | 'dead-lettered'; loss: Loss }
+  /** Keep a dead letter of an item that reached `maxCrashes`. The effect of the stage's own policy follows. */
+  | { kind: 'poisoned'; loss: Loss }
   /** A stage failed for good under 'stop' or 'retry'. `unfinished`: everything that was in flight, the culprit included. */
   | { kind: 'stopped'; loss: Loss; unfinished: number[] }
   /** The pipeline was full and is not any more. */

@@ -57,6 +57,11 @@ export class PipelineDoor {
     }
   }
 
+  /** Refuses new feeders. Feeders that already wait are still let in. */
+  stopAdmitting(error: MeshError): void {
+    this.#closed ??= error
+  }
+
   close(error: MeshError): void {
     this.#closed ??= error
     for (const waiter of this.#waiting) {

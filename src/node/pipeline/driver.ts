@@ -1,6 +1,6 @@
 import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
-import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { PipelineStats } from '../../../protocols/pipeline/messages.ts'
 import { PipelineMachine } from '../../core/pipeline/machine.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan } from '../../core/pipeline/types.ts'
@@ -51,6 +51,8 @@ export class PipelineDriver {
   readonly #calls = new Map<number, Cancellation>()
   readonly #timers = new Map<number, Timer>()
   readonly #effects: PipelineEffect[] = []
+  /** Withdrawn items that the machine has not been told of yet. */
+  readonly #withdrawn: number[] = []
   #performing = false
   #completed = 0
   #onIdle: (() => void)[] = []
@@ -87,7 +89,19 @@ export class PipelineDriver {
     const owner = this.#disown(sequence)
     if (owner === undefined) return
     owner.withdrawn?.()
-    this.#handle({ kind: 'withdraw', sequence })
+    if (this.#withdrawn.push(sequence) === 1) queueMicrotask(() => this.#flushWithdrawals())
+  }
+
+  /** Withdraws the newest item first. Otherwise each freed slot would start the next item that is being cancelled. */
+  #flushWithdrawals(): void {
+    if (this.#withdrawn.length === 0) return
+    for (const sequence of this.#withdrawn.splice(0).sort((a, b) => b - a)) this.#handle({ kind: 'withdraw', sequence })
+  }
+
+  /** Refuses new items with `error`. Resolves when the items in flight and those waiting for room have finished. */
+  async drain(error: MeshError): Promise<void> {
+    this.door.stopAdmitting(error)
+    while (!this.#machine.idle) await this.idle()
   }
 
   /** Resolves when nothing is on the old stages any more. */
@@ -160,7 +174,11 @@ export class PipelineDriver {
         break
       case 'skipped':
       case 'dead-lettered':
-        this.#lose(effect.kind, effect.loss)
+        this.#report(effect.kind, effect.loss)
+        this.#disown(effect.loss.sequence)?.lost(effect.loss.sequence, effect.kind, effect.loss)
+        break
+      case 'poisoned':
+        this.#report('dead-lettered', effect.loss)
         break
       case 'stopped':
         this.#stop(effect.loss, effect.unfinished)
@@ -193,8 +211,9 @@ export class PipelineDriver {
       })
       input = { kind: 'succeeded', sequence, attempt, value: data }
     } catch (error) {
-      input = { kind: 'failed', sequence, attempt, error }
+      input = { kind: 'failed', sequence, attempt, error, crashed: isWorkerLoss(error) }
     }
+    this.#flushWithdrawals()
     if (this.#calls.get(sequence) !== cancellation) return
     this.#calls.delete(sequence)
     if (input.kind === 'succeeded') this.#latencies.record(stage.name, this.#clock.monotonic() - began)
@@ -217,12 +236,11 @@ export class PipelineDriver {
     else owner.finished(sequence, value)
   }
 
-  #lose(reason: 'skipped' | 'dead-lettered', loss: Loss): void {
+  #report(reason: 'skipped' | 'dead-lettered', loss: Loss): void {
     const { sequence, stage, error, attempts, item, input } = loss
     const failure = { pipeline: this.id, stage: stage.name, sequence, error, attempts }
     if (reason === 'skipped') this.#events({ kind: 'pipeline-skipped', ...failure })
     else this.#events({ kind: 'pipeline-dead-letter', ...failure, agent: stage.agent, item, input })
-    this.#disown(sequence)?.lost(sequence, reason, loss)
   }
 
   #stop(loss: Loss, unfinished: readonly number[]): void {
@@ -245,6 +263,12 @@ export class PipelineDriver {
     this.#owners.delete(sequence)
     return owner
   }
+}
+
+/** Whether the connection to the worker broke while the handler may have been running. */
+function isWorkerLoss(error: unknown): boolean {
+  if (!(error instanceof MeshError) || error instanceof RemoteError) return false
+  return error.code === 'ERR_LINK_CLOSED' && error.details?.['started'] !== false
 }
 
 /** What a feeder gets for an item that was lost: where, after how many attempts, and what else was in flight. */

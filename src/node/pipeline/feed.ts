@@ -4,7 +4,6 @@ import { PIPELINE_TYPE, pipelineAgent } from '../../../protocols/pipeline/consta
 import { type PipelineStats, parsePipelineStats, parseProcessReply } from '../../../protocols/pipeline/messages.ts'
 import { parentOf } from '../../agent/current.ts'
 import { checkWait } from '../../agent/options.ts'
-import { SEND_TIMEOUT } from './pipeline.ts'
 import type { PipelinePort, StageCall } from './port.ts'
 import type { ItemOptions } from './submission.ts'
 import type { WaitOptions } from './wait.ts'
@@ -33,7 +32,11 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
 
   async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const reply = await port
-      .request(agent, item, call(PIPELINE_TYPE.process, { timeout: SEND_TIMEOUT, ...options }))
+      .request(
+        agent,
+        item,
+        call(PIPELINE_TYPE.process, { ...options, timeout: options.timeout ?? Number.POSITIVE_INFINITY })
+      )
       .catch((error: unknown) => {
         throw isLost(error) ? coordinatorLost(id, item, error) : error
       })

@@ -9,7 +9,7 @@ export interface StageOptions {
   /** The type of the requests that its agent gets: it answers with `handle(name, …)`. Unique in the pipeline. */
   name: string
   agent: string
-  /** Calls at a time. Default 1. Items start in order whatever it is. */
+  /** Calls in flight across all workers of the stage. Default 1: raise it to use a pool. Items start in order. */
   concurrency?: number | undefined
   /**
    * What happens to an item that failed for good. `'stop'` ends the pipeline's runs with `ERR_PIPELINE`; `'skip'` drops
@@ -23,7 +23,13 @@ export interface StageOptions {
   retryDelay?: number | undefined
   /** ms that the doubling ends at. Default 5,000 (a guess). */
   maxRetryDelay?: number | undefined
-  /** ms that one attempt may take. Default 5,000 (the specification's for requests). */
+  /**
+   * An item becomes a dead letter once this many workers were lost while they ran it, even if it has retries left.
+   * `onError` then applies as usual. Default 3, or `retries + 1` if `retries` is set higher: a partition looks like a
+   * crash, and must not cut short the retries that a program asked for.
+   */
+  maxCrashes?: number | undefined
+  /** ms that one attempt may take. By default it lasts while its worker is alive, up to the handler's `maxDuration`. */
   timeout?: number | undefined
 }
 
@@ -76,9 +82,17 @@ const stage = v.pipe(
     retries: v.optional(whole(0, 1_000_000)),
     retryDelay: v.optional(duration, 100),
     maxRetryDelay: v.optional(duration, 5_000),
-    timeout: v.optional(v.pipe(duration, v.minValue(1, 'must be 1 ms or more')), 5_000)
+    maxCrashes: v.optional(whole(1, 1_000_000)),
+    timeout: v.optional(v.pipe(duration, v.minValue(1, 'must be 1 ms or more')))
   }),
-  v.transform((given): StagePlan => ({ ...given, retries: given.retries ?? (given.onError === 'retry' ? 3 : 0) }))
+  v.transform(
+    (given): StagePlan => ({
+      ...given,
+      maxCrashes: given.maxCrashes ?? Math.max(3, (given.retries ?? 0) + 1),
+      timeout: given.timeout ?? Number.POSITIVE_INFINITY,
+      retries: given.retries ?? (given.onError === 'retry' ? 3 : 0)
+    })
+  )
 )
 
 const stages = v.pipe(

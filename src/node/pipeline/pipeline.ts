@@ -11,8 +11,6 @@ import { checkSource, type PipelineSource, processSource } from './process.ts'
 import { type ItemOptions, submit } from './submission.ts'
 import { bounded, type WaitOptions } from './wait.ts'
 
-/** ms that `send` waits for its result when it is not told. A guess: six attempts of a stage. */
-export const SEND_TIMEOUT = 30_000
 /** ms that `close` lets what is in flight finish when it is not told. As api.md's `node.stop`. */
 const CLOSE_TIMEOUT = 5_000
 
@@ -41,7 +39,7 @@ export interface Pipeline extends AsyncDisposable {
    */
   process(source: PipelineSource, options?: ItemOptions): AsyncGenerator<Payload, void, undefined>
   /**
-   * One item; resolves with its result. Giving up (`ERR_ABORTED`, `ERR_TIMEOUT` after 30 s when not told) withdraws it.
+   * One item; resolves with its result. An abort or a `timeout` (default: none) withdraws it.
    * Throws `ERR_PIPELINE` when it was lost, whatever the policy; `ERR_BACKPRESSURE`, `ERR_QUEUE_FULL`, `ERR_STOPPED` when it
    * was not taken.
    */
@@ -70,8 +68,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
 
   async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const trace = parentOf(options.trace)
-    const limits = { timeout: SEND_TIMEOUT, ...options }
-    const outcome = await bounded(clock, `send to pipeline '${id}'`, limits, (signal) =>
+    const outcome = await bounded(clock, `send to pipeline '${id}'`, options, (signal) =>
       submit(driver, item, overflow, signal, trace)
     )
     if (outcome.status === 'done') return outcome.result

@@ -26,6 +26,7 @@ export class Pipelines {
   readonly #options: PipelinesOptions
   /** Undefined while the mesh is being told of it. */
   readonly #local = new Map<string, Pipeline | undefined>()
+  readonly #drivers = new Set<PipelineDriver>()
 
   constructor(options: PipelinesOptions) {
     this.#options = options
@@ -60,10 +61,12 @@ export class Pipelines {
       })
       const closed = async () => {
         this.#local.delete(id)
+        this.#drivers.delete(driver)
         await agent.close()
       }
       const pipeline = createPipeline({ driver, overflow: plan.overflow, clock, letters, closed })
       this.#local.set(id, pipeline)
+      this.#drivers.add(driver)
       return pipeline
     } catch (error) {
       this.#local.delete(id)
@@ -77,6 +80,12 @@ export class Pipelines {
     const local = this.#local.get(id)
     if (local === undefined) return createFeed(id, this.#options.port)
     return { id, send: local.send, stats: async () => local.stats() }
+  }
+
+  /** Takes no more items, and resolves when the accepted items have left their pipelines. */
+  async drain(): Promise<void> {
+    const error = new MeshError('ERR_STOPPED', 'The node is stopping, so its pipelines take no more items.')
+    await Promise.all([...this.#drivers].map((driver) => driver.drain(error)))
   }
 
   /** Closes all of them. */

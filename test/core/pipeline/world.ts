@@ -10,6 +10,7 @@ export const plan = (name: string, overrides: Partial<StagePlan> = {}): StagePla
   retries: 3,
   retryDelay: 100,
   maxRetryDelay: 5_000,
+  maxCrashes: 3,
   timeout: 5_000,
   ...overrides
 })

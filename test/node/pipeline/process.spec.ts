@@ -66,7 +66,10 @@ describe('node/pipeline: process', () => {
     })
     await collect(pipeline.process(['x', 'y']))
     const calls = mesh.calls.map(({ options }) => options)
-    assert.deepEqual(new Set(calls.map(({ type, timeout }) => `${type} ${timeout}`)), new Set(['one 70', 'two 5000']))
+    assert.deepEqual(
+      new Set(calls.map(({ type, timeout }) => `${type} ${timeout}`)),
+      new Set(['one 70', 'two Infinity'])
+    )
     const [run] = calls[0]!.routing.correlation!.split('/')
     assert.match(run!, /^[0-9a-f]{16}$/)
     for (const { routing } of calls) assert.deepEqual([routing.pattern, routing.pipeline], ['pipeline', 'p'])
