@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
@@ -91,7 +92,8 @@ export function agentNode(parts: AgentNodeParts): Omit<AgentNode, 'closeAgent'> 
         authority.refusal('subscribe', principalOf({ source }, self), pattern)
       const before = refusal()
       if (before !== undefined) throw before
-      const { filter } = options
+      // A filter runs while a publication is routed. Binding it keeps the publisher's async context out of it.
+      const filter = typeof options.filter === 'function' ? AsyncLocalStorage.bind(options.filter) : options.filter
       const isWanted = filter && ((message: Message) => unsealing.concerns(message) || filter(message))
       const inner = pubsub.subscribe(pattern, isWanted ? { ...options, filter: isWanted } : options, agent, () => {
         readers.remove(agent, pattern)
@@ -99,11 +101,16 @@ export function agentNode(parts: AgentNodeParts): Omit<AgentNode, 'closeAgent'> 
         closed(opened)
       })
       const hears = (message: Message, peer: string): boolean => provenMayPublish(authority, message, peer, self)
-      const opened = new OpenedSubscription(inner, agent, options, {
-        unsealing,
-        hears,
-        reading: tracer && (() => new Reading(tracer))
-      })
+      const opened = new OpenedSubscription(
+        inner,
+        agent,
+        { ...options, filter },
+        {
+          unsealing,
+          hears,
+          reading: tracer && (() => new Reading(tracer))
+        }
+      )
       readers.add(agent, pattern)
       reading.set(opened, refusal)
       return opened

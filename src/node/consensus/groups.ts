@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import { wrong } from '../../agent/options.ts'
@@ -234,7 +235,18 @@ export class ConsensusGroups implements OrderingGroups {
 function stateOf(machine: StateMachine): ReplicatedState {
   const locks = new Locks()
   const parts = { locks, deliveries: new Deliveries(locks), sequences: new Sequences(), members: new Members() }
-  return new ReplicatedState({ [MACHINE]: machine, ...parts })
+  return new ReplicatedState({ [MACHINE]: isKeyValue(machine) ? machine : bindToContext(machine), ...parts })
+}
+
+/** Commands are applied in batches, so an unbound machine would see the `AsyncLocalStorage` stores of other callers. */
+function bindToContext(machine: StateMachine): StateMachine {
+  const run = AsyncLocalStorage.snapshot()
+  return {
+    apply: (command, at) => run(() => machine.apply(command, at)),
+    query: (question) => run(() => machine.query(question)),
+    snapshot: () => run(() => machine.snapshot()),
+    restore: (state) => run(() => machine.restore(state))
+  }
 }
 
 /** `voters`: who votes now, where `changeVoters` has made others of the first. */
