@@ -11,6 +11,7 @@ import { Turn } from '../../runtime/links/turn.ts'
 import type { Dice, Timer } from '../../runtime/ports.ts'
 import { Coalescer } from '../../runtime/telemetry/coalesce.ts'
 import { Certificates } from '../../runtime/tls/certificates.ts'
+import { CallsInFlight } from '../gateway/calls-in-flight.ts'
 import type { Gateway, Inside } from '../gateway/gateway.ts'
 import { Refusals } from '../gateway/refusals.ts'
 import type { ErlangConfig } from './config.ts'
@@ -39,6 +40,7 @@ export class ErlangGateway implements Gateway {
   readonly #options: ErlangGatewayOptions
   readonly #known = new Map<string, Known>()
   readonly #ended = new AbortController()
+  readonly #calls = new CallsInFlight()
   readonly #mapper: PortMapper
   #distribution!: Distribution
   #processes!: Processes
@@ -108,7 +110,7 @@ export class ErlangGateway implements Gateway {
     const { config, messageBytes } = this.#options
     const { clock, hosts } = this.#inside
     const { agents = [], region, zone } = config.peers[peer] ?? {}
-    const guest = new Guest(this.#inside, peer, this.#presence, this.#losses)
+    const guest = new Guest(this.#inside, peer, this.#presence, this.#losses, this.#calls)
     const neighbour = new Neighbour({
       ...{ peer, region, zone, clock, messageBytes, turn: this.#turn, tickTime: config.tickTime },
       ...{ processes: this.#processes, flags: this.#distribution.identity.flags, residents: guest },
@@ -136,6 +138,12 @@ export class ErlangGateway implements Gateway {
   #gone(agent: string): void {
     for (const { neighbour } of this.#known.values()) neighbour.gone(agent)
     this.#processes.end(agent)
+  }
+
+  async drain(): Promise<void> {
+    await this.#calls.drain()
+    // The last reply is written after its call has ended.
+    await new Promise<void>((resolve) => this.#inside.clock.after(0, resolve))
   }
 
   async stop(): Promise<void> {

@@ -3,6 +3,7 @@ import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { Residents } from '../../runtime/erlang/visit.ts'
 import type { Coalescer } from '../../runtime/telemetry/coalesce.ts'
+import type { CallsInFlight } from '../gateway/calls-in-flight.ts'
 import type { Inside } from '../gateway/gateway.ts'
 import type { Presence } from './presence.ts'
 
@@ -15,9 +16,11 @@ export class Guest implements Residents {
   readonly #peer: string
   readonly #presence: Presence
   readonly #losses: Coalescer
+  readonly #calls: CallsInFlight
   readonly #agent: Agent
 
-  constructor(inside: Inside, peer: string, presence: Presence, losses: Coalescer) {
+  constructor(inside: Inside, peer: string, presence: Presence, losses: Coalescer, calls: CallsInFlight) {
+    this.#calls = calls
     this.#inside = inside
     this.#peer = peer
     this.#presence = presence
@@ -45,8 +48,13 @@ export class Guest implements Residents {
   /** Erlang's own timeout ends it, or the end of whoever asked: `signal` tells. */
   async ask(agent: string, { type, data }: Said, signal: AbortSignal): Promise<unknown> {
     if (data instanceof MeshError) throw data
-    const reply = await this.#agent.request(agent, data, { type, signal, timeout: Number.POSITIVE_INFINITY })
-    return reply.data
+    this.#calls.begin()
+    try {
+      const reply = await this.#agent.request(agent, data, { type, signal, timeout: Number.POSITIVE_INFINITY })
+      return reply.data
+    } finally {
+      this.#calls.end()
+    }
   }
 
   close(): void {

@@ -42,6 +42,8 @@ export interface Gateway {
   readonly endpoint?: string | undefined
   /** Resolves when who is outside can get in. Rejects with `ERR_LISTEN`, and the node does not start. */
   start(inside: Inside): Promise<void>
+  /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
+  drain?(): Promise<void>
   /** Bounded by itself; safe in any state. */
   stop(): Promise<void>
 }

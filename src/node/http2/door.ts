@@ -7,6 +7,7 @@ import { type Resource, resourceOf } from '../../../protocols/http2/resources.ts
 import type { Agent } from '../../agent/agent.ts'
 import type { Exchange } from '../../runtime/http2/exchange.ts'
 import { Cancellation } from '../calls/cancellation.ts'
+import { CallsInFlight } from '../gateway/calls-in-flight.ts'
 import type { Inside } from '../gateway/gateway.ts'
 import type { Refusals } from '../gateway/refusals.ts'
 import { Bulk } from './bulk.ts'
@@ -41,6 +42,8 @@ export class Door {
   readonly #bulk: Bulk
   readonly #listing: Listing
   readonly #maxBytes: number
+  readonly #calls = new CallsInFlight()
+  readonly #callEnded = (): void => this.#calls.end()
   readonly #paths = new Map<string, Resource>()
 
   /** `maxBytes`: of one body, and of one element of a stream. */
@@ -61,6 +64,12 @@ export class Door {
     }
   }
 
+  /** Event streams and waits for the list of agents never end by themselves, so a drain does not wait for them. */
+  drain(): Promise<void> {
+    this.#listing.withdraw()
+    return this.#calls.drain()
+  }
+
   #answer(exchange: Exchange): Promise<void> | undefined {
     const { ':method': method = '', ':path': path = '' } = exchange.headers
     const resource = this.#resourceOf(path)
@@ -71,6 +80,7 @@ export class Door {
       return refuse(exchange, wrongCall(405, `${path} takes ${allow}`), { allow })
     }
     if (resource.kind === 'health') {
+      this.#calls.assertAccepting()
       exchange.answer(200, JSON_BODY, JSON.stringify({ status: 'ok' }))
       return undefined
     }
@@ -80,6 +90,11 @@ export class Door {
       // A few compressed bytes could be any number, and a body is what it is long. So it is to come plain (RFC 9110 §15.5.16).
       return refuse(exchange, wrongCall(415, 'a body must not be compressed'), PLAIN)
     }
+    if (resource.kind === 'agents') return void this.#listing.answer(exchange)
+    if (resource.kind === 'topic' && method === 'GET')
+      return new Reading(this.#inside, exchange, resource.topic).run(caller)
+    this.#calls.begin()
+    exchange.onClosed = this.#callEnded
     switch (resource.kind) {
       case 'requests':
         return this.#request(exchange, caller, resource.agent)
@@ -88,15 +103,11 @@ export class Door {
           guest.send(targetOf(resource.agent, event), event.data, sendOptionsOf(event, prefer, now))
         )
       case 'topic':
-        if (method === 'GET') return new Reading(this.#inside, exchange, resource.topic).run(caller)
         return this.#each(exchange, caller, (guest, event, { async }, now) =>
           guest.publish(resource.topic, event.data, { ...publishOptionsOf(event, now), durable: async })
         )
       case 'streams':
         return this.#bulk.answer(exchange, caller, resource.agent)
-      case 'agents':
-        this.#listing.answer(exchange)
-        return undefined
     }
   }
 

@@ -29,6 +29,7 @@ type Http2PeerConfig = Http2Config['peers'][string]
 export class Http2Gateway implements Gateway {
   readonly #options: Http2GatewayOptions
   #server: Http2Server | undefined
+  #door: Door | undefined
   #refusals: Refusals | undefined
   #outside: readonly Outside[] = []
   readonly #certificates: Certificates[] = []
@@ -89,6 +90,7 @@ export class Http2Gateway implements Gateway {
     const open = !mutual && Object.keys(tokens).length === 0
     const refusals = new Refusals(inside, 'http2')
     const door = new Door(inside, refusals, messageBytes)
+    this.#door = door
     this.#refusals = refusals
     const server = new Http2Server(
       {
@@ -104,6 +106,10 @@ export class Http2Gateway implements Gateway {
     )
     this.#server = server
     await server.start()
+  }
+
+  async drain(): Promise<void> {
+    await this.#door?.drain()
   }
 
   async stop(): Promise<void> {

@@ -23,6 +23,7 @@ export class Listing {
   readonly #inside: Inside
   readonly #waiting = new Set<Waiter>()
   #timer: Timer | undefined
+  #withdrawn = false
 
   constructor(inside: Inside) {
     this.#inside = inside
@@ -39,6 +40,12 @@ export class Listing {
     const waiter = { exchange, known, until: this.#inside.clock.monotonic() + wait }
     exchange.onGone = () => this.#waiting.delete(waiter)
     this.#waiting.add(waiter)
+    this.#look()
+  }
+
+  /** Lists no agents from now on, so that other meshes stop routing through this node. */
+  withdraw(): void {
+    this.#withdrawn = true
     this.#look()
   }
 
@@ -62,7 +69,7 @@ export class Listing {
 
   #list(): { body: string; etag: string } {
     const { peer, name } = this.#inside
-    const agents = [...new Set(Array.from(this.#inside.agents(), (agent) => agent.name))].sort()
+    const agents = this.#withdrawn ? [] : [...new Set(Array.from(this.#inside.agents(), (agent) => agent.name))].sort()
     const body = JSON.stringify({ peer, name, agents })
     return { body, etag: `"${digestOf(body).toString('base64url')}"` }
   }

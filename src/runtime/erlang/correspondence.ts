@@ -127,6 +127,8 @@ export class Correspondence {
   /** `gen_server:call(Process, Said)`, for as long as somebody waits. */
   serve(call: ServedCall): void {
     call.release()
+    // The call may have been cancelled while the connection was being set up.
+    if (call.over) return
     const { message, target } = call
     const said = saidBy(message)
     if (isStream(said.data)) {

@@ -54,10 +54,13 @@ export class Ties {
     this.#links.delete(pairOf(from, to))
   }
 
-  /** Tells all who wanted to know that an agent is gone. */
+  /**
+   * Tells monitors and links that an agent is gone. The monitor of a call in flight is left out: a draining agent still
+   * answers, and a 'DOWN' would make `gen_server:call` exit first. If the agent died, the call is answered with an error.
+   */
   gone(agent: string, signals: () => SignalWriter): void {
-    for (const [key, { agent: name, from, to, reference }] of this.#monitors) {
-      if (name !== agent) continue
+    for (const [key, { agent: name, from, to, reference, onEnd }] of this.#monitors) {
+      if (name !== agent || onEnd !== undefined) continue
       this.#monitors.delete(key)
       signals().down(to, from, reference, 'shutdown')
     }

@@ -27,6 +27,8 @@ export class Exchange implements Enlisted, StreamOwner {
   readonly visitor: Visitor
   /** Called when nobody waits for the answer any longer. */
   onGone: (() => void) | undefined
+  /** Called when the stream has closed: the whole response was written, or the client is gone. */
+  onClosed: (() => void) | undefined
   /** Monotonic ms since when the client is waited for; infinite while it is not. */
   waitingSince = Number.POSITIVE_INFINITY
   place = -1
@@ -191,6 +193,7 @@ export class Exchange implements Enlisted, StreamOwner {
     if (this.#held > 0) this.#host.release(this.#held)
     this.#host.ended(this)
     if (!answered) this.onGone?.()
+    this.onClosed?.()
   }
 }
 
