@@ -18,7 +18,8 @@ const definitions = new WeakMap<AttributeSet, Uint8Array>()
 export function definitionOf(attributes: AttributeSet): Uint8Array {
   let definition = definitions.get(attributes)
   if (definition === undefined) {
-    definition = encodeAttributes(attributes)
+    // Copied, because the encoder returns a view into a shared buffer, which the cache would keep alive.
+    definition = new Uint8Array(encodeAttributes(attributes))
     definitions.set(attributes, definition)
   }
   return definition

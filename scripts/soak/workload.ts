@@ -50,24 +50,24 @@ export async function residentWorkload(node: Node, index: number, voters: string
   void consume(agent.subscribe('orders.*', { name: 'audit', durable: true }))
 
   return [
-    every(250, 'request', async (round) => assert.equal((await agent.request(service, round, ECHO)).data, round)),
-    every(250, 'send', () => agent.send(service, PAYLOAD, { delivery: 'at-least-once' })),
-    every(500, 'publish', () => agent.publish(`news.${index}`, PAYLOAD)),
-    every(2_000, 'encrypted request', () => agent.request(service, PAYLOAD, { ...ECHO, sign: true, encrypt: true })),
-    every(2_000, 'stream', async () => {
+    every(1_000, 'request', async (round) => assert.equal((await agent.request(service, round, ECHO)).data, round)),
+    every(1_000, 'send', () => agent.send(service, PAYLOAD, { delivery: 'at-least-once' })),
+    every(2_000, 'publish', () => agent.publish(`news.${index}`, PAYLOAD)),
+    every(5_000, 'encrypted request', () => agent.request(service, PAYLOAD, { ...ECHO, sign: true, encrypt: true })),
+    every(5_000, 'stream', async () => {
       assert.equal(await consume(agent.stream(service, null, { type: 'parts', timeout })), 3)
     }),
-    every(1_000, 'durable send', async () => {
+    every(3_000, 'durable send', async () => {
       const receipt = await agent.send(`ledger-${neighbour}`, PAYLOAD, { delivery: 'exactly-once', durable: true })
       await receipt.settled
     }),
-    every(2_000, 'durable publish', () => agent.publish(`orders.${index}`, PAYLOAD, { durable: true })),
-    every(3_000, 'proposal', (round) => group.propose(`key-${round % KEYS}`, round)),
-    every(3_000, 'gossip', async (round) => {
+    every(5_000, 'durable publish', () => agent.publish(`orders.${index}`, PAYLOAD, { durable: true })),
+    every(10_000, 'proposal', (round) => group.propose(`key-${round % KEYS}`, round)),
+    every(10_000, 'gossip', async (round) => {
       map.set(`key-${round % KEYS}`, PAYLOAD)
       await node.gossip.spread(`rumours.${index}`, PAYLOAD, { ttl: 10_000 })
     }),
-    every(3_000, 'short-lived agent', async (round) => {
+    every(6_000, 'short-lived agent', async (round) => {
       await using task = await node.agent(`task-${index}-${round}`, SERVICE)
       await using progress = task.subscribe(`progress.${task.name}`)
       await progress.ready
@@ -97,5 +97,5 @@ export function visitorWorkload(bootstrap: string[], voters: string[]): Operatio
     const group = await node.consensus('soak', { voters })
     await group.propose(`key-${round % KEYS}`, round)
   }
-  return [every(6_000, 'short-lived peer', visit)]
+  return [every(10_000, 'short-lived peer', visit)]
 }

@@ -268,6 +268,7 @@ export class Services {
       keys.disconnected(peer)
     }
     host.roundTrip = (peer) => membership.rtt(peer)
+    host.isMember = (peer) => membership.member(peer) !== undefined
     host.onDirect = (peer) => links.moved(peer)
     host.onReachability = (reachability) => this.emit({ kind: 'reachability', ...reachability })
   }

@@ -132,6 +132,8 @@ export interface Host {
   welcome?(channel: Channel, peer: string): void
   /** Set by whoever measures: ms of a round trip to the peer, by which the host sizes what may be under way to it. */
   roundTrip?: (peer: string) => number | undefined
+  /** Set by the node. The host keeps the addresses of members, and may forget those of other unconnected peers. */
+  isMember?: (peer: string) => boolean
   sign(bytes: Uint8Array): Promise<Uint8Array>
   verify(peer: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean>
 }

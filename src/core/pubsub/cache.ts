@@ -19,6 +19,10 @@ export class TopicCache<T> {
     return entry !== undefined && entry.generation === generation ? entry.value : undefined
   }
 
+  clear(): void {
+    this.#entries.clear()
+  }
+
   /** What was last known, however old. */
   stale(topic: string): T | undefined {
     return this.#entries.get(topic)?.value

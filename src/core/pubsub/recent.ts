@@ -13,19 +13,20 @@ const STEPS = 16
  * messages that live for a while, each an object with memory of its own, cost the collector more than publishing them did.
  */
 class Block {
-  readonly bytes: Uint8Array
+  /** The most bytes that it takes. The arrays grow on demand, because many logs only ever hold a few entries. */
+  readonly capacity: number
+  readonly #maxMessages: number
+  #bytes = new Uint8Array(0)
   /** Where each entry's bytes end. */
-  readonly #ends: Float64Array
-  readonly #sequences: Float64Array
-  readonly #times: Float64Array
-  readonly #topics: string[] = []
+  readonly #ends: number[] = [0]
+  readonly #sequences: number[] = [0]
+  readonly #times: number[] = [0]
+  readonly #topics: string[] = ['']
   length = 0
 
   constructor(messages: number, bytes: number) {
-    this.bytes = new Uint8Array(bytes)
-    this.#ends = new Float64Array(messages)
-    this.#sequences = new Float64Array(messages)
-    this.#times = new Float64Array(messages)
+    this.capacity = bytes
+    this.#maxMessages = messages
   }
 
   /** Bytes that are used by the first `count`. */
@@ -39,17 +40,24 @@ class Block {
   }
 
   fits(bytes: number): boolean {
-    return this.length < this.#ends.length && this.used(this.length) + bytes <= this.bytes.length
+    return this.length < this.#maxMessages && this.used(this.length) + bytes <= this.capacity
   }
 
   add(sequence: number, time: number, topic: string, bytes: Uint8Array): void {
     const from = this.used(this.length)
-    this.bytes.set(bytes, from)
+    if (from + bytes.length > this.#bytes.length) this.#grow(from + bytes.length)
+    this.#bytes.set(bytes, from)
     const i = this.length++
     this.#ends[i] = from + bytes.length
     this.#sequences[i] = sequence
     this.#times[i] = time
     this.#topics[i] = topic
+  }
+
+  #grow(needed: number): void {
+    const grown = new Uint8Array(Math.min(this.capacity, Math.max(needed, 2 * this.#bytes.length)))
+    grown.set(this.#bytes)
+    this.#bytes = grown
   }
 
   sequence(i: number): number {
@@ -58,7 +66,7 @@ class Block {
 
   /** A copy: the block is used again. */
   at(i: number): LogEntry {
-    const bytes = this.bytes.slice(this.used(i), this.#ends[i])
+    const bytes = this.#bytes.slice(this.used(i), this.#ends[i])
     return { sequence: this.#sequences[i]!, time: this.#times[i]!, topic: this.#topics[i]!, bytes }
   }
 
@@ -100,7 +108,7 @@ export class Recent {
     this.base = base
   }
 
-  /** That it takes in memory. */
+  /** The most that its blocks can take in memory. */
   get bytes(): number {
     return this.#bytes
   }
@@ -126,7 +134,7 @@ export class Recent {
 
   #fresh(bytes: number): Block {
     const size = Math.max(bytes, this.#blockBytes)
-    const spare = this.#spare?.bytes.length === size ? this.#spare : new Block(this.#blockMessages, size)
+    const spare = this.#spare?.capacity === size ? this.#spare : new Block(this.#blockMessages, size)
     this.#spare = undefined
     spare.length = 0
     this.#bytes += size
@@ -136,7 +144,7 @@ export class Recent {
   #drop(): void {
     const oldest = this.#blocks.shift()!
     this.#messages -= oldest.length
-    this.#bytes -= oldest.bytes.length
+    this.#bytes -= oldest.capacity
     this.base = oldest.last
     this.#spare = oldest
   }
@@ -149,7 +157,7 @@ export class Recent {
       block.length = kept
       if (kept > 0) break
       this.#blocks.pop()
-      this.#bytes -= block.bytes.length
+      this.#bytes -= block.capacity
     }
     this.base = Math.min(this.base, last)
   }

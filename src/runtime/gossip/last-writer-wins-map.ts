@@ -2,6 +2,7 @@ import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../../protocols/gossip/constants.ts'
 import type { Cell } from '../../../protocols/gossip/messages.ts'
+import { unpooled } from '../unpooled.ts'
 import type { SharedMap } from './shared-map.ts'
 import type { GossipMap, GossipMapChange } from './types.ts'
 
@@ -42,7 +43,7 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
       const text = `a value of ${bytes.length} bytes, of at most ${MAX_VALUE_BYTES}`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text, { details: { key } })
     }
-    this.#map.write(key, bytes)
+    this.#map.write(key, unpooled(bytes))
   }
 
   delete(key: string): boolean {

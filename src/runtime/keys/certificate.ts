@@ -3,6 +3,7 @@ import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Certificate, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import { readCertificate } from '../../../protocols/keys/signed.ts'
+import { unpooled } from '../unpooled.ts'
 import { isSignedBy } from './host-key.ts'
 import type { KeyCertificate } from './types.ts'
 
@@ -21,11 +22,17 @@ export function openCertificate(blob: Uint8Array, known: (id: string) => KeyCert
   throw untrusted(`the certificate of ${agent} is not signed by its host`, { reason: 'forged', peer, agent })
 }
 
+/** Parses a certificate whose signature was checked before. */
+export function reopenCertificate(blob: Uint8Array): KeyCertificate {
+  return certificateOf(read(blob).said, blob)
+}
+
 /** One that this node itself has signed, or checked before. */
 export function certificateOf(said: Certificate, blob: Uint8Array): KeyCertificate {
-  const { peer, agent, algorithm, from, renewal, until, agreement } = said
+  const { peer, agent, algorithm, from, renewal, until } = said
+  const agreement = unpooled(said.agreement)
   const verification = publicKeyOf(algorithm, said.verification)
-  return { id: idOf(said), peer, agent, algorithm, verification, agreement, from, renewal, until, blob }
+  return { id: idOf(said), peer, agent, algorithm, verification, agreement, from, renewal, until, blob: unpooled(blob) }
 }
 
 /** Whose it is counts: public keys are there for everybody to vouch for, and nobody is to be taken for another by them. */

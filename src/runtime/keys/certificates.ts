@@ -28,11 +28,12 @@ export interface CertificatesParts {
 /** Keys of agents on other hosts: which are good, and where they are found. */
 export class Certificates {
   readonly #parts: CertificatesParts
-  readonly #known = new KnownCertificates()
+  readonly #known: KnownCertificates
   readonly #finding = new Map<string, Promise<KeyCertificate>>()
 
   constructor(parts: CertificatesParts) {
     this.#parts = parts
+    this.#known = new KnownCertificates(parts.clock)
   }
 
   /** Throws `ERR_UNTRUSTED`, which is told. */
@@ -73,8 +74,7 @@ export class Certificates {
 
   /** A key was revoked; `key` undefined: all of that host. Looks at no others: whoever is revoked chooses how often that is. */
   forget(peer: string, key: string | undefined): void {
-    const revoked = key === undefined ? [...this.#known].filter((one) => one.peer === peer) : [this.#known.get(key)]
-    for (const certificate of revoked) if (certificate?.peer === peer) this.#known.remove(certificate)
+    this.#known.remove(peer, key)
   }
 
   #tell({ message, details }: MeshError): void {

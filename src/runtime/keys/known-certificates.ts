@@ -1,43 +1,73 @@
+import { Generations } from '../../core/overlay/plumtree/generations.ts'
+import type { Clock } from '../ports.ts'
+import { reopenCertificate } from './certificate.ts'
 import type { KeyCertificate } from './types.ts'
 
-/** Certificates kept, a KB each; those that were admitted first go first, and come again with who needs them. A guess. */
-const MOST = 10_000
+/** Beyond this many, the oldest certificate is evicted. It is fetched again if it is needed. */
+const MAX_CERTIFICATES = 10_000
+const PARSED_LIFETIME_MS = 60_000
 
-/** The certificates of others that were admitted, by id and by whose they are. */
+/**
+ * Bounded FIFO cache of verified certificates of other hosts' agents, by id and by holder.
+ *
+ * A certificate outlives its agent, because stored messages may still need it. Most are never used again, so they are
+ * held encoded, and only recently used ones are also held parsed.
+ */
 export class KnownCertificates {
-  /** In the order of their admission. */
-  readonly #byId = new Map<string, KeyCertificate>()
-  readonly #newest = new Map<string, KeyCertificate>()
+  readonly #clock: Clock
+  /** In order of admission. `blob` is Latin-1, which takes less memory than a typed array. */
+  readonly #byId = new Map<string, { holder: string; blob: string }>()
+  readonly #newestId = new Map<string, string>()
+  readonly #parsed = new Generations<KeyCertificate>(PARSED_LIFETIME_MS, MAX_CERTIFICATES)
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
 
   get(id: string): KeyCertificate | undefined {
-    return this.#byId.get(id)
+    const known = this.#byId.get(id)
+    if (known === undefined) return undefined
+    return this.#parsed.get(id) ?? this.#cache(reopenCertificate(Buffer.from(known.blob, 'latin1')))
   }
 
   newest(peer: string, agent: string): KeyCertificate | undefined {
-    return this.#newest.get(holderOf(peer, agent))
+    const id = this.#newestId.get(holderOf(peer, agent))
+    return id === undefined ? undefined : this.get(id)
   }
 
   add(certificate: KeyCertificate): void {
-    const { id, peer, agent, from } = certificate
+    const { id, peer, agent, from, blob } = certificate
+    const holder = holderOf(peer, agent)
     this.#byId.delete(id)
-    this.#byId.set(id, certificate)
+    this.#byId.set(id, { holder, blob: Buffer.from(blob).toString('latin1') })
+    this.#cache(certificate)
     const before = this.newest(peer, agent)
-    if (before === undefined || before.from <= from) this.#newest.set(holderOf(peer, agent), certificate)
-    if (this.#byId.size > MOST) this.remove(this.#byId.values().next().value!)
+    if (before === undefined || before.from <= from) this.#newestId.set(holder, id)
+    if (this.#byId.size > MAX_CERTIFICATES) this.#delete(this.#byId.keys().next().value!)
   }
 
-  remove({ id, peer, agent }: KeyCertificate): void {
-    this.#byId.delete(id)
-    if (this.newest(peer, agent)?.id === id) this.#newest.delete(holderOf(peer, agent))
+  /** Removes one certificate of a host, or all of them if `id` is undefined. */
+  remove(peer: string, id: string | undefined): void {
+    const prefix = holderOf(peer, '')
+    for (const candidate of id === undefined ? this.#byId.keys() : [id]) {
+      if (this.#byId.get(candidate)?.holder.startsWith(prefix)) this.#delete(candidate)
+    }
   }
 
-  /** There is a newer one, which nobody has asked for yet. */
+  /** Records that the agent has a newer certificate, which has not been fetched yet. */
   outdate(peer: string, agent: string): void {
-    this.#newest.delete(holderOf(peer, agent))
+    this.#newestId.delete(holderOf(peer, agent))
   }
 
-  [Symbol.iterator](): Iterator<KeyCertificate> {
-    return this.#byId.values()
+  #cache(certificate: KeyCertificate): KeyCertificate {
+    this.#parsed.set(certificate.id, certificate, 1, this.#clock.monotonic())
+    return certificate
+  }
+
+  #delete(id: string): void {
+    const { holder } = this.#byId.get(id)!
+    this.#byId.delete(id)
+    if (this.#newestId.get(holder) === id) this.#newestId.delete(holder)
   }
 }
 

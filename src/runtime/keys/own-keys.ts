@@ -2,6 +2,7 @@ import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import { KeyRing, leadOf, type RotationOptions, type Term, termFrom } from '../../core/keys/ring.ts'
 import type { Clock, Dice, Timer } from '../ports.ts'
 import type { Store } from '../storage/types.ts'
+import { DormantKeys } from './dormant-keys.ts'
 import type { HostKey } from './host-key.ts'
 import { createPair, type KeyPair, SECRET_BYTES } from './pair.ts'
 import { KeyVault } from './vault.ts'
@@ -31,6 +32,8 @@ export class OwnKeys {
   readonly #vault: KeyVault
   readonly #held = new Map<string, Held>()
   readonly #byId = new Map<string, KeyPair>()
+  /** An agent's keys are either all here or all in `#held`. */
+  readonly #dormant = new DormantKeys()
   #stored: Promise<unknown> = Promise.resolve()
   #timer: Timer | undefined
   #stopped = false
@@ -60,7 +63,7 @@ export class OwnKeys {
 
   current(agent: string): KeyPair {
     const now = this.#parts.clock.now()
-    const held = this.#held.get(agent)
+    const held = this.#activate(agent)
     const pair = held?.ring.current(now)
     if (pair === undefined || now >= pair.renewal || pair.certificate.algorithm !== this.#parts.options.algorithm) {
       return this.#make(agent, now)
@@ -70,23 +73,26 @@ export class OwnKeys {
   }
 
   byId(id: string): KeyPair | undefined {
+    const closed = this.#dormant.agentOf(id)
+    if (closed !== undefined) this.#activate(closed)
     const pair = this.#byId.get(id)
     return pair === undefined || this.#isOver(pair, this.#parts.clock.now()) ? undefined : pair
   }
 
   good(): KeyPair[] {
+    for (const agent of this.#dormant.agents()) this.#activate(agent)
     const now = this.#parts.clock.now()
     return [...this.#byId.values()].filter((pair) => !this.#isOver(pair, now))
   }
 
   inUse(agent: string): KeyPair | undefined {
-    return this.#held.get(agent)?.ring.current(this.#parts.clock.now())
+    return this.#activate(agent)?.ring.current(this.#parts.clock.now())
   }
 
   /** Makes a successor, which is used as soon as others can know it: the key before it stays good for its time. */
   rotate(agent: string): KeyPair {
     const now = this.#parts.clock.now()
-    return this.#make(agent, now, now + (this.#held.has(agent) ? leadOf(this.#parts.options) : 0))
+    return this.#make(agent, now, now + (this.#activate(agent) !== undefined ? leadOf(this.#parts.options) : 0))
   }
 
   /** Drops a key that is good no more; its agent has another at once. */
@@ -118,7 +124,8 @@ export class OwnKeys {
     const pair = this.#pair({ agent, algorithm }, dice.bytes(2 * SECRET_BYTES), termFrom(now, use, options))
     const held = this.#hold(agent, pair)
     const kept = this.#vault.keep(pair.certificate.id, { agent, algorithm, ...pair })
-    this.#stored = Promise.allSettled([this.#stored, kept])
+    // The results are discarded, since each would otherwise hold all earlier ones.
+    this.#stored = Promise.allSettled([this.#stored, kept]).then(() => {})
     this.#announce(agent, held)
     this.#tendLater()
     return pair
@@ -127,6 +134,22 @@ export class OwnKeys {
   #pair(holder: { agent: string; algorithm: SigningAlgorithm }, secret: Uint8Array, term: Term): KeyPair {
     const { host, peer } = this.#parts
     return createPair(host, { peer, ...holder }, secret, term)
+  }
+
+  /** Returns the keys of an agent, deriving them again if they are dormant. */
+  #activate(agent: string): Held | undefined {
+    let held = this.#held.get(agent)
+    if (held !== undefined) return held
+    for (const { algorithm, secret, from, use, renewal, until } of this.#dormant.take(agent)) {
+      held = this.#hold(agent, this.#pair({ agent, algorithm }, secret, { from, use, renewal, until }))
+    }
+    return held
+  }
+
+  #deactivate(agent: string, { ring }: Held): void {
+    this.#dormant.put(agent, [...ring])
+    for (const { certificate } of ring) this.#byId.delete(certificate.id)
+    this.#held.delete(agent)
   }
 
   #hold(agent: string, pair: KeyPair): Held {
@@ -151,7 +174,7 @@ export class OwnKeys {
   // ---- renewal -----------------------------------------------------------------------------------------------------
 
   #tendLater(): void {
-    if (this.#timer !== undefined || this.#stopped || this.#held.size === 0) return
+    if (this.#timer !== undefined || this.#stopped || (this.#held.size === 0 && this.#dormant.empty)) return
     const { clock, options } = this.#parts
     this.#timer = clock.after(leadOf(options) / 2, () => {
       this.#timer = undefined
@@ -163,6 +186,9 @@ export class OwnKeys {
   #tend(): void {
     const { clock, options, hosts } = this.#parts
     const now = clock.now()
+    for (const agent of this.#dormant.agentsWith((key) => hosts(key.agent) || this.#isOver(key, now))) {
+      this.#activate(agent)
+    }
     for (const [agent, held] of [...this.#held]) {
       for (const pair of [...held.ring]) if (this.#isOver(pair, now)) this.#remove(pair)
       if (hosts(agent)) {
@@ -171,6 +197,8 @@ export class OwnKeys {
       } else if (held.announced !== undefined) {
         held.announced = undefined
         this.#parts.announce(agent, undefined)
+      } else if (!held.ring.empty) {
+        this.#deactivate(agent, held)
       }
     }
   }

@@ -35,6 +35,7 @@ export class Libp2pHost implements Host {
   /** `addresses()` is no longer what it was: a relay took us in, or has gone. */
   onAddresses: () => void = () => {}
   roundTrip: (peer: string) => number | undefined = () => undefined
+  isMember: (peer: string) => boolean = () => false
   onDirect: (peer: string) => void = () => {}
   onReachability: (reachability: Reachability) => void = () => {}
   reachability: Reachability | undefined

@@ -2,7 +2,7 @@ import { type KadDHTComponents, kadDHT, passthroughMapper } from '@libp2p/kad-dh
 import { KAD_PROTOCOL, PROVIDER_LIFETIME } from '../../../protocols/directory/constants.ts'
 import { recentInfos } from './recent-infos.ts'
 import { guardTable, type TableRefused } from './table-guard.ts'
-import { Questions, sparingDials, sparingPings, withoutKeeping } from './table-thrift.ts'
+import { Questions, sparingDials, sparingPings, withoutClosestPeers, withoutKeeping } from './table-thrift.ts'
 
 /**
  * Peers that hold a record, and that each lookup has to reach. libp2p's 20 are for a network of strangers: to register an agent
@@ -37,7 +37,7 @@ export function kademlia(refused: TableRefused) {
         peerStore: recentInfos(withoutKeeping(components))
       })
     )
-    return questions.countedOf(table)
+    return questions.countedOf(withoutClosestPeers(table))
   }
 }
 

@@ -8,6 +8,8 @@ import { createLibp2p } from 'libp2p'
 import { KAD_PROTOCOL } from '../../../protocols/directory/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Network } from '../ports.ts'
+import { systemClock } from '../system/clock.ts'
+import { unpooled } from '../unpooled.ts'
 import { GossipBroadcast, gossip } from './broadcast.ts'
 import { KademliaRouting } from './content-routing.ts'
 import { type DetourComponents, DetourConnector } from './detour.ts'
@@ -26,6 +28,7 @@ import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, r
 import { onIgnored } from './scores.ts'
 import { quietly } from './silence.ts'
 import { boundSilence } from './silent-addresses.ts'
+import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
 import { swiftNoise } from './swift-noise.ts'
 import { rankOf, transportOf } from './transports.ts'
 
@@ -107,6 +110,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
       identify: identify({ runOnLimitedConnection: true }),
       ping: ping(),
       own: own.service,
+      pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),
       ...(relay.server && { relay: relayServer(relay) }),
       ...(options.nat === true && { nat: nat.service }),
       gossip: gossip(limits, (peer) => gate.refusals(peer)),
@@ -118,6 +122,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   onIgnored(libp2p.services.gossip, (peer) => gate.refuse(peer, 'gossipsub', new MeshError('ERR_LIMIT', IGNORED)))
   const heard = guardGossip(libp2p.services.gossip, gate)
   const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours)
+  libp2p.services.pruner.isMember = (peer) => host.isMember(peer)
+  libp2p.addEventListener('connection:open', ({ detail }) => unpoolPeerId(detail.remotePeer))
   nat.onVerdict = (verdict) => host.judged(verdict)
   return {
     libp2p,
@@ -145,6 +151,13 @@ function multiplexer(limits: HostLimits) {
       maxReadBufferLength: limits.channelReadBytes + 2 ** 18
     }
   })
+}
+
+/** The DHT and gossipsub keep the PeerId of a connection after it has closed. Its bytes are views into pooled buffers. */
+function unpoolPeerId(peer: PeerId): void {
+  const multihash = peer.toMultihash()
+  multihash.digest = new Uint8Array(multihash.digest)
+  if (peer.type === 'Ed25519') Object.assign(peer.publicKey, { raw: unpooled(peer.publicKey.raw) })
 }
 
 function directFirst(a: Address, b: Address): -1 | 0 | 1 {

@@ -33,7 +33,7 @@ const ANY_AMOUNT = Number.MAX_SAFE_INTEGER
  * those are for strangers and would make each relayed connection one that may vanish at any moment.
  */
 export function relayServer({ reservations, connectionBytes, connectionTime }: RelayConfig) {
-  return circuitRelayServer({
+  const create = circuitRelayServer({
     reservations: {
       maxReservations: reservations,
       applyDefaultLimit: connectionBytes !== undefined || connectionTime !== undefined,
@@ -44,6 +44,15 @@ export function relayServer({ reservations, connectionBytes, connectionTime }: R
     maxOutboundHopStreams: reservations,
     maxOutboundStopStreams: reservations
   })
+  return (components: Parameters<typeof create>[0] & Pick<CircuitRelayTransportComponents, 'events'>) => {
+    const server = create(components)
+    // A reservation is useless without a connection, but libp2p keeps it for two hours and counts it against the limit.
+    components.events.addEventListener('peer:disconnect', ({ detail: peer }) => {
+      server.reservations.get(peer)?.signal.clear()
+      server.reservations.delete(peer)
+    })
+    return server
+  }
 }
 
 /** Refuses a place to whom it is not for. Who has one may be reached through it by anybody. */

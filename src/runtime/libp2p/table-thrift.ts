@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { withMember } from './with-member.ts'
 
 /** What the table tags those with whom it holds. */
-const TABLE_TAG = 'kad-peer'
+export const TABLE_TAG = 'kad-peer'
 
 /** What somebody asks of the table, as long as it is under way. */
 export class Questions {
@@ -80,4 +80,14 @@ export function withoutKeeping({ peerStore }: KadDHTComponents): KadDHTComponent
     return peerStore.merge(peer, keeps || tags === undefined ? data : { ...data, tags }, options)
   }
   return withMember(peerStore, 'merge', merge)
+}
+
+/**
+ * Stops the table from tracking its twenty closest peers. It tracks them only to set the tags that `withoutKeeping`
+ * drops, and each entry keeps a pooled buffer alive after its peer has left. Call this before the table starts.
+ */
+export function withoutClosestPeers(table: KadDHT): KadDHT {
+  const { routingTable } = table as unknown as { routingTable: { closestPeerTagger: { onPeerPing(): void } } }
+  routingTable.closestPeerTagger.onPeerPing = () => {}
+  return table
 }

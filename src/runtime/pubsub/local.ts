@@ -37,6 +37,8 @@ export class LocalSubscriptions<S extends Offered> {
   }
 
   remove(subscription: S): void {
+    // Stale matches would keep the closed subscription and its agent alive.
+    this.#matches.clear()
     this.#generation++
     const group = this.#patterns.get(subscription.pattern)
     if (group?.subscriptions.delete(subscription)) this.#size--

@@ -156,6 +156,7 @@ export class SecureChannel implements Channel {
       this.#inner.pause()
       const met = (between: Session): void => {
         this.#begin(between)
+        this.#complete = undefined
         this.#read()
       }
       session.then(met).catch((error) => this.#refuse(error))

@@ -1,6 +1,7 @@
 import { HASH_BYTES, rootOf, signingInput } from '../../../protocols/proof/index.ts'
 import { MAX_MESSAGES, Protection, TIME_BYTES } from '../../../protocols/secure-channel/constants.ts'
 import { verifies } from '../keys/certificate.ts'
+import { unpooled } from '../unpooled.ts'
 import { altered, Half } from './half.ts'
 import { ProvenRecord } from './proven-record.ts'
 import type { Session } from './session.ts'
@@ -65,7 +66,8 @@ export class RecordReader {
     const context = this.#half.context(number, time, content)
     if (!verifies(session.peer, signingInput(rootOf(leaves), context), signature)) throw altered()
     // Copies: the rest of the memory goes with the messages.
-    const signed = { context, signature: Buffer.from(signature), leaves: Buffer.from(leaves) }
+    const ownLeaves = Buffer.from(unpooled(leaves).buffer)
+    const signed = { context: unpooled(context), signature: unpooled(signature), leaves: ownLeaves }
     return { content, record: new ProvenRecord(session, number, ms, signed) }
   }
 }
