@@ -5,11 +5,10 @@ import { pack, unpack } from './messagepack.ts'
 import { checkAttributes } from './validate.ts'
 
 /**
- * What the messages of one conversation have in common: everything of an envelope but id, time, trace and data. A
- * stream defines a set once, in a slot of its table, and names it by the slot's number from then on, as HPACK
- * (RFC 7541 §2.3.2) does for single headers.
+ * The envelope attributes that many messages share: everything except id, time, trace and data. A stream defines a set
+ * once in a table slot and then refers to it by slot number, as HPACK (RFC 7541 §2.3.2) does for headers.
  *
- * A set is compared by identity: whoever sends keeps the object, whoever receives gets one frozen object a definition.
+ * Sets are compared by identity. Senders reuse the object, and receivers get one frozen object per definition.
  */
 export interface AttributeSet {
   readonly source: string
@@ -22,15 +21,15 @@ export interface AttributeSet {
   readonly security?: SecurityContext | undefined
   readonly qos?: QosRequirements | undefined
   readonly extensions?: Message['extensions']
-  /** Whose ids travel compact under this set. */
+  /** The id source whose ids are sent in compact form with this set. */
   readonly lineage?: Lineage | undefined
 }
 
-/** Slots of one stream's table, in each direction. A guess: an agent host talks in tens of conversations a peer. */
+/** Table slots per stream and direction. An estimate: a node typically uses tens of sets per peer. */
 export const MAX_SLOTS = 256
-/** Bytes of one definition. Larger sets travel with each message instead. */
+/** Maximum encoded size of a set stored in a slot. Larger sets are sent with every message. */
 export const MAX_INTERNED_BYTES = 2048
-/** Bytes of any set. */
+/** Maximum encoded size of any set. */
 export const MAX_SET_BYTES = 16_384
 
 const TEXTS = ['source', 'type', 'subject', 'datacontenttype', 'dataschema', 'lineage'] as const
@@ -47,13 +46,13 @@ export function encodeAttributes(set: AttributeSet): Uint8Array {
   if (bytes.length > MAX_SET_BYTES) {
     throw new MeshError(
       'ERR_MESSAGE_TOO_LARGE',
-      `the attributes take ${bytes.length} bytes, at most ${MAX_SET_BYTES} fit`
+      `the attributes take ${bytes.length} bytes; the limit is ${MAX_SET_BYTES}`
     )
   }
   return bytes
 }
 
-/** Throws `ERR_MALFORMED` on anything that is no attribute set. */
+/** Decodes and validates an attribute set. Throws `ERR_MALFORMED`. */
 export function decodeAttributes(bytes: Uint8Array): AttributeSet {
   const set = unpackMap(bytes)
   for (const key of TEXTS) if (set[key] !== undefined && typeof set[key] !== 'string') throw malformed(key)
@@ -64,7 +63,7 @@ export function decodeAttributes(bytes: Uint8Array): AttributeSet {
   return Object.freeze(set) as unknown as AttributeSet
 }
 
-/** The rules of `validate.ts` for what came from a peer. Throws `ERR_MALFORMED`. */
+/** Validates attributes received from a peer. Throws `ERR_MALFORMED`. */
 export function checkReceived(attributes: Record<string, unknown>): void {
   try {
     checkAttributes(attributes)
@@ -77,10 +76,10 @@ export function packMap(map: Record<string, unknown>): Uint8Array {
   return pack(map)
 }
 
-/** A MessagePack map as a plain object; `ERR_MALFORMED` for anything else. */
+/** Decodes a MessagePack map into a plain object. Throws `ERR_MALFORMED` for any other value. */
 export function unpackMap(bytes: Uint8Array): Record<string, unknown> {
   const value = unpack(bytes)
-  if (!isRecord(value)) throw new MeshError('ERR_MALFORMED', 'a header block is no map')
+  if (!isRecord(value)) throw new MeshError('ERR_MALFORMED', 'a header block is not a map')
   return value
 }
 

@@ -7,13 +7,13 @@ function malformed(expected: string): MeshError {
   return new MeshError('ERR_MALFORMED', `${expected} expected`)
 }
 
-/** Grows where `capacity` was not enough; whole numbers are LEB128, up to 2⁵³ − 1. */
+/** Growable binary writer. Integers are written as LEB128, up to 2⁵³ − 1. */
 export class ByteWriter {
   #bytes: Buffer
   length = 0
 
   constructor(capacity = 256) {
-    // Small ones come from a slab.
+    // Small buffers come from Node's pool.
     this.#bytes = Buffer.allocUnsafe(capacity)
   }
 
@@ -47,18 +47,18 @@ export class ByteWriter {
     return this
   }
 
-  /** What was written, not copied: valid until the next write. */
+  /** Returns a view of the written bytes, valid until the next write. */
   view(): Uint8Array {
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset, this.length)
   }
 
-  /** A copy of its own. */
+  /** Returns a copy of the written bytes. */
   finish(): Uint8Array {
     return this.view().slice()
   }
 }
 
-/** Reads and judges: whatever is beyond its bounds is `ERR_MALFORMED`, and a length that is claimed allocates nothing. */
+/** Bounds-checked binary reader. It throws `ERR_MALFORMED` and never allocates on the basis of a length prefix. */
 export class ByteReader {
   readonly #cursor = new Cursor()
 
@@ -84,12 +84,12 @@ export class ByteReader {
     return value
   }
 
-  /** A view. */
+  /** Returns a view, not a copy. */
   raw(length: number): Uint8Array {
     return this.#cursor.take(length)
   }
 
-  /** A view. */
+  /** Returns a view, not a copy. */
   bytes(most: number, least = 0): Uint8Array {
     return this.raw(this.number(most, least))
   }
@@ -107,7 +107,7 @@ export class ByteReader {
     return this.raw(this.left)
   }
 
-  /** Nothing may follow. */
+  /** Throws if any bytes remain. */
   end(): void {
     if (!this.done) throw malformed('the end')
   }

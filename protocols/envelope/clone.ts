@@ -2,12 +2,12 @@ import { copyFrom } from './copy.ts'
 import { isBytes, Kind, survey } from './kinds.ts'
 import { plainForm } from './plain-form.ts'
 
-/** What no format carries, so that a message to the same node is refused exactly where one to another node is. */
+/** Kinds that cannot be serialised. Local sends reject them too, so that they behave like remote sends. */
 const REFUSED = Kind.refused | Kind.loneSurrogate
 
 /**
- * The value as its receiver would get it over the wire: equal, and sharing nothing that can be changed. Three times as
- * fast as `structuredClone`, which prepares for more than data. Throws `ERR_UNREPRESENTABLE` with `details.path`.
+ * Deep-copies message data, with the same result as a round trip over the wire. Three times as fast as the more general
+ * `structuredClone`. Throws `ERR_UNREPRESENTABLE` with `details.path`.
  */
 export function cloneData(value: unknown): unknown {
   if (survey(value) & REFUSED) return cloneData(plainForm(value, REFUSED, 'a message'))
@@ -17,7 +17,7 @@ export function cloneData(value: unknown): unknown {
 function copy(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(copy)
-  // Small ones are cut from a slab, as those are that come over the wire.
+  // Small arrays come from a slab, like those received from the network.
   if (isBytes(value)) return copyFrom(value, 0)
   if (value instanceof Date) return new Date(value.getTime())
   if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [copy(key), copy(item)]))

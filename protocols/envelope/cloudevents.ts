@@ -1,3 +1,5 @@
+/** Converts between messages and CloudEvents in the JSON event format. */
+
 import { MeshError } from '../errors.ts'
 import { parseText, toJson, toText } from './json.ts'
 import { isBytes } from './kinds.ts'
@@ -8,8 +10,8 @@ import { receivedTrace } from './trace.ts'
 import { attributesOf, invalid, RESERVED_NAMES, validateMessage } from './validate.ts'
 
 /**
- * A CloudEvents 1.0 event in its JSON form: attributes and extensions side by side, and `data` (a JSON value) or
- * `data_base64`. Both `new CloudEvent(event, true)` and `JSON.stringify` take it as it stands.
+ * A CloudEvents 1.0 event in JSON form. Attributes and extensions are top-level properties, beside `data` (a JSON
+ * value) or `data_base64`. It can be passed directly to `new CloudEvent(event, true)` or `JSON.stringify`.
  */
 export interface CloudEventShape {
   specversion: string
@@ -25,10 +27,10 @@ export interface CloudEventShape {
   [extension: string]: unknown
 }
 
-/** Attributes of CloudEvents itself that a message has under the same name. */
+/** CloudEvents attributes that have the same name in a message. */
 const CORE = ['specversion', 'id', 'source', 'type', 'subject', 'time', 'datacontenttype', 'dataschema'] as const
 
-/** Structured attributes travel as JSON text, because a CloudEvents extension is a scalar. */
+/** Structured attributes are encoded as JSON strings, because CloudEvents extensions must be scalars. */
 const STRUCTURED = {
   causality: 'phoenixcausality',
   guarantee: 'phoenixdelivery',
@@ -38,13 +40,13 @@ const STRUCTURED = {
 } as const
 const NAMES = Object.keys(STRUCTURED) as (keyof typeof STRUCTURED)[]
 
-/** Says that `data` has tagged forms in it, so that nobody takes another system's `$set` for one. */
+/** Marks `data` that contains tagged forms, so that another system's `$set` key is not mistaken for a tag. */
 const TAGGED = 'tagged'
 
 /**
- * The event that a message is for the rest of the world.
+ * Converts a message to a CloudEvent.
  *
- * Throws `ERR_INVALID_MESSAGE` naming the attribute, `ERR_UNREPRESENTABLE` with `details.path` (`$` is the message).
+ * Throws `ERR_INVALID_MESSAGE` naming the attribute, or `ERR_UNREPRESENTABLE` with `details.path` (`$` is the message).
  *
  * @example
  * new CloudEvent(toCloudEvent(message), true)      // of the package `cloudevents`
@@ -53,7 +55,7 @@ export function toCloudEvent(message: Message): CloudEventShape {
   return { ...toContext(message), ...dataOf(message.data) } as CloudEventShape
 }
 
-/** The attributes of that event: all of it but the data. Throws `ERR_INVALID_MESSAGE` and `ERR_UNREPRESENTABLE`. */
+/** Returns the CloudEvents context attributes of a message. Throws `ERR_INVALID_MESSAGE` or `ERR_UNREPRESENTABLE`. */
 export function toContext(message: Message): Record<string, ExtensionValue> {
   const attributes = attributesOf(message)
   validateMessage(attributes)
@@ -73,20 +75,20 @@ function dataOf(data: unknown): Record<string, unknown> {
 }
 
 /**
- * The message that an event is, from here or from anywhere: `time` may be missing, unknown extensions are kept in
- * `extensions`, a trace that cannot be read is no trace. The event may be an instance of the SDK's class.
+ * Converts a CloudEvent from any system, including an instance of the SDK's class, to a message. Unknown extensions are
+ * kept in `extensions`, and an invalid trace is dropped.
  *
  * Throws `ERR_INVALID_MESSAGE` naming the attribute.
  *
- * @param now wall-clock ms, for an event without a time. Default: the system's clock
+ * @param now wall-clock time in ms, used if the event has no `time`. Default: the system clock
  */
 export function fromCloudEvent(event: CloudEventShape | object, now: number = Date.now()): Message {
-  if (typeof event !== 'object' || event === null) throw invalid('specversion', 'an event is an object')
+  if (typeof event !== 'object' || event === null) throw invalid('specversion', 'an event must be an object')
   const given = new Map(Object.entries(event).filter(([, value]) => value !== undefined))
   return fromContext(given, readData(given), now)
 }
 
-/** The message of an event whose data was read already. Throws `ERR_INVALID_MESSAGE`. */
+/** Builds a message from context attributes and decoded data. Throws `ERR_INVALID_MESSAGE`. */
 export function fromContext(given: ReadonlyMap<string, unknown>, data: unknown, now: number): Message {
   const message: Record<string, unknown> = {}
   for (const name of CORE) if (present(given, name)) message[name] = given.get(name)
@@ -102,7 +104,7 @@ export function fromContext(given: ReadonlyMap<string, unknown>, data: unknown, 
   return validateMessage(message)
 }
 
-/** In an event null is as good as absent (JSON format §2.2). */
+/** A null attribute counts as absent (CloudEvents JSON format §2.2). */
 function present(given: ReadonlyMap<string, unknown>, name: string): boolean {
   return given.get(name) !== undefined && given.get(name) !== null
 }
@@ -115,15 +117,16 @@ function readData(given: ReadonlyMap<string, unknown>): unknown {
     readTagged('data', () => checkDepth(data))
     return data
   }
-  // the SDK keeps the bytes beside their text, those that it reads from JSON in a view of four bytes each
-  if (data !== undefined && !ArrayBuffer.isView(data)) throw invalid('data_base64', 'data and data_base64 at once')
+  // The SDK keeps the decoded bytes in `data` as well, as a 32-bit array if it parsed them from JSON.
+  if (data !== undefined && !ArrayBuffer.isView(data))
+    throw invalid('data_base64', 'an event cannot have both data and data_base64')
   const bytes = typeof encoded === 'string' ? fromBase64(encoded) : undefined
-  if (bytes === undefined) throw invalid('data_base64', 'data_base64 is no base64 (RFC 4648)')
+  if (bytes === undefined) throw invalid('data_base64', 'data_base64 is not valid base64 (RFC 4648)')
   return bytes
 }
 
 function readStructured(name: string, value: unknown): unknown {
-  if (typeof value !== 'string') throw invalid(name, `${name} is no text`)
+  if (typeof value !== 'string') throw invalid(name, `${name} must be a string`)
   const known = repeated.get(name)
   if (known?.text === value) return { ...known.members }
   const read = readTagged(name, () => lower(parseText(value)))
@@ -132,7 +135,7 @@ function readStructured(name: string, value: unknown): unknown {
   return read
 }
 
-/** What the messages of a conversation have in common: read once, and copied for those that follow. */
+/** Attributes that consecutive messages usually share. The last parsed value of each is cached. */
 const REPEATED: readonly string[] = [STRUCTURED.guarantee, STRUCTURED.routing, STRUCTURED.qos]
 const repeated = new Map<string, { text: string; members: object }>()
 
@@ -146,7 +149,7 @@ function readTagged(name: string, read: () => unknown): unknown {
     return read()
   } catch (cause) {
     const problem = cause instanceof Error ? cause.message : String(cause)
-    throw new MeshError('ERR_INVALID_MESSAGE', `no valid message: ${name}: ${problem}`, {
+    throw new MeshError('ERR_INVALID_MESSAGE', `invalid message: ${name}: ${problem}`, {
       cause,
       details: { attribute: name }
     })
@@ -157,14 +160,14 @@ function readExtensions(given: ReadonlyMap<string, unknown>): Record<string, Ext
   const extensions: [string, ExtensionValue][] = []
   for (const [name, value] of given) {
     if (value === null || name === 'data_base64' || RESERVED_NAMES.has(name)) continue
-    if (!isExtensionName(name)) throw invalid(name, `${name} is no name of an attribute: a-z and 0-9 only`)
+    if (!isExtensionName(name)) throw invalid(name, `the attribute name ${name} may contain only a-z and 0-9`)
     extensions.push([name, canonical(value) as ExtensionValue])
   }
   if (given.has('schemaurl')) throw invalid('schemaurl', 'schemaurl belongs to CloudEvents 0.3')
   return extensions.length === 0 ? undefined : Object.fromEntries(extensions)
 }
 
-/** The text that stands for a value of the SDK's richer types (CloudEvents §3.1.1). */
+/** Converts the SDK's Date and binary values to their canonical strings (CloudEvents §3.1.1). */
 function canonical(value: unknown): unknown {
   if (value instanceof Date && !Number.isNaN(value.getTime())) return value.toISOString()
   return value instanceof Uint8Array ? base64(value) : value

@@ -9,14 +9,14 @@ import { receivedTrace } from './trace.ts'
 import { attributesOf, invalid, validateMessage } from './validate.ts'
 
 /**
- * A whole message in a named format: for files, HTTP, tests, and every place but a link, which has a binary header.
+ * Encodes a whole message, for example for a file or an HTTP body. Links use the binary header instead.
  *
  * - `'messagepack'`, `'erlang-term'`: a map of the message's attributes
  * - `'json'`: the CloudEvents JSON event format (`application/cloudevents+json`)
  * - `'protobuf'`: the CloudEvents Protobuf format (`application/cloudevents+protobuf`)
  *
- * Throws `ERR_INVALID_MESSAGE` naming the attribute, `ERR_UNREPRESENTABLE` with `details.path` (`$` is the message),
- * `ERR_UNSUPPORTED` naming a format that this build has not.
+ * Throws `ERR_INVALID_MESSAGE` naming the attribute, `ERR_UNREPRESENTABLE` with `details.path` (`$` is the message), or
+ * `ERR_UNSUPPORTED` for an unknown format.
  *
  * @example
  * decode(encode(message, 'json'), 'json')      // deepEqual to message
@@ -37,13 +37,13 @@ export function encode(message: Message, format: Format): Uint8Array {
 }
 
 /**
- * The message that `bytes` are, all of them; it shares no memory with them. A trace that cannot be read is no trace.
+ * Decodes exactly one message. The result shares no memory with `bytes`. An invalid trace is dropped.
  *
- * Throws `ERR_MALFORMED` for what is not in the format at all, `ERR_INVALID_MESSAGE` for what is no message, and
- * `ERR_UNSUPPORTED`.
+ * Throws `ERR_MALFORMED` if the bytes are not in the format, `ERR_INVALID_MESSAGE` if the decoded value is not a valid
+ * message, or `ERR_UNSUPPORTED` for an unknown format.
  */
 export function decode(bytes: Uint8Array, format: Format): Message {
-  if (!(bytes instanceof Uint8Array)) throw new MeshError('ERR_MALFORMED', 'a whole message is a Uint8Array')
+  if (!(bytes instanceof Uint8Array)) throw new MeshError('ERR_MALFORMED', 'decode() expects a Uint8Array')
   switch (format) {
     case 'messagepack':
       return fromMap(unpack(new Uint8Array(bytes)))
@@ -52,7 +52,7 @@ export function decode(bytes: Uint8Array, format: Format): Message {
     case 'json': {
       const event = parsePlain(bytes)
       if (typeof event !== 'object' || event === null || Array.isArray(event)) {
-        throw invalid('specversion', 'an event is an object')
+        throw invalid('specversion', 'an event must be an object')
       }
       return fromCloudEvent(event)
     }
@@ -71,7 +71,7 @@ function mapOf(message: Message): Record<string, unknown> {
 }
 
 function fromMap(value: unknown): Message {
-  if (typeof value !== 'object' || value === null) throw invalid('specversion', 'a message is a map')
+  if (typeof value !== 'object' || value === null) throw invalid('specversion', 'a message must be a map')
   const message = value as Record<string, unknown> & { trace?: { traceparent?: unknown; tracestate?: unknown } | null }
   if (!('data' in message)) message['data'] = undefined
   if ('trace' in message) {
@@ -83,5 +83,9 @@ function fromMap(value: unknown): Message {
 }
 
 function unsupported(format: string): MeshError {
-  return new MeshError('ERR_UNSUPPORTED', `the format ${format} is not built`, { details: { format } })
+  return new MeshError(
+    'ERR_UNSUPPORTED',
+    `the format ${format} is not supported; use messagepack, json, protobuf or erlang-term`,
+    { details: { format } }
+  )
 }

@@ -4,7 +4,7 @@ import { MAX_COMPRESSIBLE, MAX_RATIO } from './constants.ts'
 import type { Compression } from './message.ts'
 import { Cursor, MAX_VARINT, writeVarint } from './varint.ts'
 
-/** Data on a stream in its compressed form: LEB128 of how many bytes there are inside, then what the codec wrote. */
+/** Payload compression. The wire form is the uncompressed length (LEB128), followed by the codec's output. */
 
 interface Codec {
   compress(bytes: Uint8Array, options: { chunkSize: number }): Uint8Array
@@ -13,7 +13,7 @@ interface Codec {
 
 const { ZSTD_c_compressionLevel: LEVEL, BROTLI_PARAM_QUALITY: QUALITY } = zlib.constants
 
-/** Each at its fastest: the next level took twice the time for a twentieth less (measured on records). */
+/** All codecs use their fastest level. On sample records the next level took twice as long and saved 5%. */
 const CODECS: Readonly<Record<Compression, Codec>> = {
   gzip: {
     compress: (bytes, options) => zlib.gzipSync(bytes, { ...options, level: 1 }),
@@ -29,12 +29,12 @@ const CODECS: Readonly<Record<Compression, Codec>> = {
   }
 }
 
-/** Beside the bytes themselves, so that one chunk is always enough. */
+/** Added to zlib's chunk size, so that the output always fits in one chunk. */
 const SLACK = 1_024
 
 /**
- * `bytes` are at most `MAX_COMPRESSIBLE`. The result may be larger than they are; undefined where it would be smaller than a
- * reader believes, which gzip's never is.
+ * Compresses at most `MAX_COMPRESSIBLE` bytes. The result may be larger than the input. Returns undefined if the ratio
+ * exceeds `MAX_RATIO`, which receivers reject. That cannot happen with gzip.
  */
 export function compress(bytes: Uint8Array, how: Compression): Uint8Array | undefined {
   const body = CODECS[how].compress(bytes, { chunkSize: bytes.length + SLACK })
@@ -46,20 +46,23 @@ export function compress(bytes: Uint8Array, how: Compression): Uint8Array | unde
 }
 
 /**
- * Bytes inside, as the sender says. Throws `ERR_MESSAGE_TOO_LARGE` beyond `most`, and `ERR_MALFORMED` for what no compressed
- * data has inside.
+ * Returns the declared uncompressed length. Throws `ERR_MESSAGE_TOO_LARGE` if it exceeds the limit, or `ERR_MALFORMED`
+ * if it implies a ratio above `MAX_RATIO`.
  */
 export function inflatedLength(bytes: Uint8Array, most: number = MAX_COMPRESSIBLE): number {
   const cursor = new Cursor().open(bytes)
   const length = cursor.varint()
   if (length > most)
-    throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${length} bytes inside compressed data; at most ${most}`)
+    throw new MeshError('ERR_MESSAGE_TOO_LARGE', `the data decompresses to ${length} bytes; the limit is ${most}`)
   const packed = bytes.length - cursor.position
-  if (length > packed * MAX_RATIO) throw malformed(`${packed} bytes that are to become ${length}`)
+  if (length > packed * MAX_RATIO) throw malformed(`${packed} bytes, too few for its declared length of ${length}`)
   return length
 }
 
-/** The bytes inside, which nobody else holds. Throws as `inflatedLength`, and `ERR_MALFORMED` where there are others than the sender says. */
+/**
+ * Decompresses into new memory. Throws like `inflatedLength`, and `ERR_MALFORMED` if the data is corrupt or its length
+ * differs from the declared one.
+ */
 export function inflate(bytes: Uint8Array, how: Compression): Uint8Array {
   const length = inflatedLength(bytes)
   const cursor = new Cursor().open(bytes)
@@ -68,9 +71,9 @@ export function inflate(bytes: Uint8Array, how: Compression): Uint8Array {
   try {
     inside = CODECS[how].inflate(cursor.rest(), { chunkSize: length + SLACK, maxOutputLength: Math.max(1, length) })
   } catch (cause) {
-    throw malformed(`what ${how} does not read`, cause)
+    throw malformed(`invalid ${how} content`, cause)
   }
-  if (inside.length !== length) throw malformed(`${inside.length} bytes inside, not ${length}`)
+  if (inside.length !== length) throw malformed(`${inside.length} bytes when decompressed, but declares ${length}`)
   return new Uint8Array(inside.buffer, inside.byteOffset, length)
 }
 

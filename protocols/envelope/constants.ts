@@ -1,5 +1,8 @@
-/** Bytes of data that may be compressed: both ends do it in one go, which took 2.5 ms and 0.8 ms with zstd. What is larger is better sent as a stream. */
+/**
+ * Largest payload that is compressed, in bytes. Both directions are synchronous: at this size zstd took 2.5 ms to
+ * compress and 0.8 ms to decompress. Send larger payloads as streams.
+ */
 export const MAX_COMPRESSIBLE = 1_048_576
 
-/** How many times as large compressed data may become: deflate's own limit. What shrinks by more is compressed with gzip, which cannot. */
+/** Maximum compression ratio, equal to deflate's own limit. Data that would shrink further is sent with gzip. */
 export const MAX_RATIO = 1_032

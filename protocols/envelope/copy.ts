@@ -1,8 +1,8 @@
 import { markAsUntransferable } from 'node:worker_threads'
 
 /**
- * Small copies cut from one slab, as `Buffer` does with its pool: an array of its own costs an allocation outside the
- * heap, which took longer than all else about a message of 128 bytes (measured).
+ * Small copies share a slab, like Node's `Buffer` pool. A separate array needs an off-heap allocation, which was
+ * measured to cost more than all other work on a 128-byte message.
  */
 const SLAB = 16_384
 const LARGEST = SLAB >> 2
@@ -10,7 +10,7 @@ const LARGEST = SLAB >> 2
 let slab = newSlab()
 let used = 0
 
-/** The bytes of `source` from `start` on, which nobody else writes to. */
+/** Returns a copy of `source` from offset `start`. */
 export function copyFrom(source: Uint8Array, start: number): Uint8Array {
   const length = source.length - start
   if (length > LARGEST) return new Uint8Array(source.subarray(start))
@@ -25,12 +25,12 @@ export function copyFrom(source: Uint8Array, start: number): Uint8Array {
   return copy
 }
 
-/** Whoever hands its own few bytes to a worker must not take everybody's along: to transfer them throws, as with a `Buffer`. */
+/** Slabs are untransferable, because transferring one copy to a worker would detach all the others. */
 function newSlab(): Uint8Array<ArrayBuffer> {
   const fresh = new Uint8Array(SLAB)
   markAsUntransferable(fresh.buffer)
   return fresh
 }
 
-/** Bytes up to which a loop beats a view and a call. Measured. */
+/** Below this many bytes, a loop was measured to be faster than `subarray` and `set`. */
 const SHORT = 96

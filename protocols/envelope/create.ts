@@ -3,26 +3,27 @@ import type { Message } from './message.ts'
 import { characteristicsOf } from './taxonomy.ts'
 import { attributesOf, validateMessage } from './validate.ts'
 
-/** The specification's plain message between agents. */
+/** The type of an ordinary message between agents. */
 export const DEFAULT_TYPE = 'phoenix.agent.message.send'
-/** Who sends a message made outside any agent: nobody in particular. Unique with its id, as CloudEvents demands. */
+/** The source of a message created outside an agent. Source and id together remain unique, as CloudEvents requires. */
 export const DEFAULT_SOURCE = 'urn:phoenix:anonymous'
 
-/** Every attribute but the data; what is left out is filled in. */
+/** The attributes of a new message. Omitted ones get defaults. */
 export type MessageAttributes = Partial<Omit<Message, 'data' | 'specversion' | 'guarantee'>> & {
-  /** `mode` is the type's by default. */
+  /** `mode` defaults to the delivery mode of the message type. */
   guarantee?: Partial<NonNullable<Message['guarantee']>>
 }
 
 /**
- * A message about to be sent: id (sortable by time) and time are filled in, and so is what its type asks of the mesh
- * (`characteristicsOf`): `guarantee.mode`, `guarantee.ordering`, `routing.priority`, `qos.consistency`. What the caller
- * gives always wins.
+ * Creates a message with a time-sortable id and the current time. Defaults for `guarantee.mode`, `guarantee.ordering`,
+ * `routing.priority` and `qos.consistency` come from its type (see `characteristicsOf`). Explicit attributes take
+ * precedence.
  *
- * Throws `ERR_INVALID_MESSAGE` naming the attribute that breaks a rule of CloudEvents.
+ * Throws `ERR_INVALID_MESSAGE` naming the attribute that violates a CloudEvents rule.
  *
  * @param attributes `type` defaults to `'phoenix.agent.message.send'`, `source` to `'urn:phoenix:anonymous'`
- * @param now wall-clock ms, for the id and the time. Default: the system's clock
+ * @param now wall-clock time in ms, for the id and the time. Default: the system clock
+ *
  * @example
  * const message = createMessage({ celsius: 21 }, { source: '/agents/thermometer', type: 'com.example.reading', subject: 'attic' })
  */

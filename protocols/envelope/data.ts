@@ -5,11 +5,11 @@ import { isBytes } from './kinds.ts'
 import * as messagepack from './messagepack.ts'
 import * as protobuf from './protobuf/index.ts'
 
-/** How a link writes one `data` value. `'none'` is no bytes at all, for undefined. */
+/** The encoding of a message's `data` on a link. `'none'` encodes undefined as zero bytes. */
 export type DataFormat = 'none' | 'bytes' | 'messagepack' | 'json' | 'protobuf' | 'erlang-term'
 
 /**
- * One value in a data format. The result of `'bytes'` is the value itself, not a copy.
+ * Encodes one value. With `'bytes'`, returns the value itself without copying.
  *
  * Throws `ERR_UNREPRESENTABLE` with `details.path`.
  *
@@ -36,10 +36,10 @@ export function encodeData(value: unknown, format: DataFormat): Uint8Array {
 }
 
 /**
- * `encodeData` straight into `target` from `at` on. Returns the position after the value, or -1 where `target` has no
- * room: then what lies past `at` is unspecified, and the caller makes room and calls again.
+ * Encodes into `target` at offset `at` and returns the end offset. Returns -1 if the value does not fit; the caller
+ * then retries with more space.
  *
- * Throws `ERR_UNREPRESENTABLE` with `details.path`; `target` is untouched then.
+ * Throws `ERR_UNREPRESENTABLE` with `details.path`. After either failure, the bytes from `at` on are unspecified.
  */
 export function encodeDataInto(value: unknown, format: DataFormat, target: Uint8Array, at: number): number {
   if (format === 'messagepack') return messagepack.packInto(value, target, at)
@@ -51,8 +51,8 @@ export function encodeDataInto(value: unknown, format: DataFormat, target: Uint8
 }
 
 /**
- * The value that `bytes` are, all of them. A Uint8Array in it is a view of `bytes`, because a copy costs more than all
- * the rest: a caller that writes to `bytes` again, or wants the chunk around them freed, hands in a copy.
+ * Decodes exactly one value. Byte arrays in the result are views of `bytes`, because copying would cost more than
+ * decoding. Pass a copy if the buffer will be reused or should not be retained.
  *
  * Throws `ERR_MALFORMED`.
  */

@@ -1,19 +1,18 @@
 /**
- * JSON whose members have escapes in their names. V8 (seen in Node 24.21) takes such a name for one of an object that was
- * parsed before: it compares the text as it stands, `\n`, with a former name, `\`, over the length of the name without its
- * escapes. So these names are not shown to it: each has a stand-in while the rest is parsed. A name by itself is parsed
- * rightly, since that is no object.
+ * Works around a V8 bug (seen in Node 24.21) in parsing JSON keys that contain escapes. V8 can confuse such a key with
+ * one from an earlier object: it compares the raw text, `\n`, with the earlier key, `\`, over the unescaped length.
+ * These keys are therefore replaced with placeholders during parsing, and parsed separately as plain strings.
  */
 
-/** Where a name stands in the text, with its quotation marks. */
+/** The position of a key in the text, including its quotation marks. */
 interface Name {
   readonly from: number
   readonly to: number
 }
 
-/** Of a text that is JSON and has these names: the value, with its own. */
+/** Parses valid JSON, given the positions of its escaped keys. */
 export function parseEscapedNames(text: string, names: readonly Name[]): unknown {
-  // Nothing of it has to be escaped, and nothing else in the text begins like it.
+  // The placeholder prefix needs no escaping and occurs nowhere else in the text.
   let mark = '@'
   while (text.includes(mark)) mark += '@'
   const originals: string[] = []
@@ -27,7 +26,7 @@ export function parseEscapedNames(text: string, names: readonly Name[]): unknown
   return renamed(JSON.parse(shown + text.slice(at)), mark, originals)
 }
 
-/** Those of a text that is JSON, in order, in linear time. */
+/** Finds the escaped keys in valid JSON, in order and in linear time. */
 export function escapedNames(text: string): Name[] {
   const found: Name[] = []
   if (!text.includes('\\')) return found
@@ -50,14 +49,14 @@ function textFrom(text: string, from: number): { to: number; escaped: boolean } 
   return { to: at + 1, escaped }
 }
 
-/** A colon follows, after whatever space. */
+/** Whether the next character other than white space is a colon. */
 function isName(text: string, at: number): boolean {
   let code = text.charCodeAt(at)
   while (code === 0x20 || code === 0x09 || code === 0x0a || code === 0x0d) code = text.charCodeAt(++at)
   return code === 0x3a
 }
 
-/** By a list of what is still to be looked at, since JSON may be deeper than any stack. */
+/** Restores the original keys. It is iterative because JSON can nest deeper than the call stack. */
 function renamed(value: unknown, mark: string, originals: readonly string[]): unknown {
   const root = { value }
   const open: object[] = [root]
@@ -72,7 +71,7 @@ function renamed(value: unknown, mark: string, originals: readonly string[]): un
   return root.value
 }
 
-/** The same object where it has no stand-in. Of two members of one name the later counts, in the earlier one's place. */
+/** Returns the same object if it has no placeholders. A duplicate key keeps the first position and the last value. */
 function withNames(part: object, mark: string, originals: readonly string[]): object {
   const entries = Object.entries(part)
   if (!entries.some(([name]) => name.startsWith(mark))) return part

@@ -1,10 +1,10 @@
 import { MeshError } from '../errors.ts'
 
-/** Readers of one field each of a frame that is MessagePack: the value, or `ERR_MALFORMED` that says what was expected. */
+/** Validators for the fields of a decoded MessagePack frame. Each returns the value or throws `ERR_MALFORMED`. */
 export class Fields {
   readonly #frame: string
 
-  /** `frame`: what errors name. */
+  /** @param frame the name of the frame in error messages */
   constructor(frame: string) {
     this.#frame = frame
   }
@@ -34,7 +34,7 @@ export class Fields {
     return value === null ? undefined : this.text(value, limit, what)
   }
 
-  /** A whole number from 0 on. */
+  /** A non-negative integer. */
   count(value: unknown, what = 'a whole number', limit = Number.MAX_SAFE_INTEGER): number {
     if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0 || value > limit) {
       throw this.malformed(what)

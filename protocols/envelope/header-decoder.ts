@@ -20,13 +20,13 @@ import { receivedTrace } from './trace.ts'
 import { Cursor } from './varint.ts'
 import { WireMessage } from './wire-message.ts'
 
-/** Bound here, where they are constants to the compiler: an imported name is read anew at each use. */
+/** V8 treats local bindings as constants, whereas it reloads an imported binding at each use. */
 const { Flag, FORMAT_MASK, FORMAT_SHIFT, LAST_FLAGGED, MAX_EXTRA_BYTES, MAX_ID_BYTES, TRACE_BYTES } = layout
 
-/** ms since the epoch at which RFC 3339 ends: the year 10000. */
+/** The start of the year 10000, which RFC 3339 cannot express, in ms since the epoch. */
 const END_OF_TIME = 253_402_300_800_000
 
-/** The reading end of one direction of one stream. Every defect throws `ERR_MALFORMED`. */
+/** Stateful decoder of binary message headers for one direction of a stream. Invalid input throws `ERR_MALFORMED`. */
 export class HeaderDecoder {
   readonly #slots: (AttributeSet | undefined)[] = []
   readonly #cursor = new Cursor()
@@ -38,13 +38,14 @@ export class HeaderDecoder {
   #stamps: BlockDecoder | undefined
   #ms = 0
   #counter = 0
-  /** Whether the message read last has a place in the causal order: then `stamp` has it. */
+  /** Whether the last message had a causal stamp, which is then available as `stamp`. */
   stamped = false
 
   /**
-   * `known`: definitions already read, by their bytes, where one set is spelled out again and again. `mostInflated`: bytes that
-   * compressed data may have inside. `datagrams`: messages refer to nothing before them but to slots. `peer`: the host whose own
-   * messages these are: one that names another as its source is `ERR_UNTRUSTED`.
+   * @param known cache of attribute sets by their encoding, for input that repeats definitions
+   * @param mostInflated maximum decompressed size of the data, in bytes
+   * @param datagrams whether headers are independent of each other, except for slots
+   * @param peer the expected sender; a source that names another host throws `ERR_UNTRUSTED`
    */
   constructor(
     known?: Map<string, AttributeSet>,
@@ -60,12 +61,12 @@ export class HeaderDecoder {
     this.#datagrams = datagrams
   }
 
-  /** Of the message read last, where that is `stamped`. */
+  /** The causal stamp of the last message. Valid only if `stamped` is true. */
   get stamp(): BlockDecoder {
     return this.#stamps!
   }
 
-  /** `body` is kept by the message, which reads it lazily: see `WireMessage.detach`. The header begins at `from`. */
+  /** Decodes the header at `from`. The message retains `body` and reads it lazily; see `WireMessage.detach`. */
   read(body: Uint8Array, from = 0): WireMessage {
     const cursor = this.#cursor.open(body)
     cursor.position = from
@@ -88,8 +89,8 @@ export class HeaderDecoder {
       const length = cursor.varint()
       if (length === 0 || length > MAX_ID_BYTES) throw new MeshError('ERR_MALFORMED', `an id of ${length} bytes`)
       const text = cursor.take(length)
-      // Replacement characters would make one id of many.
-      if (!isUtf8(text)) throw new MeshError('ERR_MALFORMED', 'an id that is no UTF-8')
+      // Replacement characters would map different ids to the same string.
+      if (!isUtf8(text)) throw new MeshError('ERR_MALFORMED', 'the message id is not valid UTF-8')
       id = Buffer.from(text).toString('utf8')
     }
     let time = this.#ms
@@ -126,7 +127,10 @@ export class HeaderDecoder {
       throw new MeshError('ERR_MALFORMED', 'an attribute set out of bounds')
     const attributes = this.#parse(this.#cursor.take(length))
     if (this.#peer !== undefined && isForged(attributes.source, this.#peer))
-      throw new MeshError('ERR_UNTRUSTED', `${this.#peer} speaks as ${attributes.source}`)
+      throw new MeshError(
+        'ERR_UNTRUSTED',
+        `peer ${this.#peer} sent a message with the source ${attributes.source}, which belongs to another host`
+      )
     if (slot < MAX_SLOTS) {
       if (length > MAX_INTERNED_BYTES) throw new MeshError('ERR_MALFORMED', 'an interned attribute set is too large')
       this.#slots[slot] = attributes
@@ -153,7 +157,7 @@ function bounded(value: number, limit: number): number {
   return value
 }
 
-/** What is said of the trace and cannot be read is dropped; anything else is refused. */
+/** Drops invalid trace fields and rejects any other invalid field. */
 function checkExtra(extra: Extra): Extra {
   const { time, causality, security, correlation, key, hops, deadline, traceparent, tracestate, extensions } = extra
   const routing = { correlation, key, hops }
@@ -166,10 +170,11 @@ function checkExtra(extra: Extra): Extra {
   return extra
 }
 
-/** In total order. */
+/** Validates the total-order fields. */
 function checkPlace({ sequence, settled = 0, series }: Extra): void {
   const placed = isWhole(sequence, 1) && isWhole(settled, 0) && settled < sequence
-  if (!placed || (series !== undefined && series !== 'all')) throw new MeshError('ERR_MALFORMED', 'a place in no order')
+  if (!placed || (series !== undefined && series !== 'all'))
+    throw new MeshError('ERR_MALFORMED', 'invalid total-order sequence fields')
 }
 
 function isWhole(value: unknown, least: number): value is number {

@@ -5,16 +5,16 @@ import * as layout from './header-layout.ts'
 import type { Extra, Outgoing } from './outgoing.ts'
 import { MAX_VARINT, writeSigned, writeVarint } from './varint.ts'
 
-/** Bound here, where they are constants to the compiler: an imported name is read anew at each use. */
+/** V8 treats local bindings as constants, whereas it reloads an imported binding at each use. */
 const { Flag, FORMAT_SHIFT, LAST_FLAGGED, MAX_EXTRA_BYTES, MAX_ID_BYTES, TRACE_BYTES } = layout
 
 const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/
 const FIXED_BYTES = 1 + MAX_VARINT * 8 + TRACE_BYTES
 
-/** Definitions already written, so that a set is packed once for all streams. */
+/** Cache of encoded attribute sets, shared by all streams. */
 const definitions = new WeakMap<AttributeSet, Uint8Array>()
 
-/** Throws `ERR_MESSAGE_TOO_LARGE`, or `ERR_UNREPRESENTABLE` for text that is no well-formed Unicode. */
+/** Returns the encoded set. Throws `ERR_MESSAGE_TOO_LARGE`, or `ERR_UNREPRESENTABLE` for ill-formed Unicode. */
 export function definitionOf(attributes: AttributeSet): Uint8Array {
   let definition = definitions.get(attributes)
   if (definition === undefined) {
@@ -26,12 +26,14 @@ export function definitionOf(attributes: AttributeSet): Uint8Array {
 }
 
 /**
- * How what is written is read: one after the other and all of it; each by itself; or each by itself by one reader, who keeps
- * what `confirm` says that it has.
+ * How the receiver reads the headers:
+ * - `'stream'`: all of them, in order
+ * - `'standalone'`: each independently
+ * - `'datagrams'`: each independently, but it remembers the sets passed to `confirm`
  */
 export type Reading = 'stream' | 'standalone' | 'datagrams'
 
-/** The writing end of one direction of one stream. */
+/** Stateful encoder of binary message headers for one direction of a stream. */
 export class HeaderEncoder {
   readonly #slots = new Map<AttributeSet, number>()
   readonly #owners: AttributeSet[] = []
@@ -42,25 +44,25 @@ export class HeaderEncoder {
   #extra: Uint8Array | undefined
   #stamps: BlockEncoder | undefined
   readonly #reading: Reading
-  /** Of datagrams: the slots of sets that were spelled out, and that the reader may not have. */
+  /** Datagrams only: slots whose definitions have been sent but not confirmed. */
   readonly #told = new Map<AttributeSet, number>()
 
   constructor(reading: Reading = 'stream') {
     this.#reading = reading
   }
 
-  /** The message written last spelled its set out. */
+  /** Whether the last message included the definition of its attribute set. */
   get defined(): boolean {
     return this.#definition !== undefined
   }
 
-  /** Of datagrams: whether the reader has a place for the set, so that those that follow need not spell it out. */
+  /** Datagrams only: whether the set can have a slot, so that later messages can omit its definition. */
   hasSlotFor(attributes: AttributeSet): boolean {
     if (definitionOf(attributes).length > MAX_INTERNED_BYTES) return false
     return this.#next < MAX_SLOTS || this.#told.has(attributes)
   }
 
-  /** The reader has a datagram that spelled the set out: from now on its slot says it. */
+  /** Records that the receiver has the set's definition. Later messages send only the slot number. */
   confirm(attributes: AttributeSet): void {
     const slot = this.#told.get(attributes)
     if (slot === undefined) return
@@ -68,7 +70,7 @@ export class HeaderEncoder {
     this.#slots.set(attributes, slot)
   }
 
-  /** How many bytes `write` may need at most. Must precede each `write`. */
+  /** Returns an upper bound on the encoded size. Must be called before each `write`. */
   measure(message: Outgoing): number {
     let size = FIXED_BYTES + message.data.length
     const { extra, trace } = message
@@ -85,7 +87,7 @@ export class HeaderEncoder {
     if (message.id !== undefined) {
       const length = Buffer.byteLength(message.id)
       if (length > MAX_ID_BYTES)
-        throw new MeshError('ERR_INVALID_MESSAGE', `id takes ${length} bytes, at most ${MAX_ID_BYTES} fit`)
+        throw new MeshError('ERR_INVALID_MESSAGE', `id takes ${length} bytes; the limit is ${MAX_ID_BYTES}`)
       size += length
     }
     if (extra !== undefined || message.time !== undefined || trace !== undefined) {
@@ -98,7 +100,7 @@ export class HeaderEncoder {
     return size
   }
 
-  /** Writes header and data at `position`; returns the position behind them. */
+  /** Writes the header and data at `start`. Returns the end offset. */
   write(out: Buffer, start: number, message: Outgoing): number {
     const { attributes, trace, data, code } = message
     let flags = code > LAST_FLAGGED ? 0 : code << FORMAT_SHIFT
@@ -175,13 +177,13 @@ export class HeaderEncoder {
     if (bytes.length > MAX_EXTRA_BYTES) {
       throw new MeshError(
         'ERR_MESSAGE_TOO_LARGE',
-        `the header takes ${bytes.length} bytes, at most ${MAX_EXTRA_BYTES} fit`
+        `the header takes ${bytes.length} bytes; the limit is ${MAX_EXTRA_BYTES}`
       )
     }
     return bytes
   }
 
-  /** The slot for a set, round robin; MAX_SLOTS stands for "this message only". */
+  /** Assigns slots round-robin. `MAX_SLOTS` means that the set applies to this message only. */
   #allocate(attributes: AttributeSet, bytes: number): number {
     if (bytes > MAX_INTERNED_BYTES) return MAX_SLOTS
     if (this.#reading === 'standalone') return 0
@@ -195,7 +197,7 @@ export class HeaderEncoder {
     return slot
   }
 
-  /** A slot has one set for good: datagrams that name it may come at any time. */
+  /** Datagram slots are never reused, because a datagram that refers to one can arrive arbitrarily late. */
   #tell(attributes: AttributeSet): number {
     let slot = this.#told.get(attributes)
     if (slot === undefined) {
@@ -207,7 +209,7 @@ export class HeaderEncoder {
   }
 }
 
-/** The ms of a time written exactly as `Date.toISOString` does, which the wire carries as a number. */
+/** Returns the time in ms if it is exactly in `Date.toISOString` form. Only such times can be sent as numbers. */
 function canonicalMs(time: string): number | undefined {
   if (time.length !== 24) return undefined
   const ms = Date.parse(time)

@@ -5,7 +5,7 @@ let lastText = ''
 let lastSecond = -1
 let toTheSecond = ''
 
-/** RFC 3339 with ms. Messages come in bursts, so the last text serves many calls, and its beginning most of the others. */
+/** Formats a time as RFC 3339 with ms. Caches the last result and its seconds prefix, since messages come in bursts. */
 export function isoTime(ms: number): string {
   if (ms === lastMs) return lastText
   const second = Math.floor(ms / 1_000)
@@ -20,12 +20,12 @@ export function isoTime(ms: number): string {
   return lastText
 }
 
-/** Whether `isoTime` has just written that: then it is a time. */
+/** Whether `text` is the last result of `isoTime`, and so needs no validation. */
 export function isLastTime(text: string): boolean {
   return text === lastText
 }
 
-/** ms of a time. */
+/** Parses a time to ms since the epoch. */
 export function msOf(text: string): number {
   return text === lastText ? lastMs : Date.parse(text)
 }

@@ -5,7 +5,7 @@ import { Kind, survey } from './kinds.ts'
 import { plainForm } from './plain-form.ts'
 import { lift, lower } from './tags.ts'
 
-/** One value as JSON text (RFC 8259), in UTF-8; what JSON has no form for goes in tagged form: see `tags.ts`. */
+/** Encodes message data as UTF-8 JSON (RFC 8259). Values that JSON cannot express use the tagged forms of tags.ts. */
 
 const TAGGED =
   Kind.undefined |
@@ -19,8 +19,9 @@ const TAGGED =
   Kind.tagLike
 
 /**
- * A JSON value, and whether tagged forms were needed. A copy in any case: `JSON.stringify` would ask a `toJSON` that is
- * no part of the data, such as a named member of an array. Throws `ERR_UNREPRESENTABLE`, whose path starts with `root`.
+ * Converts to a JSON value and reports whether tagged forms were needed. It always copies, because `JSON.stringify`
+ * would call a `toJSON` that is not part of the data, such as a named property of an array. Throws
+ * `ERR_UNREPRESENTABLE` with a path that starts at `root`.
  */
 export function toJson(value: unknown, root?: string): { value: unknown; tagged: boolean } {
   const kinds = survey(value)
@@ -29,8 +30,8 @@ export function toJson(value: unknown, root?: string): { value: unknown; tagged:
 }
 
 /**
- * The text of data that came in a message, and so was cloned or decoded here: nothing in it has members that are not seen,
- * such as a `toJSON`, and most of it needs no copy. Throws as `toJson`.
+ * Serialises the data of a received message. Decoded or cloned data has no hidden `toJSON`, so the copy can usually be
+ * skipped. Throws like `toJson`.
  */
 export function toReceivedText(value: unknown, root?: string): { text: string; tagged: boolean } {
   if ((survey(value) & (TAGGED | Kind.refused)) === 0) return { text: JSON.stringify(value), tagged: false }
@@ -46,14 +47,14 @@ export function stringify(value: unknown): Uint8Array {
   return utf8(toText(value))
 }
 
-/** Throws `ERR_MALFORMED` for what is no UTF-8, no JSON, too deep, or a tag with something else in it. */
+/** Throws `ERR_MALFORMED` for invalid UTF-8, invalid JSON, excessive nesting or an invalid tagged form. */
 export function parse(bytes: Uint8Array): unknown {
   return lower(parsePlain(bytes))
 }
 
-/** JSON as it stands, tagged forms untouched. Throws `ERR_MALFORMED`. */
+/** Parses JSON without decoding tagged forms. Throws `ERR_MALFORMED`. */
 export function parsePlain(bytes: Uint8Array): unknown {
-  if (!isUtf8(bytes)) throw new MeshError('ERR_MALFORMED', 'the text is no UTF-8')
+  if (!isUtf8(bytes)) throw new MeshError('ERR_MALFORMED', 'the text is not valid UTF-8')
   return parseText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'))
 }
 
@@ -67,7 +68,7 @@ function parseAny(text: string): unknown {
   try {
     return JSON.parse(text)
   } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', 'the text is no JSON', { cause })
+    throw new MeshError('ERR_MALFORMED', 'the text is not valid JSON', { cause })
   }
 }
 

@@ -1,15 +1,14 @@
 import { MeshError } from '../errors.ts'
 
 /**
- * Which values may be data, and which kinds of them a tree holds. Every encoder asks here first, so that no format
- * library ever meets a value that it would quietly change.
+ * Defines which values are valid message data and detects the special kinds in a value. Encoders check here first, so
+ * that a serialisation library never gets a value that it would silently alter.
  *
- * Data is what the enumerable own string-keyed members say, as for JSON: prototypes, symbols, members that are not
- * enumerable and the named extras of an array are no part of it, an accessor counts for what it gives, and an object met
- * twice is sent twice.
+ * As in JSON, only own enumerable string-keyed properties count. Prototypes, symbols and named properties of arrays are
+ * ignored. Getters are evaluated, and an object that is referenced twice is sent twice.
  */
 
-/** One bit a kind; `survey` returns their union. What has no bit is the same in every format. */
+/** Bit flags returned by `survey`. Values without a flag are supported directly by every format. */
 export const Kind = {
   undefined: 1,
   bigint: 2,
@@ -19,30 +18,30 @@ export const Kind = {
   set: 32,
   notFinite: 64,
   minusZero: 128,
-  /** A key that reads as a tag or as an escaped tag: see `tags.ts`. */
+  /** A key that looks like a tag or an escaped tag; see tags.ts. */
   tagLike: 256,
   /** An object with an own `__proto__`, which msgpackr renames. */
   protoKey: 512,
-  /** Text that is no well-formed UTF-16, so that UTF-8 cannot hold it. */
+  /** A string that is not well-formed UTF-16 and so cannot be encoded as UTF-8. */
   loneSurrogate: 1024,
   refused: 2048
 } as const
 
-/** Levels that data may nest. A guess: ten times what people write; cycles end here too. */
+/** Maximum nesting depth of data, estimated at ten times the usual depth. It also stops cycles. */
 export const MAX_DEPTH = 128
-/** Levels that decoders accept: a Map takes three on the wire, an object with a key that needs care as well. */
+/** Maximum depth that decoders accept. A tagged Map or object takes three levels on the wire. */
 export const MAX_WIRE_DEPTH = 3 * MAX_DEPTH + 2
 
 /** The names of the tagged forms in `tags.ts`. */
 export const TAG_NAMES = ['undefined', 'bigint', 'date', 'bytes', 'map', 'set', 'number', 'object'] as const
 const TAG_LIKE = new RegExp(`^\\$+(${TAG_NAMES.join('|')})$`)
 
-/** The kinds in `value`, or a union with `Kind.refused`: then `refuse` says where and why. Never throws. */
+/** Returns the kinds found in `value`. If `Kind.refused` is set, `refuse` reports the cause. Never throws. */
 export function survey(value: unknown): number {
   try {
     return look(value, 0)
   } catch {
-    // a getter or a proxy that throws, or an object that only claims to be a Date
+    // A getter or proxy threw, or an object has the prototype of a Date without being one.
     return Kind.refused
   }
 }
@@ -81,7 +80,7 @@ function lookInside(value: object, depth: number): number {
 
 function lookMembers(value: Record<string, unknown>, depth: number): number {
   let kinds = 0
-  // three times as fast as over Object.keys; an enumerable member of Object.prototype is looked at too, which is harmless
+  // Three times as fast as Object.keys. It also visits inherited enumerable properties, which is harmless.
   for (const key in value) {
     const first = key.charCodeAt(0)
     if (first === 0x24 && TAG_LIKE.test(key)) kinds |= Kind.tagLike
@@ -120,15 +119,15 @@ function* flatten(map: Map<unknown, unknown>): Iterable<unknown> {
   }
 }
 
-/** A Buffer is bytes; it arrives as a Uint8Array. Other views, whose element type would be lost, are refused. */
+/** Accepts Uint8Array and Buffer, which arrives as a Uint8Array. Other typed arrays would lose their element type. */
 export function isBytes(value: object): value is Uint8Array {
   const prototype = Object.getPrototypeOf(value)
   return (prototype === Uint8Array.prototype || prototype === Buffer.prototype) && ArrayBuffer.isView(value)
 }
 
 /**
- * Throws `ERR_UNREPRESENTABLE` for the first part of `value` whose kind is in `kinds`; its `details.path` is a JSONPath
- * below `root`. The entries of a Map are `[n].key` and `[n].value`, those of a Set `[n]`.
+ * Throws `ERR_UNREPRESENTABLE` for the first part of `value` with one of the given `kinds`. `details.path` is a
+ * JSONPath below `root`. Map entries appear as `[n].key` and `[n].value`, and Set entries as `[n]`.
  */
 export function refuse(value: unknown, kinds: number, format: string, root = '$'): never {
   const { path, reason } = locate(value, kinds | Kind.refused, root)
@@ -143,7 +142,7 @@ interface Fault {
 }
 
 function locate(value: unknown, kinds: number, root: string): Fault {
-  return find(value, kinds, root, []) ?? { path: root, reason: 'what changes while it is read' }
+  return find(value, kinds, root, []) ?? { path: root, reason: 'a value that changes while it is read' }
 }
 
 function find(value: unknown, kinds: number, path: string, above: readonly unknown[]): Fault | undefined {
@@ -158,7 +157,7 @@ function find(value: unknown, kinds: number, path: string, above: readonly unkno
     }
     return survey(value) & kinds ? { path, reason: describe(value) } : undefined
   } catch {
-    return { path, reason: 'what throws when it is read' }
+    return { path, reason: 'a value that throws when it is read' }
   }
 }
 
@@ -166,7 +165,7 @@ function* partsOf(value: unknown): Iterable<[step: string, part: unknown]> {
   if (typeof value !== 'object' || value === null || isBytes(value)) return
   const prototype = Object.getPrototypeOf(value)
   if (prototype === Array.prototype) {
-    // up to the first hole, which is the array's own fault: there may be billions
+    // Stop at the first hole, which is reported for the array itself. A sparse array can have billions.
     for (let i = 0; i < (value as unknown[]).length && i in value; i++) yield [`[${i}]`, (value as unknown[])[i]]
   } else if (prototype === Map.prototype) {
     let i = 0

@@ -1,18 +1,18 @@
 import { recentText } from './recent-texts.ts'
 
 /**
- * Reads the MessagePack of small plain data, without msgpackr; whatever is not surely of that kind, or malformed, is left to
- * `messagepack.ts`, which reads the same values. Measured on a command that puts 128 bytes: 146 ns instead of 545, and 57
- * instead of 150 for `{ get: 'key-17' }`.
+ * Fast MessagePack decoder for small, plain values. Anything else, including malformed input, falls back to
+ * messagepack.ts, which gives the same results. Measured against msgpackr: 146 ns instead of 545 for a 128-byte put
+ * command, and 57 ns instead of 150 for `{ get: 'key-17' }`.
  */
 
-/** Levels: beyond them msgpackr is as good. */
+/** Beyond this depth, msgpackr is just as fast. */
 const MOST_LEVELS = 6
 
-/** What stands for bytes that are not plain. */
+/** Sentinel for input that needs the fallback. */
 const OTHER: unique symbol = Symbol('not plain')
 
-/** A number on its way, most significant byte first. */
+/** Scratch space for a big-endian double. */
 const double = new Uint8Array(8)
 const doubleView = new DataView(double.buffer)
 
@@ -20,7 +20,7 @@ let source: Uint8Array
 let at: number
 let end: number
 
-/** The value that the bytes are, all of them; `otherwise` where they are not plain. Bytes in it are views. */
+/** Decodes exactly one value, or calls `otherwise` if it is not plain. Byte arrays in the result are views. */
 export function readPlain(bytes: Uint8Array, otherwise: (bytes: Uint8Array) => unknown): unknown {
   source = bytes
   at = 0
@@ -69,7 +69,7 @@ function read(level: number): unknown {
   }
 }
 
-/** Beyond the end it is no number, and no comparison with it holds. */
+/** Returns NaN past the end of the input, which fails the caller's bounds check. */
 function readWhole(size: number): number {
   let value = 0
   for (let i = 0; i < size; i++) value = value * 256 + source[at++]!
@@ -111,7 +111,7 @@ function readMembers(count: number, level: number): unknown {
     const token = at < end ? source[at++]! : 0
     if (token < 0xa0 || token >= 0xc0) return OTHER
     const first = source[at]
-    // a tag, perhaps, or `__proto__`
+    // The key may be a tag or `__proto__`.
     if (first === 0x24 || first === 0x5f) return OTHER
     const key = readText(token & 0x1f)
     if (key === OTHER) return OTHER

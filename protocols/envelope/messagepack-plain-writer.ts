@@ -1,28 +1,28 @@
 /**
- * The MessagePack of small plain data, without msgpackr: what nearly every command, question and answer is. Whatever is not
- * surely of that kind (long or not ASCII, nested deep, of another type) is left to `messagepack.ts`, which writes the same
- * bytes. Measured on a command that puts 128 bytes: 195 ns instead of 449, and 56 instead of 126 for `{ get: 'key-17' }`.
+ * Fast MessagePack encoder for small, plain values, which covers most commands, queries and replies. Long or non-ASCII
+ * strings, deep nesting and other types fall back to messagepack.ts, which writes the same bytes. Measured against
+ * msgpackr: 195 ns instead of 449 for a 128-byte put command, and 56 ns instead of 126 for `{ get: 'key-17' }`.
  */
 
-/** Levels, and items of each: beyond them msgpackr is as good. */
+/** Beyond these limits, msgpackr is just as fast. */
 const MOST_LEVELS = 6
 const MOST_ITEMS = 15
 const MOST_TEXT = 31
 
-/** What stands for a value that is not plain. */
+/** Sentinel for a value that needs the fallback. */
 export const NOT_PLAIN = -1
 
-/** A number on its way, most significant byte first. */
+/** Scratch space for a big-endian double. */
 const double = new Uint8Array(8)
 const doubleView = new DataView(double.buffer)
 
 let target: Uint8Array
 let position: number
 let limit: number
-/** A getter may ask for something else to be packed, while all of the above is in use. */
+/** Guards the module state against a getter that calls the encoder re-entrantly. */
 let busy = false
 
-/** Writes from `at` on and before `end`; returns the position after the value, or `NOT_PLAIN` where it is not, or does not fit. */
+/** Encodes into `bytes[at, end)`. Returns the end offset, or `NOT_PLAIN` if the value is not plain or does not fit. */
 export function writePlain(value: unknown, bytes: Uint8Array, at: number, end: number): number {
   if (busy) return NOT_PLAIN
   busy = true
@@ -32,7 +32,7 @@ export function writePlain(value: unknown, bytes: Uint8Array, at: number, end: n
   try {
     return write(value, 0) ? position : NOT_PLAIN
   } catch {
-    // a getter or a proxy that throws: the other encoder says so
+    // A getter or proxy threw. The fallback encoder reports it.
     return NOT_PLAIN
   } finally {
     busy = false
@@ -153,7 +153,7 @@ function writeItems(items: readonly unknown[], level: number): boolean {
   if (items.length > MOST_ITEMS || !writeByte(0x90 | items.length)) return false
   for (let i = 0; i < items.length; i++) {
     const item = items[i]
-    // a hole, perhaps
+    // Sparse arrays are not supported.
     if (item === undefined && !(i in items)) return false
     if (!write(item, level + 1)) return false
   }
@@ -166,7 +166,7 @@ function writeMembers(value: Record<string, unknown>, level: number): boolean {
   if (!writeByte(0x80)) return false
   for (const key in value) {
     const first = key.charCodeAt(0)
-    // a tag, perhaps, or `__proto__`
+    // The key may be a tag or `__proto__`.
     if (first === 0x24 || first === 0x5f || ++count > MOST_ITEMS || !Object.hasOwn(value, key)) return false
     if (!writeText(key) || !write(value[key], level + 1)) return false
   }

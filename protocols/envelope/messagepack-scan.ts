@@ -3,10 +3,9 @@ import { MeshError } from '../errors.ts'
 import { MAX_WIRE_DEPTH } from './kinds.ts'
 
 /**
- * Reads MessagePack without building anything, and refuses what `msgpackr` must not see: text that is no UTF-8,
- * lengths beyond the input, trailing bytes, deep nesting, keys that are no text or would change (`__proto__`), and
- * every extension but the three of this protocol, of which msgpackr has a dozen (records that compile code, references
- * that build cycles, regular expressions, errors).
+ * Validates MessagePack before msgpackr decodes it, without building values. It rejects invalid UTF-8, lengths beyond
+ * the input, trailing bytes, deep nesting, non-string keys and `__proto__`. Only this protocol's three extensions are
+ * allowed, because msgpackr's others can compile code and build cycles, regular expressions and errors.
  */
 
 const EXT_UNDEFINED = 0x00
@@ -14,7 +13,7 @@ const EXT_BIGINT = 0x42
 const EXT_TIMESTAMP = 0xff
 /** Below this many bytes a loop is faster than a call. Measured. */
 const SHORT_TEXT = 48
-/** The last second that a JavaScript Date holds, either side of 1970. */
+/** The range of a `Date`, in seconds on either side of 1970. */
 const MAX_SECONDS = 8_640_000_000_000n
 
 let source: Uint8Array
@@ -23,8 +22,8 @@ let end: number
 let tagged: boolean
 
 /**
- * Throws `ERR_MALFORMED` unless `bytes[from, to)` is exactly one value. True where a map of one key starting with `$`
- * was met, which may be a tagged form.
+ * Throws `ERR_MALFORMED` unless `bytes[from, to)` is exactly one value. Returns true if the value may contain a tagged
+ * form: a map whose only key starts with `$`.
  */
 export function scan(bytes: Uint8Array, from: number, to: number): boolean {
   source = bytes
@@ -36,7 +35,7 @@ export function scan(bytes: Uint8Array, from: number, to: number): boolean {
   return tagged
 }
 
-/** Bytes after the tokens 0xc0 to 0xd3 whose size is fixed; -1 for the others. */
+/** Body sizes of the tokens 0xc0 to 0xd3, or -1 if the size is not fixed. */
 const FIXED = [0, -1, 0, 0, -1, -1, -1, -1, -1, -1, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8]
 
 function skip(depth: number): void {
@@ -60,13 +59,13 @@ function skipSized(token: number, depth: number): void {
 }
 
 function take(): number {
-  if (position >= end) throw malformed('its end too early')
+  if (position >= end) throw malformed('an unexpected end')
   return source[position++]!
 }
 
 function advance(count: number): void {
   position += count
-  if (position > end) throw malformed('its end too early')
+  if (position > end) throw malformed('an unexpected end')
 }
 
 /** A big-endian length of 1, 2 or 4 bytes. */
@@ -78,13 +77,13 @@ function length(size: number): number {
 
 function skipArray(count: number, depth: number): void {
   if (depth >= MAX_WIRE_DEPTH) throw malformed(`more than ${MAX_WIRE_DEPTH} levels`)
-  if (count > end - position) throw malformed('its end too early')
+  if (count > end - position) throw malformed('an unexpected end')
   for (let i = 0; i < count; i++) skip(depth + 1)
 }
 
 function skipMap(count: number, depth: number): void {
   if (depth >= MAX_WIRE_DEPTH) throw malformed(`more than ${MAX_WIRE_DEPTH} levels`)
-  if (count > end - position) throw malformed('its end too early')
+  if (count > end - position) throw malformed('an unexpected end')
   for (let i = 0; i < count; i++) {
     skipKey(count)
     skip(depth + 1)
@@ -96,7 +95,7 @@ function skipKey(count: number): void {
   let size: number
   if (token >= 0xa0 && token < 0xc0) size = token & 0x1f
   else if (token >= 0xd9 && token <= 0xdb) size = length(1 << (token - 0xd9))
-  else throw malformed('a key that is no text')
+  else throw malformed('a key that is not a string')
   const start = position
   skipText(size)
   if (count === 1 && size > 0 && source[start] === 0x24) tagged = true
@@ -118,7 +117,7 @@ function skipText(size: number): void {
     for (let i = start; i < position; i++) high |= source[i]!
     if (high < 0x80) return
   }
-  if (!isUtf8(source.subarray(start, position))) throw malformed('text that is no UTF-8')
+  if (!isUtf8(source.subarray(start, position))) throw malformed('a string that is not valid UTF-8')
 }
 
 function skipExtension(size: number): void {
@@ -133,14 +132,14 @@ function skipExtension(size: number): void {
 
 function checkTimestamp(start: number, size: number): void {
   if (size === 4) return
-  if (size !== 8 && size !== 12) throw malformed('a timestamp that is none')
+  if (size !== 8 && size !== 12) throw malformed('an invalid timestamp')
   const view = new DataView(source.buffer, source.byteOffset + start, size)
   const nanoseconds = size === 8 ? view.getUint32(0) >>> 2 : view.getUint32(0)
-  if (nanoseconds >= 1e9) throw malformed('a timestamp that is none')
+  if (nanoseconds >= 1e9) throw malformed('an invalid timestamp')
   if (size === 8) return
   const seconds = view.getBigInt64(4)
   const past = seconds > MAX_SECONDS || seconds < -MAX_SECONDS || (seconds === MAX_SECONDS && nanoseconds > 0)
-  if (past) throw malformed('a timestamp beyond what a Date holds')
+  if (past) throw malformed('a timestamp outside the range of a Date')
 }
 
 function malformed(what: string): MeshError {

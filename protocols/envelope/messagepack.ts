@@ -8,8 +8,8 @@ import { plainForm } from './plain-form.ts'
 import { lift, lower } from './tags.ts'
 
 /**
- * One value as MessagePack, by `msgpackr` fenced in: `survey` lets nothing in that it would change, `scan` nothing out
- * that it would misread. What it would change (-0 to 0, a Map to an object, a key `__proto__`) goes in tagged form.
+ * MessagePack encoding through msgpackr, guarded by `survey` on the way in and `scan` on the way out. Values that
+ * msgpackr would alter (-0, a Map, a `__proto__` key) use tagged forms.
  */
 
 const packr = new Packr({ useRecords: false, variableMapSize: true, useBigIntExtension: true, useToJSON: false })
@@ -18,30 +18,30 @@ const unpackr = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsTyp
 const REFUSED = Kind.refused | Kind.loneSurrogate
 const TAGGED = Kind.map | Kind.set | Kind.minusZero | Kind.tagLike | Kind.protoKey
 
-/** The value that msgpackr may have. Throws `ERR_UNREPRESENTABLE`. */
+/** Converts a value to a form that msgpackr preserves. Throws `ERR_UNREPRESENTABLE`. */
 function prepare(value: unknown, root: string | undefined): unknown {
   const kinds = survey(value)
   if (kinds & REFUSED) return prepare(plainForm(value, REFUSED, 'MessagePack', root), root)
   return kinds & TAGGED ? lift(value, TAGGED) : value
 }
 
-/** Bytes that nobody else writes to. Throws `ERR_UNREPRESENTABLE`, whose path starts with `root`. */
+/** Encodes a value into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE` with a path that starts at `root`. */
 export function pack(value: unknown, root?: string): Uint8Array {
   const shared = slab
   const from = used
   const end = writePlain(value, shared, from, shared.length)
   if (end !== NOT_PLAIN) {
-    // Unless a getter had something packed that made another.
+    // A re-entrant call from a getter may have replaced the slab.
     if (shared === slab) used = end
     return new Uint8Array(shared.buffer, from, end - from)
   }
-  // The next one has room, if that was what it lacked.
+  // The fast path may have failed for lack of space. Make space for the next call.
   if (slab.length - used < SLAB_BYTES / 2) newSlab()
   const bytes = packr.pack(prepare(value, root))
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
-/** Bytes of memory that small values share. A guess, as of Node's own. */
+/** Size of the slab that small values share, copied from Node's buffer pool. */
 const SLAB_BYTES = 8_192
 
 let slab = new Uint8Array(SLAB_BYTES)
@@ -53,8 +53,8 @@ function newSlab(): void {
 }
 
 /**
- * Writes into `target` from `at` on and returns the position after the value, or -1 where it does not fit. msgpackr is
- * not let loose on `target` itself: it aligns, leaves 2 KiB of slack, and keeps the buffer for whoever packs next.
+ * Encodes into `target` at offset `at`. Returns the end offset, or -1 if the value does not fit. msgpackr never writes
+ * to `target` directly, because it aligns its output, needs 2 KiB of slack and retains the buffer.
  */
 export function packInto(value: unknown, target: Uint8Array, at: number): number {
   const plain = writePlain(value, target, at, target.length)
@@ -76,7 +76,7 @@ interface Scratch extends Uint8Array {
 /** Below this many bytes a loop copies faster than `set`. Measured. */
 const SMALL = 96
 
-/** The value that `bytes` are, all of them; a Uint8Array in it is a view of them. Throws `ERR_MALFORMED`. */
+/** Decodes exactly one value. Byte arrays in the result are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function unpack(bytes: Uint8Array): unknown {
   return readPlain(bytes, unpackAny)
 }
@@ -85,7 +85,7 @@ function unpackAny(bytes: Uint8Array): unknown {
   const tagged = scan(bytes, 0, bytes.length)
   let value: unknown
   try {
-    // msgpackr leaves a property on the array that it reads, which must not be the caller's
+    // msgpackr adds a property to its input, so give it a separate view.
     value = unpackr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
   } catch (cause) {
     throw new MeshError('ERR_MALFORMED', 'the MessagePack could not be read', { cause })

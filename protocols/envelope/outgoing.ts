@@ -2,7 +2,7 @@ import type { OutgoingStamp } from '../causality/messages.ts'
 import type { AttributeSet } from './attributes.ts'
 import type { Message, TraceContext } from './message.ts'
 
-/** How `data` is written; the number on the wire. Where it is compressed `CompressionCode` is added. */
+/** Wire codes of the data formats. For compressed data, a `CompressionCode` is added. */
 export const DataCode = { none: 0, bytes: 1, messagepack: 2, json: 3, protobuf: 4, 'erlang-term': 5 } as const
 export const CompressionCode = { gzip: 0x10, brotli: 0x20, zstd: 0x30 } as const
 
@@ -16,32 +16,32 @@ export interface Extra {
   key?: string | undefined
   hops?: number | undefined
   deadline?: number | undefined
-  /** Beside those of the set. */
+  /** Merged with the extensions of the attribute set. */
   extensions?: Message['extensions']
-  /** Its place in total order: from 1 on. */
+  /** Sequence number in the total order, starting at 1. */
   sequence?: number | undefined
-  /** Of the same sequence: its sender knows that all up to here have met their end. Left out: 0. */
+  /** The sender knows that all messages of the sequence up to this number are settled. Default: 0. */
   settled?: number | undefined
-  /** The sequence is of what goes to all members of a name, not of what goes to one. */
+  /** Selects the sequence of messages sent to all instances of a name, rather than to one. */
   series?: 'all' | undefined
-  /** Attribute blocks that replace the set's own for this message only. */
+  /** Attribute blocks that override those of the set for this message. */
   [name: string]: unknown
 }
 
-/** A message ready to be written. Either `id`, or `ms` and `counter` under the set's lineage. */
+/** A message ready for encoding. It is identified by `id`, or else by `ms`, `counter` and the set's lineage. */
 export interface Outgoing {
   attributes: AttributeSet
   id: string | undefined
   ms: number
   counter: number
-  /** RFC 3339; undefined where it is the id's own ms. */
+  /** RFC 3339 time, or undefined if it equals the time in the id. */
   time: string | undefined
-  /** Undefined where the message starts a trace: then its id is the trace id. */
+  /** Undefined if the message starts a trace. Its id is then the trace id. */
   trace: TraceContext | undefined
   extra: Extra | undefined
-  /** Its place in the causal order; undefined for a message that has none. */
+  /** The causal stamp, if the message is causally ordered. */
   stamp?: OutgoingStamp | undefined
-  /** A `DataCode`, and perhaps a `CompressionCode`. */
+  /** A `DataCode`, plus a `CompressionCode` if the data is compressed. */
   code: number
   data: Uint8Array
 }

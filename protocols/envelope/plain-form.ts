@@ -1,14 +1,14 @@
 import { refuse } from './kinds.ts'
 
 /**
- * A message as it came reads its attributes when they are asked for: none is a member of its own, so no writer of data sees
- * them. Whoever sends such a message on, or remembers it, means what it says. By this name it says all of it at once.
+ * Key of the method that converts a received message to a plain object. Its attributes are lazy getters, which encoders
+ * do not see, so it needs this conversion when it is sent or stored as data.
  */
 export const PLAIN_FORM: unique symbol = Symbol('plain form')
 
 /**
- * What to write instead of data that was refused: the same with each message in it as a plain object. Throws as `refuse`
- * where it has none. Only what is refused comes here, so that nothing else has to be looked through.
+ * Fallback for data that an encoder rejected. Returns a copy with every received message converted to a plain object,
+ * or throws like `refuse` if there is none. Ordinary data never pays for this traversal.
  */
 export function plainForm(value: unknown, kinds: number, format: string, root?: string): unknown {
   const form = new PlainForm()
@@ -16,14 +16,14 @@ export function plainForm(value: unknown, kinds: number, format: string, root?: 
   try {
     plain = form.of(value)
   } catch {
-    // too deep, or it throws when it is read: that is what it is refused for
+    // The value is too deep or a getter threw. `refuse` reports that below.
   }
   return form.found && plain !== undefined ? plain : refuse(value, kinds, format, root)
 }
 
 class PlainForm {
   found = false
-  /** What stands for each object, from before it is filled: a cycle stays one, and is refused as such. */
+  /** Copies by original. A copy is registered before it is filled, so cycles are preserved and rejected later. */
   readonly #forms = new Map<object, unknown>()
 
   of(value: unknown): unknown {
@@ -40,7 +40,7 @@ class PlainForm {
     } else if (prototype === Array.prototype) {
       const given = value as unknown[]
       const items: unknown[] = this.#begin(value, [])
-      // up to the first hole, which is what it is refused for: there may be billions
+      // Stop at the first hole. A sparse array can have billions, and is rejected later.
       for (let i = 0; i < given.length && i in given; i++) items.push(this.of(given[i]))
       items.length = given.length
     } else if (prototype === Map.prototype) {

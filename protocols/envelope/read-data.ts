@@ -1,9 +1,11 @@
+/** Interprets the data code of a header, which names the payload's format and compression. */
+
 import { inflate } from './compression.ts'
 import { type DataFormat, decodeData } from './data.ts'
 import type { Compression } from './message.ts'
 import { CompressionCode } from './outgoing.ts'
 
-/** By `DataCode`. */
+/** Indexed by `DataCode`. */
 const FORMATS: readonly DataFormat[] = ['none', 'bytes', 'messagepack', 'json', 'protobuf', 'erlang-term']
 
 const COMPRESSIONS = new Map<number, Compression>(
@@ -20,17 +22,16 @@ export function isCode(code: number): boolean {
   return (code & FORMAT) < FORMATS.length && (code <= FORMAT || COMPRESSIONS.has(code & ~FORMAT))
 }
 
-/** How data of that code is compressed, which must be so. */
+/** Requires `isCompressed(code)`. */
 export function compressionOf(code: number): Compression {
   return COMPRESSIONS.get(code & ~FORMAT)!
 }
 
-/** The format of data of that code, compressed or not. */
 export function formatOf(code: number): DataFormat {
   return FORMATS[code & FORMAT]!
 }
 
-/** The value that `bytes` are, as `decodeData` gives it. Throws `ERR_MALFORMED`, and `ERR_MESSAGE_TOO_LARGE`. */
+/** Decompresses if necessary, then calls `decodeData`. Throws `ERR_MALFORMED` or `ERR_MESSAGE_TOO_LARGE`. */
 export function readData(bytes: Uint8Array, code: number): unknown {
   if (code > FORMAT) return decodeData(inflate(bytes, compressionOf(code)), FORMATS[code & FORMAT]!)
   return decodeData(bytes, FORMATS[code]!)

@@ -1,7 +1,7 @@
-/** Texts met lately, by a hash of their bytes: keys and names are few, and what is known needs no new text. */
+/** Direct-mapped cache of decoded strings. Keys and names repeat, so most need no allocation. */
 const texts: string[] = new Array(1_024).fill('')
 
-/** The text that `source[from, end)` is in ASCII; undefined where it is not. Made for short ones. */
+/** Decodes the short string in `source[from, end)` through the cache. Returns undefined if it is not ASCII. */
 export function recentText(source: Uint8Array, from: number, end: number): string | undefined {
   const length = end - from
   let hash = length

@@ -5,14 +5,14 @@ import type { Outgoing } from './outgoing.ts'
 import type { WireMessage } from './wire-message.ts'
 
 /**
- * A message whose header refers to nothing before it: the binary header with its attribute set spelled out, for bytes
- * that are sent to many, relayed or kept. The receiver remembers the sets it has read, so that each is parsed once.
+ * Encodes a message with a self-contained header that includes its attribute set, for broadcast, relaying or storage.
+ * The decoder caches the sets, so that each is parsed once.
  */
 export function encodeStandalone(message: Outgoing): Uint8Array {
   return encodeBehind(EMPTY, 0, message)
 }
 
-/** The same behind what its keeper notes of it: the first `length` bytes of `head`. */
+/** Like `encodeStandalone`, prefixed with the first `length` bytes of `head`. */
 export function encodeBehind(head: Uint8Array, length: number, message: Outgoing): Uint8Array {
   const bound = length + encoder.measure(message)
   if (bound > LARGEST) {
@@ -31,7 +31,7 @@ export function encodeBehind(head: Uint8Array, length: number, message: Outgoing
   return new Uint8Array(slab.buffer, from, end - from)
 }
 
-/** Small ones are cut from one slab, and written there: a buffer and two views for each took as long as all else (measured). */
+/** Small messages share a slab. A separate buffer and two views for each was measured to double the cost. */
 const SLAB = 32_768
 const LARGEST = SLAB >> 2
 
@@ -41,14 +41,14 @@ let used = 0
 const EMPTY = new Uint8Array(0)
 const encoder = new HeaderEncoder('standalone')
 
-/** Sets remembered. A guess: far more than the conversations of one mesh that a node listens to. */
+/** Size of the attribute set cache, estimated to be well above the number that a node sees. */
 const KEPT = 1024
 
 export class StandaloneDecoder {
   readonly #sets = new Map<string, AttributeSet>()
   readonly #mostInflated: number | undefined
 
-  /** `mostInflated`: bytes that compressed data may have inside, where that is less than the protocol's own bound. */
+  /** @param mostInflated maximum decompressed size of the data, if lower than the protocol's limit */
   constructor(mostInflated?: number) {
     this.#mostInflated = mostInflated
   }

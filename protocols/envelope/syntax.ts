@@ -1,6 +1,6 @@
 import { isIPv6 } from 'node:net'
 
-/** The texts that CloudEvents 1.0 demands of its attributes. Whatever passes here passes the CloudEvents SDK too. */
+/** Syntax checks for CloudEvents 1.0 attributes. Every value accepted here is also accepted by the CloudEvents SDK. */
 
 const SCHEME = '[a-z][a-z0-9+.-]*'
 const CHAR = "(?:[a-z0-9._~!$&'()*+,;=:@-]|%[0-9a-f]{2})"
@@ -8,7 +8,7 @@ const NAME = "(?:[a-z0-9._~!$&'()*+,;=-]|%[0-9a-f]{2})*"
 const AUTHORITY = `(?:(?:${NAME.slice(0, -1)}|:)*@)?(?:\\[(?<ip>[0-9a-f:.]+)\\]|${NAME})(?::\\d*)?`
 const PATH = `(?://${AUTHORITY}(?:/${CHAR}*)*|/(?:${CHAR}+(?:/${CHAR}*)*)?|${CHAR}+(?:/${CHAR}*)*)?`
 const TAIL = `(?:\\?(?:${CHAR}|[/?])*)?(?:#(?:${CHAR}|[/?])*)?`
-/** RFC 3986 §4.1; internationalised host addresses of the future (`[v1.…]`) are left out. */
+/** RFC 3986 §4.1, without IPvFuture addresses (`[v1.…]`). */
 const REFERENCE = new RegExp(`^(?:${SCHEME}:)?${PATH}${TAIL}$`, 'i')
 const ABSOLUTE = new RegExp(`^${SCHEME}:`, 'i')
 /** RFC 3986 §4.2: a colon in the first segment of a relative path would read as a scheme. */
@@ -22,14 +22,14 @@ export function isUriReference(text: string): boolean {
   return ip === undefined || isIPv6(ip)
 }
 
-/** RFC 3986 §3: with a scheme, and something after it. */
+/** RFC 3986 §3: a scheme followed by a non-empty authority or path. */
 export function isUri(text: string): boolean {
   return isUriReference(text) && ABSOLUTE.test(text) && !/^[^:]*:(?:[?#]|$)/.test(text)
 }
 
 const TIME = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.\d+)?(?:[Zz]|[+-](\d\d):(\d\d))$/
 
-/** RFC 3339 §5.6. Leap seconds are refused: no Date holds one. */
+/** RFC 3339 §5.6. Leap seconds are rejected, because a `Date` cannot represent them. */
 export function isTimestamp(text: string): boolean {
   const match = TIME.exec(text)
   if (match === null) return false
@@ -49,7 +49,7 @@ const MEDIA_TYPE = new RegExp(
   `^${TOKEN}/${TOKEN}(?:[ \\t]*;[ \\t]*${TOKEN}=(?:${TOKEN}|"(?:[^"\\\\\\r\\n]|\\\\.)*"))*$`
 )
 
-/** RFC 2046, with the parameters of RFC 2045 §5.1 in either case: `charset=UTF-8` is what most clients write. */
+/** RFC 2046, with the parameters of RFC 2045 §5.1. Upper case is allowed, since most clients send `charset=UTF-8`. */
 export function isMediaType(text: string): boolean {
   return MEDIA_TYPE.test(text)
 }

@@ -2,19 +2,19 @@ import { MeshError } from '../errors.ts'
 import { isBytes, Kind, MAX_WIRE_DEPTH, TAG_NAMES } from './kinds.ts'
 
 /**
- * Tagged forms: how a format carries a kind of value that it has no own form for. Each is an object with one key:
+ * Tagged forms represent values that a format does not support natively. Each is an object with a single key:
  *
  *     {"$bytes": base64}  {"$bigint": "-0xff"}  {"$date": ISO 8601}  {"$map": [[key, value], …]}  {"$set": [value, …]}
  *     {"$undefined": true}  {"$number": "NaN" | "Infinity" | "-Infinity" | "-0"}  {"$object": [[key, value], …]}
  *
- * A real object of one such key gets one more `$` in front of it, and the reader takes one away: `{"$set": 1}` travels
- * as `{"$$set": 1}`. Any other key, `$ref` for one, is nothing special.
+ * User data of the same shape is escaped with another `$`, so `{"$set": 1}` is sent as `{"$$set": 1}`. Other keys, such
+ * as `$ref`, are left alone.
  */
 
 type Tag = (typeof TAG_NAMES)[number]
 const ESCAPED = new RegExp(`^\\$+(${TAG_NAMES.join('|')})$`)
 
-/** A copy of `value` in which the kinds in `kinds` are in their tagged form. `value` must have passed `survey`. */
+/** Returns a copy of `value` with the given `kinds` in tagged form. `value` must have passed `survey`. */
 export function lift(value: unknown, kinds: number): unknown {
   switch (typeof value) {
     case 'number': {
@@ -59,8 +59,8 @@ function liftMembers(value: Record<string, unknown>, kinds: number): unknown {
 const OWN = { enumerable: true, configurable: true, writable: true } as const
 
 /**
- * The opposite of `lift`, in place: `value` must be fresh from a decoder. Throws `ERR_MALFORMED` for a tag with
- * something else in it, and past `MAX_WIRE_DEPTH` levels.
+ * Decodes tagged forms in place, so `value` must come straight from a decoder. Throws `ERR_MALFORMED` for an invalid
+ * tagged form or nesting beyond `MAX_WIRE_DEPTH`.
  */
 export function lower(value: unknown, depth = 0): unknown {
   if (typeof value !== 'object' || value === null) return value
@@ -78,7 +78,7 @@ function lowerMembers(value: Record<string, unknown>, depth: number): unknown {
   for (const key of keys) {
     const before = value[key]
     const after = lower(before, depth + 1)
-    // an own member, even where it is named __proto__: JSON.parse makes it one
+    // Safe for `__proto__` too, because JSON.parse creates it as an own property.
     if (after !== before) value[key] = after
   }
   const only = keys[0]
@@ -112,10 +112,10 @@ function pairs(tag: Tag, body: unknown): [unknown, unknown][] {
 }
 
 function fail(tag: Tag): never {
-  throw malformed(`a $${tag} that is none`)
+  throw malformed(`an invalid $${tag} value`)
 }
 
-/** Throws `ERR_MALFORMED` for JSON that nests deeper than any decoder may return. */
+/** Throws `ERR_MALFORMED` if the value nests deeper than `MAX_WIRE_DEPTH`. */
 export function checkDepth(value: unknown, depth = 0): void {
   if (typeof value !== 'object' || value === null) return
   if (depth > MAX_WIRE_DEPTH) throw malformed(`more than ${MAX_WIRE_DEPTH} levels`)
@@ -126,7 +126,7 @@ function malformed(what: string): MeshError {
   return new MeshError('ERR_MALFORMED', `the data has ${what}`)
 }
 
-/** Hexadecimal, because reading decimal digits takes more than linear time: no gift to a hostile peer. */
+/** Bigints use hexadecimal because parsing decimal takes superlinear time, which a hostile peer could exploit. */
 function hex(value: bigint): string {
   return value < 0n ? `-0x${(-value).toString(16)}` : `0x${value.toString(16)}`
 }
@@ -140,7 +140,7 @@ export function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')
 }
 
-/** Undefined for what is not exactly what `base64` writes. */
+/** Returns undefined unless the text is canonical, padded base64. */
 export function fromBase64(text: string): Uint8Array | undefined {
   const bytes = Buffer.from(text, 'base64')
   return bytes.toString('base64') === text ? new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length) : undefined

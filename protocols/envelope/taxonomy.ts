@@ -2,8 +2,8 @@ import { MeshError } from '../errors.ts'
 import type { Characteristics } from './message.ts'
 
 /**
- * The message types of the specification (phoenix.{domain}.{entity}.{action}) and what each asks of the mesh. A type
- * decides what the sender leaves out.
+ * The built-in message types (phoenix.{domain}.{entity}.{action}) and their characteristics, which supply the defaults
+ * for options that the sender omits.
  */
 
 const CONTROL_PLANE = [
@@ -33,7 +33,7 @@ const OBSERVABILITY = [
   'phoenix.performance.measurement'
 ] as const
 
-/** What each characteristic may be. */
+/** The allowed values of each characteristic. */
 export const CHARACTERISTICS = {
   priority: ['low', 'normal', 'high', 'critical'],
   consistency: ['eventual', 'causal', 'strong'],
@@ -48,7 +48,7 @@ define(CONTROL_PLANE, { priority: 'high', consistency: 'strong', ordering: 'tota
 define(DATA_PLANE, { priority: 'normal', consistency: 'causal', ordering: 'causal', delivery: 'at-least-once' })
 define(OBSERVABILITY, { priority: 'low', consistency: 'eventual', ordering: 'none', delivery: 'at-most-once' })
 
-/** Source: api.md, "Characteristics". */
+/** Defaults for unregistered types. */
 const UNREGISTERED: Readonly<Characteristics> = Object.freeze({
   priority: 'normal',
   consistency: 'eventual',
@@ -61,7 +61,7 @@ function define(types: readonly string[], characteristics: Characteristics): voi
 }
 
 /**
- * What a message of `type` asks of the mesh where its sender does not say.
+ * Returns the default priority, consistency, ordering and delivery mode of a message type.
  *
  * @example
  * characteristicsOf('phoenix.cluster.node.join').delivery   // 'exactly-once'
@@ -71,11 +71,10 @@ export function characteristicsOf(type: string): Readonly<Characteristics> {
 }
 
 /**
- * Gives a type its characteristics, for this process and for good: messages of it may be under way already, so a
- * second registration must say the same. What is left out is as for a type that nobody registered.
+ * Registers the characteristics of a type for the lifetime of the process. Messages of the type may already be in
+ * flight, so a repeated registration must be identical. Omitted values default to those of an unregistered type.
  *
- * Throws `ERR_CONFIG` for an empty type or a characteristic that is none, `ERR_ALREADY_REGISTERED` where the type has
- * other characteristics.
+ * Throws `ERR_CONFIG` for an empty type or an invalid characteristic, and `ERR_ALREADY_REGISTERED` for a conflict.
  */
 function register(type: string, given: Partial<Characteristics>): void {
   const characteristics = completed(given)
@@ -85,7 +84,7 @@ function register(type: string, given: Partial<Characteristics>): void {
     const { priority, consistency, ordering, delivery } = characteristics
     registered.set(type, Object.freeze({ priority, consistency, ordering, delivery }))
   } else if (NAMES.some((name) => before[name] !== characteristics[name])) {
-    throw new MeshError('ERR_ALREADY_REGISTERED', `${type} has other characteristics already`, {
+    throw new MeshError('ERR_ALREADY_REGISTERED', `${type} is already registered with different characteristics`, {
       details: { type, characteristics: before }
     })
   }
@@ -98,20 +97,23 @@ function completed(given: Partial<Characteristics>): Characteristics {
 }
 
 function check(type: string, characteristics: Characteristics): void {
-  if (typeof type !== 'string' || type === '') throw new MeshError('ERR_CONFIG', 'a message type is a text, not empty')
+  if (typeof type !== 'string' || type === '')
+    throw new MeshError('ERR_CONFIG', 'a message type must be a non-empty string')
   if (typeof characteristics !== 'object' || characteristics === null) {
-    throw new MeshError('ERR_CONFIG', `the characteristics of ${type} are an object`, { details: { type } })
+    throw new MeshError('ERR_CONFIG', `the characteristics of ${type} must be an object`, { details: { type } })
   }
   for (const name of NAMES) {
     const allowed: readonly string[] = CHARACTERISTICS[name]
     if (!allowed.includes(characteristics[name])) {
-      const message = `the ${name} of ${type} is one of ${allowed.join(', ')}, not ${String(characteristics[name])}`
+      const message = `the ${name} of ${type} must be one of ${allowed.join(', ')}, not ${String(characteristics[name])}`
       throw new MeshError('ERR_CONFIG', message, { details: { type, key: name } })
     }
   }
   for (const name of Object.keys(characteristics)) {
     if (!(NAMES as readonly string[]).includes(name)) {
-      throw new MeshError('ERR_CONFIG', `${name} is no characteristic`, { details: { type, key: name } })
+      throw new MeshError('ERR_CONFIG', `unknown characteristic ${name}; use ${NAMES.join(', ')}`, {
+        details: { type, key: name }
+      })
     }
   }
 }
@@ -123,7 +125,7 @@ export interface MessageTypes {
   register(type: string, characteristics: Partial<Characteristics>): void
 }
 
-/** The specification's taxonomy, and where types of your own are added. */
+/** The built-in message types, and the registry for custom ones. */
 export const messageTypes: MessageTypes = Object.freeze({
   controlPlane: Object.freeze(CONTROL_PLANE),
   dataPlane: Object.freeze(DATA_PLANE),

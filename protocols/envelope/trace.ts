@@ -1,15 +1,15 @@
 import type { TraceContext } from './message.ts'
 
 /**
- * W3C Trace Context (Recommendation 1, with the random flag of level 2). Nothing here throws: what cannot be read is
- * no trace, and whoever goes on from no trace starts one (§2.2, "Processing model").
+ * W3C Trace Context level 1, plus the random flag of level 2. These functions never throw. An invalid trace counts as
+ * absent, and the receiver starts a new one (§2.2, "Processing model").
  */
 
-/** List members of a tracestate (§3.3.1.1). */
+/** Maximum number of list members in a tracestate (§3.3.1.1). */
 const MAX_STATE_MEMBERS = 32
-/** Characters of a tracestate that everybody must pass on (§3.3.1.5); what is longer is cut here. */
+/** The tracestate length that every implementation must propagate (§3.3.1.5). Longer values are truncated. */
 const MAX_STATE_LENGTH = 512
-/** Members longer than this go first when a tracestate is cut (§3.3.1.5). */
+/** Members longer than this are dropped first on truncation (§3.3.1.5). */
 const LONG_MEMBER = 128
 export const TraceFlag = { sampled: 0x01, random: 0x02 } as const
 const KNOWN_FLAGS = TraceFlag.sampled | TraceFlag.random
@@ -17,15 +17,15 @@ const KNOWN_FLAGS = TraceFlag.sampled | TraceFlag.random
 export interface TraceParent {
   /** 32 lower-case hexadecimal digits, not all zero. */
   traceId: string
-  /** 16 lower-case hexadecimal digits, not all zero: the span that is the parent of what the reader does. */
+  /** The parent span: 16 lower-case hexadecimal digits, not all zero. */
   spanId: string
-  /** The flags known here; others are dropped. */
+  /** A combination of `TraceFlag` values. Unknown flags are dropped. */
   flags: number
 }
 
 const TRACEPARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/
 
-/** Undefined for what is no traceparent. Of a version after 00 the parts that 00 defines are read (§3.2.4). */
+/** Returns undefined for an invalid traceparent. For later versions, reads the fields of version 00 (§3.2.4). */
 export function parseTraceparent(text: string): TraceParent | undefined {
   const match = TRACEPARENT.exec(text)
   if (match === null) return undefined
@@ -39,7 +39,7 @@ export function formatTraceparent(parent: TraceParent): string {
   return `00-${parent.traceId}-${parent.spanId}-${parent.flags.toString(16).padStart(2, '0')}`
 }
 
-/** Whether whoever began the trace wants it on record; of a traceparent that can be read. */
+/** Whether the sampled flag is set. The traceparent must be valid. */
 export function isSampled({ traceparent }: TraceContext): boolean {
   return (parseInt(traceparent.charAt(54), 16) & TraceFlag.sampled) !== 0
 }
@@ -47,10 +47,10 @@ export function isSampled({ traceparent }: TraceContext): boolean {
 export type StateMember = readonly [key: string, value: string]
 
 const STATE_KEY = /^(?:[a-z][a-z0-9_*/-]{0,255}|[a-z0-9][a-z0-9_*/-]{0,240}@[a-z][a-z0-9_*/-]{0,13})$/
-/** Printable ASCII but `,` and `=`, with no space at its end (§3.3.1.3.2). */
+/** Printable ASCII except `,` and `=`, without a trailing space (§3.3.1.3.2). */
 const STATE_VALUE = /^[\x20-\x2b\x2d-\x3c\x3e-\x7e]{0,255}[\x21-\x2b\x2d-\x3c\x3e-\x7e]$/
 
-/** The members, newest first; undefined for what is no tracestate, which is then dropped as a whole (§4.3). */
+/** Returns the members, newest first, or undefined if any part of the tracestate is invalid (§4.3). */
 export function parseTracestate(text: string): readonly StateMember[] | undefined {
   const members = new Map<string, string>()
   const parts = text.split(',')
@@ -67,7 +67,7 @@ export function parseTracestate(text: string): readonly StateMember[] | undefine
   return [...members]
 }
 
-/** The newest members that fit the limits, long ones left out first. */
+/** Formats the newest members that fit the limits. Long members are dropped first. */
 export function formatTracestate(members: readonly StateMember[]): string {
   let kept = members.slice(0, MAX_STATE_MEMBERS).map(([key, value]) => `${key}=${value}`)
   if (kept.join(',').length > MAX_STATE_LENGTH) kept = kept.filter((member) => member.length <= LONG_MEMBER)
@@ -76,8 +76,8 @@ export function formatTracestate(members: readonly StateMember[]): string {
 }
 
 /**
- * What of a received trace is good: undefined where the traceparent cannot be read, without a tracestate that cannot
- * be. What is good stays as it came.
+ * Validates a received trace context. Returns undefined if the traceparent is invalid, and omits an invalid tracestate.
+ * Valid values are kept unchanged.
  */
 export function receivedTrace(traceparent: unknown, tracestate?: unknown): TraceContext | undefined {
   if (typeof traceparent !== 'string' || parseTraceparent(traceparent) === undefined) return undefined
@@ -87,13 +87,14 @@ export function receivedTrace(traceparent: unknown, tracestate?: unknown): Trace
     : { traceparent, tracestate: tracestate as string }
 }
 
-/** As this version writes it, with no flag that it does not know. */
+/** A version 00 traceparent without unknown flags. */
 const OWN_FORM = /^00.{50}-0[0-3]$/
 
 /**
- * The trace of what is done because of `parent`, which can be read: its trace and its state, as version 00.
+ * Returns the context of a child span, as version 00, with the trace id and state of a valid parent.
  *
- * @param spanId 16 hexadecimal digits, not all zero: the span of what is done
+ * @param spanId the child's span id: 16 hexadecimal digits, not all zero
+ *
  * @example
  * const trace = continueTrace(message.trace, 'b7ad6b7169203331')
  */
@@ -107,7 +108,7 @@ export function continueTrace({ traceparent, tracestate }: TraceContext, spanId:
   return cut === '' ? { traceparent: next } : { traceparent: next, tracestate: cut }
 }
 
-/** Puts `key` in front of the tracestate, as whoever writes a member must (§3.5); a member of that name moves there. */
+/** Sets a tracestate member and moves it to the front, as §3.5 requires. */
 export function withState(trace: TraceContext, key: string, value: string): TraceContext {
   const others = (parseTracestate(trace.tracestate ?? '') ?? []).filter(([name]) => name !== key)
   if (!STATE_KEY.test(key) || !STATE_VALUE.test(value)) return trace

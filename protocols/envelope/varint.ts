@@ -1,8 +1,8 @@
 import { MeshError } from '../errors.ts'
 
 /**
- * LEB128 on bytes: seven bits a byte, least significant first. `Cursor` is one position shared by a chain of reads, so
- * that the hot path makes no object for each number.
+ * Reader for LEB128 varints: seven bits per byte, least significant first. It keeps the position between reads, so the
+ * hot path allocates no result objects.
  */
 export class Cursor {
   bytes: Uint8Array = new Uint8Array(0)
@@ -14,7 +14,7 @@ export class Cursor {
     return this
   }
 
-  /** Up to 2^53 - 1; `ERR_MALFORMED` beyond it and past the end. */
+  /** Reads an integer up to 2^53 - 1. Throws `ERR_MALFORMED` if it is larger or truncated. */
   varint(): number {
     const { bytes } = this
     let byte = bytes[this.position++]!
@@ -31,10 +31,10 @@ export class Cursor {
       }
       factor *= 0x80
     }
-    throw new MeshError('ERR_MALFORMED', 'a number does not end')
+    throw new MeshError('ERR_MALFORMED', 'a varint is truncated or too large')
   }
 
-  /** A signed number, zigzag coded. */
+  /** Reads a zigzag-encoded signed integer. */
   signed(): number {
     const n = this.varint()
     return n % 2 === 0 ? n / 2 : -(n + 1) / 2
@@ -60,10 +60,10 @@ export class Cursor {
   }
 }
 
-/** Bytes that one number can take. */
+/** Maximum size of a varint, in bytes. */
 export const MAX_VARINT = 8
 
-/** Up to here the processor's own shifts do: the remainder of a larger number is a call. */
+/** Largest value for which 32-bit shifts work. Larger ones use division, because `%` would need a runtime call. */
 const MOST_SHIFTED = 0x7fff_ffff
 
 export function writeVarint(out: Uint8Array, position: number, value: number): number {
@@ -80,7 +80,7 @@ export function writeVarint(out: Uint8Array, position: number, value: number): n
   return position
 }
 
-/** A text behind its length in bytes. Short ones of ASCII, as most are, cost no call. */
+/** Writes a string prefixed with its byte length. Short ASCII strings avoid a native call. */
 export function writeText(out: Buffer, position: number, text: string): number {
   const { length } = text
   let at = writeVarint(out, position, length)
@@ -97,7 +97,7 @@ export function writeText(out: Buffer, position: number, text: string): number {
   return at + out.write(text, at, 'utf8')
 }
 
-/** Characters up to which a loop beats a call. A guess. */
+/** Estimated length up to which a loop is faster than a native call. */
 const SHORT_TEXT = 64
 
 export function writeSigned(out: Uint8Array, position: number, value: number): number {

@@ -3,10 +3,10 @@ import { MeshError } from '../errors.ts'
 export type Comparison = 'before' | 'after' | 'equal' | 'concurrent'
 
 /**
- * A vector clock: for each producer the number of its last event that is known of. A value: no method changes it, and
- * a producer that is absent counts as 0, which is never stored.
+ * An immutable vector clock, which maps each producer to the number of its last known event. An absent producer counts
+ * as 0, and zeros are never stored.
  *
- * Clocks are a lattice under `merge`, ordered by `compare` (Mattern 1988, "Virtual Time and Global States").
+ * Clocks form a lattice under `merge`, ordered by `compare` (Mattern 1988, "Virtual Time and Global States").
  *
  * @example
  * const mine = vectorClock().tick('a')
@@ -18,12 +18,12 @@ export type Comparison = 'before' | 'after' | 'equal' | 'concurrent'
 export class VectorClock {
   readonly #counters: ReadonlyMap<string, number>
 
-  /** Use `vectorClock`, which checks. */
+  /** Prefer `vectorClock`, which validates its input. */
   constructor(counters: ReadonlyMap<string, number>) {
     this.#counters = counters
   }
 
-  /** Producers counted. */
+  /** The number of producers. */
   get size(): number {
     return this.#counters.size
   }
@@ -35,11 +35,12 @@ export class VectorClock {
   /** The clock after one more event of `producer`. Throws `ERR_LIMIT` past 2^53 - 1 events. */
   tick(producer: string): VectorClock {
     const next = this.get(producer) + 1
-    if (!Number.isSafeInteger(next)) throw new MeshError('ERR_LIMIT', `the counter of ${producer} is at its end`)
+    if (!Number.isSafeInteger(next))
+      throw new MeshError('ERR_LIMIT', `the counter of ${producer} has reached its maximum`)
     return new VectorClock(new Map(this.#counters).set(producer, next))
   }
 
-  /** The least clock that is not before either: what is known after both were seen. */
+  /** Returns the element-wise maximum of both clocks. */
   merge(other: VectorClock): VectorClock {
     if (this === other || other.size === 0) return this
     const counters = new Map(this.#counters)
@@ -49,7 +50,7 @@ export class VectorClock {
     return new VectorClock(counters)
   }
 
-  /** How this clock stands to `other`: `'before'` where everything known here is known there, and more. */
+  /** Returns `'before'` if `other` includes all events of this clock and more, and `'after'` in the opposite case. */
   compare(other: VectorClock): Comparison {
     const less = !this.#covers(other)
     const more = !other.#covers(this)
@@ -63,14 +64,14 @@ export class VectorClock {
   }
 
   /**
-   * Only the producers that `keep` approves of. A pruned clock knows less: comparing it with one that was not pruned
-   * can call `'before'` or `'concurrent'` what was `'after'`, so prune producers that no message under way names.
+   * Returns a clock with only the producers that `keep` accepts. Pruning can turn an `'after'` comparison into
+   * `'before'` or `'concurrent'`, so prune only producers that no in-flight message refers to.
    */
   prune(keep: (producer: string, counter: number) => boolean): VectorClock {
     return new VectorClock(new Map([...this.#counters].filter(([producer, counter]) => keep(producer, counter))))
   }
 
-  /** What a message carries as `causality.clock`. */
+  /** Returns the form used in a message's `causality.clock`. */
   toRecord(): Record<string, number> {
     return Object.fromEntries(this.#counters)
   }
@@ -80,14 +81,18 @@ export class VectorClock {
   }
 }
 
-/** The clock that a message carries; an empty one by default. Throws `ERR_INVALID_MESSAGE` for what counts nothing. */
+/** Creates a clock from a record, empty by default. Throws `ERR_INVALID_MESSAGE` for an invalid counter. */
 export function vectorClock(record: Readonly<Record<string, number>> = {}): VectorClock {
   const counters = new Map<string, number>()
   for (const [producer, counter] of Object.entries(record)) {
     if (!Number.isSafeInteger(counter) || counter < 0) {
-      throw new MeshError('ERR_INVALID_MESSAGE', `${producer} counts ${counter}, which is no count of events`, {
-        details: { attribute: 'causality', producer }
-      })
+      throw new MeshError(
+        'ERR_INVALID_MESSAGE',
+        `the counter of ${producer} must be a non-negative integer, not ${counter}`,
+        {
+          details: { attribute: 'causality', producer }
+        }
+      )
     }
     if (counter > 0) counters.set(producer, counter)
   }

@@ -19,32 +19,35 @@ import { PLAIN_FORM } from './plain-form.ts'
 import { isCompressed, readData } from './read-data.ts'
 import { isSampled, TraceFlag } from './trace.ts'
 
-/** What of a request its reply refers to. */
+/** The fields of a request that its reply refers to. */
 export interface Answered {
   readonly id: string
   readonly trace?: TraceContext | undefined
 }
 
-/** What this node has checked of a message: `protection` in bits, the rest when somebody asks. */
+/** The result of verifying a message locally. `protection` holds bit flags, and `of` computes the details on demand. */
 export interface Proven {
   readonly protection: number
   of(message: WireMessage): SecurityContext
-  /** Whether its signature proves it to others; left out: it was looked at. `signed` of `of` says the same. */
+  /** Whether the signature is valid proof for third parties, as `signed` also reports. Absent if already verified. */
   proves?(message: WireMessage): boolean
 }
 
-/** Data that is so many times as large as it came is not held: it is read anew. A guess, so that credit for bytes still bounds memory. */
+/**
+ * Data that decompresses by more than this factor stays compressed while queued, so that byte credit still bounds
+ * memory. The value is an estimate.
+ */
 const HELD_RATIO = 8
 const UNREAD = Symbol('unread')
 const TRACE_BYTES = 25
-/** W3C Trace Context: a trace id or a span id of zeros is none. */
+/** An all-zero trace id or span id is invalid in W3C Trace Context. */
 const NO_TRACE = /^0{32}|^.{32}0{16}/
 const EMPTY = new Uint8Array(0)
 const NOTHING: Extra = Object.freeze({})
 
-/** A message as it came from a stream: attributes and data are read when they are asked for, and once. */
+/** A received message that decodes its attributes and data lazily. */
 export class WireMessage implements Message {
-  /** The set shared by the messages of this conversation. */
+  /** The attribute set, shared with other messages. */
   readonly attributes: AttributeSet
   readonly #ms: number
   readonly #counter: number
@@ -53,19 +56,19 @@ export class WireMessage implements Message {
   readonly extra: Extra | undefined
   readonly #dataAt: number
   readonly #code: number
-  /** Bytes that it took on the wire. */
+  /** Encoded size on the wire. */
   readonly byteLength: number
-  /** Where 25 bytes of trace begin in `#body`, or -1. */
+  /** Offset of the 25 trace bytes in `#body`, or -1. */
   #traceAt: number
   #body: Uint8Array
-  /** The id is its sender's own, not made of the numbers. */
+  /** Whether the sender supplied a literal id rather than a compact one. */
   readonly #given: boolean
   #id: string | undefined
   #data: unknown = UNREAD
   #request: Answered | undefined
-  /** What it waited for, by producer, before it could be handed out in causal order. */
+  /** The causal dependencies that delayed delivery, by producer. */
   waited: Readonly<Record<string, number>> | undefined
-  /** Set by whoever has checked it. */
+  /** Set by the layer that verified the message. */
   proven: Proven | undefined
   #security: SecurityContext | undefined
 
@@ -123,7 +126,7 @@ export class WireMessage implements Message {
   get data(): unknown {
     if (this.#data === UNREAD) {
       const body = this.#body
-      // A small message must not keep the chunk alive that it shares with hundreds of others.
+      // Copy small payloads, so that they do not retain a chunk shared with hundreds of other messages.
       const shared = body.buffer.byteLength > 2 * body.length + 1024
       const bytes = shared ? copyFrom(body, this.#dataAt) : body.subarray(this.#dataAt)
       this.#data = readData(bytes, this.#code)
@@ -150,7 +153,7 @@ export class WireMessage implements Message {
     return traceOf(`00-${hex.slice(0, 32)}-${hex.slice(32, 48)}-${hex.slice(48)}`, extra?.tracestate)
   }
 
-  /** Whether its trace says so, without making a text of it: most messages begin one that is not. */
+  /** Whether the trace is sampled. It avoids formatting the trace, since most messages start an unsampled one. */
   get sampled(): boolean {
     const at = this.#traceAt
     if (at >= 0) return (this.#body[at + TRACE_BYTES - 1]! & TraceFlag.sampled) !== 0
@@ -172,7 +175,7 @@ export class WireMessage implements Message {
     if (sequence === undefined) return own === undefined ? shared : { ...shared, ...own }
     return { ...shared, ...own, sequence: `${sequence}`.padStart(16, '0') }
   }
-  /** What was checked, never what its sender wrote, but for a delegation: that proves itself. */
+  /** The verified security properties. Only the delegation is taken from the sender, because it is signed itself. */
   get security(): SecurityContext | undefined {
     if (this.#security !== undefined) return this.#security
     const delegation = this.said?.delegation
@@ -182,18 +185,18 @@ export class WireMessage implements Message {
     return this.#security
   }
 
-  /** What its sender says of its protection. */
+  /** The unverified security properties that the sender declared. */
   get said(): SecurityContext | undefined {
     return (this.extra?.['security'] as SecurityContext | undefined) ?? this.attributes.security
   }
 
-  /** Notes what this message answers: the stream knew, so the wire did not say it. */
+  /** Links this reply to its request. The stream correlates them, so the header omits the request's id. */
   answers(request: Answered): this {
     this.#request = request
     return this
   }
 
-  /** Puts something in the place of the data: a stream that follows in frames of its own, or what was never encoded. */
+  /** Replaces the data with a stream that arrives in separate frames, or with a value that was never encoded. */
   carry(data: unknown): void {
     this.#data = data
   }
@@ -217,10 +220,10 @@ export class WireMessage implements Message {
     return deadline === undefined ? this.attributes.qos : { ...this.attributes.qos, deadline }
   }
 
-  /** Reads the data, so that bytes which are none fail here (`ERR_MALFORMED`), and lets go of the chunk they came in. */
+  /** Decodes the data now, so that invalid bytes throw `ERR_MALFORMED` here, and releases the receive buffer. */
   detach(): this {
     void this.data
-    // A proof is of the bytes as they were written.
+    // A signature covers the original encoding, so keep it.
     if (this.proven !== undefined && (this.proven.protection & Protection.signed) !== 0) {
       this.#body = new Uint8Array(this.#body)
     } else if (this.compressed && inflatedLength(this.#body.subarray(this.#dataAt)) > HELD_RATIO * this.#body.length) {
@@ -235,14 +238,14 @@ export class WireMessage implements Message {
     return this
   }
 
-  /** Lets go of the data: it is kept elsewhere, and nobody reads it here. */
+  /** Releases the data once it is stored elsewhere. */
   forget(): void {
     this.#data = undefined
     this.#body = EMPTY
     this.#traceAt = -1
   }
 
-  /** The message as it was written, to be sent on: its data stays encoded. Before `detach`. */
+  /** Returns the message for forwarding, with its data still encoded. Must be called before `detach`. */
   outgoing(): Outgoing {
     const body = this.#body
     const traced = this.#traceAt >= 0 || this.extra?.traceparent !== undefined
@@ -259,7 +262,7 @@ export class WireMessage implements Message {
     }
   }
 
-  /** A plain object with all that is set: what to spread, clone or print. */
+  /** Returns a plain object with all defined attributes, suitable for spreading, cloning or printing. */
   toJSON(): Message {
     const message: Record<string, unknown> = {}
     for (const name of ATTRIBUTES) {

@@ -2,13 +2,13 @@ import { MeshError } from '../errors.ts'
 
 export type OnFrame = (kind: number, body: Uint8Array) => void
 
-/** Pieces that are held as they came, and bytes up to which further ones are joined. */
+/** Chunks beyond this count are merged, up to the size below. */
 const MOST_CRUMBS = 64
 const CRUMB_BYTES = 65_536
 
 /**
- * The push parser of a stream of frames. Holds at most one unfinished frame, and of that only the bytes that came:
- * a length that a peer claims allocates nothing.
+ * Push parser for a stream of frames. It buffers at most one incomplete frame, and only the bytes received so far, so a
+ * length prefix alone never causes an allocation.
  */
 export class FrameReader {
   readonly #maxFrame: number
@@ -17,26 +17,32 @@ export class FrameReader {
   #parts: Uint8Array[] = []
   #held = 0
 
-  /** `maxFrame`: bytes of kind and body that one frame may have. `spent` is told of each part that was copied and is read no more. */
+  /**
+   * @param maxFrame maximum size of a frame's kind and body, in bytes
+   * @param spent called with each chunk that has been copied and is no longer needed
+   */
   constructor(maxFrame: number, onFrame: OnFrame, spent: (part: Uint8Array) => void = () => {}) {
     this.#maxFrame = maxFrame
     this.#onFrame = onFrame
     this.#spent = spent
   }
 
-  /** Bytes of an unfinished frame held back. */
+  /** Buffered bytes of the incomplete frame. */
   get held(): number {
     return this.#held
   }
 
-  /** Pieces in which they are held. */
+  /** Number of buffered chunks. */
   get pieces(): number {
     return this.#parts.length
   }
 
-  /** Throws what `onFrame` throws, and `ERR_MALFORMED`; the reader is spent then. */
+  /**
+   * Parses a chunk. Throws `ERR_MALFORMED`, `ERR_MESSAGE_TOO_LARGE` or the error of `onFrame`; the reader is unusable
+   * afterwards.
+   */
   push(bytes: Uint8Array): void {
-    // Views of a plain array cost a third of a Buffer's, and one is made for each frame.
+    // Each frame needs a view, and a Uint8Array view costs a third of a Buffer view.
     const chunk = plain(bytes)
     let at = 0
     if (this.#held > 0) {
@@ -54,10 +60,10 @@ export class FrameReader {
     if (at < length) this.#hold(at === 0 ? chunk : chunk.subarray(at))
   }
 
-  /** Where the frame parsed last begins, behind its length. */
+  /** Offset just after the most recently parsed length prefix. */
   #bodyAt = 0
 
-  /** The length of the frame at `at`; 0 when its prefix is not all there. */
+  /** Returns the length of the frame at `at`, or 0 if its prefix is incomplete. */
   #parseLength(bytes: Uint8Array, at: number): number {
     let value = 0
     for (let shift = 0; shift <= 21; shift += 7) {
@@ -67,18 +73,23 @@ export class FrameReader {
       if (byte < 0x80) {
         if (value === 0) throw new MeshError('ERR_MALFORMED', 'an empty frame')
         if (value > this.#maxFrame) {
-          throw new MeshError('ERR_MESSAGE_TOO_LARGE', `a frame of ${value} bytes, at most ${this.#maxFrame} are taken`)
+          throw new MeshError(
+            'ERR_MESSAGE_TOO_LARGE',
+            `a frame of ${value} bytes exceeds the limit of ${this.#maxFrame}`
+          )
         }
         this.#bodyAt = at
         return value
       }
     }
-    throw new MeshError('ERR_MALFORMED', 'a frame length does not end')
+    throw new MeshError('ERR_MALFORMED', 'the length prefix of a frame is longer than 4 bytes')
   }
 
-  /** Adds to the unfinished frame; returns where in `chunk` the next one starts, or -1 while it is unfinished. */
+  /**
+   * Appends to the incomplete frame. Returns the offset of the next frame in `chunk`, or -1 if more bytes are needed.
+   */
   #complete(chunk: Uint8Array): number {
-    // A prefix may itself be split: join enough to read it.
+    // The length prefix may be split across chunks.
     let first = this.#parts[0]!
     if (first.length < 4 && this.#parts.length === 1) {
       first = Buffer.concat([first, chunk.subarray(0, 4)])
@@ -100,7 +111,7 @@ export class FrameReader {
   }
 
   #hold(part: Uint8Array): void {
-    // The first part is kept long enough to hold the whole prefix, whatever the chunking.
+    // Merge tiny chunks, so that the first one holds the whole length prefix.
     const last = this.#parts.at(-1)
     if (last !== undefined && last.length < 4) this.#parts[this.#parts.length - 1] = Buffer.concat([last, part])
     else this.#parts.push(part)
@@ -109,7 +120,10 @@ export class FrameReader {
   }
 }
 
-/** What comes in crumbs must not cost more in views of them than in bytes: they are joined like a binary counter. */
+/**
+ * Merges trailing small chunks, so that their views do not use more memory than their bytes. Merges cascade like the
+ * carries of a binary counter, which limits copying.
+ */
 export function joinCrumbs(parts: Uint8Array[]): void {
   while (parts.length > MOST_CRUMBS) {
     const [former, last] = [parts.at(-2)!, parts.at(-1)!]

@@ -1,17 +1,17 @@
 /**
- * Frames written one behind the other into one buffer:
+ * Writes frames consecutively into one buffer:
  *
  *     length (LEB128, padded to two or four bytes)  kind (1)  body
  *
- * `length` counts kind and body. It is padded because it is written last: the body is encoded straight into the batch.
- * A batch is handed out by `seal` and belongs to whoever took it; the next one starts behind it in the same slab.
+ * `length` covers the kind and the body. It is padded because the body is encoded in place before its length is known.
+ * `seal` transfers ownership of a batch to the caller, and the next batch follows it in the same slab.
  */
 const SHORT = 0x4000 - 1
 const MIN_SLAB = 1024
 const NOTHING = Buffer.alloc(0)
 
 export class FrameWriter {
-  /** The slab being filled. Encode between `begin`'s position and `end`. */
+  /** The current slab. Encode a body here, starting at the offset that `begin` returns. */
   buffer: Buffer = NOTHING
   readonly #slabBytes: number
   readonly #left: (slab: Uint8Array) => void
@@ -21,8 +21,8 @@ export class FrameWriter {
   #slab = MIN_SLAB
 
   /**
-   * `slabBytes`: a batch is expected to stay near this; a single larger frame gets a slab of its own. `left` is told of
-   * each slab to which nothing will be added: its memory belongs to the batches in it alone.
+   * @param slabBytes expected size of a batch; a larger frame gets its own slab
+   * @param left called with each slab that the writer has finished with; only its batches still refer to it
    */
   constructor(slabBytes: number, left: (slab: Uint8Array) => void = () => {}) {
     this.#slabBytes = slabBytes
@@ -34,7 +34,7 @@ export class FrameWriter {
     return this.#end - this.#start
   }
 
-  /** Starts a frame whose body takes at most `bound` bytes; returns where in `buffer` the body begins. */
+  /** Starts a frame with a body of at most `bound` bytes. Returns the body's offset in `buffer`. */
   begin(kind: number, bound: number): number {
     if (this.#end + bound + 5 > this.buffer.length) this.#grow(bound + 5)
     const prefix = bound < SHORT ? 2 : 4
@@ -43,7 +43,7 @@ export class FrameWriter {
     return this.#bodyAt
   }
 
-  /** Ends the frame begun last, whose body ends before `end`; returns the body's length. */
+  /** Finishes the current frame at offset `end` (exclusive). Returns the length of its body. */
   end(end: number): number {
     const { buffer } = this
     const at = this.#end
@@ -69,7 +69,7 @@ export class FrameWriter {
     return batch
   }
 
-  /** Whether nothing will be added to the slab in which `batch` lies. One larger than usual is left now, if it can be. */
+  /** Returns whether the writer has finished with the slab of this batch. Releases an oversized slab if possible. */
   leave({ buffer }: Uint8Array): boolean {
     if (buffer !== this.buffer.buffer) return true
     if (this.size > 0 || this.buffer.length <= this.#slabBytes) return false
@@ -78,11 +78,11 @@ export class FrameWriter {
     return true
   }
 
-  /** A new slab; what is unsealed moves along. Slabs follow the batches' sizes, so that idle links hold little. */
+  /** Moves unsealed frames to a new slab. Slab sizes track batch sizes, so that idle links use little memory. */
   #grow(needed: number): void {
     const pending = this.#end - this.#start
     this.#slab = Math.min(this.#slabBytes, Math.max(this.#slab, pending * 2))
-    // What cannot leave grows by doubling too, or each frame would copy all before it.
+    // Keep doubling while the batch cannot be sent. Otherwise each frame would copy all earlier ones.
     const slab = Buffer.allocUnsafeSlow(Math.max(this.#slab, 2 * pending + needed))
     const former = this.buffer
     former.copy(slab, 0, this.#start, this.#end)

@@ -7,8 +7,8 @@ import { writeTerm } from './term-writer.ts'
 import type { Term } from './terms.ts'
 
 /**
- * `term_to_binary(Term, [{minor_version, 2}])`, which is OTP's default from 26 on; with `compressed` (1 to 9, as for zlib)
- * what it gives with that option: folded where that makes it smaller.
+ * Equivalent to `term_to_binary(Term, [{minor_version, 2}])`, the default since OTP 26. With `compressed` (a zlib level
+ * from 1 to 9), the term is compressed if that makes it smaller.
  *
  * Throws `ERR_UNREPRESENTABLE`.
  *
@@ -25,9 +25,9 @@ export function encodeTerm(term: Term, { compressed = 0 }: { compressed?: number
 }
 
 /**
- * `binary_to_term(Binary)`: the term that `bytes` are, all of them. Binaries in it are views of `bytes`.
+ * Decodes exactly one term, like `binary_to_term`. Binaries in the result are views of `bytes`.
  *
- * Throws `ERR_MALFORMED`, also for a compressed term of more than `limit` bytes (16 MiB).
+ * Throws `ERR_MALFORMED`, also if a compressed term expands to more than `limit` bytes (default 16 MiB).
  */
 export function decodeTerm(bytes: Uint8Array, limit: number = MAX_UNFOLDED): Term {
   const input = openTerm(bytes, limit)
@@ -36,10 +36,10 @@ export function decodeTerm(bytes: Uint8Array, limit: number = MAX_UNFOLDED): Ter
   return term
 }
 
-/** Where the term in `bytes` begins, behind its version and unfolded. */
+/** Checks the version byte, decompresses if necessary, and returns a reader positioned at the term. */
 export function openTerm(bytes: Uint8Array, limit: number = MAX_UNFOLDED): TermInput {
   const input = new TermInput(bytes)
-  if (input.byte() !== VERSION) throw malformed('another version than 131')
+  if (input.byte() !== VERSION) throw malformed('a version other than 131')
   if (bytes[1] !== Tag.compressed) return input
   input.byte()
   return new TermInput(unfold(input, limit))
@@ -57,10 +57,11 @@ function fold(bytes: Uint8Array, level: number): Uint8Array {
 
 function unfold(input: TermInput, limit: number): Uint8Array {
   const size = input.word()
-  if (size > limit) throw malformed(`${size} bytes when unfolded, where ${limit} are allowed`)
+  if (size > limit) throw malformed(`${size} bytes when decompressed; the limit is ${limit}`)
   const folded = input.take(input.limit - input.position)
   const { buffer, engine } = inflate(folded, size)
-  if (buffer.length !== size || engine.bytesWritten !== folded.length) throw malformed('another size than it says')
+  if (buffer.length !== size || engine.bytesWritten !== folded.length)
+    throw malformed('a size other than the declared one')
   return new Uint8Array(buffer.buffer, buffer.byteOffset, size)
 }
 
@@ -68,11 +69,11 @@ function inflate(folded: Uint8Array, size: number): Inflated {
   try {
     return inflateSync(folded, { maxOutputLength: Math.max(size, 1), info: true }) as unknown as Inflated
   } catch {
-    throw malformed('what cannot be unfolded')
+    throw malformed('invalid compressed data')
   }
 }
 
-/** What `info: true` makes of the result, of which the types know nothing. */
+/** The result of zlib with `info: true`, which Node's type definitions omit. */
 interface Inflated {
   buffer: Buffer
   engine: { bytesWritten: number }

@@ -1,4 +1,4 @@
-/** What stands in front of every term that travels alone. */
+/** The version byte that precedes a standalone Erlang term. */
 export const VERSION = 131
 
 /** Tags of the external term format, named as in OTP's `erl_ext_dist`. */
@@ -34,14 +34,14 @@ export const Tag = {
   v4Port: 120
 } as const
 
-/** Characters of an atom: OTP's own bound. */
+/** OTP's limit on the characters in an atom. */
 export const MAX_ATOM = 255
-/** A list of bytes up to this long is written as a string, whose length has 16 bits. */
+/** Longest list of bytes that is encoded as a string, which has a 16-bit length. */
 export const MAX_STRING = 0xffff
-/** Words of a reference: OTP's own bound. */
+/** OTP's limit on the words in a reference. */
 export const MAX_WORDS = 5
 /**
- * Bytes that a compressed term may unfold to, unless the reader says otherwise: the largest message by default
- * (`limits.messageBytes`). It says its size ahead, so a bomb is refused before it is unfolded.
+ * Default limit on the decompressed size of a term, equal to the default `limits.messageBytes`. The size is declared up
+ * front, so a decompression bomb is rejected before it is expanded.
  */
 export const MAX_UNFOLDED = 16 * 2 ** 20

@@ -8,8 +8,8 @@ import { writeTerm } from './term-writer.ts'
 import type { Pid } from './terms.ts'
 
 /**
- * Reads message data: what `writeData` wrote as it was, and any other term as what comes nearest in JavaScript, see “Terms
- * of others” in the envelope's README. Throws `ERR_MALFORMED`.
+ * Decodes an Erlang term as message data. The output of `writeData` round-trips exactly. Other terms map to the nearest
+ * JavaScript value, as listed in the envelope README. Throws `ERR_MALFORMED`.
  */
 export function readData(input: TermInput, level = 0): unknown {
   const tag = input.byte()
@@ -45,14 +45,14 @@ export function readData(input: TermInput, level = 0): unknown {
   }
 }
 
-/** Text up to this long is looked for among recent ones. Measured. */
+/** Strings up to this length use the string cache. Chosen by measurement. */
 const SHORT = 32
 
 function readBinary(input: TermInput): string | Uint8Array {
   return readText(input) ?? input.take(input.word())
 }
 
-/** The text of a binary, or undefined where it is none, and nothing was read. */
+/** Reads a binary as a string. Returns undefined without advancing if it is not valid UTF-8. */
 function readText(input: TermInput): string | undefined {
   const length = input.word()
   const from = input.skip(length)
@@ -64,7 +64,7 @@ function readText(input: TermInput): string | undefined {
   return undefined
 }
 
-/** What has a zero in front was a bigint, however small. */
+/** A zero as the most significant byte marks a bigint, however small the value. */
 function readBig(input: TermInput, length: number): number | bigint {
   const value = input.big(length)
   return input.bytes[input.position - 1] === 0 ? BigInt(value) : value
@@ -102,7 +102,7 @@ function readMap(input: TermInput, level: number): unknown {
 
 const OWN = { enumerable: true, configurable: true, writable: true } as const
 
-/** Undefined where the key is neither text nor an atom, and nothing was read. */
+/** Returns undefined without advancing if the key is neither a string nor an atom. */
 function readKey(input: TermInput): string | undefined {
   const start = input.position
   const tag = input.byte()
@@ -127,10 +127,10 @@ function readTuple(input: TermInput, arity: number, level: number): unknown {
 
 const NUMBERS: Record<string, number> = { NaN: Number.NaN, Infinity, '-Infinity': -Infinity }
 
-/** ms from 1970 that a `Date` can be away. */
+/** The range of a `Date`, in ms on either side of 1970. */
 const LAST_DATE = 8.64e15
 
-/** The value of a tagged tuple; of one that only looks like it, what any tuple is. */
+/** Decodes a tagged tuple. An unknown tag or mismatched value yields an array, like any other tuple. */
 function tagged(name: string, value: unknown): unknown {
   if (name === '$date' && typeof value === 'number' && Math.abs(value) <= LAST_DATE) return new Date(value)
   if (name === '$set' && Array.isArray(value)) return new Set(value)
@@ -176,7 +176,7 @@ function readBits(input: TermInput, start: number, level: number): unknown {
   return bits === 8 || (bits === 0 && length === 0) ? input.take(length) : readForeign(input, start, level)
 }
 
-/** What means nothing outside Erlang comes as the bytes of `term_to_binary`, so that it can be sent back. */
+/** Returns a term without a JavaScript equivalent as `term_to_binary` bytes, so that it can be sent back. */
 function readForeign(input: TermInput, start: number, level: number): { $term: Uint8Array } {
   input.position = start
   const out = new TermOutput()
@@ -186,7 +186,7 @@ function readForeign(input: TermInput, start: number, level: number): { $term: U
   return { $term: out.end() }
 }
 
-/** `<shop@127.0.0.1.85.0.1734510000>`: node, id, serial and creation, by which a process can be sent to. */
+/** Formats node, id, serial and creation as a send target, such as `<shop@127.0.0.1.85.0.1734510000>`. */
 function pidText({ node, id, serial, creation }: Pid): string {
   return `<${node}.${id}.${serial}.${creation}>`
 }

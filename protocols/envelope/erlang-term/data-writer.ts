@@ -1,14 +1,13 @@
+/** Encodes message data as Erlang terms. The envelope README lists the mapping. */
+
 import { isBytes, MAX_DEPTH } from '../kinds.ts'
 import { Tag } from './constants.ts'
 import type { TermOutput } from './output.ts'
 
-/** Thrown for what is no data; `refuse` of `kinds.ts` then says what, and where. */
+/** Thrown for an unsupported value. `refuse` in kinds.ts then finds its path and reports it. */
 export const NOT_DATA: unique symbol = Symbol('not data')
 
-/**
- * Writes message data: see “What carries what” in the envelope's README. It looks at each value once and takes exactly what
- * `survey` of `kinds.ts` has nothing against.
- */
+/** Writes a value in a single pass. Accepts exactly the values that `survey` in kinds.ts accepts. */
 export function writeData(out: TermOutput, value: unknown, level = 0): void {
   switch (typeof value) {
     case 'string':
@@ -46,7 +45,7 @@ function writeNumber(out: TermOutput, value: number): void {
   }
 }
 
-/** What a number could hold gets a zero in front, by which the reader tells that it was none. */
+/** A bigint in the safe integer range gets a leading zero byte, so that it is decoded as a bigint again. */
 function writeBigint(out: TermOutput, value: bigint): void {
   out.big(value, value <= Number.MAX_SAFE_INTEGER && value >= Number.MIN_SAFE_INTEGER ? 1 : 0)
 }
@@ -82,7 +81,9 @@ function writeMembers(out: TermOutput, value: Members, level: number): void {
 
 const PLAIN = {}
 
-/** Whether somebody gave all objects a member. To ask that once for each key takes longer than to write a short one. */
+/**
+ * Whether `Object.prototype` has enumerable properties. `hasOwn` on every key would cost more than writing a short key.
+ */
 function inheritsMembers(): boolean {
   for (const _ in PLAIN) return true
   return false
@@ -99,7 +100,7 @@ function writeItems(out: TermOutput, items: readonly unknown[], level: number): 
   out.byte(Tag.nil)
 }
 
-/** As a bitstring of whole bytes, which to Erlang is a binary like any, and to the reader not text. */
+/** Writes a bitstring of whole bytes. Erlang sees an ordinary binary, but `readData` can tell it from a string. */
 function writeBytes(out: TermOutput, bytes: Uint8Array): void {
   out.head(Tag.bitBinary, bytes.length)
   out.byte(bytes.length === 0 ? 0 : 8)
@@ -134,7 +135,7 @@ function writeSet(out: TermOutput, set: ReadonlySet<unknown>, level: number): vo
   writeItems(out, [...set], level)
 }
 
-/** The first half of `{Name, Value}`. */
+/** Writes the tuple header and `Name` of `{Name, Value}`. */
 function writeTag(out: TermOutput, name: '$date' | '$map' | '$set' | '$number'): void {
   out.raw(PAIR)
   out.atom(name)

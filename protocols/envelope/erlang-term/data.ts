@@ -6,12 +6,12 @@ import { readData } from './data-reader.ts'
 import { writeData } from './data-writer.ts'
 import { FULL, TermOutput } from './output.ts'
 
-/** One value of message data as an Erlang term: what `binary_to_term` reads, with its version in front. */
+/** Encodes and decodes message data as a standalone Erlang term, compatible with `binary_to_term`. */
 
-/** Undefined while it is in use: a getter may have something else packed. */
+/** The shared writer. Undefined while in use, because a getter may call `pack` re-entrantly. */
 let idle: TermOutput | undefined = new TermOutput()
 
-/** Bytes that nobody else writes to. Throws `ERR_UNREPRESENTABLE`, whose path starts with `root`. */
+/** Encodes a value into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE` with a path that starts at `root`. */
 export function pack(value: unknown, root?: string): Uint8Array {
   const out = idle ?? new TermOutput()
   idle = undefined
@@ -21,7 +21,7 @@ export function pack(value: unknown, root?: string): Uint8Array {
     writeData(out, value)
     return out.end()
   } catch {
-    // whatever was thrown: who looks for the fault meets it again, and says where
+    // `plainForm` encounters the same problem and reports its path.
     return pack(plainForm(value, REFUSED, 'an Erlang term', root), root)
   } finally {
     idle = out
@@ -30,7 +30,7 @@ export function pack(value: unknown, root?: string): Uint8Array {
 
 const REFUSED = Kind.refused | Kind.loneSurrogate
 
-/** Writes into `target` from `at` on and returns the position after the value, or -1 where it does not fit. */
+/** Encodes into `target` at offset `at`. Returns the end offset, or -1 if the value does not fit. */
 export function packInto(value: unknown, target: Uint8Array, at: number): number {
   const out = new TermOutput(target, at)
   try {
@@ -42,7 +42,7 @@ export function packInto(value: unknown, target: Uint8Array, at: number): number
   }
 }
 
-/** The value that `bytes` are, all of them; a Uint8Array in it is a view of them. Throws `ERR_MALFORMED`. */
+/** Decodes exactly one value. Byte arrays in the result are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function unpack(bytes: Uint8Array): unknown {
   const input = openTerm(bytes)
   const value = readData(input)

@@ -7,18 +7,18 @@ import { MAX_ATOM, Tag } from './constants.ts'
 const float = new Float64Array(1)
 const floatBytes = new Uint8Array(float.buffer)
 
-/** Bytes up to which an atom is looked for among recent texts: most are shorter. */
+/** Atoms up to this many bytes, which is most of them, use the string cache. */
 const USUAL_ATOM = 32
 
 /**
- * A position in terms that somebody else wrote. Every step is checked against the end, every length before anything is made
- * for it; what does not hold is `ERR_MALFORMED`. It knows the simple terms, and nothing of what they stand for.
+ * Bounds-checked reader for the primitives of Erlang's external term format. Every length is validated before memory is
+ * allocated for it. Invalid input throws `ERR_MALFORMED`.
  */
 export class TermInput {
   bytes: Uint8Array
   position: number
   limit: number
-  /** The atoms that a message between nodes names by number. */
+  /** Atoms that the current distribution message refers to by cache index. */
   cached: readonly string[] = NONE
 
   constructor(bytes: Uint8Array = NOTHING) {
@@ -27,7 +27,7 @@ export class TermInput {
     this.limit = bytes.length
   }
 
-  /** Goes on with `bytes[from, to)`. */
+  /** Restarts the reader on `bytes[from, to)`. */
   open(bytes: Uint8Array, from: number, to: number): void {
     this.bytes = bytes
     this.position = from
@@ -35,7 +35,7 @@ export class TermInput {
   }
 
   byte(): number {
-    if (this.position >= this.limit) throw malformed('its end too early')
+    if (this.position >= this.limit) throw malformed('an unexpected end')
     return this.bytes[this.position++]!
   }
 
@@ -43,34 +43,34 @@ export class TermInput {
     return this.byte() * 256 + this.byte()
   }
 
-  /** 32 bits without a sign. */
+  /** Reads an unsigned 32-bit integer. */
   word(): number {
     const from = this.skip(4)
     const { bytes } = this
     return bytes[from]! * 0x100_0000 + ((bytes[from + 1]! << 16) | (bytes[from + 2]! << 8) | bytes[from + 3]!)
   }
 
-  /** Passes `count` bytes by, and says where they begin. */
+  /** Skips `count` bytes and returns their start offset. */
   skip(count: number): number {
     const from = this.position
-    if (count > this.limit - from) throw malformed('its end too early')
+    if (count > this.limit - from) throw malformed('an unexpected end')
     this.position = from + count
     return from
   }
 
-  /** A view. */
+  /** Returns a view, not a copy. */
   take(count: number): Uint8Array {
     const from = this.skip(count)
     return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + from, count)
   }
 
-  /** How many terms follow, each of which takes a byte at least. */
+  /** Checks that `value` items of at least `size` bytes fit in the remaining input. */
   count(value: number, size = 1): number {
-    if (value * size > this.limit - this.position) throw malformed('its end too early')
+    if (value * size > this.limit - this.position) throw malformed('an unexpected end')
     return value
   }
 
-  /** One level further down. */
+  /** Returns the next nesting level, or throws at the limit. */
   deeper(level: number): number {
     if (level >= MAX_WIRE_DEPTH) throw malformed(`more than ${MAX_WIRE_DEPTH} levels`)
     return level + 1
@@ -80,14 +80,14 @@ export class TermInput {
     if (this.position !== this.limit) throw malformed('trailing bytes')
   }
 
-  /** The integer behind `Tag.integer`. */
+  /** Reads the body of `Tag.integer`. */
   integer(): number {
     return this.word() | 0
   }
 
   /**
-   * The integer behind `Tag.smallBig` or `Tag.largeBig` and its `length`: a number where that is exact. The last byte read
-   * is the highest of it.
+   * Reads the body of `Tag.smallBig` or `Tag.largeBig`, least significant byte first. Returns a number if the value is
+   * a safe integer.
    */
   big(length: number): number | bigint {
     const negative = this.byte() !== 0
@@ -102,20 +102,20 @@ export class TermInput {
     return exact(negative ? -value : value)
   }
 
-  /** The number behind `Tag.newFloat`. */
+  /** Reads the body of `Tag.newFloat`. */
   float(): number {
     const from = this.skip(8)
     for (let i = 0; i < 8; i++) floatBytes[7 - i] = this.bytes[from + i]!
     return finite(float[0]!)
   }
 
-  /** The number behind `Tag.float`, which is text, as before OTP 17 and with `{minor_version, 0}`. */
+  /** Reads the body of `Tag.float`, the text form used before OTP 17 and with `{minor_version, 0}`. */
   floatText(): number {
     const text = Buffer.prototype.latin1Slice.call(this.bytes, this.skip(31), this.position).replace(/\0+$/, '')
     return finite(/^\s*[-+]?\d+\.\d+(e[-+]?\d+)?$/i.test(text) ? Number(text) : Number.NaN)
   }
 
-  /** The name of an atom, in whatever form `tag` announces; undefined where it announces none. */
+  /** Reads an atom in the encoding given by `tag`. Returns undefined if `tag` is not an atom tag. */
   atom(tag: number): string | undefined {
     switch (tag) {
       case Tag.smallAtomUtf8:
@@ -128,7 +128,7 @@ export class TermInput {
         return this.#name(this.short(), false)
       case Tag.atomCacheRef: {
         const name = this.cached[this.byte()]
-        if (name === undefined) throw malformed('a number of no atom')
+        if (name === undefined) throw malformed('an unknown atom cache index')
         return name
       }
       default:
@@ -145,9 +145,9 @@ export class TermInput {
   #unusualName(from: number, utf8: boolean): string {
     const { buffer, byteOffset } = this.bytes
     const name = Buffer.from(buffer, byteOffset + from, this.position - from)
-    if (utf8 && !isUtf8(name)) throw malformed('an atom that is no UTF-8')
+    if (utf8 && !isUtf8(name)) throw malformed('an atom that is not valid UTF-8')
     const text = name.toString(utf8 ? 'utf8' : 'latin1')
-    // a character beyond 16 bits is one to OTP and two to us
+    // OTP counts code points, not UTF-16 units.
     if (text.length > MAX_ATOM && [...text].length > MAX_ATOM) throw malformed('an atom that is too long')
     return text
   }
@@ -161,11 +161,10 @@ function exact(value: bigint): number | bigint {
 }
 
 function finite(value: number): number {
-  if (value - value !== 0) throw malformed('a float that is none')
+  if (value - value !== 0) throw malformed('an invalid float')
   return value
 }
 
-/** What is wrong with a term that somebody else wrote. */
 export function malformed(what: string): MeshError {
   return new MeshError('ERR_MALFORMED', `the Erlang term has ${what}`)
 }

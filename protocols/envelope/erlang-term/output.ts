@@ -1,14 +1,14 @@
 import { MeshError } from '../../errors.ts'
 import { Tag } from './constants.ts'
 
-/** Thrown where the caller's memory has no room, and caught by whoever handed it in. */
-export const FULL: unique symbol = Symbol('no room')
+/** Thrown when a caller-supplied buffer is full. That caller catches it. */
+export const FULL: unique symbol = Symbol('buffer full')
 
-/** Bytes that small terms share. A guess, as of Node's own pool. */
+/** Size of the slab that small terms share, copied from Node's buffer pool. */
 const SLAB = 8_192
-/** What a new term finds free at least: most need no more, and then nothing is copied. */
+/** Minimum free space when a term begins. Most terms fit, and so are never copied. */
 const USUAL = 1_024
-/** Text up to this long is written by a loop, which beats a call. Measured. */
+/** Up to this length, a loop was measured to be faster than a native call. */
 const SHORT_TEXT = 64
 
 const float = new Float64Array(1)
@@ -17,13 +17,13 @@ const floatBytes = new Uint8Array(float.buffer)
 export type MarkedWriter = (out: TermOutput, value: object, level: number) => boolean
 
 /**
- * Where terms are written, one behind the other: either memory of its own, of which each term keeps its part for ever, or
- * a piece that somebody lends. It knows how the simple terms look, and nothing of what they stand for.
+ * Writer for the primitives of Erlang's external term format. It writes either to its own slabs, where finished terms
+ * are never overwritten, or to a fixed buffer supplied by the caller.
  */
 export class TermOutput {
   bytes: Uint8Array
   position = 0
-  /** Writes objects that mean a term of their own to somebody, and says whether it did. */
+  /** Hook for objects with a custom term encoding. Returns whether it wrote the value. */
   readonly marked: MarkedWriter | undefined
   #from = 0
   readonly #lent: boolean
@@ -36,7 +36,7 @@ export class TermOutput {
     this.#lent = lent !== undefined
   }
 
-  /** Begins a term in memory that is its own. */
+  /** Starts a term in the writer's own memory. */
   begin(): void {
     if (this.bytes.length - this.position < USUAL) {
       this.bytes = new Uint8Array(SLAB)
@@ -45,16 +45,16 @@ export class TermOutput {
     this.#from = this.position
   }
 
-  /** What was written since `begin`. Nobody writes there again. */
+  /** Returns the bytes written since `begin`. The caller owns them. */
   end(): Uint8Array {
     const { bytes } = this
     const term = new Uint8Array(bytes.buffer, this.#from, this.position - this.#from)
-    // the rest of a large piece would keep it all alive for the sake of a small term
+    // Discard the rest of a large buffer, or a small term could keep all of it alive.
     if (bytes.length > SLAB) this.position = bytes.length
     return term
   }
 
-  /** Makes sure of `count` bytes from `position` on. */
+  /** Ensures space for `count` more bytes. */
   reserve(count: number): void {
     if (this.position + count > this.bytes.length) this.#grow(count)
   }
@@ -73,7 +73,7 @@ export class TermOutput {
     this.bytes[this.position++] = value
   }
 
-  /** A tag and a number of 32 bits behind it, as most terms begin. */
+  /** Writes a tag and a 32-bit number, the header of most terms. */
   head(tag: number, value: number): void {
     this.reserve(5)
     this.bytes[this.position++] = tag
@@ -94,17 +94,17 @@ export class TermOutput {
     this.position = position + 4
   }
 
-  /** Bytes since `begin`: what was written moves when it outgrows its memory, and keeps its place among these. */
+  /** Bytes written since `begin`. Unlike `position`, this offset stays valid when the buffer grows. */
   get written(): number {
     return this.position - this.#from
   }
 
-  /** Forgets all behind the first `length` bytes since `begin`. */
+  /** Truncates the current term to `length` bytes. */
   cut(length: number): void {
     this.position = this.#from + length
   }
 
-  /** Puts a number of 32 bits that was not known before behind the first `at` bytes. */
+  /** Overwrites the 32-bit number at offset `at` of the current term. */
   patch(at: number, value: number): void {
     const { position } = this
     this.position = this.#from + at
@@ -120,7 +120,7 @@ export class TermOutput {
     this.position += length
   }
 
-  /** An integer of 53 bits. */
+  /** Writes a safe integer. */
   integer(value: number): void {
     if (value >= 0 && value < 256) {
       this.reserve(2)
@@ -149,7 +149,7 @@ export class TermOutput {
     this.position = at
   }
 
-  /** An integer as a big one, with `padding` zeros that say nothing to its reader's arithmetic. */
+  /** Writes a big integer with `padding` leading zero bytes, which do not change its value. */
   big(value: bigint, padding = 0): void {
     const digits = (value < 0n ? -value : value).toString(16)
     const magnitude =
@@ -171,12 +171,12 @@ export class TermOutput {
     const { bytes, position } = this
     float[0] = value
     bytes[position] = Tag.newFloat
-    // little-endian, as the machines are that Node.js runs on but for one
+    // Assumes a little-endian host.
     for (let i = 0; i < 8; i++) bytes[position + 1 + i] = floatBytes[7 - i]!
     this.position = position + 9
   }
 
-  /** At most 255 characters. */
+  /** Writes an atom of at most 255 characters. */
   atom(name: string): void {
     if (!name.isWellFormed()) throw unwritable('an atom with a lone surrogate')
     const length = Buffer.byteLength(name)
@@ -191,12 +191,12 @@ export class TermOutput {
     this.position += this.#utf8(name)
   }
 
-  /** Text as a binary. Throws `ERR_UNREPRESENTABLE` for a lone surrogate. */
+  /** Writes a string as a binary. Throws `ERR_UNREPRESENTABLE` for a lone surrogate. */
   text(value: string): void {
     if (value.length > SHORT_TEXT || !this.#shortText(value)) this.#longText(value)
   }
 
-  /** False where it is not ASCII. */
+  /** Returns false if the string is not ASCII. */
   #shortText(value: string): boolean {
     const { length } = value
     this.reserve(5 + length)
@@ -232,5 +232,5 @@ export class TermOutput {
 const NOTHING = new Uint8Array(0)
 
 export function unwritable(what: string): MeshError {
-  return new MeshError('ERR_UNREPRESENTABLE', `no Erlang term can be ${what}`)
+  return new MeshError('ERR_UNREPRESENTABLE', `cannot encode ${what} as an Erlang term`)
 }

@@ -2,7 +2,7 @@ import { MAX_WORDS, Tag } from './constants.ts'
 import { malformed, type TermInput } from './input.ts'
 import { Atom, BitString, Export, Float, Fun, ImproperList, Pid, Port, Reference, type Term, Tuple } from './terms.ts'
 
-/** Reads one term, in any form that OTP ever wrote but those that OTP itself has stopped to read. Throws `ERR_MALFORMED`. */
+/** Reads one Erlang term in any encoding that OTP still accepts. Throws `ERR_MALFORMED`. */
 export function readTerm(input: TermInput, level = 0): Term {
   const tag = input.byte()
   switch (tag) {
@@ -43,7 +43,7 @@ export function readTerm(input: TermInput, level = 0): Term {
   }
 }
 
-/** Also -0 is whole: as the key of a Map it would be 0. */
+/** Wraps integral floats. This includes -0, which would become 0 as a Map key. */
 function floatOf(value: number): Term {
   return Number.isSafeInteger(value) ? new Float(value) : value
 }
@@ -102,13 +102,13 @@ function readFun(input: TermInput, level: number): Term {
   const module = readAtom(input)
   const [oldIndex, oldUnique] = [readSmall(input), readSmall(input)]
   const creator = readTerm(input, level)
-  if (!(creator instanceof Pid)) throw malformed('a fun that nobody made')
+  if (!(creator instanceof Pid)) throw malformed('a fun without a creator pid')
   const environment = readMany(input, free, level)
-  if (input.position !== end) throw malformed('a fun of another size than it says')
+  if (input.position !== end) throw malformed('a fun with an incorrect size')
   return new Fun({ module, arity, unique, index, oldIndex, oldUnique, creator, environment })
 }
 
-/** A pid, port or reference; undefined where `tag` announces none. Those of old nodes have a creation of one byte. */
+/** Reads a pid, port or reference, or returns undefined for another tag. Legacy encodings have a one-byte creation. */
 export function readIdentifier(input: TermInput, tag: number): Pid | Port | Reference | undefined {
   switch (tag) {
     case Tag.newPid:

@@ -3,7 +3,7 @@ import { MAX_ATOM, MAX_STRING, MAX_WORDS, Tag } from './constants.ts'
 import { type TermOutput, unwritable } from './output.ts'
 import { Atom, BitString, Export, Float, Fun, ImproperList, Pid, Port, Reference, type Term, Tuple } from './terms.ts'
 
-/** Writes `term` as `term_to_binary(Term, [{minor_version, 2}])` does, without the version in front. */
+/** Writes a term like `term_to_binary(Term, [{minor_version, 2}])`, without the version byte. */
 export function writeTerm(out: TermOutput, term: Term, level = 0): void {
   switch (typeof term) {
     case 'number':
@@ -52,7 +52,7 @@ function writeObject(out: TermOutput, term: Exclude<Term, number | bigint | bool
   else if (term instanceof Port) writePort(out, term)
   else if (term instanceof Export) writeExport(out, term)
   else if (term instanceof Fun) writeFun(out, term, level)
-  else throw unwritable('an object that is no term')
+  else throw unwritable('an object of an unsupported class')
 }
 
 export function writeAtom(out: TermOutput, name: string): void {

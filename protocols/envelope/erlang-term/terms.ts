@@ -35,7 +35,7 @@ export type Term =
   | Export
   | Fun
 
-/** A name, at most 255 characters. An instance is no entry of any table: what a peer invents is collected like any value. */
+/** An atom of at most 255 characters. Atoms are not interned, so those received from a peer are garbage-collected. */
 export class Atom {
   readonly name: string
 
@@ -44,7 +44,7 @@ export class Atom {
   }
 }
 
-/** A float whose number is whole. */
+/** A float with an integral value, such as 1.0. */
 export class Float {
   readonly value: number
 
@@ -61,7 +61,7 @@ export class Tuple {
   }
 }
 
-/** `[a, b | Tail]`, where the tail is no list. */
+/** `[a, b | Tail]`, where the tail is not a list. */
 export class ImproperList {
   readonly items: readonly Term[]
   readonly tail: Term
@@ -72,7 +72,7 @@ export class ImproperList {
   }
 }
 
-/** Bits that are no whole bytes: of the last byte the `bits` highest count, 1 to 7. */
+/** A bitstring that ends in a partial byte. Only the highest `bits` (1 to 7) of the last byte are used. */
 export class BitString {
   readonly bytes: Uint8Array
   readonly bits: number
@@ -83,7 +83,7 @@ export class BitString {
   }
 }
 
-/** A process. `creation` tells the lives of a node apart. */
+/** A process identifier. `creation` distinguishes the incarnations of a node. */
 export class Pid {
   readonly node: string
   readonly id: number
@@ -110,7 +110,7 @@ export class Port {
   }
 }
 
-/** What `make_ref()` gives; an alias is one too. */
+/** The result of `make_ref()`, or a process alias. */
 export class Reference {
   readonly node: string
   readonly creation: number
@@ -137,7 +137,7 @@ export class Export {
   }
 }
 
-/** A fun with an environment: nothing here can call it, but it can be sent back. */
+/** A closure. It cannot be called from JavaScript, but it can be sent back. */
 export class Fun {
   readonly module: string
   readonly arity: number

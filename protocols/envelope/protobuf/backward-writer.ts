@@ -1,29 +1,29 @@
-/** Memory that small messages share, each written before the last. A guess, as of Node's own. */
+/** Size of the slab that small messages share, copied from Node's buffer pool. It fills from the end. */
 const SLAB_BYTES = 8_192
 
-/** Bytes kept for messages that are larger. A guess: memory beyond it is worth more than the time to get it. */
+/** Largest buffer that is retained for reuse. An estimated trade-off between memory and allocation time. */
 const KEPT_BYTES = 262_144
 
-/** What any field but a text or bytes takes at most, tag included. */
+/** Maximum size of a scalar field, including its tag. */
 const FIELD_BYTES = 16
 
-/** Texts up to here are written by a loop, which takes less than a call does. Measured. */
+/** Up to this length, a loop was measured to be faster than a native call. */
 const SHORT_TEXT = 90
 
 /**
- * Protobuf from its end to its beginning: the length that stands before a field is known when it is reached, so one walk is
- * enough, and nothing is measured or moved. Each method writes before what was written so far.
+ * Protobuf writer that works back to front: every method prepends. A field's length is known by the time its prefix is
+ * written, so encoding takes one pass, without measuring or moving bytes.
  */
 export class BackwardWriter {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
-  /** In the slab: what lies behind is somebody's. */
+  /** End of the slab's free space. Later bytes belong to earlier results. */
   #free = SLAB_BYTES
   #large: Buffer<ArrayBuffer> | undefined
-  /** One of the two. */
+  /** The active buffer: `#slab` or `#large`. */
   #bytes = this.#slab
   #view = viewOf(this.#bytes)
   #end = SLAB_BYTES
-  /** What is written lies between here and the end. */
+  /** The output occupies the range from this offset to `#end`. */
   #at = SLAB_BYTES
 
   /** Bytes written so far. */
@@ -31,7 +31,7 @@ export class BackwardWriter {
     return this.#end - this.#at
   }
 
-  /** All that was written, as bytes that nobody else writes to; the writer begins anew. */
+  /** Returns the output as bytes that the caller owns. */
   take(): Uint8Array {
     const { buffer } = this.#bytes
     if (this.#bytes !== this.#slab) return new Uint8Array(new Uint8Array(buffer, this.#at, this.length))
@@ -40,11 +40,11 @@ export class BackwardWriter {
     return taken
   }
 
-  /** Forgets what was not taken, and is ready for the next message. */
+  /** Discards any remaining output and prepares for the next message. */
   clear(): void {
     if (this.#bytes !== this.#slab) {
       if (this.#bytes.length > KEPT_BYTES) this.#large = undefined
-      // The next one has room, if that was what it lacked.
+      // The message may have overflowed only because the slab was nearly full.
       if (this.#free < SLAB_BYTES / 2) {
         this.#slab = Buffer.allocUnsafeSlow(SLAB_BYTES)
         this.#free = SLAB_BYTES
@@ -54,17 +54,17 @@ export class BackwardWriter {
     this.#at = this.#end
   }
 
-  /** To when there were `before` bytes. */
+  /** Rolls the output back to a length of `before`. */
   back(before: number): void {
     this.#at = this.#end - before
   }
 
-  /** Of a field without a length: a boolean, a number. */
+  /** Writes the tag of a field without a length, such as a number. */
   tag(tag: number): void {
     this.#bytes[--this.#at] = tag
   }
 
-  /** A field of all that was written since there were `before` bytes. */
+  /** Wraps everything written since the length was `before` in a length-delimited field. */
   close(before: number, tag: number): void {
     const length = this.#end - this.#at - before
     this.#need(FIELD_BYTES)
@@ -78,13 +78,13 @@ export class BackwardWriter {
     this.#bytes[--this.#at] = tag
   }
 
-  /** A signed number of 32 bits, zigzag coded. */
+  /** Writes a zigzag-encoded 32-bit integer. */
   integer(value: number): void {
     this.#need(FIELD_BYTES)
     this.varint(((value << 1) ^ (value >> 31)) >>> 0)
   }
 
-  /** A signed number in two's complement: 10 bytes below 0. Whole, and safe. */
+  /** Writes a safe integer in two's complement. Negative values take 10 bytes. */
   int64(value: number, tag: number): void {
     this.#need(FIELD_BYTES)
     const low = value >>> 0
@@ -109,7 +109,7 @@ export class BackwardWriter {
     this.#view.setFloat64(this.#at, value, true)
   }
 
-  /** Returns false, with nothing written, for text that UTF-8 cannot hold. */
+  /** Returns false and writes nothing if the string has a lone surrogate. */
   text(text: string, tag: number): boolean {
     const { length } = text
     this.#need(length + FIELD_BYTES)
@@ -127,7 +127,7 @@ export class BackwardWriter {
     return true
   }
 
-  /** Writes nothing where the text is not ASCII. */
+  /** Returns false without advancing if the string is not ASCII. */
   #ascii(text: string, length: number): boolean {
     const bytes = this.#bytes
     const from = this.#at - length
@@ -148,14 +148,14 @@ export class BackwardWriter {
     this.#bytes[--this.#at] = tag
   }
 
-  /** Fields as they were read. */
+  /** Writes fields that are already encoded. */
   raw(bytes: Uint8Array): void {
     this.#need(bytes.length + FIELD_BYTES)
     this.#at -= bytes.length
     this.#bytes.set(bytes, this.#at)
   }
 
-  /** Up to 2³² - 1. There must be room. */
+  /** Writes a value up to 2³² - 1. The caller must have reserved the space. */
   varint(value: number): void {
     const bytes = this.#bytes
     if (value < 0x80) {

@@ -18,10 +18,10 @@ import { FieldReader } from './field-reader.ts'
 import { decodeValue } from './value-reader.ts'
 
 /**
- * The message that a CloudEvent is, from here or from anywhere; what this version does not know is kept, see `FOREIGN`. It shares
- * memory with `bytes`. Throws `ERR_MALFORMED` and `ERR_INVALID_MESSAGE`.
+ * Decodes a Protobuf CloudEvent from any system. Unknown fields are preserved; see `FOREIGN`. The result shares memory
+ * with `bytes`. Throws `ERR_MALFORMED` or `ERR_INVALID_MESSAGE`.
  *
- * @param now wall-clock ms, for an event without a time
+ * @param now wall-clock time in ms, used if the event has no time
  */
 export function readEvent(bytes: Uint8Array, now: number): Message {
   const given = new Map<string, unknown>()
@@ -85,14 +85,14 @@ function readAttribute(fields: FieldReader, given: Map<string, unknown>, foreign
       entry.skip()
     }
   }
-  // of a type that is not known here
+  // Preserve an attribute of an unknown type.
   if (value === undefined) foreign.fields.push(fields.field)
   else given.set(name, value)
   const typed = kind > Attribute.string && name !== 'time' && name !== 'dataschema'
   if (typed && value !== undefined) foreign.typed.set(name, { value, field: fields.field })
 }
 
-/** The value as an extension has it. */
+/** Reads an attribute as an `ExtensionValue`. Returns undefined for an unknown type. */
 function readAttributeValue(choice: FieldReader, kind: number): ExtensionValue | undefined {
   if (TEXTS.includes(kind)) return choice.text()
   if (kind === Attribute.boolean) return choice.boolean()

@@ -7,7 +7,7 @@ import type { BackwardWriter } from './backward-writer.ts'
 import { Attribute, Field, FOREIGN, type Foreign, isJson, Pair, Timestamp, VALUE_TYPE, WRITTEN_TIME } from './event.ts'
 import { writeValue } from './value-writer.ts'
 
-/** The fields of a CloudEvent, from its end to its beginning. */
+/** Encodes a message as a Protobuf CloudEvent, last field first. */
 export function writeEvent(out: BackwardWriter, message: Message): void {
   const context = toContext(message)
   const foreign = (message as { [FOREIGN]?: Foreign })[FOREIGN]
@@ -44,7 +44,7 @@ function writeAttribute(out: BackwardWriter, name: string, value: ExtensionValue
   out.close(before, Field.attribute)
 }
 
-/** The instant, as CloudEvents demands. */
+/** Writes the time as a google.protobuf.Timestamp, as CloudEvents requires. */
 function writeTimestamp(out: BackwardWriter, time: string): void {
   const before = out.length
   const ms = Date.parse(time)
@@ -56,7 +56,7 @@ function writeTimestamp(out: BackwardWriter, time: string): void {
   out.close(before, Attribute.timestamp)
 }
 
-/** In the form that every implementation reads, where there is one: bytes, text, and JSON where the message calls its data that. */
+/** Prefers the forms that every CloudEvents implementation reads: bytes, text, or JSON if the content type says so. */
 function writeData(out: BackwardWriter, data: unknown, datacontenttype: unknown): void {
   if (data === undefined) return
   const text = textOf(data, datacontenttype)
@@ -90,7 +90,7 @@ interface Any {
   value: Uint8Array
 }
 
-/** A message of somebody's own schema: `{ '@type': 'type.googleapis.com/com.example.Order', value: bytes }`. */
+/** Recognises data in a custom schema: `{ '@type': 'type.googleapis.com/com.example.Order', value: bytes }`. */
 function asAny(data: unknown): Any | undefined {
   if (typeof data !== 'object' || data === null || !('@type' in data) || Object.keys(data).length !== 2)
     return undefined

@@ -1,7 +1,7 @@
 import { isoTime } from '../iso-time.ts'
 import type { ExtensionValue } from '../message.ts'
 
-/** The byte that stands before each field of cloudevents.proto, and what both ends of it have in common. */
+/** Field tags of cloudevents.proto, and helpers shared by its reader and writer. */
 
 const LENGTH = 2
 
@@ -16,7 +16,7 @@ export const Field = {
   proto: (8 << 3) | LENGTH
 } as const
 
-/** Of an attribute's value. */
+/** Field tags of an attribute value. */
 export const Attribute = {
   boolean: 1 << 3,
   integer: 2 << 3,
@@ -27,37 +27,34 @@ export const Attribute = {
   timestamp: (7 << 3) | LENGTH
 } as const
 
-/** Of an entry of a map, and of google.protobuf.Any: key and value, type and value. */
+/** Field tags of a map entry. google.protobuf.Any uses the same ones for its type and value. */
 export const Pair = { key: (1 << 3) | LENGTH, value: (2 << 3) | LENGTH } as const
 
-/** Of google.protobuf.Timestamp. */
+/** Field tags of google.protobuf.Timestamp. */
 export const Timestamp = { seconds: 1 << 3, nanos: 2 << 3 } as const
 
-/** The type of data that is a `Value` of value.proto. */
+/** The type URL of `Value` in value.proto. */
 export const VALUE_TYPE = 'type.googleapis.com/phoenix.envelope.v1.Value'
 
-/** An attribute's own text, where the instant says less: `2026-01-02T03:04:05+02:00`. */
+/** Extension that keeps the original time string if a Timestamp cannot, as for `2026-01-02T03:04:05+02:00`. */
 export const WRITTEN_TIME = 'phoenixtime'
 
-/** Whether text is the JSON of the data, and not the data. */
+/** Whether the content type is JSON, in which case text data must be parsed. */
 export function isJson(datacontenttype: unknown): boolean {
   return typeof datacontenttype === 'string' && /^[^;]+[/+]json[ \t]*(?:;|$)/i.test(datacontenttype)
 }
 
-/**
- * What a message brought that this version has no name for: it keeps it under this key, also when it is spread into another one,
- * and is written with it again.
- */
+/** Key under which a message keeps unknown Protobuf fields. They survive an object spread and are encoded again. */
 export const FOREIGN = Symbol('fields of another version')
 
 export interface Foreign {
-  /** Whole fields, as they came. */
+  /** Unknown fields in their original encoding. */
   readonly fields: Uint8Array[]
-  /** Extensions of a type that `ExtensionValue` has not: what they were read as, and how they came. */
+  /** Extensions of types that `ExtensionValue` lacks, with the decoded value and the original encoding. */
   readonly typed: Map<string, { value: ExtensionValue; field: Uint8Array }>
 }
 
-/** RFC 3339 in UTC, with 3, 6 or 9 digits of a second; '' beyond the dates that there are. */
+/** Formats as RFC 3339 in UTC with 3, 6 or 9 fractional digits. Returns '' outside the range of a `Date`. */
 export function formatTimestamp(seconds: number, nanos: number): string {
   const ms = seconds * 1_000 + Math.floor(nanos / 1_000_000)
   if (!(Math.abs(ms) <= 8.64e15)) return ''

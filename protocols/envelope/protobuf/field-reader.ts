@@ -1,13 +1,16 @@
 import { malformed, readText } from './text.ts'
 
-/** The fields of one message as any writer may have put them: known or not, in any order. Each read takes the value of the field that `next` found. */
+/**
+ * Iterates over the fields of a Protobuf message, known or unknown, in any order. Call `next`, then read or skip the
+ * value.
+ */
 export class FieldReader {
   /** Number and wire type of the field. */
   tag = 0
   readonly #bytes: Uint8Array
   readonly #limit: number
   #at: number
-  /** Where the field begins. */
+  /** Start offset of the current field. */
   #from = 0
 
   constructor(bytes: Uint8Array, at = 0, limit: number = bytes.length) {
@@ -16,7 +19,7 @@ export class FieldReader {
     this.#limit = limit
   }
 
-  /** False at the end. */
+  /** Advances to the next field. Returns false at the end. */
   next(): boolean {
     if (this.#at >= this.#limit) return false
     this.#from = this.#at
@@ -46,7 +49,7 @@ export class FieldReader {
       if (i > 4) high |= bits << (7 * i - 32)
       if (byte < 0x80) return high * 2 ** 32 + (low >>> 0)
     }
-    throw malformed('a number that does not end')
+    throw malformed('an unterminated varint')
   }
 
   text(): string {
@@ -56,7 +59,7 @@ export class FieldReader {
     return text
   }
 
-  /** A view. */
+  /** Returns a view, not a copy. */
   bytes(): Uint8Array {
     const end = this.#end()
     const bytes = this.#bytes.subarray(this.#at, end)
@@ -88,10 +91,10 @@ export class FieldReader {
       default:
         throw malformed(`a field of the wire type ${this.tag & 7}`)
     }
-    if (this.#at > this.#limit) throw malformed('half a field')
+    if (this.#at > this.#limit) throw malformed('a truncated field')
   }
 
-  /** The whole field, once it was read: a view. */
+  /** A view of the whole current field. Valid after its value has been read. */
   get field(): Uint8Array {
     return this.#bytes.subarray(this.#from, this.#at)
   }
@@ -99,7 +102,7 @@ export class FieldReader {
   #end(): number {
     const length = this.int64()
     const end = this.#at + length
-    if (length < 0 || end > this.#limit) throw malformed('more than there is')
+    if (length < 0 || end > this.#limit) throw malformed('a length beyond the end of the input')
     return end
   }
 }

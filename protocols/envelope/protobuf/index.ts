@@ -1,3 +1,5 @@
+/** Protobuf encoding of message data and of whole messages. */
+
 import { copyFrom } from '../copy.ts'
 import type { Message } from '../message.ts'
 import { BackwardWriter } from './backward-writer.ts'
@@ -7,10 +9,10 @@ import { writeValue } from './value-writer.ts'
 
 export { decodeValue } from './value-reader.ts'
 
-/** Undefined while it is in use: a getter may ask for something else to be written. */
+/** The shared writer. Undefined while in use, because a getter may call the encoder re-entrantly. */
 let idle: BackwardWriter | undefined = new BackwardWriter()
 
-/** One value as a `Value` of value.proto, in bytes that nobody else writes to. Throws `ERR_UNREPRESENTABLE`. */
+/** Encodes a `Value` of value.proto into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE`. */
 export function encodeValue(value: unknown): Uint8Array {
   const out = idle ?? new BackwardWriter()
   idle = undefined
@@ -23,7 +25,7 @@ export function encodeValue(value: unknown): Uint8Array {
   }
 }
 
-/** A whole message as a CloudEvent of cloudevents.proto. Throws `ERR_UNREPRESENTABLE` and `ERR_INVALID_MESSAGE`. */
+/** Encodes a message as a CloudEvent of cloudevents.proto. Throws `ERR_UNREPRESENTABLE` or `ERR_INVALID_MESSAGE`. */
 export function encodeEvent(message: Message): Uint8Array {
   const out = idle ?? new BackwardWriter()
   idle = undefined
@@ -36,7 +38,9 @@ export function encodeEvent(message: Message): Uint8Array {
   }
 }
 
-/** The message that such bytes are, all of them; it shares no memory with them. Throws `ERR_MALFORMED` and `ERR_INVALID_MESSAGE`. */
+/**
+ * Decodes exactly one message, which shares no memory with `bytes`. Throws `ERR_MALFORMED` or `ERR_INVALID_MESSAGE`.
+ */
 export function decodeEvent(bytes: Uint8Array): Message {
   return readEvent(copyFrom(bytes, 0), Date.now())
 }

@@ -1,4 +1,4 @@
-/** The byte that stands before each field of value.proto: its number and its wire type. */
+/** Field tags of value.proto. A tag combines the field number and the wire type. */
 
 const VARINT = 0
 const FIXED_64 = 1

@@ -2,10 +2,10 @@ import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../../errors.ts'
 import { recentText } from '../recent-texts.ts'
 
-/** Texts up to here are looked up among those met lately. */
+/** Strings up to this length use the string cache. */
 const SHORT_TEXT = 40
 
-/** The text that lies between `from` and `end`. Throws `ERR_MALFORMED` for what is no UTF-8. */
+/** Decodes `source[from, end)` as a string. Throws `ERR_MALFORMED` for invalid UTF-8. */
 export function readText(source: Uint8Array, from: number, end: number): string {
   const recent = end - from > SHORT_TEXT ? undefined : recentText(source, from, end)
   return recent ?? readLong(source, from, end)
@@ -13,8 +13,9 @@ export function readText(source: Uint8Array, from: number, end: number): string 
 
 function readLong(source: Uint8Array, from: number, end: number): string {
   const text = Buffer.prototype.utf8Slice.call(source, from, end)
-  // what is no UTF-8 is read as this; it may also be what was written
-  if (text.includes('\ufffd') && !isUtf8(source.subarray(from, end))) throw malformed('text that is no UTF-8')
+  // Invalid UTF-8 decodes to U+FFFD, but valid input can contain that character too.
+  if (text.includes('\ufffd') && !isUtf8(source.subarray(from, end)))
+    throw malformed('a string that is not valid UTF-8')
   return text
 }
 

@@ -2,27 +2,27 @@ import { MAX_DEPTH } from '../kinds.ts'
 import * as tags from './tags.ts'
 import { malformed, readText } from './text.ts'
 
-/** Reads the `Value` of value.proto in one walk. */
+/** Single-pass decoder for `Value` in value.proto. */
 
-/** Bound here, where they are constants to the compiler: an imported name is read anew at each use. */
+/** V8 treats local bindings as constants, whereas it reloads an imported binding at each use. */
 const { BIGINT, BOOLEAN, BYTES, DATE, FIRST, INTEGER, INTEGERS, LIST, MAP } = tags
 const { NULL, NUMBER, NUMBERS, OBJECT, SECOND, SET, TEXT, UNDEFINED } = tags
 
 const DATE_END = 8.64e15
 
-/** One double at a time: a view of each message costs more than the copy. Measured. */
+/** Scratch space for a double. Copying was measured to be cheaper than a DataView per message. */
 const double = new Uint8Array(8)
 const doubleView = new DataView(double.buffer)
 
 let source: Uint8Array
 let at: number
 
-/** The names of the objects that are being read, the innermost last: an array for each would cost more than its members. */
+/** Shared stack of the keys of all open objects, innermost last. An array per object would dominate the cost. */
 const names: string[] = []
 const KEPT_NAMES = 1_024
 let named = 0
 
-/** The value that `bytes` are, all of them; a Uint8Array in it is a view of them. Throws `ERR_MALFORMED`. */
+/** Decodes exactly one value. Byte arrays in the result are views of `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeValue(bytes: Uint8Array): unknown {
   source = bytes
   at = named = 0
@@ -30,18 +30,18 @@ export function decodeValue(bytes: Uint8Array): unknown {
   return read(bytes.length, 0)
 }
 
-/** The one field that lies between `at` and `end`. */
+/** Reads the single field between `at` and `end`. */
 function read(end: number, level: number): unknown {
-  // whoever reads past the end finds out below: what is read there is not believed
+  // A read past `end` is caught by the check after the switch.
   const tag = source[at++]
   let value: unknown
   switch (tag) {
     case NULL:
-      if (!readBoolean()) throw malformed('a null that is none')
+      if (!readBoolean()) throw malformed('an invalid null')
       value = null
       break
     case UNDEFINED:
-      if (!readBoolean()) throw malformed('an undefined that is none')
+      if (!readBoolean()) throw malformed('an invalid undefined')
       break
     case BOOLEAN:
       value = readBoolean()
@@ -85,7 +85,7 @@ function read(end: number, level: number): unknown {
     default:
       throw malformed(`a value of the unknown kind ${tag}`)
   }
-  if (at !== end) throw malformed('a value that does not end where it should')
+  if (at !== end) throw malformed('a value with an incorrect length')
   return value
 }
 
@@ -110,25 +110,25 @@ function readVarint(): number {
     value |= (byte & 0x7f) << shift
     if (byte < 0x80) return value >>> 0
   }
-  throw malformed('a number that does not end')
+  throw malformed('an unterminated varint')
 }
 
-/** Reads a length, and says where what has it ends. */
+/** Reads a length prefix and returns the end offset of its field. */
 function readEnd(end: number): number {
   const after = readVarint() + at
-  if (after > end) throw malformed('more than there is')
+  if (after > end) throw malformed('a length beyond the end of the input')
   return after
 }
 
 function readDouble(end: number): number {
-  if (at + 8 > end) throw malformed('half a number')
+  if (at + 8 > end) throw malformed('a truncated number')
   for (let i = 0; i < 8; i++) double[i] = source[at++]!
   return doubleView.getFloat64(0, true)
 }
 
 function readDate(end: number): Date {
   const ms = readDouble(end)
-  if (!Number.isInteger(ms) || Math.abs(ms) > DATE_END) throw malformed('a date that is none')
+  if (!Number.isInteger(ms) || Math.abs(ms) > DATE_END) throw malformed('an invalid date')
   return new Date(ms)
 }
 
@@ -147,7 +147,7 @@ function readBytes(end: number): Uint8Array {
 function readNumbers(end: number, readNumber: (end: number) => number): number[] {
   const items: number[] = []
   while (at < end) {
-    if (source[at++] !== FIRST) throw malformed('a list of numbers with something else in it')
+    if (source[at++] !== FIRST) throw malformed('an unexpected field in a list of numbers')
     for (const last = readEnd(end); at < last; ) items.push(readNumber(last))
   }
   return items
@@ -157,7 +157,7 @@ function readItems(end: number, level: number): unknown[] {
   deepen(level)
   const items: unknown[] = []
   while (at < end) {
-    if (source[at++] !== FIRST) throw malformed('a list with something else in it')
+    if (source[at++] !== FIRST) throw malformed('an unexpected field in a list')
     items.push(read(readEnd(end), level + 1))
   }
   return items
@@ -178,7 +178,7 @@ function readMembers(end: number, level: number): Record<string, unknown> {
       if (name === '__proto__') Object.defineProperty(members, name, { value, ...OWN })
       else members[name] = value
     } else {
-      throw malformed('an object with something else in it')
+      throw malformed('an unexpected field in an object')
     }
   }
   if (next < named) throw malformed('a name without a value')
@@ -198,7 +198,7 @@ function readEntries(end: number, level: number): Map<unknown, unknown> {
     const part = read(readEnd(end), level + 1)
     if (tag === FIRST) keys.push(part)
     else if (tag === SECOND && count < keys.length) map.set(keys[count++], part)
-    else throw malformed('a map with something else in it')
+    else throw malformed('an unexpected field in a map')
   }
   if (count < keys.length) throw malformed('a key without a value')
   return map
@@ -209,6 +209,6 @@ function deepen(level: number): void {
 }
 
 function fromTwosComplement(bytes: Uint8Array): bigint {
-  if (bytes.length === 0) throw malformed('a bigint of no bytes')
+  if (bytes.length === 0) throw malformed('an empty bigint')
   return BigInt.asIntN(8 * bytes.length, BigInt(`0x${Buffer.prototype.hexSlice.call(bytes)}`))
 }

@@ -4,15 +4,15 @@ import type { BackwardWriter } from './backward-writer.ts'
 import * as tags from './tags.ts'
 
 /**
- * The `Value` of value.proto, in one walk that also finds what has no form. The bytes are those that Protobuf libraries write;
- * the fastest took three to seven times as long (measured on 400 records of 9 members).
+ * Encoder for `Value` in value.proto, which validates and writes in one pass. Its output matches that of Protobuf
+ * libraries. The fastest of them took three to seven times as long on 400 records of 9 fields.
  */
 
-/** Bound here, where they are constants to the compiler: an imported name is read anew at each use. */
+/** V8 treats local bindings as constants, whereas it reloads an imported binding at each use. */
 const { BIGINT, BOOLEAN, BYTES, DATE, FIRST, INTEGER, INTEGERS, LIST, MAP } = tags
 const { NULL, NUMBER, NUMBERS, OBJECT, SECOND, SET, TEXT, UNDEFINED } = tags
 
-/** Thrown for what has no form, and caught in `writeValue`, which finds out where it is. */
+/** Thrown for an unsupported value. `writeValue` catches it and finds the path. */
 const REFUSED = new Error('refused')
 
 /** Throws `ERR_UNREPRESENTABLE`, whose path starts with `root`. */
@@ -108,7 +108,7 @@ function writeEntries(out: BackwardWriter, entries: readonly [unknown, unknown][
 function writeItems(out: BackwardWriter, items: readonly unknown[], level: number): void {
   for (let i = items.length - 1; i >= 0; i--) {
     const item = items[i]
-    // a hole, perhaps
+    // Sparse arrays are not supported.
     if (item === undefined && !(i in items)) throw REFUSED
     writePart(out, item, FIRST, level)
   }
@@ -120,7 +120,7 @@ function writePart(out: BackwardWriter, part: unknown, tag: number, level: numbe
   out.close(before, tag)
 }
 
-/** Returns the kind: numbers stand side by side where there is nothing else. */
+/** Writes a list, packed if it holds only numbers. Returns the tag to use. */
 function writeList(out: BackwardWriter, items: readonly unknown[], level: number): number {
   const kind = kindOf(items)
   if (kind === LIST) {
@@ -144,11 +144,11 @@ function kindOf(items: readonly unknown[]): number {
   return kind
 }
 
-/** As few bytes as it takes, the most significant first. */
+/** Returns the shortest big-endian two's complement encoding. */
 function twosComplement(value: bigint): Uint8Array {
   const digits = (value < 0n ? ~value : value).toString(16)
   const bits = 4 * digits.length + 28 - Math.clz32(Number.parseInt(digits[0]!, 16))
-  // one bit more, for the sign
+  // Reserve one more bit for the sign.
   const bytes = Buffer.from(digits.padStart(2 * ((bits >> 3) + 1), '0'), 'hex')
   if (value < 0n) for (let i = 0; i < bytes.length; i++) bytes[i] = ~bytes[i]!
   return bytes
