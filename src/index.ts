@@ -111,4 +111,5 @@ export type {
   Subscription
 } from './runtime/pubsub/types.ts'
 export type { Acquired, AcquireOptions, RateLimit, RateLimitOptions, RateLimits } from './runtime/rates/types.ts'
+export type { BackupResult, DataOptions, DataProgress } from './runtime/storage/types.ts'
 export type { Logger, LogLevel } from './runtime/telemetry/log.ts'

@@ -9,6 +9,7 @@ import { certificates } from './commands/certificates.ts'
 import { completion } from './commands/completion.ts'
 import { consensus } from './commands/consensus.ts'
 import { counters } from './commands/counters.ts'
+import { data } from './commands/data.ts'
 import { deadLetters } from './commands/dead-letters.ts'
 import { doctor } from './commands/doctor.ts'
 import { explain } from './commands/explain.ts'
@@ -42,6 +43,7 @@ const COMMANDS: readonly Register[] = [
   counters,
   top,
   doctor,
+  data,
   keys,
   certificates,
   completion

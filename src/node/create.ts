@@ -15,10 +15,11 @@ import { withDefaultLogger } from './event-log.ts'
 import { gatewaysOf } from './gateway/gateways.ts'
 import type { Node } from './node.ts'
 import { openTracer } from './tracing/open.ts'
+import type { World } from './world.ts'
 
 /**
  * Starts a node: one agent host of the mesh. Rejects with `ERR_CONFIG` naming the key (`dataDir`
- * where another process runs on the folder), `ERR_IDENTITY`, `ERR_STORAGE`, `ERR_LISTEN`.
+ * where another process runs on the folder), `ERR_IDENTITY`, `ERR_STORAGE`, `ERR_CORRUPT`, `ERR_LISTEN`.
  *
  * @example
  * await using node = await createNode({ name: 'edge-7', bootstrap: ['/ip4/192.0.2.5/tcp/4001/p2p/12D3KooW…'] })
@@ -57,5 +58,7 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
   if (dataDir === undefined) return assemble(config, world, network.libp2p)
   const folder = through(new FileDisk(dataDir))
   const disks = { disk: folder.folder('store'), marks: folder.folder('groups') }
-  return assemble(config, { ...world, ...disks, claim: () => claimFolder(dataDir) }, network.libp2p)
+  const backup: World['backup'] = async (path, options) =>
+    (await import('./data-folder.ts')).backupData(dataDir, path, options)
+  return assemble(config, { ...world, ...disks, backup, claim: () => claimFolder(dataDir) }, network.libp2p)
 }

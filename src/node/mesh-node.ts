@@ -8,6 +8,7 @@ import type { AgentHandlers, WaitOptions } from '../agent/types.ts'
 import type { Counters } from '../core/flow/counters.ts'
 import type { Reachability } from '../runtime/ports.ts'
 import type { RateLimits } from '../runtime/rates/types.ts'
+import type { BackupResult, DataOptions } from '../runtime/storage/types.ts'
 import { type AgentKeys, agentKeys } from './agents/keys.ts'
 import { type RulesInForce, rulesInForce } from './authority/in-force.ts'
 import { bounded } from './calls/waiting.ts'
@@ -242,6 +243,10 @@ export class MeshNode implements Node {
         return letters.drop(id)
       }
     }
+  }
+
+  backup(path: string, options: DataOptions = {}): Promise<BackupResult> {
+    return this.#services.persistence.backup(path, options)
   }
 
   stop(options: StopOptions = {}): Promise<void> {

@@ -6,6 +6,7 @@ import type { AgentHandlers, Receipt, Target, WaitOptions } from '../agent/types
 import type { Counters } from '../core/flow/counters.ts'
 import type { Reachability } from '../runtime/ports.ts'
 import type { RateLimits } from '../runtime/rates/types.ts'
+import type { BackupResult, DataOptions } from '../runtime/storage/types.ts'
 import type { AgentKeys } from './agents/keys.ts'
 import type { RulesInForce } from './authority/in-force.ts'
 import type { NodeConfig } from './config/config.ts'
@@ -216,6 +217,15 @@ export interface Node extends AsyncDisposable {
   consensusGroups(): ConsensusGroup[]
   /** At which host agents are that registered with `placed`, and how they move. */
   readonly placement: Placement
+  /**
+   * Writes a consistent, checksummed archive of the data folder, for `phoenix data restore`. It holds every write that
+   * was acknowledged before the call, and the node's private keys. The node keeps running. Rejects with
+   * `ERR_NO_DATA_DIR`, `ERR_CONFIG`, `ERR_CORRUPT`, `ERR_STORAGE` or `ERR_ABORTED`, and leaves `path` unchanged then.
+   *
+   * @example
+   * const { bytes, sha256 } = await node.backup('/backups/edge-7.tar.gz')
+   */
+  backup(path: string, options?: DataOptions): Promise<BackupResult>
   /**
    * Leaves the mesh. Bounded by `timeout` in any state; never ends the process. Safe to call twice. Rejects with `ERR_CONFIG`.
    *

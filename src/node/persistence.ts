@@ -1,8 +1,10 @@
+import { MeshError } from '../../protocols/errors.ts'
+import { checkWait } from '../agent/options.ts'
 import { HostState } from '../agent/state-home.ts'
 import { createMemoryStore } from '../runtime/storage/memory-store.ts'
 import { SpillFolders } from '../runtime/storage/spill-folders.ts'
 import { openStore } from '../runtime/storage/store.ts'
-import type { Store } from '../runtime/storage/types.ts'
+import type { BackupResult, DataOptions, Store } from '../runtime/storage/types.ts'
 import type { NodeEventBody } from './events.ts'
 import type { World } from './world.ts'
 
@@ -45,6 +47,20 @@ export class Persistence {
     if (disk === undefined) return
     this.#store = await openStore(disk, { report: this.#emit })
     this.#spills = new SpillFolders(disk.folder('spill'), this.#spillBytes, this.#emit, clock)
+  }
+
+  async backup(path: string, { signal, onProgress, ...others }: DataOptions): Promise<BackupResult> {
+    checkWait({ signal })
+    const [key] = onProgress === undefined || typeof onProgress === 'function' ? Object.keys(others) : ['onProgress']
+    if (key !== undefined) {
+      const message = `Invalid option "${key}". \`backup()\` takes \`signal\` and the function \`onProgress\`.`
+      throw new MeshError('ERR_CONFIG', message, { details: { key } })
+    }
+    const { backup } = this.#world
+    if (backup === undefined) throw new MeshError('ERR_NO_DATA_DIR', '`backup()` needs a node with a `dataDir`.')
+    // Flush the deferred removals of delivered messages. A closed store or a full disk can be backed up without that.
+    await this.#store.sync().catch(() => {})
+    return backup(path, { signal, onProgress })
   }
 
   async close(): Promise<void> {

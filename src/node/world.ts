@@ -1,5 +1,6 @@
 import type { HostKey } from '../runtime/keys/host-key.ts'
 import type { Clock, Datagrams, Dice, Disk, Network } from '../runtime/ports.ts'
+import type { BackupResult, DataOptions } from '../runtime/storage/types.ts'
 import type { FollowedFile } from '../runtime/system/followed-file.ts'
 import type { Tracer } from '../runtime/tracing/types.ts'
 import type { LogConfig } from './event-log.ts'
@@ -21,6 +22,8 @@ export interface World {
   marks?: Disk | undefined
   /** Makes the disk this process's alone, from the start to the stop of the node. `ERR_CONFIG` where another has it. */
   claim?: (() => Promise<AsyncDisposable>) | undefined
+  /** Archives the data folder. A simulated disk has no backups. */
+  backup?: ((path: string, options: DataOptions) => Promise<BackupResult>) | undefined
   /** ms that the process has worked, all told; left out where that means nothing. */
   busy?: (() => number) | undefined
   /** The rules, where they stand in a file. */

@@ -1,5 +1,11 @@
 import { decodeAttemptState, encodeAttemptState } from '../../../src/runtime/delivery/attempt-record.ts'
+import { ArchiveReader, packArchive } from '../../../src/runtime/storage/archive.ts'
+import { encodeBatch, salvageKeys } from '../../../src/runtime/storage/batch.ts'
+import { classifyTail } from '../../../src/runtime/storage/torn-write.ts'
 import { type Target, target } from './target.ts'
+
+const archive: Uint8Array[] = []
+for await (const chunk of packArchive({ open: () => Promise.reject(new Error('no files')) }, [])) archive.push(chunk)
 
 /** Parsers of stored data. */
 export const storage: readonly Target[] = [
@@ -9,5 +15,20 @@ export const storage: readonly Target[] = [
     write: encodeAttemptState,
     values: [{ attempts: 3, spared: 1, crashes: 2, number: 1_025, sequence: 7, peer: 'peer', coordinated: 'group' }],
     codes: ['ERR_CORRUPT', 'ERR_MALFORMED']
+  }),
+  target({
+    name: 'backup archive',
+    read(bytes) {
+      const reader = new ArchiveReader(['store'])
+      reader.push(Buffer.from(bytes))
+      reader.end()
+    },
+    inputs: [Buffer.concat(archive)],
+    codes: ['ERR_CORRUPT']
+  }),
+  target({
+    name: 'damaged record',
+    read: (bytes) => [classifyTail(Buffer.from(bytes), 500), salvageKeys(Buffer.from(bytes))],
+    inputs: [Buffer.from(encodeBatch([{ key: 'state/bank/alice', value: new Uint8Array(8) }], []))]
   })
 ]

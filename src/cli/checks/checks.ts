@@ -1,4 +1,4 @@
-import { dataFolder, identity } from './folder.ts'
+import { dataFolder, identity, storedData } from './folder.ts'
 import { clock, nodeVersion, openFiles } from './machine.ts'
 import { bootstrap, ports, reachability } from './network.ts'
 import { secrets } from './secrets.ts'
@@ -11,6 +11,7 @@ export const checks: readonly Check[] = [
   openFiles,
   dataFolder,
   identity,
+  storedData,
   secrets,
   ports,
   reachability,

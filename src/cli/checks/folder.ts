@@ -1,5 +1,7 @@
 import { access, constants, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import type { MeshError } from '../../../protocols/errors.ts'
+import { verifyData } from '../../node/data-folder.ts'
 import { controlPath } from '../../runtime/control/path.ts'
 import { IDENTITY_FILE, readIdentity } from '../../runtime/libp2p/identity.ts'
 import { looseMode } from '../../runtime/system/private-file.ts'
@@ -49,5 +51,20 @@ export const identity: Check = async ({ dataDir, security }) => {
     return [
       failure('identity', reasonOf(error), `restore ${file} from a backup, or move it away to start as a new node`)
     ]
+  }
+}
+
+export const storedData: Check = async ({ dataDir }, signal) => {
+  if (dataDir === undefined) return []
+  try {
+    const { files, damage } = await verifyData(dataDir, { signal })
+    // The identity has a check of its own.
+    const damaged = new Set(damage.filter(({ file }) => file !== IDENTITY_FILE).map(({ file }) => join(dataDir, file)))
+    if (damaged.size === 0) return [ok('stored data', `${files} files verified`)]
+    const remedy = `stop the node and run \`phoenix data repair --data ${dataDir}\`, or restore a backup`
+    return [failure('stored data', `ERR_CORRUPT: ${[...damaged].join(', ')}`, remedy)]
+  } catch (error) {
+    if ((error as MeshError).code === 'ERR_NO_DATA_DIR') return []
+    return [failure('stored data', reasonOf(error), `check that this user can read ${dataDir}`)]
   }
 }

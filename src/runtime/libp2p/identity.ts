@@ -68,7 +68,15 @@ export async function readIdentity(
 ): Promise<(Identity & { encrypted: boolean }) | undefined> {
   const file = join(dataDir, IDENTITY_FILE)
   const bytes = await readPrivately(file)
-  if (bytes === undefined) return undefined
+  return bytes && parseIdentity(file, bytes, passphrase)
+}
+
+/** Decodes and checks the content of an identity file. Rejects with `ERR_IDENTITY`. */
+export async function parseIdentity(
+  file: string,
+  bytes: Buffer,
+  passphrase?: string
+): Promise<Identity & { encrypted: boolean }> {
   if (bytes.length === 0) throw unusable(file, `is empty; ${REMEDY}`)
   if (bytes.length > MAX_FILE_BYTES) throw unusable(file, `is no key (${bytes.length} bytes); ${REMEDY}`)
   const text = bytes.toString('latin1')

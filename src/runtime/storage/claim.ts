@@ -1,7 +1,12 @@
+import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join, relative, resolve } from 'node:path'
+import { MeshError } from '../../../protocols/errors.ts'
 import { claim } from '../control/claim.ts'
 import { checkSocketPath } from '../control/path.ts'
+
+/** A folder that exists inside the data folder until a restore is complete. */
+export const RESTORE_STAGING = 'restore.partial'
 
 /**
  * Makes a data folder this process's alone until it is released: two processes that append to one log would destroy it.
@@ -12,6 +17,10 @@ import { checkSocketPath } from '../control/path.ts'
  * await using claimed = await claimFolder('./data')
  */
 export async function claimFolder(dataDir: string): Promise<AsyncDisposable> {
+  if (existsSync(join(dataDir, RESTORE_STAGING))) {
+    const message = `The restore into ${dataDir} is not complete. If it was interrupted, empty the folder and run it again.`
+    throw new MeshError('ERR_CONFIG', message, { details: { key: 'dataDir' } })
+  }
   const absolute = join(resolve(dataDir), 'claim.sock')
   const fromHere = relative('', absolute)
   // The path of a socket has about 100 bytes: the shorter way of saying it.

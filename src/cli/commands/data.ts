@@ -1,0 +1,92 @@
+import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts'
+import { escapeControls } from '../../runtime/telemetry/log.ts'
+import type { Cli, Register } from '../cli.ts'
+import { withData } from '../options.ts'
+import { Output } from '../output.ts'
+import { dataOf } from '../session.ts'
+
+interface Flags {
+  data?: string
+  json?: boolean
+}
+
+const PROGRESS_INTERVAL_MS = 1_000
+
+export const data: Register = (program, cli) => {
+  const group = program.command('data').description('Back up, restore, verify and repair a data folder')
+  const load = () => import('../../node/data-folder.ts')
+
+  withData(group.command('backup').description('Write a backup of a running or stopped node'))
+    .argument('<file>', 'the archive to create or replace')
+    .addHelpText('after', '\nExample:\n  $ phoenix data backup node.tar.gz --data ./data')
+    .action(async (file: string, flags: Flags) => {
+      const { backupData } = await load()
+      const output = new Output(cli, flags)
+      const result = await backupData(dataOf(cli, flags), file, optionsOf(cli, output))
+      const { files, path, bytes, sha256 } = result
+      output.value(result, `Backed up ${files} files to ${path} (${sizeOf(bytes)}).\nSHA-256 ${sha256}`)
+    })
+
+  withData(group.command('restore').description('Unpack a backup into an empty data folder'))
+    .argument('<file>', 'an archive written by `phoenix data backup`')
+    .addHelpText('after', '\nExample:\n  $ phoenix data restore node.tar.gz --data ./data')
+    .action(async (file: string, flags: Flags) => {
+      const { restoreData } = await load()
+      const output = new Output(cli, flags)
+      const dataDir = dataOf(cli, flags)
+      const files = await restoreData(dataDir, file, optionsOf(cli, output))
+      output.value({ dataDir, files }, `Restored ${files} files to ${dataDir}.`)
+      output.note('The folder has the identity of the original node. Stop that node before you start this one.')
+    })
+
+  withData(group.command('verify').description('Check a running or stopped node for damaged files'))
+    .addHelpText('after', '\nChanges nothing. The exit code is 1 if a file is damaged.')
+    .action(async (flags: Flags) => {
+      const { verifyData, damageError } = await load()
+      const output = new Output(cli, flags)
+      const dataDir = dataOf(cli, flags)
+      const result = await verifyData(dataDir, optionsOf(cli, output))
+      const { ok, files, bytes, damage, unchecked } = result
+      output.value(result, ok ? `No damage in ${files} files (${sizeOf(bytes)}).` : damage.map(describe).join('\n'))
+      for (const file of unchecked) output.note(`${file} is encrypted. Set PHOENIX_PASSPHRASE to check it too.`)
+      if (!ok) throw damageError(dataDir, damage[0]!)
+    })
+
+  withData(group.command('repair').description("Give up a stopped node's damaged records so that it starts again"))
+    .addHelpText('after', '\nKeeps the damaged files. `phoenix data verify` shows beforehand what may be lost.')
+    .action(async (flags: Flags) => {
+      const { repairData } = await load()
+      const output = new Output(cli, flags)
+      const damage = await repairData(dataOf(cli, flags), optionsOf(cli, output))
+      const repaired = damage.length > 0
+      const summary = repaired ? 'Repaired. The node can start again.' : 'No damage found. Nothing was changed.'
+      output.value({ repaired, damage }, [...damage.map(describe), summary].join('\n'))
+    })
+}
+
+function optionsOf({ env, signal }: Cli, output: Output): MaintenanceOptions {
+  let shown = performance.now()
+  return {
+    signal,
+    passphrase: env.PHOENIX_PASSPHRASE || undefined,
+    onProgress({ phase, done, total }) {
+      if (performance.now() - shown < PROGRESS_INTERVAL_MS) return
+      shown = performance.now()
+      output.note(`${phase}: ${sizeOf(done)} of ${sizeOf(total)}`)
+    }
+  }
+}
+
+function describe({ file, offset, bytes, keys, loss, original }: DamageReport): string {
+  const lines = [
+    bytes === 0 ? `${file}: unreadable from byte ${offset}` : `${file}: ${bytes} damaged bytes from byte ${offset}`,
+    ...keys.map((key) => `  key       ${key}`),
+    ...loss.map((text) => `  loss      ${text}`)
+  ]
+  if (original !== undefined) lines.push(`  original  ${original}`)
+  return lines.map(escapeControls).join('\n')
+}
+
+function sizeOf(bytes: number): string {
+  return bytes < 2 ** 20 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`
+}

@@ -1,0 +1,179 @@
+import { join, relative, resolve, sep } from 'node:path'
+import { MeshError } from '../../protocols/errors.ts'
+import { markRestored } from '../runtime/consensus/restore-marker.ts'
+import { isEncryptedKey } from '../runtime/keys/encrypted-key.ts'
+import { IDENTITY_FILE, parseIdentity } from '../runtime/libp2p/identity.ts'
+import { restoreBackup, writeBackup } from '../runtime/storage/backup.ts'
+import { claimFolder } from '../runtime/storage/claim.ts'
+import { corruptError, storageError } from '../runtime/storage/failure.ts'
+import { FileDisk } from '../runtime/storage/file-disk.ts'
+import { FolderSnapshot } from '../runtime/storage/folder-snapshot.ts'
+import { type Damage, originalOf, repairDisk, verifyDisk } from '../runtime/storage/integrity.ts'
+import type { BackupResult, DataOptions, DataProgress } from '../runtime/storage/types.ts'
+
+/** Maintenance of a whole data folder: verify, repair, backup and restore. */
+
+const FOLDERS = ['groups', 'store']
+/** What a node keeps in its data folder, apart from sockets. */
+const ENTRIES = [IDENTITY_FILE, ...FOLDERS]
+
+/** What losing a record or a file means, by the beginning of its key or path. The first match applies. */
+const CONSEQUENCES: readonly (readonly [prefix: string, loss: string])[] = [
+  ['outbox/', 'durable messages may be lost or sent again'],
+  ['scheduled/', 'delayed messages may be lost or sent again'],
+  ['try/', 'durable messages may be handled twice'],
+  ['letters/', 'dead letters may be lost or reappear'],
+  ['state/', 'agent state may go back to an older value'],
+  ['inbox/', 'exactly-once messages may be handled again'],
+  ['raft/', 'consensus entries are lost unless other members have them'],
+  [IDENTITY_FILE, "the node's identity and its agents' keys are lost unless a backup has this file"],
+  ['groups/', 'no data is lost, but consensus members must catch up before they vote'],
+  ['store/publications/', 'subscribers that are behind may miss publications'],
+  ['store/spill/', 'spilled messages may be lost or delivered again'],
+  ['store/', 'every change to the store in this range is lost']
+]
+
+export interface DamageReport extends Damage {
+  /** What may be lost. */
+  readonly loss: readonly string[]
+  /** Where a repair kept the damaged file. */
+  readonly original?: string
+}
+
+export interface VerifyResult {
+  readonly ok: boolean
+  readonly files: number
+  readonly bytes: number
+  readonly damage: readonly DamageReport[]
+  /** Encrypted files that could not be checked without the passphrase. */
+  readonly unchecked: readonly string[]
+}
+
+export interface MaintenanceOptions extends DataOptions {
+  readonly passphrase?: string | undefined
+}
+
+/** Checks every checksum and changes nothing. The node may be running. */
+export function verifyData(dataDir: string, options: MaintenanceOptions = {}): Promise<VerifyResult> {
+  return explained(`Cannot verify ${dataDir}`, async () => {
+    using snapshot = await snapshotOf(dataDir)
+    return await verify(snapshot, options)
+  })
+}
+
+/** Gives up damaged records. Rejects with `ERR_CONFIG` while a node runs on the folder. */
+export function repairData(dataDir: string, options: MaintenanceOptions = {}): Promise<DamageReport[]> {
+  return explained(`Cannot repair ${dataDir}`, async () => {
+    const { damage } = await verifyData(dataDir, options)
+    await using _lock = await claimFolder(dataDir)
+    if (damage.length === 0) return []
+    if (damage[0]!.file === IDENTITY_FILE) throw damageError(dataDir, damage[0]!)
+    const disk = new FileDisk(dataDir)
+    const repaired: DamageReport[] = []
+    for (const name of FOLDERS) {
+      for (const found of await repairDisk(disk.folder(name))) {
+        const file = `${name}/${found.file}`
+        repaired.push({ ...describe({ ...found, file }), original: originalOf(file) })
+      }
+      // Voters must know of the loss before the store opens again, even if the repair is interrupted.
+      if (name === 'groups') await markRestored(disk.folder(name))
+    }
+    return repaired
+  })
+}
+
+/** Verifies the folder and archives it. The node may be running. */
+export function backupData(dataDir: string, path: string, options: MaintenanceOptions = {}): Promise<BackupResult> {
+  return explained(`Cannot write the backup ${path}`, async () => {
+    if (typeof path !== 'string' || path === '' || ENTRIES.includes(relative(dataDir, path).split(sep)[0]!)) {
+      const message = `The backup path must name a file outside the node's own files, but is ${JSON.stringify(path)}.`
+      throw new MeshError('ERR_CONFIG', message, { details: { key: 'path' } })
+    }
+    const file = resolve(path)
+    using snapshot = await snapshotOf(dataDir)
+    const { damage, files } = await verify(snapshot, options)
+    if (damage.length > 0) throw damageError(dataDir, damage[0]!)
+    track(snapshot, 'backup', options)
+    return { path: file, files, ...(await writeBackup(snapshot, file)) }
+  })
+}
+
+/** Unpacks a backup into an empty or missing folder. Returns the number of files. */
+export function restoreData(dataDir: string, path: string, options: DataOptions = {}): Promise<number> {
+  return explained(`Cannot restore ${path}`, () =>
+    restoreBackup(path, dataDir, {
+      roots: ENTRIES,
+      prepare: (staging) => markRestored(staging.folder('groups')),
+      onProgress: (done, total) => report(options, { phase: 'restore', done, total })
+    })
+  )
+}
+
+export function damageError(dataDir: string, { file: name, offset }: Damage): MeshError {
+  const file = join(dataDir, name)
+  if (name !== IDENTITY_FILE) return corruptError(file, offset)
+  const message =
+    `The identity file ${file} is damaged, or its passphrase is wrong. ` +
+    '`phoenix data repair` cannot rebuild a key: copy the file from a backup.'
+  return new MeshError('ERR_CORRUPT', message, { details: { key: 'dataDir', file, offset } })
+}
+
+async function snapshotOf(dataDir: string): Promise<FolderSnapshot> {
+  const snapshot = await FolderSnapshot.take(dataDir, ENTRIES)
+  if (snapshot.paths.length > 0) return snapshot
+  throw new MeshError('ERR_NO_DATA_DIR', `There is no node data in ${resolve(dataDir)}. Name the folder with --data.`)
+}
+
+async function verify(snapshot: FolderSnapshot, options: MaintenanceOptions): Promise<VerifyResult> {
+  track(snapshot, 'verify', options)
+  const found = await verifyDisk(snapshot.disk())
+  const identity = await checkIdentity(snapshot, options.passphrase)
+  if (identity === 'damaged') found.unshift({ file: IDENTITY_FILE, offset: 0, bytes: 0, keys: [] })
+  return {
+    ok: found.length === 0,
+    files: snapshot.paths.length,
+    bytes: snapshot.bytes,
+    damage: found.map(describe),
+    unchecked: identity === 'locked' ? [IDENTITY_FILE] : []
+  }
+}
+
+async function checkIdentity(snapshot: FolderSnapshot, passphrase?: string): Promise<'ok' | 'damaged' | 'locked'> {
+  if (!snapshot.paths.includes(IDENTITY_FILE)) return 'ok'
+  const file = await snapshot.disk().open(IDENTITY_FILE)
+  const bytes = Buffer.from(await file.read(0, file.size))
+  if (passphrase === undefined && isEncryptedKey(bytes.toString('latin1'))) return 'locked'
+  return parseIdentity(IDENTITY_FILE, bytes, passphrase).then(
+    () => 'ok',
+    () => 'damaged'
+  )
+}
+
+function describe(damage: Damage): DamageReport {
+  // The other logs hold no keys.
+  const keys = /^store\/[^/]+$/.test(damage.file) ? damage.keys : []
+  const loss = [damage.file, ...keys].flatMap(
+    (name) => CONSEQUENCES.find(([prefix]) => name.startsWith(prefix))?.[1] ?? []
+  )
+  return { ...damage, keys, loss: [...new Set(loss)] }
+}
+
+function track(snapshot: FolderSnapshot, phase: DataProgress['phase'], options: DataOptions): void {
+  const total = snapshot.bytes
+  let done = 0
+  snapshot.onRead = (bytes) => {
+    done = Math.min(total, done + bytes)
+    report(options, { phase, done, total })
+  }
+}
+
+function report({ signal, onProgress }: DataOptions, progress: DataProgress): void {
+  if (signal?.aborted) throw new MeshError('ERR_ABORTED', 'The operation was cancelled.', { cause: signal.reason })
+  onProgress?.(progress)
+}
+
+function explained<T>(what: string, work: () => Promise<T>): Promise<T> {
+  return work().catch((cause: unknown) => {
+    throw storageError(what, cause)
+  })
+}
