@@ -71,7 +71,7 @@ export function repairData(dataDir: string, options: MaintenanceOptions = {}): P
     const disk = new FileDisk(dataDir)
     const repaired: DamageReport[] = []
     for (const name of FOLDERS) {
-      for (const found of await repairDisk(disk.folder(name))) {
+      for (const found of await repairDisk(disk.folder(name), isPlausible)) {
         const file = `${name}/${found.file}`
         repaired.push({ ...describe({ ...found, file }), original: originalOf(file) })
       }
@@ -126,7 +126,7 @@ async function snapshotOf(dataDir: string): Promise<FolderSnapshot> {
 
 async function verify(snapshot: FolderSnapshot, options: MaintenanceOptions): Promise<VerifyResult> {
   track(snapshot, 'verify', options)
-  const found = await verifyDisk(snapshot.disk())
+  const found = await verifyDisk(snapshot.disk(), isPlausible)
   const identity = await checkIdentity(snapshot, options.passphrase)
   if (identity === 'damaged') found.unshift({ file: IDENTITY_FILE, offset: 0, bytes: 0, keys: [] })
   return {
@@ -147,6 +147,13 @@ async function checkIdentity(snapshot: FolderSnapshot, passphrase?: string): Pro
     () => 'ok',
     () => 'damaged'
   )
+}
+
+/** Mirrors what the publication log demands of its epoch, and a consensus group of its mark. */
+function isPlausible(name: string, content: Buffer): boolean {
+  if (name === 'epoch')
+    return content.length === 8 && Number.isSafeInteger(content.readDoubleBE()) && content.readDoubleBE() > 0
+  return !/^[\da-f]{32}$/.test(name) || /^\d/.test(content.toString())
 }
 
 function describe(damage: Damage): DamageReport {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'
-import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { temporaryFolder } from '../kit/folder.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
@@ -11,7 +11,11 @@ describe('node:cluster workers', () => {
     await using folder = await temporaryFolder()
     const hasErlang = spawnSync('epmd', ['-help']).error === undefined
     await using mapper = hasErlang ? await startPortMapper() : undefined
-    const args = [join(import.meta.dirname, 'cluster-script.ts'), folder.path, ...(mapper ? [String(mapper.port)] : [])]
+    const args = [
+      fileURLToPath(new URL('./cluster-script.ts', import.meta.url)),
+      folder.path,
+      ...(mapper ? [String(mapper.port)] : [])
+    ]
     const { stdout } = await promisify(execFile)(process.execPath, args)
     assert.deepEqual(JSON.parse(stdout), {
       shared: 0,

@@ -1,5 +1,5 @@
 import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts'
-import { escapeControls } from '../../runtime/telemetry/log.ts'
+import { escapeControls } from '../../runtime/telemetry/escape.ts'
 import type { Cli, Register } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'

@@ -19,14 +19,17 @@ export interface Damage {
   readonly keys: readonly string[]
 }
 
+/** Whether the content of a small file makes sense. A truncated file, or one from version 0.1.0, has no checksum. */
+export type ContentCheck = (name: string, content: Buffer) => boolean
+
 /**
  * Checks every log and checksummed file in a folder and its subfolders, and changes nothing. A torn tail and repaired
  * damage are not reported. Nothing may write to the folder meanwhile.
  */
-export async function verifyDisk(disk: Disk): Promise<Damage[]> {
+export async function verifyDisk(disk: Disk, check?: ContentCheck): Promise<Damage[]> {
   const found: Damage[] = []
   for await (const [prefix, folder] of walk(disk, '')) {
-    for (const damage of await verifyFolder(folder)) found.push({ ...damage, file: prefix + damage.file })
+    for (const damage of await verifyFolder(folder, check)) found.push({ ...damage, file: prefix + damage.file })
   }
   return found
 }
@@ -35,10 +38,10 @@ export async function verifyDisk(disk: Disk): Promise<Damage[]> {
  * Gives up the damaged records so that the rest opens again, and returns what was damaged. Each damaged file is kept
  * as `<file>.original.corrupt`. The node must be stopped. An interrupted repair can be run again.
  */
-export async function repairDisk(disk: Disk): Promise<Damage[]> {
+export async function repairDisk(disk: Disk, check?: ContentCheck): Promise<Damage[]> {
   const repaired: Damage[] = []
   for await (const [prefix, folder] of walk(disk, '')) {
-    const found = await verifyFolder(folder)
+    const found = await verifyFolder(folder, check)
     for (const name of new Set(found.map(({ file }) => file))) await keepOriginal(folder, name)
     if (found.some(({ file }) => isSegmentName(file))) await repairLog(folder)
     for (const damage of found) repaired.push({ ...damage, file: prefix + damage.file })
@@ -61,14 +64,14 @@ async function* walk(disk: Disk, prefix: string): AsyncGenerator<[prefix: string
   for (const name of ((await disk.folders?.()) ?? []).sort()) yield* walk(disk.folder(name), `${prefix}${name}/`)
 }
 
-async function verifyFolder(disk: Disk): Promise<Damage[]> {
+async function verifyFolder(disk: Disk, check: ContentCheck = () => true): Promise<Damage[]> {
   const found = await verifyLog(disk)
   for (const file of await disk.list()) {
     if (isSegmentName(file) || isDisposable(file) || file.endsWith(ASIDE_SUFFIX)) continue
-    await readCheckedFile(disk, file).catch((error: MeshError) => {
+    const content = await readCheckedFile(disk, file).catch((error: MeshError) => {
       if (error.code !== 'ERR_CORRUPT') throw error
-      found.push({ file, offset: 0, bytes: 0, keys: [] })
     })
+    if (!content || !check(file, content)) found.push({ file, offset: 0, bytes: 0, keys: [] })
   }
   return found
 }
