@@ -2,7 +2,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { Broadcast } from '../runtime/ports.ts'
 import type { SimulatedHost, Surroundings } from './host.ts'
 
-/** Everybody's broadcast by PeerId: the latest life of each. */
+/** Everybody's broadcast by PeerId and by label: the latest life of each. */
 export type Broadcasts = Map<string, SimulatedBroadcast>
 
 /**
@@ -52,7 +52,7 @@ export class SimulatedBroadcast implements Broadcast {
     const bearers = [{ bearer: this as SimulatedBroadcast, time: medium.time.now, hops: 0 }]
     for (const { bearer, time, hops } of bearers) {
       for (const peer of bearer.subscribers(channel)) {
-        const receiver = this.#everybody.get(peer)
+        const receiver = bearer.#of(peer)
         if (receiver === undefined || heard.has(peer) || medium.isCut(bearer.#host.label, receiver.#host.label))
           continue
         heard.add(peer)
@@ -74,6 +74,11 @@ export class SimulatedBroadcast implements Broadcast {
     }
   }
 
+  /** The connected copy of a peer, if it has clones. */
+  #of(peer: string): SimulatedBroadcast | undefined {
+    return this.#everybody.get(this.#host.connectionTo(peer)?.peerOf(this.#host).label ?? peer)
+  }
+
   #hear(from: string, channel: string, bytes: Uint8Array, hops: number): void {
     const { medium } = this.#surroundings
     if (!this.#host.online || !this.#joined.has(channel) || medium.isCut(from, this.#host.label)) return
@@ -82,7 +87,7 @@ export class SimulatedBroadcast implements Broadcast {
   }
 
   #tell(peer: string, event: 'join' | 'leave', channel: string): void {
-    const receiver = this.#everybody.get(peer)
+    const receiver = this.#of(peer)
     if (receiver === undefined) return
     const arrive = () => receiver.#told(this.#host.peer, event, channel)
     this.#host.connectionTo(peer)?.carry(this.#host, event, channel, arrive)

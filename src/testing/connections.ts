@@ -1,7 +1,7 @@
 import type { ConnectionTransport } from '../runtime/ports.ts'
 import type { Connection } from './connection.ts'
 
-/** The connections of one host: to each peer at most one of each transport. */
+/** The connections of one host: to each other host at most one of each transport. Clones share a peer. */
 export class Connections {
   readonly #of = new Map<string, readonly Connection[]>()
 
@@ -14,11 +14,8 @@ export class Connections {
     return this.#of.get(peer) ?? []
   }
 
-  /** Returns the one whose place it takes. */
-  add(peer: string, connection: Connection): Connection | undefined {
-    const former = this.get(peer, connection.transport)
-    this.#of.set(peer, [...this.to(peer).filter((other) => other !== former), connection])
-    return former
+  add(peer: string, connection: Connection): void {
+    this.#of.set(peer, [...this.to(peer).filter((other) => other !== connection), connection])
   }
 
   delete(peer: string, connection: Connection): boolean {

@@ -62,9 +62,9 @@ export class Contents {
   }
 
   /** Turns bits over, under everybody's eyes and the disk's: rot. */
-  damage(at: number, length: number): void {
+  damage(at: number, length: number, mask = 0x5a): void {
     for (const bytes of [this.#seen, this.#kept])
-      bytes.do({ at, bytes: bytes.read(at, length).map((byte) => byte ^ 0x5a) })
+      bytes.do({ at, bytes: bytes.read(at, length).map((byte) => byte ^ mask) })
   }
 
   #do(deed: Deed): void {

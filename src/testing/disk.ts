@@ -26,6 +26,9 @@ const DEFAULT_DISK: DiskConditions = {
   readOnly: false
 }
 
+/** The files of a simulated disk at one moment, by path. */
+export type DiskSnapshot = ReadonlyMap<string, Uint8Array>
+
 /** A change of the names: which file, if any, has one from now on. */
 type Renaming = readonly (readonly [path: string, contents: Contents | undefined])[]
 
@@ -65,6 +68,37 @@ export class SimulatedDisk {
   /** Turns bits over in a file: rot, or somebody's hand. `path` is `<folder>/<name>`. */
   damage(path: string, at: number, length: number): void {
     this.#seen.get(path)?.damage(at, length)
+  }
+
+  /** Flips one bit, chosen by the seed. Returns the file's path, or undefined if the disk holds no data. */
+  flipBit(): string | undefined {
+    // Files are preallocated with zeros, where a flip would seldom matter.
+    const files = [...this.snapshot()]
+      .map(([path, bytes]) => ({ path, used: bytes.findLastIndex((byte) => byte !== 0) + 1 }))
+      .filter(({ used }) => used > 0)
+    const below = (bound: number): number => Math.floor(this.#random() * bound)
+    const file = files[below(files.length)]
+    if (file !== undefined) this.known(file.path).damage(below(file.used), 1, 1 << below(8))
+    return file?.path
+  }
+
+  snapshot(): DiskSnapshot {
+    return new Map(Array.from(this.#seen, ([path, contents]) => [path, contents.read(0, contents.size)]))
+  }
+
+  /** Replaces every file. A node that has the disk attached loses it. */
+  restore(snapshot: DiskSnapshot): void {
+    this.#life++
+    this.#unsynced = []
+    this.#seen.clear()
+    this.#kept.clear()
+    for (const [path, bytes] of snapshot) {
+      const contents = new Contents()
+      contents.write(bytes, 0)
+      contents.sync(contents.deeds)
+      this.#seen.set(path, contents)
+      this.#kept.set(path, contents)
+    }
   }
 
   /** Every file, by its path, with its size. */

@@ -13,6 +13,8 @@ import type { MortalClock } from './time.ts'
 export interface Surroundings {
   readonly medium: Medium
   readonly hosts: Map<string, SimulatedHost>
+  /** Hosts by label. Unlike `hosts`, this tells clones apart. */
+  readonly machines: Map<string, SimulatedHost>
   readonly connections: Map<string, Connection>
 }
 
@@ -158,12 +160,14 @@ export class SimulatedHost implements Host, Endpoint {
       else connection.vanish(this, this.#state === 'silent')
       return
     }
-    const { peer } = connection.peerOf(this)
-    const former = this.#connections.get(peer, connection.transport)
+    const { peer, label } = connection.peerOf(this)
+    const former = this.#connections
+      .to(peer)
+      .find((other) => other.transport === connection.transport && other.peerOf(this).label === label)
     if (former !== connection) former?.lose(this, 'the peer has dialled anew')
     const first = !this.isConnected(peer)
     this.#connections.add(peer, connection)
-    this.learn(peer, this.#surroundings.hosts.get(peer)?.addresses() ?? [])
+    this.learn(peer, this.#surroundings.machines.get(label)?.addresses() ?? [])
     if (!first) return
     this.onAttached(peer)
     this.onConnect(peer)
@@ -177,8 +181,8 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   #peerAt(address: string): string {
-    const [, label, expected] = /^\/memory\/([^/]+)(?:\/p2p\/([^/]+))?$/.exec(address) ?? []
-    const host = [...this.#surroundings.hosts.values()].find((candidate) => candidate.label === label)
+    const [, label = '', expected] = /^\/memory\/([^/]+)(?:\/p2p\/([^/]+))?$/.exec(address) ?? []
+    const host = this.#surroundings.machines.get(label)
     if (host === undefined) throw unreachable(address, 'no such address')
     if (expected !== undefined && expected !== host.peer) throw unreachable(address, `${host.peer} answers there`)
     this.learn(host.peer, [address])
@@ -204,11 +208,17 @@ export class SimulatedHost implements Host, Endpoint {
 
   /** A round trip to agree on keys, then the connection, whose first segment is the answer. */
   async #dial(peer: string, transport: ConnectionTransport): Promise<Connection> {
-    const { medium, hosts, connections } = this.#surroundings
+    const { medium, hosts, machines, connections } = this.#surroundings
     if (!this.#book.has(peer)) throw unreachable(peer, 'no address known')
     await this.#elapse(2 * medium.latency() + medium.retransmissions(0))
-    const listener = hosts.get(peer)
-    if (listener === undefined || listener.#state === 'silent' || medium.isCut(this.label, listener.label)) {
+    const addressed = machines.get(this.#book.get(peer)?.[0]?.split('/')[2] ?? '')
+    const listener = addressed?.peer === peer ? addressed : hosts.get(peer)
+    if (
+      listener === undefined ||
+      listener.#state === 'silent' ||
+      medium.isCut(this.label, listener.label) ||
+      medium.isCut(listener.label, this.label)
+    ) {
       await this.#elapse(medium.conditions.timeout)
       throw unreachable(peer, 'no answer')
     }

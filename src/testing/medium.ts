@@ -101,16 +101,24 @@ export class Medium {
 
   /** Cuts or joins two hosts, both directions. Returns whether that changed anything. */
   setCut(a: string, b: string, cut: boolean): boolean {
-    const pair = pairOf(a, b)
-    if (this.#cuts.has(pair) === cut) return false
-    if (cut) this.#cuts.add(pair)
-    else this.#cuts.delete(pair)
+    const before = this.#cuts.size
+    for (const direction of [`${a}>${b}`, `${b}>${a}`]) {
+      if (cut) this.#cuts.add(direction)
+      else this.#cuts.delete(direction)
+    }
+    if (this.#cuts.size === before) return false
     this.trace.add(this.time.now, a, b, cut ? 'cut' : 'heal')
     return true
   }
 
-  isCut(a: string, b: string): boolean {
-    return this.#cuts.has(pairOf(a, b))
+  /** Cuts one direction. */
+  block(from: string, to: string): void {
+    this.#cuts.add(`${from}>${to}`)
+    this.trace.add(this.time.now, from, to, 'block')
+  }
+
+  isCut(from: string, to: string): boolean {
+    return this.#cuts.size > 0 && this.#cuts.has(`${from}>${to}`)
   }
 }
 

@@ -3,7 +3,9 @@ import { assemble } from '../node/assemble.ts'
 import { type NodeOptions, resolveConfig } from '../node/config/config.ts'
 import type { Node } from '../node/node.ts'
 import { openTracer } from '../node/tracing/open.ts'
-import type { DiskConditions } from './disk.ts'
+import { markRestored } from '../runtime/consensus/restore-marker.ts'
+import { repairDisk } from '../runtime/storage/integrity.ts'
+import type { DiskConditions, DiskSnapshot, SimulatedDisk } from './disk.ts'
 import type { Conditions } from './medium.ts'
 import { checkDuration, checkMeshOptions } from './options.ts'
 import type { Trace } from './trace.ts'
@@ -86,7 +88,7 @@ export class Mesh implements AsyncDisposable {
   readonly nodes: Node[] = []
   readonly #world: World
   readonly #waits: Waits
-  readonly #settings: readonly SimulatedNodeOptions[]
+  readonly #settings: SimulatedNodeOptions[]
   /** PeerIds of the control plane's. */
   readonly #voters: readonly string[]
   readonly #transports: NodeOptions['transports']
@@ -100,7 +102,7 @@ export class Mesh implements AsyncDisposable {
   ) {
     this.#world = world
     this.#waits = new Waits(world.time)
-    this.#settings = settings
+    this.#settings = [...settings]
     this.#voters = voters
     this.#transports = transports
   }
@@ -148,6 +150,24 @@ export class Mesh implements AsyncDisposable {
     }
   }
 
+  /** A one-way partition: drops traffic from one node to another until `heal`. */
+  block(from: number, to: number): void {
+    this.#known(from)
+    this.#known(to)
+    this.#world.block(label(from), label(to))
+  }
+
+  /** Moves a node's wall clock by `ms`, backwards if negative. The change outlasts restarts. */
+  shiftClock(i: number, ms: number): void {
+    this.#known(i)
+    if (!Number.isFinite(ms)) {
+      throw new MeshError('ERR_CONFIG', `shiftClock() takes a number of ms, not ${String(ms)}`, {
+        details: { key: 'ms' }
+      })
+    }
+    this.#world.shiftClock(label(i), ms)
+  }
+
   /** Joins what partitions have cut. */
   heal(): void {
     for (const a of this.#settings.keys()) for (let b = 0; b < a; b++) this.#world.heal(label(a), label(b))
@@ -171,11 +191,52 @@ export class Mesh implements AsyncDisposable {
 
   /** What a node's disk is like, to be changed at any time. Throws `ERR_CONFIG` where the mesh has no disks. */
   disk(i: number): DiskConditions {
+    return this.#disk(i).conditions
+  }
+
+  /** Copies a node's disk at this moment, as a volume snapshot does. */
+  snapshot(i: number): DiskSnapshot {
+    return this.#disk(i).snapshot()
+  }
+
+  /** Crashes a node and puts a snapshot on its disk. `restart` starts the node again. */
+  restore(i: number, snapshot: DiskSnapshot): void {
+    const disk = this.#disk(i)
+    if (!(snapshot instanceof Map)) {
+      throw new MeshError('ERR_CONFIG', 'restore() takes the result of snapshot()', { details: { key: 'snapshot' } })
+    }
+    if (this.#addresses.has(i)) this.crash(i)
+    disk.restore(snapshot)
+  }
+
+  /** Starts another node with the identity of node `i` and a copy of its disk. Resolves with the new node's index. */
+  async clone(i: number): Promise<number> {
+    const copy = this.#settings.push(this.#known(i)) - 1
+    this.#world.clone(label(i), label(copy))
+    await this.restart(copy)
+    return copy
+  }
+
+  /** Flips one stored bit on a node's disk, chosen by the seed. Returns the damaged file's path. */
+  flipBit(i: number): string | undefined {
+    return this.#disk(i).flipBit()
+  }
+
+  /** Crashes a node and repairs its disk as `phoenix data repair` does. `restart` starts the node again. */
+  async repair(i: number): ReturnType<typeof repairDisk> {
+    const disk = this.#disk(i)
+    if (this.#addresses.has(i)) this.crash(i)
+    const attached = disk.attach(this.#world.time.clock())
+    await this.run(markRestored(attached.folder('groups')))
+    return this.run(repairDisk(attached))
+  }
+
+  #disk(i: number): SimulatedDisk {
     this.#known(i)
     const disk = this.#world.disks.get(label(i))
     if (disk === undefined)
       throw new MeshError('ERR_CONFIG', 'the mesh has no disks: give it the option', { details: { key: 'disks' } })
-    return disk.conditions
+    return disk
   }
 
   /** The next life of a node, under its old identity; one that still lives is crashed first. It replaces `nodes[i]`. */

@@ -11,6 +11,8 @@ const GRACE = 250
 /** A clock that dies with its node: after `stop` no timer of it fires any more. */
 export interface MortalClock extends Clock {
   stop(): void
+  /** Moves the wall clock by `ms`. Timers are not affected. */
+  shift(ms: number): void
 }
 
 /** Those for whom time passes while nobody advances it. */
@@ -64,11 +66,15 @@ export class Time {
   /** `ahead`: ms by which its wall clock is, of the simulation's. */
   clock(ahead = 0): MortalClock {
     let alive = true
+    let offset = ahead
     const guarded = (fn: () => void) => () => {
       if (alive) fn()
     }
     return {
-      now: () => EPOCH + Math.floor(this.#now + ahead),
+      now: () => EPOCH + Math.floor(this.#now + offset),
+      shift: (ms) => {
+        offset += ms
+      },
       monotonic: () => this.#now,
       after: (ms, fn) => this.at(this.#now + Math.max(ms, 0), guarded(fn)),
       endOfTurn: (fn) => void this.at(this.#now, guarded(fn)),

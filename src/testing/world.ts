@@ -9,7 +9,7 @@ import { type DiskConditions, SimulatedDisk } from './disk.ts'
 import { SimulatedHost, type Surroundings } from './host.ts'
 import { addressOf, createIdentity, type Identity } from './identity.ts'
 import { type Conditions, DEFAULT_CONDITIONS, Medium, pairOf } from './medium.ts'
-import { Time } from './time.ts'
+import { type MortalClock, Time } from './time.ts'
 import { Trace } from './trace.ts'
 
 /** What one life of one node is given of the world. */
@@ -47,7 +47,12 @@ export class World {
   readonly #broadcasts: Broadcasts = new Map()
   readonly #tables: Tables = new Map()
   readonly #sockets: Sockets = new Map()
-  readonly #residents = new Map<string, { identity: Identity; host: SimulatedHost; lives: number }>()
+  readonly #residents = new Map<
+    string,
+    { identity: Identity; host?: SimulatedHost; clock?: MortalClock; lives: number }
+  >()
+  /** How far each host's wall clock was moved, in ms. */
+  readonly #shifts = new Map<string, number>()
 
   constructor(options: WorldOptions = {}) {
     const { seed = 1, disks, ...conditions } = options
@@ -55,7 +60,7 @@ export class World {
     this.#diskConditions = disks
     const { random } = seededDice(`${seed}/network`)
     const medium = new Medium(this.time, this.trace, random, { ...DEFAULT_CONDITIONS, ...conditions })
-    this.#surroundings = { medium, hosts: new Map(), connections: new Map() }
+    this.#surroundings = { medium, hosts: new Map(), machines: new Map(), connections: new Map() }
   }
 
   /** A place for a new node, or, after a crash, for the next life of one that was here. */
@@ -65,11 +70,14 @@ export class World {
     const lives = (former?.lives ?? 0) + 1
     const { clockSkew } = this.#surroundings.medium.conditions
     const clock = this.time.clock(clockSkew * (seededDice(`${this.#seed}/${label}/clock`).random() - 0.5))
+    clock.shift(this.#shifts.get(label) ?? 0)
     const host = new SimulatedHost(this.#surroundings, identity, clock)
     const broadcast = new SimulatedBroadcast(host, this.#surroundings, this.#broadcasts)
     const routing = new SimulatedRouting(host, this.#surroundings, this.#tables)
     const datagrams = new SimulatedDatagrams(host, this.#surroundings.medium, this.#sockets)
-    this.#residents.set(label, { identity, host, lives })
+    this.#residents.set(label, { identity, host, clock, lives })
+    this.#surroundings.machines.set(label, host)
+    this.#broadcasts.set(label, broadcast)
     this.#surroundings.hosts.set(identity.peer, host)
     this.#broadcasts.set(identity.peer, broadcast)
     this.#tables.set(identity.peer, routing)
@@ -88,6 +96,23 @@ export class World {
     return createIdentity(label, seededDice(`${this.#seed}/${label}/identity`))
   }
 
+  /** Gives a new host the identity of an existing one and a copy of its disk. */
+  clone(from: string, label: string): void {
+    this.#residents.set(label, { identity: { ...this.#residents.get(from)!.identity, label }, lives: 0 })
+    this.#diskOf(label)?.restore(this.disks.get(from)!.snapshot())
+  }
+
+  shiftClock(label: string, ms: number): void {
+    this.#shifts.set(label, (this.#shifts.get(label) ?? 0) + ms)
+    this.#residents.get(label)?.clock?.shift(ms)
+  }
+
+  /** As `cut`, but traffic in the other direction still arrives until the connection is reset. */
+  block(from: string, to: string): void {
+    this.#surroundings.medium.block(from, to)
+    for (const connection of this.#connectionsOf(from, to)) connection.stall()
+  }
+
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => void this.time.at(this.time.now + ms, resolve))
   }
@@ -95,7 +120,7 @@ export class World {
   /** Kills the process at once; `silent` takes the whole machine, so that nobody resets its connections. */
   crash(label: string, options: { silent?: boolean } = {}): void {
     this.trace.add(this.time.now, label, label, 'crash')
-    this.#residents.get(label)?.host.crash(options.silent ?? false)
+    this.#residents.get(label)?.host?.crash(options.silent ?? false)
     this.disks.get(label)?.crash()
   }
 
