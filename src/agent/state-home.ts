@@ -1,7 +1,11 @@
 import { MeshError } from '../../protocols/errors.ts'
-import type { Inbound } from '../runtime/delivery/inbound.ts'
-import type { Coordinator, DeliveryLock, SharedValue } from '../runtime/ports.ts'
+import type { CommitRetry, Inbound } from '../runtime/delivery/inbound.ts'
+import type { Clock, Coordinator, DeliveryLock, SharedValue } from '../runtime/ports.ts'
 import type { Change, Store } from '../runtime/storage/types.ts'
+import { isRetryableWrite, WRITE_RETRY_MS } from '../runtime/storage/write-retry.ts'
+
+/** How long a message's commit is retried on a disk that refuses it, before its handler is told. */
+const COMMIT_RETRY_MS = 30_000
 
 /** Where an agent's state is kept, and what it takes to change it. */
 export type StateHome = HostState | SharedState
@@ -23,10 +27,12 @@ export class HostState implements Home {
   /** What is given to it is seen by readers at once, and takes effect in that order, or fails with all behind it. */
   readonly ordered = true
   readonly #store: Store
+  readonly #clock: Clock
   /** The last that was given to be written: when it is on disk, so is all before it. */
   #last: Promise<void> | undefined
 
-  constructor(store: Store) {
+  constructor(store: Store, clock: Clock) {
+    this.#clock = clock
     this.#store = store
   }
 
@@ -47,9 +53,36 @@ export class HostState implements Home {
       if (this.#store.version(key) !== version) {
         throw new MeshError('ERR_CONFLICT', `${key} has changed since it was read`, { details: { key } })
       }
-    const stored = inbound?.commit?.(changes) ?? this.#plain(changes, inbound)
-    this.#last = stored
-    return stored
+    // A request is not delivered again, and its caller is waiting for the error.
+    if (inbound === undefined) return (this.#last = this.#store.write(changes))
+    const retry: CommitRetry = (write) => this.#retry(write, reads, changes)
+    return inbound.commit?.(changes, retry) ?? retry(() => this.#store.write(changes)).then(() => inbound.done())
+  }
+
+  /** Repeats a failed write while every key that the commit read or writes is as it was before the first attempt. */
+  async #retry(
+    write: () => Promise<void>,
+    reads: ReadonlyMap<string, number>,
+    changes: readonly Change[]
+  ): Promise<void> {
+    const store = this.#store
+    const before = changes.map(({ key }) => store.version(key))
+    for (let waited = 0; ; waited += WRITE_RETRY_MS) {
+      try {
+        this.#last = write()
+        return await this.#last
+      } catch (error) {
+        if (!isRetryableWrite(error) || waited >= COMMIT_RETRY_MS) throw error
+        await new Promise<void>((resolve) => void this.#clock.after(WRITE_RETRY_MS, resolve))
+        // An empty value is the marker of added or removed keys, which unrelated commits share.
+        const isCurrent = (): boolean =>
+          changes.every(({ key, value }, i) => value?.length === 0 || store.version(key) === before[i]) &&
+          [...reads].every(([key, version]) => store.version(key) === version)
+        // Another write that is about to fail must not count as a change.
+        if (!isCurrent()) await this.settled()
+        if (!isCurrent()) throw error
+      }
+    }
   }
 
   async settled(): Promise<boolean> {
@@ -61,11 +94,6 @@ export class HostState implements Home {
       if (this.#last === last) this.#last = undefined
       return false
     }
-  }
-
-  async #plain(changes: readonly Change[], inbound: Inbound | undefined): Promise<void> {
-    await this.#store.write(changes)
-    inbound?.done()
   }
 }
 

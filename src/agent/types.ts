@@ -46,8 +46,8 @@ export interface Context {
    *
    * Rejects with `ERR_CONFLICT` where what was read has changed since (it may be read and committed again);
    * `ERR_SETTLED` where the message has met its end: committed, acknowledged, refused, or its time is up;
-   * `ERR_STORAGE` where it could not be written: then nothing happened, and the message comes again. `ERR_CONFIG`,
-   * `ERR_UNREPRESENTABLE`.
+   * `ERR_STORAGE` if the disk refuses the write, which is retried for up to 30 s for a message: then nothing was
+   * stored, and the message comes again once the disk works. `ERR_CONFIG`, `ERR_UNREPRESENTABLE`.
    */
   commit(changes?: readonly StateChange[]): Promise<void>
 }

@@ -2,6 +2,7 @@ import type { Priority } from '../../protocols/envelope/message.ts'
 import type { MailboxOverflow } from '../agent/types.ts'
 import type { CircuitEvent } from '../core/routing/circuit.ts'
 import type { CausalEvent } from '../runtime/causality/driver.ts'
+import type { WriteFailedEvent } from '../runtime/delivery/idempotent-receiver.ts'
 import type { GossipEvent } from '../runtime/gossip/types.ts'
 import type { KeyEvent } from '../runtime/keys/events.ts'
 import type { LinkEvent } from '../runtime/links/table.ts'
@@ -70,6 +71,7 @@ export type NodeEventBody =
   | { kind: 'event-loop-blocked'; blockedMs: number; failureTimeout: number }
   | SequenceResetEvent
   | DuplicateIdentityEvent
+  | WriteFailedEvent
   | LinkEvent
   | OverlayEvent
   /** Something went on without what it follows, of which nobody could say in time what became of it. */

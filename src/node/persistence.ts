@@ -36,7 +36,7 @@ export class Persistence {
 
   /** Where the state is of agents that share it with no other host. */
   get state(): HostState {
-    this.#state ??= new HostState(this.#store)
+    this.#state ??= new HostState(this.#store, this.#world.clock)
     return this.#state
   }
 

@@ -184,7 +184,11 @@ export class Services {
       ...{ clock, gapTimeout: config.limits.totalGapTimeout, emit, deliver: registry.deliver }
     })
     const receiver = (this.receiver = new IdempotentReceiver({
-      ...{ store, turn: links.turn, deliver: this.sequencer.deliver },
+      store,
+      clock,
+      emit,
+      turn: links.turn,
+      deliver: this.sequencer.deliver,
       entropy: Buffer.from(dice.bytes(4)).readInt32LE()
     }))
     const order = (this.order = createOrder(ground, links, membership))
@@ -296,5 +300,6 @@ export class Services {
     this.events.emit(told)
     this.told.set(event.kind, (this.told.get(event.kind) ?? 0) + 1)
     if (event.kind === 'agent-up') this.delivery.wake(event.name)
+    if (event.kind === 'duplicate-identity') this.delivery.cloned()
   }
 }

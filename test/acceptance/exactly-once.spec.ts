@@ -228,7 +228,8 @@ describe('exactly-once over loopback, with data folders', () => {
     assert.equal(told, 0)
     disk.failing = false
     const receipts = await Promise.all(sends)
-    assert.ok(receipts.every(({ status, attempts }) => status === 'delivered' && attempts > 1))
+    assert.ok(receipts.every(({ status }) => status === 'delivered'))
+    assert.equal(receipts[0]!.attempts, 1, 'the write was retried, not the message')
     assert.equal(await agent.state.get('total'), 1_111)
   })
 

@@ -3,6 +3,7 @@ import { atMostOnce } from './at-most-once.ts'
 import { causal } from './causal.ts'
 import { consensus } from './consensus/consensus.ts'
 import { lateDisks } from './consensus/late-disks.ts'
+import { dataFaults } from './data-faults/data-faults.ts'
 import { determinism } from './determinism.ts'
 import { durable } from './durable.ts'
 import { durableSubscriptions } from './durable-subscriptions.ts'
@@ -32,6 +33,7 @@ const claims: readonly Scenario[] = [
   atLeastOnceInTime,
   atMostOnce,
   durable,
+  dataFaults,
   exactlyOnce,
   keyOrder,
   causal,

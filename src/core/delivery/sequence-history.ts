@@ -40,6 +40,8 @@ export class SequenceHistory {
   #unverified: Run[]
   #runStart: number
   #verified: boolean
+  /** Acknowledgements of lower numbers do not verify the current run. */
+  #verifiableFrom = 0
   #resets = 0
 
   /** A run that starts at 1 belongs to a new store, which has no other copies yet. */
@@ -69,7 +71,7 @@ export class SequenceHistory {
   /** Records that the receiver accepted the number as new. Returns whether the stored history is now outdated. */
   verify(number: number): boolean {
     if (number >= this.#runStart) {
-      if (this.#verified) return false
+      if (this.#verified || number < this.#verifiableFrom) return false
       this.#verified = true
       this.#resets = 0
       return true
@@ -78,6 +80,12 @@ export class SequenceHistory {
     if (end === undefined || this.isSuperseded(number)) return false
     this.#unverified = this.#unverified.filter((run) => run[1] !== end)
     return true
+  }
+
+  /** Another copy may have sent meanwhile. The current run is unverified until a number from `next` on is accepted. */
+  distrust(next: number): void {
+    this.#verified = false
+    this.#verifiableFrom = next
   }
 
   /** False once so many epochs were refused in a row that another would not help. */

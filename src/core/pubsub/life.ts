@@ -1,6 +1,7 @@
 /**
  * Of a publisher the life that is listened to. Its epoch is the time when it began, by a clock that may have been set back since: then a
- * later life has a lower one, which members know by its incarnation. That rises always, but is not in what a publisher sends.
+ * later life has a lower one, which members know by its incarnation. That is not in what a publisher sends.
+ * It changes with each restart, and can fall if the mesh had forgotten the publisher.
  */
 export class Life {
   #epoch = Number.NEGATIVE_INFINITY
@@ -10,7 +11,7 @@ export class Life {
   /** Whether what bears that epoch is of a life that is over. `incarnation`: the publisher's, as far as it is known. */
   isOver(epoch: number, incarnation: number | undefined): boolean {
     if (epoch === this.#epoch || epoch > this.#highest) return false
-    return incarnation === undefined || this.#incarnation === undefined || incarnation <= this.#incarnation
+    return incarnation === undefined || this.#incarnation === undefined || incarnation === this.#incarnation
   }
 
   /** Something of that life, which is not over, is listened to. */

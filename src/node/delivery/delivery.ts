@@ -157,6 +157,11 @@ export class Delivery {
     return this.#places.forAll(template, id, key, timeout)
   }
 
+  /** Another node has been running on a copy of this node's data folder. */
+  cloned(): void {
+    this.#numbers.distrust()
+  }
+
   /** An agent of that name is there now. */
   wake(agent: string): void {
     this.#dispatcher.wake(agent)

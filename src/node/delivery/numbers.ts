@@ -89,6 +89,15 @@ export class Numbers {
     this.#store().writeLater(this.#historyChanges(claimedAt))
   }
 
+  /** Another copy of this store has been running, so any receiver may have seen its numbers. */
+  distrust(): void {
+    this.#age ??= 0
+    for (const { peer, numbering, history } of this.#byPeer.values()) {
+      history.distrust(numbering.skip())
+      this.#store().writeLater(this.#historyChanges(peer))
+    }
+  }
+
   /** Ensures that later numbers have a higher epoch than this collided one. Returns false if no epoch is left to try. */
   supersede(peer: string, claim: Claim): boolean {
     const { numbering, history } = this.#sequenceOf(peer)

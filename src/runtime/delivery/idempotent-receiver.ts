@@ -1,6 +1,8 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Flushable, Turn } from '../links/turn.ts'
+import type { Clock, Timer } from '../ports.ts'
 import type { Change, Store } from '../storage/types.ts'
+import { isRetryableWrite, WRITE_RETRY_MS } from '../storage/write-retry.ts'
 import type { Deliver, Inbound } from './inbound.ts'
 import type { NumberedInbound } from './numbered-inbound.ts'
 import { Producer, type ProducerHost } from './producer.ts'
@@ -11,7 +13,19 @@ import { Producer, type ProducerHost } from './producer.ts'
  */
 const MOST_PRODUCERS = 1_024
 
+/** Large enough not to fit into the last few free bytes of a full disk. */
+const DISK_CHECK: readonly Change[] = [{ key: 'meta/write-check', value: new Uint8Array(512) }]
+
+/** The disk has begun to refuse the records of handled messages. */
+export interface WriteFailedEvent {
+  kind: 'storage-write-failed'
+  code: string
+  message: string
+}
+
 export interface IdempotentReceiverParts {
+  clock: Pick<Clock, 'after'>
+  emit: (event: WriteFailedEvent) => void
   /** The node's; asked for when the first message comes, at the earliest. */
   store: () => Store
   turn: Pick<Turn, 'schedule' | 'number'>
@@ -35,6 +49,12 @@ export interface IdempotentReceiverParts {
 export class IdempotentReceiver implements ProducerHost, Flushable {
   readonly entropy: number
   readonly deliver: Deliver
+  failing = false
+  readonly #clock: Pick<Clock, 'after'>
+  readonly #emit: (event: WriteFailedEvent) => void
+  /** Producers with handled messages whose record failed to be written. */
+  readonly #unrecorded = new Set<Producer>()
+  #retryTimer: Timer | undefined
   readonly #store: () => Store
   readonly #turn: Pick<Turn, 'schedule' | 'number'>
   readonly #mostProducers: number
@@ -45,8 +65,10 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   #writes = 0
   #quiet: PromiseWithResolvers<void> | undefined
 
-  constructor({ store, turn, deliver, entropy, mostProducers = MOST_PRODUCERS }: IdempotentReceiverParts) {
+  constructor({ store, clock, emit, turn, deliver, entropy, mostProducers = MOST_PRODUCERS }: IdempotentReceiverParts) {
     this.#store = store
+    this.#clock = clock
+    this.#emit = emit
     this.entropy = entropy
     this.deliver = deliver
     this.#turn = turn
@@ -74,8 +96,9 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     producer.receive(inbound)
   }
 
-  /** Resolves once all that was handled is recorded. */
+  /** Resolves once all that was handled is recorded, or one more attempt to record it has failed. */
   quiet(): Promise<void> {
+    this.#retry()
     if (this.#writes === 0 && this.#gathering.length === 0) return Promise.resolve()
     this.#quiet ??= Promise.withResolvers()
     return this.#quiet.promise
@@ -103,6 +126,23 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     if (this.#gathering.push(producer) === 1) this.#turn.schedule(this, this.#flushedIn)
   }
 
+  retryLater(producer: Producer): void {
+    this.#unrecorded.add(producer)
+    this.#retryTimer ??= this.#clock.after(WRITE_RETRY_MS, () => this.#retry())
+  }
+
+  #retry(): void {
+    this.#retryTimer?.cancel()
+    this.#retryTimer = undefined
+    const producers = [...this.#unrecorded]
+    this.#unrecorded.clear()
+    if (producers.length > 0) this.write(producers, NOTHING).catch(() => {})
+  }
+
+  checkDisk(): Promise<MeshError | undefined> {
+    return this.#stored([], DISK_CHECK)
+  }
+
   lost(producer: Producer): void {
     this.#producers.delete(producer.peer)
   }
@@ -111,11 +151,11 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     this.#flushedIn = this.#turn.number
     const producers = this.#gathering
     this.#gathering = []
-    // Whoever sent what could not be recorded was told so.
+    // Each producer deals with its own failure.
     this.write(producers, NOTHING).catch(() => {})
   }
 
-  async write(producers: readonly Producer[], changes: readonly Change[]): Promise<void> {
+  async write(producers: readonly Producer[], changes: readonly Change[], committing?: NumberedInbound): Promise<void> {
     const taken: [Producer, NumberedInbound[]][] = []
     for (const producer of producers) {
       const deliveries = producer.take()
@@ -127,7 +167,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     this.#writes--
     for (const [producer, deliveries] of taken) {
       if (failure === undefined) producer.acknowledge(deliveries)
-      else producer.fail(deliveries, failure)
+      else producer.fail(deliveries, failure, committing)
     }
     this.#tellQuiet()
     if (failure !== undefined) throw failure
@@ -145,8 +185,12 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
       const stored = this.store.write(all)
       for (const [producer] of taken) producer.written()
       await stored
+      this.failing = false
       return undefined
     } catch (error) {
+      const { code, message } = error as MeshError
+      if (!this.failing && isRetryableWrite(error)) this.#emit({ kind: 'storage-write-failed', code, message })
+      this.failing = true
       return error as MeshError
     }
   }

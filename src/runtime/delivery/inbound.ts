@@ -34,12 +34,15 @@ export interface Inbound {
    * Done, and stored in one atomic write with what its handler changed: there where it is recorded that a message was
    * handled. Rejects with `ERR_STORAGE`: then nothing was stored, and the message is refused.
    */
-  readonly commit?: ((changes: readonly Change[]) => Promise<void>) | undefined
+  readonly commit?: ((changes: readonly Change[], retry?: CommitRetry) => Promise<void>) | undefined
   /** `delay`: ms before the next attempt, or undefined for the sender's strategy. `thrown`: by the handler. */
   refuse(error: unknown, delay?: number, thrown?: boolean): void
   /** Asks its sender to hold back what is for this target and of this type. */
   pause(paused: PausedSenders): void
 }
+
+/** Calls `write` until it succeeds or is given up. The message stays unanswered in between. */
+export type CommitRetry = (write: () => Promise<void>) => Promise<void>
 
 /** Takes what comes for the agents of this node. */
 export type Deliver = (inbound: Inbound) => void

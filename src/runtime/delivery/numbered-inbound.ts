@@ -2,7 +2,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Place } from '../../../protocols/point-to-point/codec.ts'
 import type { Delivery } from '../../core/delivery/deliveries.ts'
 import type { Change } from '../storage/types.ts'
-import type { Inbound } from './inbound.ts'
+import type { CommitRetry, Inbound } from './inbound.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** Keeps the record of what was delivered. */
@@ -10,7 +10,7 @@ export interface DeliveryRecorder {
   /** Handled: acknowledged once that is on disk. */
   record(delivery: NumberedInbound): void
   /** The same in one write with the changes that its handler made. Rejects with `ERR_STORAGE`: then it was refused. */
-  commit(delivery: NumberedInbound, changes: readonly Change[]): Promise<void>
+  commit(delivery: NumberedInbound, changes: readonly Change[], retry?: CommitRetry): Promise<void>
   /** Not handled: it may come again. */
   refused(delivery: NumberedInbound): void
 }
@@ -97,9 +97,9 @@ export class NumberedInbound implements Inbound, Delivery {
     this.done()
   }
 
-  commit(changes: readonly Change[]): Promise<void> {
+  commit(changes: readonly Change[], retry?: CommitRetry): Promise<void> {
     this.#settled = true
-    return this.#recorder.commit(this, changes)
+    return this.#recorder.commit(this, changes, retry)
   }
 
   refuse(error: unknown, delay?: number, thrown = false): void {

@@ -1,8 +1,9 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Deliveries } from '../../core/delivery/deliveries.ts'
 import type { Change, Store } from '../storage/types.ts'
+import { isRetryableWrite } from '../storage/write-retry.ts'
 import { DeliveryRecord } from './delivery-record.ts'
-import type { Deliver, Inbound } from './inbound.ts'
+import type { CommitRetry, Deliver, Inbound } from './inbound.ts'
 import { type DeliveryRecorder, NumberedInbound } from './numbered-inbound.ts'
 
 /** What the deliveries of one host need beyond them. */
@@ -13,8 +14,14 @@ export interface ProducerHost {
   readonly deliver: Deliver
   /** Something of it was handled, and is to be written before long. */
   gathered(producer: Producer): void
-  /** Writes the changes and all that these have gathered; rejects with `ERR_STORAGE`. */
-  write(producers: readonly Producer[], changes: readonly Change[]): Promise<void>
+  /** Its handled messages could not be recorded. The write is to be tried again later. */
+  retryLater(producer: Producer): void
+  /** Whether the latest write failed. */
+  readonly failing: boolean
+  /** Tries a small write. Resolves with its error, if any. */
+  checkDisk(): Promise<MeshError | undefined>
+  /** Writes all that the producers have gathered, with the `changes` of `committing`. Rejects with `ERR_STORAGE`. */
+  write(producers: readonly Producer[], changes: readonly Change[], committing?: NumberedInbound): Promise<void>
   /** Its record cannot be read. */
   lost(producer: Producer): void
 }
@@ -47,15 +54,24 @@ export class Producer implements DeliveryRecorder {
 
   /** Nothing of it is lost if it is forgotten and read again. */
   get idle(): boolean {
-    return this.#deliveries !== undefined && this.#open === 0
+    return this.#deliveries !== undefined && this.#open === 0 && this.#waiting.length === 0
   }
 
   receive(inbound: Inbound): void {
     this.used = true
-    if (this.#deliveries === undefined) {
-      inbound.detach()
-      this.#waiting.push(inbound)
-    } else this.#judge(this.#deliveries, inbound)
+    const deliveries = this.#deliveries
+    if (deliveries !== undefined && this.#waiting.length === 0 && !this.#host.failing) {
+      this.#judge(deliveries, inbound)
+      return
+    }
+    inbound.detach()
+    if (this.#waiting.push(inbound) === 1 && deliveries !== undefined) void this.#judgeWaiting(deliveries)
+  }
+
+  /** New messages are refused while the disk refuses writes, because their outcome could not be recorded. */
+  async #judgeWaiting(deliveries: Deliveries<NumberedInbound>): Promise<void> {
+    const failure = this.#host.failing ? await this.#host.checkDisk() : undefined
+    for (const inbound of this.#waiting.splice(0)) this.#judge(deliveries, inbound, failure)
   }
 
   async #load(): Promise<void> {
@@ -71,15 +87,17 @@ export class Producer implements DeliveryRecorder {
     }
     this.#version = store.version(this.#record.key)
     this.#deliveries = deliveries
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const inbound of waiting) this.#judge(deliveries, inbound)
+    await this.#judgeWaiting(deliveries)
   }
 
-  #judge(deliveries: Deliveries<NumberedInbound>, inbound: Inbound): void {
+  #judge(deliveries: Deliveries<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
     const place = inbound.place!
     switch (deliveries.begin(place)) {
       case 'new': {
+        if (diskFailure !== undefined) {
+          inbound.refuse(diskFailure)
+          break
+        }
         const delivery = new NumberedInbound(inbound, place, this)
         this.#open++
         deliveries.start(delivery)
@@ -107,9 +125,15 @@ export class Producer implements DeliveryRecorder {
     if (this.#gathered.push(delivery) === 1) this.#host.gathered(this)
   }
 
-  commit(delivery: NumberedInbound, changes: readonly Change[]): Promise<void> {
-    this.#gathered.push(delivery)
-    return this.#host.write([this], changes)
+  commit(delivery: NumberedInbound, changes: readonly Change[], retry?: CommitRetry): Promise<void> {
+    const write = (): Promise<void> => {
+      this.#gathered.push(delivery)
+      return this.#host.write([this], changes, delivery)
+    }
+    return (retry === undefined ? write() : retry(write)).catch((error: unknown) => {
+      this.#reject(delivery, error)
+      throw error
+    })
   }
 
   refused(delivery: NumberedInbound): void {
@@ -154,15 +178,25 @@ export class Producer implements DeliveryRecorder {
     }
   }
 
-  /** It did not get there, so none of it happened. */
-  fail(deliveries: readonly NumberedInbound[], error: unknown): void {
+  /**
+   * The write failed. Messages whose handlers have returned stay in progress until a later write records them.
+   * `committing` must not be recorded without its changes, so `commit` decides about it.
+   */
+  fail(deliveries: readonly NumberedInbound[], error: unknown, committing: NumberedInbound | undefined): void {
     this.#ended()
     this.#record.failed()
     for (const delivery of deliveries) {
       this.#deliveries!.undone(delivery)
-      this.#end(delivery)
-      delivery.reject(error)
+      if (delivery === committing) continue
+      if (isRetryableWrite(error)) this.#gathered.push(delivery)
+      else this.#reject(delivery, error)
     }
+    if (this.#gathered.length > 0) this.#host.retryLater(this)
+  }
+
+  #reject(delivery: NumberedInbound, error: unknown): void {
+    this.#end(delivery)
+    delivery.reject(error)
   }
 
   #ended(): void {

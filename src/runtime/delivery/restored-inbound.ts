@@ -1,6 +1,5 @@
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { Place } from '../../../protocols/point-to-point/codec.ts'
-import type { Change } from '../storage/types.ts'
 import type { Inbound } from './inbound.ts'
 
 /**
@@ -40,9 +39,9 @@ export class RestoredInbound implements Inbound {
   get orphaned(): boolean {
     return this.#first?.orphaned ?? false
   }
-  get commit(): ((changes: readonly Change[]) => Promise<void>) | undefined {
+  get commit(): Inbound['commit'] {
     const first = this.#first
-    return first?.commit === undefined ? undefined : (changes) => first.commit!(changes)
+    return first?.commit === undefined ? undefined : (changes, retry) => first.commit!(changes, retry)
   }
 
   detach(): void {}

@@ -2,7 +2,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { Place } from '../../../protocols/point-to-point/codec.ts'
 import type { Placed } from '../../core/ordering/hold-back.ts'
-import type { Inbound } from '../delivery/inbound.ts'
+import type { CommitRetry, Inbound } from '../delivery/inbound.ts'
 import type { PausedSenders } from '../delivery/paused-senders.ts'
 import type { Change } from '../storage/types.ts'
 
@@ -87,11 +87,11 @@ export class SequencedInbound implements Inbound, Placed {
   }
 
   /** The next sees what this one changed: not before it is on disk. */
-  async commit(changes: readonly Change[]): Promise<void> {
+  async commit(changes: readonly Change[], retry?: CommitRetry): Promise<void> {
     const commit = this.#inner.commit?.bind(this.#inner)
     if (commit === undefined) throw new MeshError('ERR_SETTLED', 'a message of which nothing is recorded')
     try {
-      await commit(changes)
+      await commit(changes, retry)
     } catch (error) {
       this.#end(false)
       throw error

@@ -100,7 +100,11 @@ function receiver(store: Store, mostProducers?: number) {
   const due: Flushable[] = []
   const turn = { number: 0, schedule: (one: Flushable) => void due.push(one) }
   const deliver = (inbound: Inbound): void => void begun.push(inbound)
-  const parts = { store: () => store, turn, deliver, entropy: 5, mostProducers }
+  const after = (_ms: number, flush: () => void) => {
+    due.push({ flush })
+    return { cancel: () => {} }
+  }
+  const parts = { store: () => store, clock: { after }, emit: () => {}, turn, deliver, entropy: 5, mostProducers }
   const idempotent = new IdempotentReceiver(parts)
   const arrive = async (...copies: Copy[]): Promise<void> => {
     for (const copy of copies) idempotent.receive(copy)
@@ -202,7 +206,7 @@ describe('the idempotent receiver', () => {
     assert.deepEqual(refused.answers, ['ERR_CORRUPT'])
   })
 
-  it('acknowledges nothing that could not be written, and takes it when it comes again', async () => {
+  it('acknowledges nothing that could not be written, and retries the write without the handler', async () => {
     const store = new SlowStore()
     const { begun, arrive, endTurn } = receiver(store)
     const [first, copy] = [new Copy('a', 1), new Copy('a', 1)]
@@ -212,14 +216,12 @@ describe('the idempotent receiver', () => {
     await arrive(copy)
     store.fail()
     await settled()
-    assert.deepEqual([first.answers, copy.answers], [['ERR_STORAGE'], ['ERR_STORAGE']])
-    const retry = new Copy('a', 1)
-    await arrive(retry)
-    begun[1]!.done()
+    assert.deepEqual([first.answers, copy.answers], [[], []])
     await endTurn()
     store.succeed()
     await settled()
-    assert.deepEqual(retry.answers, ['done'])
+    assert.deepEqual([first.answers, copy.answers], [['done'], ['done']])
+    assert.equal(begun.length, 1)
   })
 
   it('counts nothing as done that failed, in a record that is written before anybody was told of that', async () => {
@@ -236,6 +238,8 @@ describe('the idempotent receiver', () => {
     await told
     assert.deepEqual(store.writes, [], 'no record in which the lost one is done')
     await arrive(new Copy('a', 2))
+    store.succeed() // the disk check
+    await settled()
     void begun[2]!.commit!([])
     store.succeed()
     await settled()
