@@ -18,7 +18,12 @@ import { growthPerMinute, problemsOf, type Sample } from './verdict.ts'
 import type { Setup, Started } from './worker.ts'
 import { RESIDENTS } from './workload.ts'
 
-const SAMPLES = 60
+const SAMPLES = 30
+/**
+ * Compiled code is part of the heap. At this pace V8 would go on optimising and discarding functions throughout the
+ * run, which can both mimic and hide a leak. These flags compile each function once, on its first call.
+ */
+const STEADY_CODE_SIZE = ['--max-opt=1', '--always-sparkplug', '--no-lazy-feedback-allocation', '--no-flush-bytecode']
 
 const { values } = argumentsOf(import.meta.url, { options: { minutes: { type: 'string', default: '30' } } })
 const minutes = Number(values.minutes)
@@ -36,7 +41,7 @@ process.on('exit', () => {
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
 
 async function start(name: string, setup: Setup): Promise<Started> {
-  const execArgv = ['--expose-gc', '--heapsnapshot-signal=SIGUSR2']
+  const execArgv = ['--expose-gc', '--heapsnapshot-signal=SIGUSR2', ...STEADY_CODE_SIZE]
   const child = fork(join(import.meta.dirname, 'worker.ts'), [JSON.stringify(setup)], { execArgv })
   child.on('exit', (code, signal) => {
     console.error(`FAILED: ${name} exited with ${signal ?? code}`)

@@ -1,6 +1,7 @@
 // What the nodes of the soak test do. The application's own data has a fixed size, so any growth is the node's.
 import assert from 'node:assert/strict'
-import { type AgentHandlers, createNode, type Node } from '../../src/index.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Agent, type AgentHandlers, createNode, type Node } from '../../src/index.ts'
 
 export interface Operation {
   name: string
@@ -32,6 +33,17 @@ async function consume(source: AsyncIterable<unknown>): Promise<number> {
   return count
 }
 
+/**
+ * Fills the topic caches (4,096 topics), the in-memory topic log (16,384 messages) and the subscribers' copies of it
+ * (1,024 messages). At the pace of the test these bounded buffers would take hours to reach their steady size.
+ */
+async function fillTopicBuffers(agent: Agent, index: number): Promise<void> {
+  for (let i = 0; i < 18_000; i++) {
+    await agent.publish(i < 1_200 ? `orders.${index}-${i}` : `warm-up.${i % 4_096}`, PAYLOAD)
+    if (i % 100 === 0) await sleep(100)
+  }
+}
+
 /** A long-lived node uses every messaging pattern on its neighbour, and creates agents whose names never recur. */
 export async function residentWorkload(node: Node, index: number, voters: string[]): Promise<Operation[]> {
   const neighbour = (index + 1) % RESIDENTS
@@ -48,6 +60,7 @@ export async function residentWorkload(node: Node, index: number, voters: string
   void consume(node.gossip.listen('rumours.*'))
   void consume(agent.subscribe('news.*'))
   void consume(agent.subscribe('orders.*', { name: 'audit', durable: true }))
+  await fillTopicBuffers(agent, index)
 
   return [
     every(1_000, 'request', async (round) => assert.equal((await agent.request(service, round, ECHO)).data, round)),
@@ -63,6 +76,7 @@ export async function residentWorkload(node: Node, index: number, voters: string
     }),
     every(5_000, 'durable publish', () => agent.publish(`orders.${index}`, PAYLOAD, { durable: true })),
     every(10_000, 'proposal', (round) => group.propose(`key-${round % KEYS}`, round)),
+    every(60_000, 'snapshot', () => group.snapshot()),
     every(10_000, 'gossip', async (round) => {
       map.set(`key-${round % KEYS}`, PAYLOAD)
       await node.gossip.spread(`rumours.${index}`, PAYLOAD, { ttl: 10_000 })

@@ -95,9 +95,9 @@ describe('a data folder written by the release', () => {
   })
 
   it('delivers what a mailbox and a subscription spilled', async () => {
-    // The first messages fitted in memory, so they never reached the disk.
+    // The release had already moved four at-most-once messages into the mailbox's memory.
     assert.deepEqual(await deliveredTo('stuck', 10, SPILL), NUMBERS.slice(4))
-    assert.deepEqual(await readToEnd(shop.subscribe('unread', SPILL)), NUMBERS.slice(4))
+    assert.deepEqual(await readToEnd(shop.subscribe('unread', SPILL)), NUMBERS)
   })
 
   it('keeps the Raft snapshot and log, with placements and coordinated state', async () => {
