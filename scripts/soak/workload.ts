@@ -1,7 +1,7 @@
 // What the nodes of the soak test do. The application's own data has a fixed size, so any growth is the node's.
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Agent, type AgentHandlers, createNode, type Node } from '../../src/index.ts'
+import { type Agent, type AgentHandlers, createNode, type KeyValueGroup, type Node } from '../../src/index.ts'
 
 export interface Operation {
   name: string
@@ -44,6 +44,13 @@ async function fillTopicBuffers(agent: Agent, index: number): Promise<void> {
   }
 }
 
+/** Likewise fills this node's share of the 5,000 entries that Raft keeps behind a snapshot. */
+async function fillRaftLog(group: KeyValueGroup): Promise<void> {
+  for (let round = 0; round * KEYS * RESIDENTS < 5_000; round++) {
+    await Promise.allSettled(Array.from({ length: KEYS }, (_, key) => group.propose(`key-${key}`, round)))
+  }
+}
+
 /** A long-lived node uses every messaging pattern on its neighbour, and creates agents whose names never recur. */
 export async function residentWorkload(node: Node, index: number, voters: string[]): Promise<Operation[]> {
   const neighbour = (index + 1) % RESIDENTS
@@ -61,6 +68,7 @@ export async function residentWorkload(node: Node, index: number, voters: string
   void consume(agent.subscribe('news.*'))
   void consume(agent.subscribe('orders.*', { name: 'audit', durable: true }))
   await fillTopicBuffers(agent, index)
+  await fillRaftLog(group)
 
   return [
     every(1_000, 'request', async (round) => assert.equal((await agent.request(service, round, ECHO)).data, round)),

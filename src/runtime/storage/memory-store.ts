@@ -1,3 +1,4 @@
+import { unpooled } from '../unpooled.ts'
 import { closedError } from './failure.ts'
 import type { Change, Store } from './types.ts'
 
@@ -31,7 +32,7 @@ class MemoryStore implements Store {
     const version = ++this.#version
     for (const { key, value } of changes) {
       if (value === undefined) this.#values.delete(key)
-      else this.#values.set(key, { value, version })
+      else this.#values.set(key, { value: unpooled(value), version })
     }
   }
 

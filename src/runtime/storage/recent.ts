@@ -1,3 +1,5 @@
+import { unpooled } from '../unpooled.ts'
+
 /** A guess: state that a handler reads for every message is small, or not worth its memory. */
 const VALUE_BYTES = 4_096
 /** Bytes of all values kept, without their keys. A guess. */
@@ -20,7 +22,7 @@ export class RecentValues {
   add(key: string, value: Uint8Array): void {
     this.#remove(key)
     if (value.length > VALUE_BYTES) return
-    this.#values.set(key, value)
+    this.#values.set(key, unpooled(value))
     this.#bytes += value.length
     for (const oldest of this.#values.keys()) {
       if (this.#bytes <= MOST_BYTES) break
