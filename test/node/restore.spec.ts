@@ -190,6 +190,17 @@ describe('copies of one node', () => {
     assert.equal((await caller.request('worker', null, { type: 'ping' })).data, 'original')
   })
 
+  it('leave the surviving sender able to deliver at once', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    await mesh.nodes[1]!.agent('worker', { receive: () => {} })
+    await sendOnce(mesh, 'before')
+    await mesh.advance(30_000)
+    const copy = await mesh.nodes[await mesh.clone(0)]!.agent('shop')
+    await copy.send('worker', 'from the copy', ONCE)
+    await mesh.advance(10_000)
+    assert.equal(await mesh.run(sendOnce(mesh, 'after'), { limit: 2_000 }), 'delivered')
+  })
+
   it('are not seen in a crash loop whose clock keeps going back', async () => {
     await using mesh = await createMesh({ nodes: 4 })
     const events: string[][] = []

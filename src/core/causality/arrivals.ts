@@ -7,6 +7,7 @@ import type { CausalEffect, CausalLimits } from './types.ts'
 
 /** Hosts whose messages are counted. A guess: more than a mesh has, so that only names made up fill it; the first go. */
 const MOST_SOURCES = 16_384
+const MAX_ENDED = 1_024
 const WAYS = [Way.link, Way.assured, Way.wide]
 
 /** The receiver's half: hands out what came when all that it follows, and that comes here, was handed out. */
@@ -15,6 +16,8 @@ export class Arrivals<T> {
   readonly #limits: CausalLimits
   /** By peer, and then by way. */
   readonly #sources = new Map<string, readonly Source[]>()
+  /** The highest epoch of each recently departed host. Its next process has a lower one if the clock was set back. */
+  readonly #ended = new Map<string, number>()
   readonly #stalled = new Set<Source>()
   /** Sources of which something has passed that something may wait for. */
   readonly #stirred: Source[] = []
@@ -53,19 +56,27 @@ export class Arrivals<T> {
     return this.#stirred.length > 0
   }
 
-  /** The host's life of that epoch; undefined for one that is over. */
-  source(peer: string, epoch: number, way: Way): Source | undefined {
+  /** The host's life of that epoch; undefined for one that is over. `direct`: the host's own message names the epoch. */
+  source(peer: string, epoch: number, way: Way, direct = false): Source | undefined {
     const known = this.#sources.get(peer)
     if (known !== undefined) {
       const source = known[way]!
       if (source.epoch === epoch) return source
-      if (source.epoch > epoch) return undefined
+      if (!this.#replaces(known, epoch, direct)) return undefined
       this.gone(peer)
     }
     if (this.#sources.size >= MOST_SOURCES) this.gone(this.#sources.keys().next().value!)
     const fresh = WAYS.map((way) => new Source(peer, epoch, way))
     this.#sources.set(peer, fresh)
     return fresh[way]
+  }
+
+  /** The higher epoch wins, unless it has ended and only other hosts still mention it. */
+  #replaces(known: readonly Source[], epoch: number, direct: boolean): boolean {
+    const current = known[0]!
+    const ended = this.#ended.get(current.peer)
+    if (epoch > current.epoch) return direct || epoch !== ended
+    return direct && current.epoch === ended && known.every(({ passed, highest }) => passed === 0 && highest === 0)
   }
 
   /**
@@ -75,7 +86,7 @@ export class Arrivals<T> {
   admit(stamp: IncomingStamp, peer: string, way: Way, now: number): 'pass' | 'late' | 'wait' {
     let source = stamp.source as Source | undefined
     if (source === undefined || source.over) {
-      source = this.source(peer, stamp.epoch, way)
+      source = this.source(peer, stamp.epoch, way, true)
       if (source === undefined) return 'late'
       stamp.source = source
     }
@@ -101,7 +112,7 @@ export class Arrivals<T> {
    */
   beside(stamp: IncomingStamp, peer: string, now: number): boolean {
     this.#hearsay.inherit(stamp.changes, stamp.count, now)
-    const source = this.source(peer, stamp.epoch, Way.link)
+    const source = this.source(peer, stamp.epoch, Way.link, true)
     return source !== undefined && source.passed < stamp.number
   }
 
@@ -223,9 +234,11 @@ export class Arrivals<T> {
   gone(peer: string): void {
     for (const source of this.#sources.get(peer) ?? []) {
       source.end()
+      this.#ended.set(peer, Math.max(source.epoch, this.#ended.get(peer) ?? 0))
       if (source.waiting.size > 0) this.#stirred.push(source)
     }
     this.#sources.delete(peer)
+    if (this.#ended.size > MAX_ENDED) this.#ended.delete(this.#ended.keys().next().value!)
   }
 }
 

@@ -53,6 +53,8 @@ export class CausalDriver implements LinkHandler {
   readonly #out: HandOut
   readonly #sink = { push: (effect: CausalEffect<Ordered>) => this.#perform(effect) }
   readonly #gone = new Set<string>()
+  /** This node's incarnation when it began to send to each destination. */
+  readonly #incarnations = new WeakMap<Destination, number>()
   readonly #unsubscribe: () => void
   #timer: Timer | undefined
   #room: PromiseWithResolvers<void> | undefined
@@ -114,10 +116,16 @@ export class CausalDriver implements LinkHandler {
     return this.#room.promise
   }
 
+  #host(peer: string): Destination {
+    const target = this.#order.sending.destination(DestinationKind.host, peer)
+    if (!this.#incarnations.has(target)) this.#incarnations.set(target, this.#parts.membership.self.incarnation)
+    return target
+  }
+
   #target(link: StreamLink): Destination {
     let target = link.order as Destination | undefined
     if (target === undefined || target.over) {
-      target = this.#order.sending.destination(DestinationKind.host, link.peer)
+      target = this.#host(link.peer)
       link.order = target
     }
     return target
@@ -169,7 +177,7 @@ export class CausalDriver implements LinkHandler {
   /** It goes to these hosts: for their at-most-once subscriptions, and for their at-least-once ones. */
   published(kind: DestinationKind, topic: string, linked: readonly string[], assured: readonly string[]): void {
     const { sending } = this.#order
-    const host = (peer: string): Destination => sending.destination(DestinationKind.host, peer)
+    const host = (peer: string): Destination => this.#host(peer)
     const now = this.#parts.links.turn.monotonic
     sending.published(sending.destination(kind, topic), linked.map(host), assured.map(host), now)
     if (this.#timer === undefined) this.#arm()
@@ -214,10 +222,22 @@ export class CausalDriver implements LinkHandler {
     if (kind === Kind.ask || kind === Kind.passed) {
       const said = kind === Kind.ask ? 'ask' : 'passed'
       for (const statement of decodeStatements(body)) this.#handle({ kind: said, peer, statement })
-    } else if (kind === Kind.missing) this.#handle({ kind: 'missing', peer, missing: decodeMissing(body) })
+    } else if (kind === Kind.missing) this.#missing(peer, body)
     else if (kind === Kind.fill) this.#handle({ kind: 'fill', peer, fill: decodeFill(body) })
     else if (kind === Kind.coming) this.#handle({ kind: 'coming', peer, ...decodeComing(body) })
     else throw new MeshError('ERR_PROTOCOL', `causality: no frame of kind ${kind}`)
+  }
+
+  /** A peer forgets what it has received when this node's incarnation changes, and must not wait for it again. */
+  #missing(peer: string, body: Uint8Array): void {
+    const missing = decodeMissing(body)
+    const target = this.#order.sending.host(peer)
+    const { incarnation } = this.#parts.membership.self
+    if (target !== undefined && (this.#incarnations.get(target) ?? incarnation) !== incarnation) {
+      this.#incarnations.set(target, incarnation)
+      this.severed(peer)
+    }
+    this.#handle({ kind: 'missing', peer, missing })
   }
 
   // ---- the machine -------------------------------------------------------------------------------------------------
