@@ -1,4 +1,5 @@
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
+import { escapeControls } from '../runtime/telemetry/escape.ts'
 import type { Cli } from './cli.ts'
 
 /** What a person at a terminal can do about it, where the error itself cannot know. */
@@ -29,7 +30,9 @@ export class Output {
   error(error: unknown): void {
     const shape = error instanceof MeshError ? error.toJSON() : toRemoteShape(error)
     const text = `${shape.code}: ${shape.message}${ADVICE[shape.code] ?? ''}`
-    this.#cli.stderr.write(`${this.json ? JSON.stringify({ error: shape }) : text}\n`)
+    this.#cli.stderr.write(
+      `${this.json ? JSON.stringify({ error: shape }) : text.split('\n').map(escapeControls).join('\n')}\n`
+    )
   }
 }
 

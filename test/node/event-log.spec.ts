@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict'
+import { PassThrough } from 'node:stream'
+import { pino } from 'pino'
+import { createNode, type Logger } from '../../src/index.ts'
+import { EventLog } from '../../src/node/event-log.ts'
+import { EventHub, type NodeEvent } from '../../src/node/events.ts'
+import { jsonLogger, textLogger } from '../../src/runtime/telemetry/log.ts'
+import { recordingLogger } from '../kit/logger.ts'
+import { until } from '../kit/until.ts'
+import { Clockwork } from '../runtime/clockwork.ts'
+
+function failure(error: unknown, agent = 'worker'): NodeEvent {
+  return { kind: 'handler-failed', at: 0, agent, type: 'job', id: '1', attempt: 1, error }
+}
+
+function printed(create: (stream: PassThrough) => Logger, event: NodeEvent): string {
+  const stream = new PassThrough()
+  new EventLog({ logger: create(stream), debug: false }, 'a', new Clockwork().clock).write(event)
+  return String(stream.read())
+}
+
+describe('the event log', () => {
+  it('limits each source separately and counts what it suppresses', () => {
+    const { logger, entries } = recordingLogger()
+    const time = new Clockwork()
+    const log = new EventLog({ logger, debug: false }, 'a', time.clock)
+    for (let i = 0; i < 100; i++) log.write(failure('noisy'))
+    assert.equal(entries('handler-failed').length, 5)
+    for (let i = 0; i < 100; i++) log.write(failure('rare', `agent-${i}`))
+    assert.equal(entries('handler-failed').length, 50)
+    while (time.pending > 0) time.tick()
+    assert.equal(entries('log-suppressed')[0]?.fields.suppressed, 150)
+    log.write(failure('noisy'))
+    assert.equal(entries('handler-failed').length, 51)
+  })
+
+  it('gives pino the stack, even of a frozen error', () => {
+    for (const error of [new Error('boom'), Object.freeze(new Error('boom'))]) {
+      const { level, err, node } = JSON.parse(printed((stream) => pino(stream), failure(error)))
+      assert.deepEqual([level, err.stack, node], [50, error.stack, 'a'])
+    }
+  })
+
+  for (const create of [textLogger, jsonLogger]) {
+    it(`${create.name} escapes control characters and omits payloads and credentials`, () => {
+      const error = Object.assign(new Error('a\x1b[2J\x9b\r\nerror: forged'), { headers: 'secret' })
+      error.cause = error
+      const text = printed(create, { ...failure(error), item: 'secret' } as unknown as NodeEvent)
+      assert.match(text, /event-log\.spec/)
+      assert.doesNotMatch(text, /[^\P{Cc}\n]|\n\S|secret/u)
+    })
+  }
+
+  it('keeps start-up events for the first unfiltered reader only', async () => {
+    const hub = new EventHub<string>({ backlog: true })
+    hub.emit('starting')
+    hub.endBacklog()
+    hub.emit('unread')
+    const readers = [hub.read(undefined, (event): event is string => event !== ''), hub.read(), hub.read()]
+    hub.emit('live')
+    const firsts = await Promise.all(readers.map(async (reader) => (await reader.next()).value))
+    assert.deepEqual([...firsts, (await readers[1]!.next()).value], ['live', 'starting', 'live', 'live'])
+  })
+
+  it('names a blocking handler as the cause of a blocked event loop', async () => {
+    const { logger, entries } = recordingLogger()
+    await using node = await createNode({ logger, limits: { failureTimeout: 300 } })
+    const block = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
+    await (await node.agent('worker', { receive: block })).send('worker', 1)
+    await until('the log entry', () => entries('event-loop-blocked').length > 0)
+    assert.match(entries('event-loop-blocked')[0]!.message, /failureTimeout.*handler.*worker thread/)
+  })
+
+  it('rejects a bad logger or level', async () => {
+    for (const [key, value] of Object.entries({ logger: { info() {} }, logLevel: 'loud' })) {
+      await assert.rejects(createNode({ [key]: value }), { code: 'ERR_CONFIG', details: { key } })
+    }
+  })
+})
