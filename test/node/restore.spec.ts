@@ -216,6 +216,20 @@ describe('copies of one node', () => {
   })
 })
 
+describe('a sender whose disk refuses writes', () => {
+  it('still recognises the ids on a page that it could not write', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true })
+    await mesh.nodes[1]!.agent('worker', { receive: () => {} })
+    const shop = await mesh.nodes[0]!.agent('shop')
+    const send = (i: number) => shop.send('worker', i, { id: `order-${i}`, delivery: 'at-least-once' })
+    await Promise.all(Array.from({ length: 1_023 }, (_, i) => send(i)))
+    mesh.disk(0).writeFailure = 1
+    await send(1_023)
+    await mesh.advance(100)
+    assert.equal((await send(0)).status, 'duplicate')
+  })
+})
+
 describe('a receiver whose disk refuses writes', () => {
   for (const delivery of ['exactly-once', 'at-least-once'] as const) {
     for (const commits of [false, true]) {

@@ -31,6 +31,8 @@ export class SentIds {
   readonly #index = new PageIndex()
   /** Full ones, oldest first. */
   readonly #pages: Page[] = []
+  /** Full pages whose write may have failed. Each is kept until the store is seen to have it. */
+  readonly #unsaved = new Map<number, Change[]>()
   #open: SentRecord[] = []
   #byName = new Map<string, SentRecord>()
   #number = 1
@@ -90,7 +92,7 @@ export class SentIds {
 
   async #look(name: string, pages: readonly number[]): Promise<SentRecord | undefined> {
     for (const page of pages) {
-      const bytes = await this.#parts.store().get(pageKey(page))
+      const bytes = this.#unsaved.get(page)?.at(-1)?.value ?? (await this.#parts.store().get(pageKey(page)))
       const record = bytes && decodeSent(bytes).find((one) => one.name === name)
       if (record !== undefined) return this.#young(record)
     }
@@ -114,6 +116,12 @@ export class SentIds {
   #close(changes: Change[]): void {
     for (let n = 0; n < this.#used - 1; n++) changes.push({ key: this.#key(n), value: undefined })
     changes.push({ key: pageKey(this.#number), value: encodeSent(this.#open) })
+    const own = [...changes]
+    for (const [page, unsaved] of this.#unsaved) {
+      if (this.#parts.store().version(pageKey(page)) !== 0) this.#unsaved.delete(page)
+      else changes.push(...unsaved)
+    }
+    this.#unsaved.set(this.#number, own)
     this.#full(this.#number, this.#open)
     this.#number++
     this.#used = 0
@@ -135,6 +143,7 @@ export class SentIds {
       if (page.last > old && !crowded) return
       if (page.last > old) emit({ kind: 'ids-forgotten', count: PAGE })
       this.#pages.shift()
+      this.#unsaved.delete(page.number)
       this.#index.forgetBefore(page.number + 1)
       changes.push({ key: pageKey(page.number), value: undefined })
     }
