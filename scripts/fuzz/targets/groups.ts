@@ -10,6 +10,7 @@ import { BatchWriter, openPacket, packetToSign, readRumours, sealPacket } from '
 import * as raft from '../../../protocols/raft/codec.ts'
 import { MAX_BEATS } from '../../../protocols/raft/constants.ts'
 import type { Configuration, GroupMessage } from '../../../protocols/raft/messages.ts'
+import { decodeRecovery, encodeRecovery } from '../../../src/runtime/consensus/records.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)
@@ -96,6 +97,13 @@ export const groups: readonly Target[] = [
     values: replicas.map((messages) => [...messages])
   }),
   target({
+    name: 'raft recovery record',
+    read: decodeRecovery,
+    write: encodeRecovery,
+    values: [{ restored: true, request: 'id', restoreId: 'id', epoch: 2 ** 50, announcer: 'a', former: ['a', 'b'] }],
+    codes: ['ERR_CORRUPT']
+  }),
+  target({
     name: 'consensus calls',
     read: consensus.decodeCalls,
     write: consensus.encodeCalls,
@@ -107,6 +115,7 @@ export const groups: readonly Target[] = [
     write: consensus.encodeAnswers,
     values: [
       [{ id: 1, index: 9, term: 5, value: bytes(0xc3), rest: 0 }],
+      [{ id: 1, index: 2 ** 50 + 9, term: 2 ** 50, value: bytes(0xc3), rest: 0 }],
       [{ id: 2, code: 'ERR_NOT_LEADER', message: 'ask another', leader: 'a', members: ['a', 'b'] }]
     ]
   }),

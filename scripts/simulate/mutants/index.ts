@@ -9,6 +9,7 @@ import { letters } from './letters.ts'
 import { lost } from './lost.ts'
 import { overlay } from './overlay.ts'
 import { protection } from './protection.ts'
+import { recovery } from './recovery.ts'
 import { totalOrder } from './total-order.ts'
 import { twice } from './twice.ts'
 import type { Mutant } from './types.ts'
@@ -23,6 +24,7 @@ export const mutants: readonly Mutant[] = [
   ...agreement,
   ...totalOrder,
   ...council,
+  ...recovery,
   ...gossip,
   ...keys,
   ...protection,

@@ -9,6 +9,7 @@ export type Promised =
   | 'what is committed stays'
   | 'total order'
   | 'a group is as one'
+  | 'a group survives restores'
   | 'gossip converges'
   | 'an overlay is one'
   | 'what is revoked stays so'

@@ -3,6 +3,7 @@ import { atMostOnce } from './at-most-once.ts'
 import { causal } from './causal.ts'
 import { consensus } from './consensus/consensus.ts'
 import { lateDisks } from './consensus/late-disks.ts'
+import { consensusRecovery } from './consensus/recovery.ts'
 import { dataFaults } from './data-faults/data-faults.ts'
 import { determinism } from './determinism.ts'
 import { durable } from './durable.ts'
@@ -56,6 +57,7 @@ const claims: readonly Scenario[] = [
   totalOrder,
   raft,
   consensus,
+  consensusRecovery,
   lateDisks
 ]
 

@@ -41,6 +41,8 @@ const ANNOUNCE_TICKS = 3
 const NOTICE_TICKS = 10
 /** Ticks without a leader or an unknown member after which a restored replica trusts its configuration. */
 const QUIET_TICKS = 15
+/** Ticks after which a leader that sends no entries is taken to have none to send. */
+const STALLED_TICKS = 30
 
 /**
  * Message filter in front of Raft for the two cases that Raft excludes: a disk that went back in time, and a group
@@ -67,6 +69,8 @@ export class RecoveryGuard {
   /** The latest heartbeat. Its commit index is never above what this replica has acknowledged in its term. */
   #heartbeat: MessageOf<'heartbeat'> | undefined
   #peersHaveEntries = false
+  #receivedEntries = false
+  #stalledTicks = 0
   #ticks = 0
   #quietSince = 0
 
@@ -99,6 +103,7 @@ export class RecoveryGuard {
       this.#quietSince = this.#ticks
       return false
     }
+    if (message.kind === 'append' || message.kind === 'snapshot') this.#receivedEntries = true
     if (!this.#state.restored && this.#provesRollback(message)) this.#setRestored(true)
     return this.#state.restored ? this.#admitWhileRestored(message) : !isRestoreNotice(message)
   }
@@ -106,6 +111,7 @@ export class RecoveryGuard {
   tick(): void {
     const { id, log, applied, configuration } = this.#raft
     if (this.#state.restored && (log.term(applied) ?? 0) >= this.#trustedTerm) this.#setRestored(false)
+    if (!this.#receivedEntries) this.#checkStalled()
     if (++this.#ticks % ANNOUNCE_TICKS !== 0 || this.fenced) return
     if (!this.#state.restored) this.#fenceFormerMembers()
     else if (isVoter(configuration, id) && this.#trustedTerm === Infinity) this.#announceRestore()
@@ -171,6 +177,21 @@ export class RecoveryGuard {
     }
   }
 
+  /**
+   * An idle leader sends nothing to a follower that it believes to be up to date, so a log that went back to replaced
+   * entries would stay behind. A slow link looks the same, so this only asks once for a new term, which is always safe.
+   */
+  #checkStalled(): void {
+    const heartbeat = this.#heartbeat
+    if (heartbeat?.term !== this.#raft.term || heartbeat.commit <= this.#raft.commit) return
+    if (++this.#stalledTicks === STALLED_TICKS) this.#requestElection(heartbeat)
+  }
+
+  /** The higher term makes the leader step down, and timeout-now makes it campaign without delay. */
+  #requestElection({ from, term }: Message): void {
+    this.#send(from, term + 1, { kind: 'timeout-now' })
+  }
+
   #admitWhileRestored(message: Message): boolean {
     const { kind, from, term } = message
     if (kind === 'vote') return this.#admitCandidate(message)
@@ -180,8 +201,7 @@ export class RecoveryGuard {
     if (term > (this.#challenged.get(from) ?? Infinity)) this.#trustedTerm = Math.min(this.#trustedTerm, term)
     if (term >= this.#trustedTerm) return true
     if (!this.#challenged.has(from)) this.#challenged.set(from, term)
-    // The higher term makes the leader step down, and timeout-now makes it campaign without delay.
-    this.#send(from, term + 1, { kind: 'timeout-now' })
+    this.#requestElection(message)
     return false
   }
 

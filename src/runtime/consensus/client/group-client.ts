@@ -107,11 +107,14 @@ export class GroupClient {
   propose(part: string, body: unknown, wait: Wait): Promise<Asked> {
     const pending = this.#calls.pending<Asked>(wait, this.#calls.noQuorum)
     if (pending.settled) return pending.promise
-    if (this.#lostLeader) this.#reportSeen(wait)
+    const { seen } = this
+    // A single voter can start a new epoch before it handles the proposal. A larger group can only report the loss.
+    if (this.#lostLeader && this.#members.voters.length === 1) this.#reportSeen(wait)
     try {
       const proposal: Proposal = {
         ...{ part, body: cloneData(body), ask: undefined, settled: false },
         resolve: (asked) => {
+          if (this.#lostLeader && asked.index <= seen) this.#reportSeen(wait)
           this.#reads.saw(asked.index)
           this.#last = Math.max(this.#last, asked.index)
           this.#term = Math.max(this.#term, asked.term)
@@ -191,7 +194,6 @@ export class GroupClient {
   /** Tells the group the highest index seen here, so that it notices if its log went back while it was unreachable. */
   #reportSeen({ timeout = LEADERLESS }: Wait): void {
     this.#lostLeader = false
-    if (this.#member) return
     const read = { op: 'read', least: this.seen, part: 'sequences', question: pack({ last: '' }) } as const
     this.#calls.lead(read, { timeout }).catch(() => {})
   }

@@ -1,0 +1,97 @@
+import type { Mutant } from './types.ts'
+
+const promise = 'a group survives restores'
+const scenario = 'consensus-recovery'
+
+export const recovery: readonly Mutant[] = [
+  {
+    name: 'a restored voter votes at once',
+    promise,
+    scenario,
+    seed: 1,
+    file: 'src/core/consensus/recovery-guard.ts',
+    find: "if (kind === 'vote') return this.#admitCandidate(message)",
+    replace:
+      "if (kind === 'vote' && !message.force) return true\n    if (kind === 'vote') return this.#admitCandidate(message)"
+  },
+  {
+    name: "a restart ends a restored voter's abstention",
+    promise,
+    scenario,
+    file: 'src/runtime/consensus/load.ts',
+    find: 'restored: record.restored || newlyRestored',
+    replace: 'restored: newlyRestored'
+  },
+  {
+    name: 'a restored voter trusts a leader elected before the restore',
+    promise,
+    scenario,
+    file: 'src/core/consensus/recovery-guard.ts',
+    find: 'term > (this.#challenged.get(from) ?? Infinity)',
+    replace: 'term > 0'
+  },
+  {
+    name: 'a copied-back folder is not noticed',
+    promise,
+    scenario,
+    file: 'src/core/consensus/recovery-guard.ts',
+    find: 'return message.commit > log.last',
+    replace: 'return false'
+  },
+  {
+    name: 'restored voters continue from the oldest backup',
+    promise,
+    scenario,
+    file: 'src/core/consensus/recovery-guard.ts',
+    find: 'id < peer : lead > 0',
+    replace: 'id < peer : lead < 0'
+  },
+  {
+    name: 'a former member ignores the fence',
+    promise,
+    scenario,
+    file: 'src/core/consensus/recovery-guard.ts',
+    find: 'if (known || isRival) this.#enterEpoch(epoch, from)',
+    replace: ''
+  },
+  {
+    name: 'a fence is not stored',
+    promise,
+    scenario,
+    file: 'src/runtime/consensus/recovery.ts',
+    find: 'this.#save().catch(',
+    replace: 'if (!this.#guard.fenced) this.#save().catch('
+  },
+  {
+    name: 'one backup restored twice gives the same epoch',
+    promise,
+    scenario,
+    file: 'src/core/consensus/epoch.ts',
+    find: 'usable ? fromClock : highest + EPOCH_STEP',
+    replace: 'highest + EPOCH_STEP'
+  },
+  {
+    name: 'sequence numbers are reused in a new epoch',
+    promise,
+    scenario,
+    file: 'src/runtime/consensus/engine.ts',
+    find: 'state.startEpoch?.(epoch)',
+    replace: ''
+  },
+  {
+    name: 'the last commit index is not stored',
+    promise,
+    scenario,
+    file: 'src/runtime/consensus/engine.ts',
+    find: 'if (write?.sync === false) this.#saveCommitSoon()',
+    replace: ''
+  },
+  {
+    name: 'a client keeps its session across a restore',
+    promise,
+    scenario,
+    file: 'src/runtime/consensus/client/proposals.ts',
+    find: 'this.#leader = this.#session = undefined',
+    replace: 'this.#leader = undefined'
+  }
+]

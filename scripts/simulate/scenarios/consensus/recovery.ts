@@ -1,0 +1,214 @@
+import type { Agent, KeyValueGroup, Message } from '../../../../src/index.ts'
+import type { Play } from '../../play.ts'
+import type { Scenario } from '../types.ts'
+import { collect, OperatedGroup } from './operated-group.ts'
+
+const WAIT = { timeout: 60_000 }
+const FAULTS = 3
+
+/**
+ * Voters are restored from backups, and majorities are lost and come back, while one client keeps running. Restoring a
+ * minority loses no acknowledged write. A new epoch keeps what its source had. Indexes and fencing tokens always rise,
+ * new ordered publications arrive, former members are fenced, and all voters end up with the same state.
+ */
+export const consensusRecovery: Scenario = {
+  name: 'consensus-recovery',
+  async play(play) {
+    const { chance, seed } = play
+    const disks = { syncLatency: [0.2, chance.pick([2, 10, 40])] as const }
+    await using site = await OperatedGroup.start(chance.pick([1, 2, 3, 3, 3, 5]), 1, {
+      ...play.network(0.01),
+      seed,
+      disks
+    })
+    try {
+      await new RecoveryRun(play, site, await site.mesh.nodes.at(-1)!.agent('client')).run()
+    } finally {
+      play.include({ messages: 0, faults: FAULTS, elapsed: site.mesh.now, trace: site.mesh.trace.lines })
+    }
+  }
+}
+
+class RecoveryRun {
+  readonly #play: Play
+  readonly #site: OperatedGroup
+  readonly #agent: Agent
+  readonly #client: KeyValueGroup
+  /** Acknowledged keys that must survive. Each key's value is the key itself. */
+  readonly #kept: string[] = []
+  /** Acknowledged keys that the operator gave up. */
+  readonly #discarded: string[] = []
+  readonly #received: Message[] = []
+  #highest = 0
+
+  constructor(play: Play, site: OperatedGroup, agent: Agent) {
+    this.#play = play
+    this.#site = site
+    this.#agent = agent
+    this.#client = site.groups.at(-1)!
+  }
+
+  async run(): Promise<void> {
+    const count = this.#site.voters.length
+    const faults = [this.#restoreAll, this.#copyBack]
+    if (count > 1) faults.push(this.#restoreMinority, this.#loseMajority)
+    await this.#client.propose('ready', true, WAIT)
+    const subscription = this.#agent.subscribe('news')
+    void collect(subscription, this.#received).catch(() => {})
+    await subscription.ready
+    await this.#check()
+    for (let i = 0; i < FAULTS; i++) {
+      const fault = this.#play.chance.pick(faults)
+      this.#play.note(this.#site.mesh, fault.name)
+      await fault.call(this)
+      await this.#check()
+    }
+  }
+
+  /** The restored voter and the lagging ones are a majority, and none of them has the latest writes. */
+  async #restoreMinority(): Promise<void> {
+    const site = this.#site
+    const { chance } = this.#play
+    const [victim, ...intact] = chance.shuffled(site.voters) as [number, ...number[]]
+    const lagging = intact.splice(0, Math.floor(intact.length / 2))
+    const backup = await site.backup(victim)
+    site.crash(...lagging)
+    await this.#write()
+    const absent = chance.happens(0.7) ? intact : []
+    site.crash(...absent)
+    await site.restore(victim, backup)
+    await site.restart(victim, ...lagging)
+    await site.mesh.advance(chance.between(0, 2_000))
+    if (chance.happens(0.5)) await site.restart(victim)
+    await site.mesh.advance(chance.between(0, 6_000))
+    await site.restart(...absent)
+  }
+
+  /** Nothing marks the folder. Other voters or the client must reveal that it went back. */
+  async #copyBack(): Promise<void> {
+    const site = this.#site
+    const victim = this.#play.chance.pick(site.voters)
+    const backup = await site.backup(victim)
+    const saved = this.#kept.length
+    await this.#check()
+    await site.copyBack(victim, backup)
+    if (site.voters.length === 1) this.#discardFrom(saved)
+    await site.restart(victim)
+    await site.mesh.advance(1_000)
+  }
+
+  /** The backups have different ages, and the group must continue from the newest. */
+  async #restoreAll(): Promise<void> {
+    const site = this.#site
+    const { chance } = this.#play
+    const restores: (() => Promise<void>)[] = []
+    let saved = 0
+    for (const i of chance.shuffled(site.voters)) {
+      saved = this.#kept.length
+      const backup = await site.backup(i)
+      restores.push(() => site.restore(i, backup))
+      await this.#check()
+    }
+    for (let times = chance.pick([1, 2]); times > 0; times--) {
+      site.crash(...site.voters)
+      for (const restore of restores) await restore()
+      this.#discardFrom(saved)
+      for (const i of chance.shuffled(site.voters)) {
+        await site.mesh.advance(chance.between(200, 2_000))
+        await site.restart(i)
+      }
+      await this.#check()
+    }
+  }
+
+  async #loseMajority(): Promise<void> {
+    const site = this.#site
+    const { chance } = this.#play
+    const [survivor, ...lost] = chance.shuffled(site.voters) as [number, ...number[]]
+    const saved = this.#kept.length
+    await site.mesh.advance(500)
+    site.crash(survivor)
+    if (lost.length > 1) await this.#write()
+    site.crash(...lost)
+    // A proposal sent before the client notices the loss may rightly fail with ERR_SESSION_EXPIRED.
+    await site.mesh.advance(1_000)
+    this.#discardFrom(saved)
+    await site.restart(survivor)
+    await this.#checkState(survivor)
+    await site.recover(survivor)
+    await site.restart(survivor)
+    if (chance.happens(0.5)) await site.restart(survivor)
+    await this.#write()
+    if (chance.happens(0.5)) site.mesh.partition(lost, [survivor, site.voters.length])
+    await site.restart(...lost)
+    await site.mesh.advance(chance.between(0, 4_000))
+    site.mesh.heal()
+    const allFenced = (): boolean => lost.every((i) => site.groups[i]!.status().recovery === 'fenced')
+    await this.#until('former members are fenced', allFenced)
+    await site.mesh.advance(500)
+    site.crash(survivor)
+    await site.restart(...lost)
+    this.#play.must(allFenced(), 'a fence survives a restart')
+    await site.restart(survivor)
+    for (const i of lost) await this.#put(site.groups[i]!)
+    await site.groups[survivor]!.changeVoters(site.peers(), WAIT)
+  }
+
+  #discardFrom(count: number): void {
+    this.#discarded.push(...this.#kept.splice(count))
+  }
+
+  async #put(group: KeyValueGroup): Promise<void> {
+    const key = `key-${this.#play.messages++}`
+    this.#rises('index', (await group.propose(key, key, WAIT)).index)
+    this.#kept.push(key)
+  }
+
+  async #write(): Promise<void> {
+    const { chance } = this.#play
+    for (let i = chance.below(4); i >= 0; i--) await this.#put(this.#client)
+    const lock = await this.#client.lock('door', WAIT)
+    this.#rises('fencing token', lock.token)
+    await lock.release(WAIT)
+    const news = this.#play.messages++
+    await this.#agent.publish('news', news, { ordering: 'total', group: this.#client, ...WAIT })
+    await this.#until('a new publication is not taken for an old one', () =>
+      this.#received.some(({ data }) => data === news)
+    )
+    if (chance.happens(0.2)) await this.#client.snapshot(WAIT)
+  }
+
+  #rises(what: string, value: number): void {
+    this.#play.must(value > this.#highest, `each ${what} is higher than all before`, { value, highest: this.#highest })
+    this.#highest = value
+  }
+
+  async #check(): Promise<void> {
+    const { voters, groups } = this.#site
+    await this.#write()
+    const { commit } = this.#client.status()
+    await this.#until('every voter catches up and votes', () =>
+      voters.every((i) => {
+        const { role, applied, recovery } = groups[i]!.status()
+        return role !== 'client' && applied >= commit && recovery === undefined
+      })
+    )
+    for (const i of voters) await this.#checkState(i)
+    // Lets the voters store that they have rejoined.
+    await this.#site.mesh.advance(200)
+  }
+
+  async #checkState(node: number): Promise<void> {
+    const read = (key: string): Promise<unknown> => this.#site.groups[node]!.read(key, { consistency: 'eventual' })
+    for (const key of this.#kept)
+      this.#play.must((await read(key)) === key, 'an acknowledged write stays', { node, key })
+    for (const key of this.#discarded) {
+      this.#play.must((await read(key)) === undefined, 'a discarded write does not return', { node, key })
+    }
+  }
+
+  #until(invariant: string, holds: () => boolean): Promise<void> {
+    const { mesh, groups } = this.#site
+    return this.#play.until(mesh, invariant, holds, () => ({ statuses: groups.map((group) => group.status()) }), 90_000)
+  }
+}

@@ -1,0 +1,157 @@
+import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { releaseRoot } from '../../scripts/release.ts'
+import { makeIdentity } from '../../src/cli/identity.ts'
+import { createNode, type KeyValueGroup, type Node } from '../../src/index.ts'
+import { Phoenix, within } from '../cli/phoenix.ts'
+import { temporaryFolder } from '../kit/folder.ts'
+import { fences, readRepositoryFile } from '../kit/markdown.ts'
+import { until } from '../kit/until.ts'
+
+const WAIT = { timeout: 60_000 }
+const EVENTUAL = { consistency: 'eventual' } as const
+
+describe('consensus recovery with real sockets and folders', function () {
+  this.timeout(300_000)
+  const nodes = new Map<number, Node>()
+  const groups: KeyValueGroup[] = []
+  let root: Awaited<ReturnType<typeof temporaryFolder>>
+  let voters: string[]
+  let released: typeof createNode
+
+  const folder = (i: number): string => join(root.path, String(i))
+  const addresses = (): string[] => [...nodes.values()].map((node) => String(node.multiaddrs[0]))
+
+  async function start(
+    i: number,
+    create = createNode,
+    bootstrap = addresses(),
+    name = 'config'
+  ): Promise<KeyValueGroup> {
+    const node = await create({ dataDir: folder(i), listen: ['/ip4/127.0.0.1/tcp/0'], bootstrap })
+    nodes.set(i, node)
+    groups[i] = await node.consensus(name, { voters })
+    return groups[i]
+  }
+
+  async function stop(...indexes: number[]): Promise<void> {
+    for (const i of indexes) {
+      await nodes.get(i)!.stop()
+      nodes.delete(i)
+    }
+  }
+
+  /** The commands of the manual, aimed at the first node's folder. */
+  function documented(): string[][] {
+    return fences(readRepositoryFile('docs/operations.md'))
+      .filter(({ section }) => section === 'Consensus groups')
+      .map(({ text }) =>
+        text
+          .trim()
+          .split(' ')
+          .slice(1)
+          .map((word) => (word === './data' ? folder(0) : word))
+      )
+  }
+
+  async function succeed(args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await within(args)
+    assert.equal(code, 0, stderr)
+    return stdout
+  }
+
+  before(async () => {
+    released = (await import(pathToFileURL(join(releaseRoot(), 'src/index.ts')).href)).createNode
+  })
+
+  beforeEach(async () => {
+    root = await temporaryFolder()
+    voters = await Promise.all([0, 1, 2].map(async (i) => (await makeIdentity(folder(i))).peerId))
+  })
+
+  afterEach(async () => {
+    await stop(...nodes.keys())
+    await root[Symbol.asyncDispose]()
+  })
+
+  it('follows the manual, fences a running majority of released nodes, and grows again', async () => {
+    const [dryRun, recover] = documented() as [string[], string[]]
+    for (const i of [0, 1, 2]) await start(i, released)
+    await groups[0]!.propose('key', 'kept', WAIT)
+    await until('the survivor has the write', async () => (await groups[0]!.read('key', EVENTUAL)) === 'kept')
+    assert.match((await within(recover)).stderr, /ERR_CONFIG/, 'the node is running')
+    await stop(0)
+    await groups[1]!.propose('key', 'lost', WAIT)
+    const { token } = await groups[1]!.lock('door', WAIT)
+
+    assert.match(await succeed(dryRun), new RegExp(`to fence +${voters[1]}`))
+    assert.equal((await within(recover.filter((word) => word !== '--yes'))).code, 2)
+    assert.match((await within(recover.with(2, 'typo'))).stderr, /ERR_NO_CONSENSUS/)
+    assert.deepEqual((await start(0, createNode, [])).status().voters, voters, 'nothing was changed')
+    await stop(0)
+    assert.deepEqual(JSON.parse(await succeed([...recover, '--json'])).removed, voters.slice(1))
+
+    const survivor = await start(0)
+    assert.equal(await survivor.read('key', WAIT), 'kept')
+    assert.ok((await survivor.lock('door', WAIT)).token > token)
+    assert.deepEqual(survivor.status().voters, [voters[0]])
+    await until('both are fenced', () => [1, 2].every((i) => groups[i]!.status().role === 'client'))
+    assert.equal(await groups[1]!.read('key', WAIT), 'kept')
+
+    // One former member is upgraded and added back, together with a new node that runs the release.
+    await stop(1, 2)
+    await start(1)
+    await start(3, released)
+    await until('the upgraded member is fenced', () => groups[1]!.status().recovery === 'fenced')
+    await survivor.changeVoters(
+      [...nodes.values()].map(({ peerId }) => peerId),
+      WAIT
+    )
+    await stop(0)
+    assert.equal(await groups[3]!.compareAndSet('key', 'kept', 'new', WAIT), true)
+    assert.equal(await groups[1]!.read('key', WAIT), 'new')
+  })
+
+  it('keeps a restored voter from electing a leader that lacks an acknowledged write', async () => {
+    const archive = join(root.path, 'backup')
+    for (const i of [0, 1, 2]) await start(i, i === 1 ? released : createNode)
+    await groups[0]!.propose('key', 'old', WAIT)
+    await groups[2]!.read('key', WAIT)
+    await stop(2)
+    await succeed(['data', 'backup', archive, '--data', folder(0)])
+    await groups[0]!.propose('key', 'new', WAIT)
+    await stop(0, 1)
+    await succeed(['data', 'restore', archive, '--data', folder(3)])
+    const restored = await start(3)
+    await start(2)
+    await assert.rejects(restored.read('key', { timeout: 3_000 }), { code: 'ERR_NO_QUORUM', message: /older copy/ })
+    // Only this node can win, so the restored voter rejoins under a leader that runs the release.
+    await start(1, released)
+    await until('it votes again', () => restored.status().recovery === undefined)
+    await stop(1)
+    assert.equal(await restored.read('key', WAIT), 'new')
+  })
+
+  it('serves applied state without a majority after kill -9', async () => {
+    const group = await start(1, createNode, [], 'control-plane')
+    await writeFile(
+      join(root.path, 'phoenix.json'),
+      JSON.stringify({ controlPlane: { voters }, bootstrap: addresses() })
+    )
+    const args = ['start', '--config', 'phoenix.json', '--data', folder(0), '--listen', '/ip4/127.0.0.1/tcp/0']
+    const victim = new Phoenix(args, { cwd: root.path })
+    try {
+      await group.propose('key', 'first', WAIT)
+      if (group.status().role === 'leader') await group.transferLeadership(voters[0], WAIT)
+      await group.propose('key', 'last', WAIT)
+      await stop(1)
+      const status = ['consensus', 'status', '--data', folder(0), '--json']
+      await until('the leader misses its majority', async () => JSON.parse(await succeed(status))[0].role !== 'leader')
+    } finally {
+      await victim.stop('SIGKILL')
+    }
+    assert.equal(await (await start(0, createNode, [], 'control-plane')).read('key', EVENTUAL), 'last')
+  })
+})
