@@ -4,6 +4,8 @@
  * Call this before keeping bytes for long. Socket reads, decoders, `Buffer.from` and `Buffer.concat` all return views
  * into shared buffers of up to 64 KiB, and one small view keeps the whole buffer alive.
  */
-export function unpooled(bytes: Uint8Array): Uint8Array {
-  return bytes.byteLength === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)
+export function unpooled<T extends Uint8Array>(bytes: T): T {
+  if (bytes.byteLength === bytes.buffer.byteLength) return bytes
+  // Unlike a Buffer's own `slice`, this one copies. It also keeps the class.
+  return Uint8Array.prototype.slice.call(bytes) as T
 }

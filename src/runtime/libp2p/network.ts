@@ -156,7 +156,7 @@ function multiplexer(limits: HostLimits) {
 /** The DHT and gossipsub keep the PeerId of a connection after it has closed. Its bytes are views into pooled buffers. */
 function unpoolPeerId(peer: PeerId): void {
   const multihash = peer.toMultihash()
-  multihash.digest = new Uint8Array(multihash.digest)
+  multihash.digest = unpooled(multihash.digest)
   if (peer.type === 'Ed25519') Object.assign(peer.publicKey, { raw: unpooled(peer.publicKey.raw) })
 }
 

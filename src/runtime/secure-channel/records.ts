@@ -66,8 +66,7 @@ export class RecordReader {
     const context = this.#half.context(number, time, content)
     if (!verifies(session.peer, signingInput(rootOf(leaves), context), signature)) throw altered()
     // Copies: the rest of the memory goes with the messages.
-    const ownLeaves = Buffer.from(unpooled(leaves).buffer)
-    const signed = { context: unpooled(context), signature: unpooled(signature), leaves: ownLeaves }
+    const signed = { context: unpooled(context), signature: unpooled(signature), leaves: unpooled(leaves) }
     return { content, record: new ProvenRecord(session, number, ms, signed) }
   }
 }
