@@ -72,5 +72,7 @@ export const FRAME = {
   entries: 0x1a,
   /** Work for a member of a queue group. Counted. */
   assign: 0x1b,
-  report: 0x1c
+  report: 0x1c,
+  /** `entries` with a mark, for a reader that sent a mark. Counted. */
+  markedEntries: 0x1d
 } as const

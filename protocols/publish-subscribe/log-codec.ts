@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
-import type { Beginning, Entries, Fetch, LogEntry } from './messages.ts'
+import type { Beginning, Entries, Fetch, LogEntry, LogMark } from './messages.ts'
 
 /** On the wire a beginning is its index. */
 const BEGINNINGS: readonly Beginning[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
@@ -88,6 +88,24 @@ export function decodeEntries(body: Uint8Array): Entries {
     entries.push({ sequence, time, topic, bytes: from.bytes(body.length).slice() })
   }
   return { reader, turn, epoch, first, last, after, to, entries }
+}
+
+/** Turns the body of an `entries` frame into that of a `markedEntries` frame. */
+export function markEntries({ sequence, time }: LogMark, diverged: boolean, entries: Uint8Array): Uint8Array {
+  return new ByteWriter(entries.length + 24)
+    .number(sequence)
+    .number(time)
+    .number(Number(diverged))
+    .raw(entries)
+    .finish()
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function decodeMarkedEntries(body: Uint8Array): Entries {
+  const from = new ByteReader(body)
+  const mark = { sequence: from.number(), time: from.number() }
+  const diverged = from.number(1) === 1
+  return { ...decodeEntries(from.rest()), mark, diverged }
 }
 
 /** A log's record on disk: it has its number from its place. */

@@ -141,6 +141,9 @@ export interface LogEntry {
   readonly bytes: Uint8Array
 }
 
+/** Identifies an entry across restores of its log: a reused sequence number comes with another time. */
+export type LogMark = Pick<LogEntry, 'sequence' | 'time'>
+
 /** Part of a log: every message in it that the pattern matches, from behind `after` up to `to`. */
 export interface Entries {
   reader: number
@@ -154,4 +157,8 @@ export interface Entries {
   after: number
   to: number
   entries: LogEntry[]
+  /** The newest entry of the log. Only in `markedEntries`. */
+  mark?: LogMark
+  /** The log does not contain the reader's mark. Only in `markedEntries`. */
+  diverged?: boolean
 }

@@ -79,6 +79,10 @@ export class BoundedQueue<T> {
     return item
   }
 
+  *[Symbol.iterator](): Iterator<T> {
+    for (let i = 0; i < this.length; i++) yield this.#items[(this.#head + i) & this.#mask]!
+  }
+
   /** What `shift` would return. */
   peek(): T | undefined {
     return this.#marks.messages === 0 ? undefined : this.#items[this.#head]

@@ -39,6 +39,11 @@ export class LeaseQueue<T> {
     return this.#marks.pressed
   }
 
+  /** The items that are not handed out. */
+  unleased(): T[] {
+    return [...this.#returned, ...this.#waiting.slice(this.#head)].map(({ item }) => item)
+  }
+
   push(item: T, bytes: number): void {
     this.#waiting.push({ item, bytes, serial: ++this.#serial, attempts: 0 })
     this.#marks.add(bytes)

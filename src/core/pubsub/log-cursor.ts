@@ -5,7 +5,7 @@
  * Invariant: `#open` has the numbers that were delivered, rising, from the lowest that is not settled on.
  */
 export class LogCursor {
-  #open: { sequence: number; settled: boolean }[] = []
+  #open: { sequence: number; time: number | undefined; settled: boolean }[] = []
   #head = 0
   #scanned: number
 
@@ -19,8 +19,8 @@ export class LogCursor {
   }
 
   /** It was given the message of this number, which is above all before. */
-  delivered(sequence: number): void {
-    this.#open.push({ sequence, settled: false })
+  delivered(sequence: number, time?: number): void {
+    this.#open.push({ sequence, time, settled: false })
     this.#scanned = sequence
   }
 
@@ -29,11 +29,13 @@ export class LogCursor {
     this.#scanned = Math.max(this.#scanned, to)
   }
 
-  settled(sequence: number): void {
+  /** `time` tells the message from an earlier one with the same number, before its log was restored. */
+  settled(sequence: number, time?: number): void {
     // Nearly always the first.
     let at = this.#head
     while (at < this.#open.length && this.#open[at]!.sequence !== sequence) at++
     if (at === this.#open.length) return
+    if (time !== undefined && time !== (this.#open[at]!.time ?? time)) return
     this.#open[at]!.settled = true
     while (this.#open[this.#head]?.settled) this.#head++
     if (this.#head * 2 < this.#open.length) return

@@ -1,10 +1,24 @@
-import type { Beginning, Entries, Fetch, LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Beginning, Entries, Fetch, LogEntry, LogMark } from '../../../protocols/publish-subscribe/messages.ts'
 import { LogCursor } from './log-cursor.ts'
 
 /** A place in a publisher's log. Numbers are comparable within one epoch, which lives as long as the log. */
 export interface LogPosition {
   readonly epoch: number
   readonly sequence: number
+}
+
+/** Entries above `after`, up to `to`. */
+interface LogRange {
+  readonly after: number
+  readonly to: number
+}
+
+/** What a reader needs in order to resume. */
+export interface LogCheckpoint extends LogPosition {
+  /** The newest entry known to exist. The publisher checks it to detect that its log was restored from a copy. */
+  readonly mark?: LogMark | undefined
+  /** Entries that were skipped while the publisher was gone. */
+  readonly hole?: LogRange | undefined
 }
 
 /** What a subscription may hold of one publisher. */
@@ -39,6 +53,12 @@ export class LogReader {
   readonly #pattern: string
   readonly #begin: { beginning: Beginning; value: number }
   #turn = 0
+  #mark: LogMark | undefined
+  #hole: LogRange | undefined
+  /** Entries after a hole that were already processed, and are left out while the hole is filled. */
+  #processed: LogRange | undefined
+  /** The newest sequence number known to exist. */
+  head = 0
   /** Everything up to here was received; undefined before the first answer. */
   #received: LogPosition | undefined
   #cursor = new LogCursor(0)
@@ -55,13 +75,15 @@ export class LogReader {
     publisher: string,
     pattern: string,
     begin: { beginning: Beginning; value: number },
-    at: LogPosition | undefined
+    at: LogCheckpoint | undefined
   ) {
     this.id = id
     this.publisher = publisher
     this.#pattern = pattern
     this.#begin = begin
-    if (at !== undefined) this.#restart(at)
+    if (at !== undefined) this.#restart({ epoch: at.epoch, sequence: at.sequence })
+    this.#mark = at?.mark
+    this.#hole = at?.hole
   }
 
   get received(): LogPosition | undefined {
@@ -71,6 +93,43 @@ export class LogReader {
   /** Everything up to here is done with. */
   get position(): LogPosition | undefined {
     return this.#received && { epoch: this.#received.epoch, sequence: this.#cursor.position }
+  }
+
+  get checkpoint(): LogCheckpoint | undefined {
+    const { position } = this
+    return position && { ...position, mark: this.#mark, hole: this.#hole }
+  }
+
+  /** The number of entries known to exist and not yet received. */
+  get unfetched(): number {
+    return Math.max(0, this.head - (this.#received?.sequence ?? this.head))
+  }
+
+  /** Passes over entries that no peer holds, and remembers them for `rewind`. */
+  skip(to: number): Brought {
+    const { epoch, sequence: after } = this.#received!
+    this.#hole = { after: Math.min(after, this.#hole?.after ?? after), to }
+    this.#cursor.delivered(to)
+    this.#received = { epoch, sequence: to }
+    return { after: to, entries: [], missing: to - after, restarted: false }
+  }
+
+  /** Goes back to the skipped entries, because the publisher has returned. */
+  rewind(): void {
+    if (this.#hole === undefined) return
+    const { epoch, sequence } = this.position!
+    this.#processed = { after: this.#hole.to, to: sequence }
+    this.#restart({ epoch, sequence: Math.min(sequence, this.#hole.after) })
+    this.#hole = undefined
+  }
+
+  wasProcessed(sequence: number): boolean {
+    return this.#processed !== undefined && sequence > this.#processed.after && sequence <= this.#processed.to
+  }
+
+  /** The fetch that carries the mark and precedes `open`. A publisher that knows no marks reads it as a close. */
+  presentMark(): Fetch {
+    return { ...this.#fetch('position'), turn: 0, epoch: this.#mark?.time ?? 0, value: this.#mark?.sequence ?? 0 }
   }
 
   #restart(at: LogPosition): void {
@@ -132,11 +191,12 @@ export class LogReader {
   }
 
   /** Undefined for what belongs to a former turn. */
-  take({ turn, epoch, after, to, entries }: Entries): Brought | undefined {
+  take(frame: Entries): Brought | undefined {
+    const { turn, epoch, after, to, entries } = frame
     if (turn !== this.#turn) return undefined
     const before = this.#received
     const asked = this.#begin.beginning === 'sequence' ? this.#begin.value - 1 : after
-    let restarted = false
+    let restarted = frame.diverged === true
     let missing = 0
     if (before === undefined) {
       missing = Math.max(0, after - asked)
@@ -148,22 +208,32 @@ export class LogReader {
     } else missing = after - before.sequence
     // The news of what is missing is kept until somebody was told, like a message.
     if (missing > 0) this.#cursor.delivered(after)
-    for (const { sequence, bytes } of entries) {
-      this.#cursor.delivered(sequence)
+    for (const { sequence, time, bytes } of entries) {
+      this.#cursor.delivered(sequence, time)
       this.#held.messages++
       this.#held.bytes += bytes.length
       this.#taken.messages++
       this.#taken.bytes += bytes.length
     }
     this.#cursor.passed(to)
+    this.#noteHead(frame, restarted)
     this.#received = { epoch, sequence: to }
     return { after, entries, missing, restarted }
   }
 
+  #noteHead({ last, mark, entries }: Entries, restarted: boolean): void {
+    if (restarted) this.#mark = this.#processed = undefined
+    this.head = restarted ? last : Math.max(this.head, last)
+    const newest = mark ?? entries.at(-1)
+    if (newest !== undefined && newest.sequence > (this.#mark?.sequence ?? 0)) {
+      this.#mark = { sequence: newest.sequence, time: newest.time }
+    }
+  }
+
   /** A message, or the news of a gap (which takes no room), is done with. */
-  settle(epoch: number, sequence: number, room: Room): void {
+  settle(epoch: number, sequence: number, room: Room, time?: number): void {
     this.#held.messages -= room.messages
     this.#held.bytes -= room.bytes
-    if (epoch === this.#received?.epoch) this.#cursor.settled(sequence)
+    if (epoch === this.#received?.epoch) this.#cursor.settled(sequence, time)
   }
 }

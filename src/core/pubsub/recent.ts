@@ -64,6 +64,10 @@ class Block {
     return this.#sequences[i]!
   }
 
+  time(i: number): number {
+    return this.#times[i]!
+  }
+
   /** A copy: the block is used again. */
   at(i: number): LogEntry {
     const bytes = this.#bytes.slice(this.used(i), this.#ends[i])
@@ -177,6 +181,12 @@ export class Recent {
       if (size >= bytes) break
     }
     return found
+  }
+
+  timeOf(sequence: number): number | undefined {
+    const block = this.#blocks.find(({ last }) => last >= sequence)
+    const i = block?.behind(sequence - 1) ?? 0
+    return block?.sequence(i) === sequence ? block.time(i) : undefined
   }
 
   /** Bytes of the entries above `last`, with so many more for each. */

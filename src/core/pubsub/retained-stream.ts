@@ -63,6 +63,11 @@ export class RetainedStream {
     return !this.away && this.#bytes >= this.#limits.window
   }
 
+  /** The number of batches that a reachable receiver has yet to confirm. */
+  get unconfirmed(): number {
+    return this.away ? 0 : Math.min(this.#kept.length, this.#lowest + this.#kept.length - 1 - this.#received)
+  }
+
   /** True while something is still to be taken. */
   get pending(): boolean {
     return this.#kept.length > 0

@@ -51,6 +51,7 @@ export function createPublishSubscribe({ config, world, emit }: Ground, parts: P
   const admission = admissionOf(parts.authority, codec, host.peer)
   return createPubSub({
     ...{ membership, links, broadcast, host, clock, dice, order, emit, report: emit, codec, admission },
+    prefetchKeys: (publisher, unread) => parts.unsealing().prefetch(publisher, unread),
     ordering: { groups, number: numberPublication, admission },
     published: (message, evidence) => parts.sent.published((message as PublishedMessage).draft, evidence),
     overflow: subscriptionOverflow({

@@ -53,6 +53,16 @@ export function waitingMetrics({ links, delivery, order, sequencer, pubsub }: Se
     gauge('phoenix_dead_letters', 'Messages that were given up and are kept', deadLetters),
     gauge('phoenix_retained_publications', 'Publications that the log of this node keeps', pubsub.stats().retained),
     gauge(
+      'phoenix_subscription_lag_messages',
+      'Publications that a subscription has yet to process',
+      pubsub.lag().map(({ owner, pattern, messages }) => ({ labels: { agent: owner, pattern }, value: messages }))
+    ),
+    gauge(
+      'phoenix_queue_backlog_messages',
+      'Publications of this node that wait for a member of a queue group',
+      by('queue', pubsub.backlogs())
+    ),
+    gauge(
       'phoenix_reordering_messages',
       'Messages that came before what they follow',
       by('order', [

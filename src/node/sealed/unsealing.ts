@@ -1,6 +1,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { agentOf } from '../../agent/source.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
 import { describe } from '../../core/security/protection.ts'
 import type { Clock } from '../../runtime/ports.ts'
@@ -19,6 +20,8 @@ export interface UnsealingParts {
 export class Unsealing {
   readonly #parts: UnsealingParts
   readonly #patience: Patience
+  /** Messages being opened, with their publishers. */
+  readonly #opening = new Map<Promise<void>, string>()
 
   constructor(parts: UnsealingParts) {
     this.#parts = parts
@@ -30,11 +33,29 @@ export class Unsealing {
     return !this.#parts.policy.empty || (message instanceof WireMessage && message.said?.proof !== undefined)
   }
 
+  /** Fetches the keys for a publisher's unread messages while it can still be asked. Never rejects. */
+  prefetch(peer: string, unread: Iterable<[reader: string, message: Message]>): Promise<unknown> {
+    const pending = [...this.#opening].flatMap(([opening, publisher]) => (publisher === peer ? [opening] : []))
+    for (const [reader, message] of unread) {
+      if (!(message instanceof WireMessage) || message.said?.proof === undefined) continue
+      pending.push(this.#open(message, reader, { peer, agent: agentOf(message.source) }))
+    }
+    return Promise.allSettled(pending)
+  }
+
+  #open(message: WireMessage, reader: string, author: Author): Promise<void> {
+    const opening = this.#parts.opener.open(message, reader, author)
+    const done = (): boolean => this.#opening.delete(opening)
+    this.#opening.set(opening, author.peer)
+    opening.then(done, done)
+    return opening
+  }
+
   /** Undefined once it is open; else why it is not for the reader. Never rejects. */
   async open(message: WireMessage, reader: string, author: Author): Promise<MeshError | undefined> {
-    const { opener, policy, refused } = this.#parts
+    const { policy, refused } = this.#parts
     try {
-      if (message.said?.proof !== undefined) await opener.open(message, reader, author)
+      if (message.said?.proof !== undefined) await this.#open(message, reader, author)
       const lacks = policy.demands(message.type, message.routing?.topic ?? '') & ~(message.proven?.protection ?? 0)
       if (lacks === 0) return undefined
       throw new MeshError('ERR_UNTRUSTED', `a message of type ${message.type} must be ${describe(lacks)}, and is not`)

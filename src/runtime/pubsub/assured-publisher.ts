@@ -61,6 +61,11 @@ export class AssuredPublisher {
     return this.#c.view.assured.patterns > 0
   }
 
+  /** The number of batches that reachable receivers have yet to confirm. */
+  get unconfirmed(): number {
+    return this.#streams.values().reduce((sum, stream) => sum + stream.unconfirmed, 0)
+  }
+
   route(topic: string): AssuredRoute {
     const { view } = this.#c
     const { assured } = view
@@ -174,6 +179,9 @@ export class AssuredPublisher {
   }
 
   stop(): void {
+    for (const [peer, { unconfirmed }] of this.#streams) {
+      for (let i = 0; i < unconfirmed; i++) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
+    }
     for (const peer of [...this.#streams.keys()]) this.forget(peer)
   }
 }

@@ -50,6 +50,10 @@ export class AssuredStream {
     this.#stream = new RetainedStream({ window, history })
   }
 
+  get unconfirmed(): number {
+    return this.#stream.unconfirmed
+  }
+
   get full(): boolean {
     return this.#stream.full
   }

@@ -138,6 +138,11 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
     return this.#components.admission.hears(publisher, topic, bytes) && this.offer(publisher, topic, bytes, place, feed)
   }
 
+  /** The unread messages in memory. */
+  *buffered(): Iterable<Publication> {
+    for (const item of this.#queue.unleased()) if (!('gap' in item)) yield item
+  }
+
   get full(): boolean {
     return this.#queue.pressed
   }

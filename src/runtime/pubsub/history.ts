@@ -31,6 +31,11 @@ export class History {
     }
   }
 
+  /** Oldest first. */
+  all(): Iterable<Kept> {
+    return this.#packets.values()
+  }
+
   get(channel: number, number: number): Kept | undefined {
     return this.#packets.get(`${channel}/${number}`)
   }

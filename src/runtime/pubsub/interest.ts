@@ -83,6 +83,11 @@ export class InterestView {
     return this.#peers.size
   }
 
+  /** The members that joined the view last. */
+  newest(count: number): string[] {
+    return [...this.#peers].slice(-count)
+  }
+
   /** Whether the peer is in the view, which it then has us in too. */
   knows(peer: string): boolean {
     return this.#peers.has(peer)

@@ -27,6 +27,11 @@ export class Outbound {
     this.#stall = stall
   }
 
+  /** The peers with an open link. */
+  get peers(): string[] {
+    return [...this.#peers.keys()]
+  }
+
   /** Undefined once the links are stopped. */
   #peer(peer: string): Peer | undefined {
     const known = this.#peers.get(peer)

@@ -12,6 +12,7 @@ import { AssuredPublisher } from './assured-publisher.ts'
 import { AssuredReceiver } from './assured-receiver.ts'
 import type { AssuredSubscription } from './assured-subscription.ts'
 import { Channels } from './channels.ts'
+import { Drain } from './drain.ts'
 import { EvidenceDesk } from './evidence.ts'
 import { Freshness } from './freshness.ts'
 import { Incidents } from './incidents.ts'
@@ -42,8 +43,9 @@ export class PubSubParts {
   readonly ordered: OrderedPublications | undefined
   readonly subscriptions: Subscriptions
   readonly logs: Logs
+  readonly drain: Drain
   readonly queues: QueueDispatcher
-  readonly #queueMembers: QueueMembers
+  readonly queueMembers: QueueMembers
   readonly freshness: Freshness
   readonly #components: PubSubComponents
   readonly #stopped = new AbortController()
@@ -82,12 +84,12 @@ export class PubSubParts {
       limits,
       dropped,
       send: (peer, assignment) => {
-        if (peer === self) this.#queueMembers.assigned(self, assignment)
+        if (peer === self) this.queueMembers.assigned(self, assignment)
         else this.#outbound.send([peer], FRAME.assign, encodeAssignment(assignment))
       },
       relieved: () => this.publisher.pump()
     }))
-    const queueMembers = (this.#queueMembers = new QueueMembers({
+    const queueMembers = (this.queueMembers = new QueueMembers({
       ...components,
       self,
       admission,
@@ -145,6 +147,7 @@ export class PubSubParts {
     })
     this.freshness = new Freshness(clock, limits.recency)
     this.#receiver = new Receiver({
+      prefetchKeys: (peer) => components.prefetchKeys?.(peer, this.subscriptions.unread(peer)),
       queueMembers,
       ...{ ...shared, host, order, arrivals, admission, channels, pressure, wide, assured, assuring, logs },
       ...{ freshness: this.freshness, incidents, lost }
@@ -153,6 +156,16 @@ export class PubSubParts {
       queueMembers,
       ...{ components, limits, admission, local, assuredLocal, channels, pressure, patience, assured, logs },
       ...{ coalescer, announcer, evidence: this.evidence, ordered: this.ordered, stopped: this.#stopped.signal }
+    })
+    this.drain = new Drain({
+      ...shared,
+      publisher,
+      ordered: this.ordered?.publisher,
+      wide,
+      assuring,
+      logs,
+      queueMembers,
+      stopped: this.#stopped.signal
     })
     this.#connect()
   }
@@ -174,7 +187,7 @@ export class PubSubParts {
     this.#view.onDown = (peer) => {
       this.#outbound.over(peer)
       this.#acknowledgements.gone(peer)
-      this.#queueMembers.down(peer)
+      this.queueMembers.down(peer)
       this.#assured.repair.down(peer)
     }
     this.#view.onBorn = (peer) => {

@@ -99,6 +99,11 @@ export class Publisher {
     components.routes.onSwitch = (topic, before, after) => this.#fence(topic, before, after)
   }
 
+  /** The number of publications held back by slow receivers. */
+  get waiting(): number {
+    return this.#room.length
+  }
+
   encode(message: Message): Publication {
     const topic = message.routing?.topic
     if (topic === undefined) throw new MeshError('ERR_INVALID_TOPIC', 'a message without routing.topic')

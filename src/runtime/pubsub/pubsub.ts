@@ -12,7 +12,8 @@ import type {
   PubSub,
   PubSubComponents,
   SubscribeOptions,
-  Subscription
+  Subscription,
+  SubscriptionLag
 } from './types.ts'
 
 /**
@@ -95,6 +96,22 @@ class MeshPubSub implements PubSub {
   stats(): PubSubStats & { retained: number } {
     const { newest, first } = this.#parts.logs.log
     return { ...structuredClone(this.#parts.stats), retained: Math.max(0, newest - first + 1) }
+  }
+
+  withdraw(): void {
+    this.#parts.queueMembers.drain()
+  }
+
+  drained(): Promise<void> {
+    return this.#parts.drain.run()
+  }
+
+  lag(): SubscriptionLag[] {
+    return this.#parts.subscriptions.lag()
+  }
+
+  backlogs(): [queue: string, messages: number][] {
+    return this.#parts.queues.backlogs()
   }
 
   flush(): void {

@@ -141,10 +141,14 @@ export class QueueMembers {
     for (const member of this.#members.values()) member.forget(peer)
   }
 
-  /** Stops the members from taking work from other nodes. Returns whether a loop is still working on a message. */
-  drain(): boolean {
+  /** Stops the members from taking work from other nodes. */
+  drain(): void {
     this.#draining = true
     for (const member of this.#members.values()) member.drain()
+  }
+
+  /** Whether a loop is still working on a message. */
+  get busy(): boolean {
     return this.#members.values().some(({ busy }) => busy)
   }
 

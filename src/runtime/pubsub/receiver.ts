@@ -60,12 +60,15 @@ export interface ReceiverComponents {
   admission: Admission
   order: CausalDriver | undefined
   logs: Logs
+  prefetchKeys(publisher: string): Promise<unknown> | undefined
   queues: QueueDispatcher
   queueMembers: QueueMembers
   freshness: Freshness
   incidents: Incidents
   lost(publisher: string, channel: number, packets: number): void
 }
+
+const MAX_PENDING_SYNCS = 4_096
 
 /** What comes in: frames over links, packets over wide channels. */
 export class Receiver implements LinkHandler {
@@ -80,10 +83,13 @@ export class Receiver implements LinkHandler {
     FRAME.skip,
     FRAME.numbered,
     FRAME.entries,
-    FRAME.assign
+    FRAME.assign,
+    FRAME.markedEntries
   ])
   readonly #c: ReceiverComponents
   readonly #streams: Streams
+  /** Tokens of unanswered syncs, by publisher. */
+  readonly #syncs = new Map<string, number[]>()
   #unverified = 0
 
   constructor(components: ReceiverComponents) {
@@ -137,7 +143,7 @@ export class Receiver implements LinkHandler {
     const { peer } = link
     if (kind === FRAME.messages) this.#batch(Way.link, peer, body)
     else if (kind === FRAME.numbered) this.#c.assured.frame(link, body)
-    else if (kind === FRAME.entries) this.#c.logs.entries(peer, body)
+    else if (kind === FRAME.entries || kind === FRAME.markedEntries) this.#c.logs.entries(peer, kind, body)
     else if (kind === FRAME.assign) this.#c.queueMembers.frame(link, body)
     else if (kind === FRAME.asked) {
       const { token, batch } = decodeAsked(body)
@@ -146,7 +152,7 @@ export class Receiver implements LinkHandler {
     } else if (kind === FRAME.packet) this.#linked(peer, body)
     else if (kind === FRAME.sync) {
       const { token, channel, number } = decodeSync(body)
-      if (number === 0) this.#acknowledge(peer, token, 0)
+      if (number === 0) this.#synced(peer, token)
       else this.#streams.sync(peer, channel, number, token)
     } else if (kind === FRAME.skip) {
       const { epoch, channel, from, to, lost } = decodeSkip(body)
@@ -246,6 +252,25 @@ export class Receiver implements LinkHandler {
       if (admission.hears(publisher, topic, bytes)) reached += assuredLocal.deliver(publisher, topic, bytes, true)
     })
     return reached
+  }
+
+  /** The publisher may stop once it has the answer, so the keys of its sealed messages are fetched first. */
+  #synced(publisher: string, token: number): void {
+    const waiting = this.#syncs.get(publisher)
+    if (waiting !== undefined) {
+      if (waiting.length < MAX_PENDING_SYNCS) waiting.push(token)
+      return
+    }
+    this.#syncs.set(publisher, [token])
+    // By the end of the turn, idle loops have begun to open the messages that they were given.
+    this.#c.clock.endOfTurn(async () => {
+      const tokens = this.#syncs.get(publisher)!.splice(0)
+      await this.#c.prefetchKeys(publisher)
+      for (const one of tokens) this.#acknowledge(publisher, one, 0)
+      const later = this.#syncs.get(publisher)!
+      this.#syncs.delete(publisher)
+      for (const one of later) this.#synced(publisher, one)
+    })
   }
 
   #acknowledge(publisher: string, token: number, subscribers: number): void {

@@ -106,6 +106,11 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     return false
   }
 
+  /** The unread messages in memory. */
+  buffered(): Iterable<Publication> {
+    return [...this.#queue, ...this.#parked, ...this.#back]
+  }
+
   gapOrdered(): void {}
 
   /**

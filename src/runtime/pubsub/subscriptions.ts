@@ -1,3 +1,4 @@
+import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
 import { channelOfPattern, validatePattern } from '../../core/pubsub/topic.ts'
@@ -16,7 +17,7 @@ import type { OrderedPublications } from './ordered/ordered-publications.ts'
 import type { Pressure } from './pressure.ts'
 import type { QueueMembers } from './queue-members.ts'
 import { LocalSubscription } from './subscription.ts'
-import type { PubSubComponents, SubscribeOptions, Subscription } from './types.ts'
+import type { PubSubComponents, SubscribeOptions, Subscription, SubscriptionLag } from './types.ts'
 
 type SubscriptionParts = [
   pattern: string,
@@ -50,6 +51,7 @@ export class Subscriptions {
   readonly #parts: SubscriptionsParts
   /** Those that read logs. */
   readonly #reading = new Set<AssuredSubscription>()
+  readonly #yielded = new WeakSet<object>()
 
   constructor(parts: SubscriptionsParts) {
     this.#parts = parts
@@ -171,6 +173,42 @@ export class Subscriptions {
 
   async #forgotten(subscription: AssuredSubscription, { durable, name }: SubscribeOptions): Promise<void> {
     if (durable) await this.#parts.ordered?.forget(subscription, name!)
+  }
+
+  #all() {
+    const { local, assuredLocal, queueMembers } = this.#parts
+    return [...local.all(), ...assuredLocal.all(), ...this.#reading, ...queueMembers.all()]
+  }
+
+  /** Yields each unread message of the publisher once, with the agent that will read it. */
+  *unread(publisher: string): Iterable<[owner: string, message: Message]> {
+    for (const subscription of this.#all()) {
+      for (const publication of subscription.buffered()) {
+        if (publication.publisher !== publisher || this.#yielded.has(publication)) continue
+        this.#yielded.add(publication)
+        try {
+          yield [subscription.owner, this.#parts.components.codec.decode(publication.bytes, publisher)]
+        } catch {
+          // The subscription counts it as malformed when it is read.
+        }
+      }
+    }
+  }
+
+  /** One element for each agent and pattern. */
+  lag(): SubscriptionLag[] {
+    const lags = new Map<string, SubscriptionLag>()
+    for (const subscription of this.#all()) {
+      const { owner, pattern } = subscription
+      const key = `${pattern} ${owner}`
+      const unfetched = subscription instanceof AssuredSubscription ? (subscription.feed?.unfetched() ?? 0) : 0
+      lags.set(key, {
+        owner,
+        pattern,
+        messages: (lags.get(key)?.messages ?? 0) + subscription.stats().queued + unfetched
+      })
+    }
+    return [...lags.values()]
   }
 
   async close(): Promise<void> {

@@ -41,6 +41,8 @@ export interface PubSubComponents {
   /** Told of each message that was published, with what its publisher is told. Default: nobody is. */
   published?: ((message: Message, evidence: Evidence) => void) | undefined
   overflow: SubscriptionOverflow
+  /** Resolves when the keys needed to open these messages are cached or cannot be had. Never rejects. */
+  prefetchKeys?(publisher: string, unread: Iterable<[owner: string, message: Message]>): Promise<unknown>
   /** Told of what is damaged in the log of publications. Default: nobody is. */
   report?: StorageReport | undefined
   limits?: Partial<PubSubLimits>
@@ -200,6 +202,13 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
   stats(): SubscriptionStats
 }
 
+export interface SubscriptionLag {
+  owner: string
+  pattern: string
+  /** Queued messages plus unfetched log entries, some of which may not match the pattern. */
+  messages: number
+}
+
 export type PubSubEvent =
   /** `messages` were dropped since the last such event. At most one a second for each subscription and reason. */
   | {
@@ -231,6 +240,10 @@ export type PubSubEvent =
   | { kind: 'lost'; publisher: string; channel: number | undefined; packets: number | undefined }
   /** Publications for a queue group were discarded. At most one event a second for each group and reason. */
   | { kind: 'queue-dropped'; queue: string; reason: QueueDropReason; messages: number }
+  /** The publisher is gone and no peer can supply its log entries `from` to `to`. They are read if it returns. */
+  | { kind: 'publications-unavailable'; owner: string; pattern: string; publisher: string; from: number; to: number }
+  /** Reading this node's publication log failed. The subscriber on `peer` keeps its position and tries again. */
+  | { kind: 'publication-log-unreadable'; peer: string; error: unknown }
   | OrderedEvent
 
 /** What outlives the process. */
@@ -257,5 +270,15 @@ export interface PubSub {
   stats(): PubSubStats & { retained: number }
   /** Sends every batch now. */
   flush(): void
+  /** Stops this node's queue group members from taking work from other nodes. */
+  withdraw(): void
+  /**
+   * Resolves when connected subscribers have received what this node published and its queue group members are idle.
+   * It gives up on subscribers that make no progress for `limits.stall` ms, and on everything at `stop()`. Never rejects.
+   */
+  drained(): Promise<void>
+  lag(): SubscriptionLag[]
+  /** Publications of this node that wait for a member, by queue group. */
+  backlogs(): [queue: string, messages: number][]
   stop(): Promise<void>
 }

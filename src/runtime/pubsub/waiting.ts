@@ -20,6 +20,10 @@ export class WaitingRoom {
     this.#limit = limit
   }
 
+  get length(): number {
+    return this.#topics.values().reduce((sum, list) => sum + list.filter(({ cancelled }) => !cancelled).length, 0)
+  }
+
   holds(topic: string): boolean {
     return this.#topics.size > 0 && this.#topics.has(topic)
   }

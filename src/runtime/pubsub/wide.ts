@@ -38,6 +38,12 @@ function union(routes: ReadonlySet<Route>, peers: (route: Route) => readonly str
   return [...new Set([...routes].flatMap(peers))]
 }
 
+interface Tail {
+  peer: string
+  channel: number
+  number: number
+}
+
 interface ChannelState {
   number: number
   draft: Draft | undefined
@@ -161,6 +167,23 @@ export class WidePublisher {
     stats.batches.gossip++
     stats.bytes.gossip += sealed.length
     await broadcast.publish(name, sealed)
+  }
+
+  /** Sends gossip receivers their last packet of each channel over a link, so that they notice and repair any gap. */
+  async resendTails(maxPeers: number, isLive: (peer: string) => boolean): Promise<Tail[]> {
+    await Promise.all(Array.from(this.#channels.values(), ({ chain }) => chain))
+    const peers = new Set<string>()
+    const tails = new Map<string, Tail>()
+    for (const { channel, number, meant } of this.#history.all()) {
+      for (const peer of union(meant, (route) => route.gossiped)) {
+        if (peers.size < maxPeers && isLive(peer)) peers.add(peer)
+        if (peers.has(peer)) tails.set(`${channel} ${peer}`, { peer, channel, number })
+      }
+    }
+    for (const { peer, channel, number } of tails.values()) {
+      this.repair(peer, { epoch: this.#c.epoch, channel, from: number, to: number })
+    }
+    return [...tails.values()]
   }
 
   /** The peer has begun a new life. */

@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
-import type { LogPosition } from '../../../core/pubsub/log-reader.ts'
+import type { LogCheckpoint } from '../../../core/pubsub/log-reader.ts'
 import type { Change, Store } from '../../storage/types.ts'
 import type { From } from './from.ts'
 
@@ -14,7 +14,7 @@ export interface Remembered {
   positions: Map<string, RememberedPosition>
 }
 
-export interface RememberedPosition extends LogPosition {
+export interface RememberedPosition extends LogCheckpoint {
   /** Wall-clock ms when the publisher was last known to live; undefined where an earlier version wrote it. */
   lived: number | undefined
 }
@@ -45,7 +45,11 @@ export class CursorStore {
     for await (const [key, bytes] of this.#store.entries(below)) {
       const position = new ByteReader(bytes)
       const at = { epoch: position.number(), sequence: position.number() }
-      positions.set(key.slice(below.length), { ...at, lived: position.left > 0 ? position.number() : undefined })
+      // Earlier versions wrote fewer fields.
+      const lived = position.left > 0 ? position.number() : undefined
+      const mark = position.left > 0 ? { sequence: position.number(), time: position.number() } : undefined
+      const hole = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
+      positions.set(key.slice(below.length), { ...at, lived, mark, hole })
     }
     return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
   }
@@ -57,9 +61,11 @@ export class CursorStore {
     return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }
   }
 
-  at(publisher: string, { epoch, sequence }: LogPosition, lived: number): Change {
-    const value = new ByteWriter(24).number(epoch).number(sequence).number(lived).finish()
-    return { key: `${this.#key}/${publisher}`, value }
+  at(publisher: string, { epoch, sequence, mark, hole }: LogCheckpoint, lived: number): Change {
+    const writer = new ByteWriter(64).number(epoch).number(sequence).number(lived)
+    writer.number(mark?.sequence ?? 0).number(mark?.time ?? 0)
+    if (hole !== undefined) writer.number(hole.after).number(hole.to)
+    return { key: `${this.#key}/${publisher}`, value: writer.finish() }
   }
 
   /** Its publisher is forgotten. */

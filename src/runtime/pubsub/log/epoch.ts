@@ -1,34 +1,27 @@
 import type { Disk } from '../../ports.ts'
-import { storageError } from '../../storage/failure.ts'
+import { readCheckedFile, writeCheckedFile } from '../../storage/checked-file.ts'
+import { corruptError, pathOf, storageError } from '../../storage/failure.ts'
 
 const NAME = 'epoch'
-const NEW = 'epoch.new'
 const BYTES = 8
 
-/** The epoch of the log in this folder; a new log is given `fresh`, on disk before anything has a number of it. `ERR_STORAGE`. */
+/**
+ * Returns the epoch of the log in this folder, storing `fresh` if there is none. A new epoch for an existing log is safe:
+ * its readers start again from the oldest entry. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`.
+ */
 export async function readEpoch(disk: Disk, fresh: number): Promise<number> {
   try {
-    if ((await disk.list()).includes(NAME)) {
-      const file = await disk.open(NAME)
-      const bytes = await file.read(0, BYTES)
-      await file.close()
-      const epoch = bytes.length === BYTES ? view(bytes).getFloat64(0) : Number.NaN
+    const stored = await readCheckedFile(disk, NAME)
+    if (stored !== undefined) {
+      const epoch = stored.length === BYTES ? stored.readDoubleBE() : Number.NaN
       if (Number.isSafeInteger(epoch) && epoch > 0) return epoch
+      throw corruptError(pathOf(disk, NAME), 0)
     }
-    const bytes = new Uint8Array(BYTES)
-    view(bytes).setFloat64(0, fresh)
-    const file = await disk.open(NEW)
-    await file.write(bytes, 0)
-    await file.sync()
-    await file.close()
-    await disk.rename(NEW, NAME)
-    await disk.sync()
+    const bytes = Buffer.alloc(BYTES)
+    bytes.writeDoubleBE(fresh)
+    await writeCheckedFile(disk, NAME, bytes)
     return fresh
   } catch (cause) {
-    throw storageError('the log of publications cannot be opened', cause)
+    throw storageError('the publication log cannot be opened', cause)
   }
-}
-
-function view({ buffer, byteOffset, length }: Uint8Array): DataView {
-  return new DataView(buffer, byteOffset, length)
 }

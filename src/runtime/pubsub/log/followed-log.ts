@@ -16,10 +16,16 @@ export interface FollowedLogComponents {
   brought(log: FollowedLog, brought: Brought): void
   /** Nobody else has more of it. */
   nobody?(): void
+  /** The publisher is gone and no peer holds these entries. */
+  unavailable(from: number, to: number): void
+  /** True for a subscription that reads logs, false for a gap repair. Only the former passes over unavailable entries. */
+  isFeed: boolean
 }
 
 /** ms that others are given to tell what they have of a publisher that is gone. A guess: some round trips. */
 const DIGEST = 500
+/** ms for which an absent publisher is expected back before its entries count as unavailable. */
+const RESTART_GRACE_MS = 8_000
 /** ms until a reader is opened anew after its link broke: × 2ⁿ, with n at most 4. Guesses, as for numbered batches. */
 const RETRY = 250
 const SLOWEST_RETRY = 4
@@ -53,12 +59,17 @@ export class FollowedLog {
   #livedAt: number
   #timer: Timer | undefined
   /** Who has told what there is, while that is collected. */
-  #digests: { peer: string; last: number }[] | undefined
+  #digests: { peer: string; first: number; last: number }[] | undefined
+  /** Monotonic ms since when this reader has missed the publisher. */
+  #absentSince: number
+  /** The end of the last range reported as unavailable. */
+  #reported = 0
 
   constructor(reader: LogReader, components: FollowedLogComponents) {
     this.reader = reader
     this.#c = components
     this.#livedAt = components.clock.now()
+    this.#absentSince = components.clock.monotonic()
     this.replica = components.replica && new Replica(components.replica)
   }
 
@@ -70,6 +81,8 @@ export class FollowedLog {
   up(): void {
     if (this.#source !== undefined && this.#source !== this.publisher) this.#c.ask(this.#source, this.reader.leave())
     this.#tries = 0
+    this.#reported = 0
+    this.reader.rewind()
     this.#read(this.publisher)
   }
 
@@ -78,6 +91,8 @@ export class FollowedLog {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#source = source
+    // A gap repair may read stream replicas, whose entries have arrival times and so make no marks.
+    if (this.#c.isFeed) this.#c.ask(source, this.reader.presentMark())
     this.#c.ask(source, this.#addressed(this.reader.open(this.#c.room())))
   }
 
@@ -90,6 +105,7 @@ export class FollowedLog {
   down(peer: string): void {
     if (peer === this.publisher) {
       this.#livedAt = this.#c.clock.now()
+      this.#absentSince = this.#c.clock.monotonic()
       this.answered.resolve()
     }
     if (peer === this.#source) this.#searchAnew()
@@ -122,18 +138,40 @@ export class FollowedLog {
     const digests = this.#digests ?? []
     this.#digests = undefined
     this.#timer = undefined
-    const [best] = digests.sort((a, b) => b.last - a.last)
+    const next = this.reader.received!.sequence + 1
+    // The smallest gap wins, then the longest replica.
+    const [nearest] = digests.sort((a, b) => Math.max(a.first, next) - Math.max(b.first, next) || b.last - a.last)
+    const gapEnd = nearest === undefined ? this.reader.head : nearest.first - 1
+    const best = gapEnd < next || this.#passGap(next, gapEnd, nearest !== undefined) ? nearest : undefined
     this.aim = best?.last ?? this.aim
     if (best !== undefined) this.#read(best.peer)
     else this.#c.nobody?.()
   }
 
+  /** Reports entries that no peer holds. Returns whether the reader has moved past them. */
+  #passGap(from: number, to: number, hasLater: boolean): boolean {
+    const { clock, isFeed, unavailable, brought } = this.#c
+    const grace = this.#absentSince + RESTART_GRACE_MS - clock.monotonic()
+    if (isFeed && grace > 0) {
+      this.#timer = clock.after(grace, () => this.#seek())
+      return false
+    }
+    if (to > this.#reported) unavailable(from, to)
+    this.#reported = to
+    if (!isFeed || !hasLater) return false
+    // Skipping gives up the publisher's order, so it waits until the subscriber has nothing else to do.
+    if (this.reader.position!.sequence < from - 1) {
+      this.#timer = clock.after(RESTART_GRACE_MS, () => this.#seek())
+      return false
+    }
+    brought(this, this.reader.skip(to))
+    return true
+  }
+
   entries(peer: string, frame: Entries): void {
     const { received } = this.reader
     if (this.#digests !== undefined) {
-      // Only what goes on from where it ended here: to leave something out is for the publisher to say.
-      const useful = frame.epoch === received?.epoch && frame.first - 1 <= received.sequence
-      if (useful && frame.last > received.sequence) this.#digests.push({ peer, last: frame.last })
+      this.#noteDigest(peer, frame)
       return
     }
     if (peer !== this.#source) return
@@ -146,6 +184,13 @@ export class FollowedLog {
     } else this.#take(frame)
   }
 
+  #noteDigest(peer: string, { epoch, first, last }: Entries): void {
+    const { reader } = this
+    if (epoch !== reader.received?.epoch || last <= reader.received.sequence) return
+    reader.head = Math.max(reader.head, last)
+    if (first <= last && peer !== this.publisher) this.#digests!.push({ peer, first, last })
+  }
+
   #take(frame: Entries): void {
     const brought = this.reader.take(frame)
     if (brought === undefined) return
@@ -156,8 +201,8 @@ export class FollowedLog {
     this.#c.brought(this, brought)
   }
 
-  settled(epoch: number, sequence: number, room: Room): void {
-    this.reader.settle(epoch, sequence, room)
+  settled(epoch: number, sequence: number, room: Room, time?: number): void {
+    this.reader.settle(epoch, sequence, room, time)
     if (this.#source === undefined || !this.reader.due(this.#c.room())) return
     this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.room())))
   }
@@ -167,11 +212,21 @@ export class FollowedLog {
     const quiet = !this.#heard
     this.#heard = false
     if (!quiet || this.#timer !== undefined) return
-    if (this.#source !== undefined) this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.room())))
+    if (this.#source !== undefined) this.#renew(this.#source)
     else if (this.#searches < SEARCHES && --this.#rest <= 0) {
       this.#rest = 2 ** this.#searches++
       this.#seek()
     }
+  }
+
+  #renew(source: string): void {
+    const { received, unfetched } = this.reader
+    if (received === undefined) this.#read(source)
+    else if (source !== this.publisher && received.sequence >= this.aim && unfetched > 0) {
+      // This replica is exhausted, and more is known to exist.
+      this.#c.ask(source, this.reader.leave())
+      this.#searchAnew()
+    } else this.#c.ask(source, this.#addressed(this.reader.renew(this.#c.room())))
   }
 
   /** A link to the peer is gone, and perhaps what was on it. */

@@ -8,7 +8,7 @@ export interface From {
   /** The only one of whom `kind` speaks; the others are read from now on. */
   publisher: string | undefined
   /** Where it goes on with some of them. */
-  after?: readonly Omit<LogPlace, 'time'>[]
+  after?: readonly (Omit<LogPlace, 'time'> & { time?: number })[]
 }
 
 export function fromOf(from: SubscribeOptions['from']): From {

@@ -29,6 +29,8 @@ export interface GapRepairComponents {
   others(): string[]
   /** So many numbers are in no log. */
   lost(messages: number): void
+  /** Peers know of these entries of an absent publisher but no longer hold them. */
+  unavailable(from: number, to: number): void
   /** Everything was handed over, or is known to be lost. */
   done(repair: GapRepair): void
 }
@@ -59,6 +61,8 @@ export class GapRepair {
         ...{ clock, ask, others, replica: undefined },
         room: () => this.#room(),
         brought: (_log, brought) => this.#brought(brought),
+        unavailable: components.unavailable,
+        isFeed: false,
         nobody: () => this.#nobody()
       })
     })

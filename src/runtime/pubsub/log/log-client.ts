@@ -1,6 +1,5 @@
 import { MeshError } from '../../../../protocols/errors.ts'
-import { decodeEntries } from '../../../../protocols/publish-subscribe/log-codec.ts'
-import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
+import type { Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { QueueLimits } from '../../../core/flow/watermarks.ts'
 import { covers } from '../../../core/pubsub/pattern.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -113,7 +112,13 @@ export class LogClient {
         this.#names.delete(key)
       }
     }
-    return { ready, settled: (place, bytes) => feed.settled(place, bytes), close, forget }
+    return {
+      ready,
+      settled: (place, bytes) => feed.settled(place, bytes),
+      unfetched: () => feed.unfetched(),
+      close,
+      forget
+    }
   }
 
   #others(): string[] {
@@ -139,6 +144,10 @@ export class LogClient {
       ...{ clock, ask, gap, subscription, done: end },
       register: (make) => this.#register(make),
       others: () => this.#others(),
+      unavailable: (from, to) => {
+        const { owner, pattern } = subscription
+        emit({ kind: 'publications-unavailable', owner, pattern, publisher: gap.publisher, from, to })
+      },
       lost: (packets) => emit({ kind: 'lost', publisher: gap.publisher, channel: undefined, packets })
     })
     const closed = () => {
@@ -160,9 +169,7 @@ export class LogClient {
     })
   }
 
-  /** A frame of entries from the peer. `ERR_MALFORMED`. */
-  entries(peer: string, body: Uint8Array): void {
-    const frame = decodeEntries(body)
+  entries(peer: string, frame: Entries): void {
     const log = this.#readers.get(frame.reader)
     log?.entries(peer, frame)
     if (log?.replica !== undefined) this.#replicas.extended(log.replica)

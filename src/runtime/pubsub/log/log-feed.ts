@@ -1,7 +1,7 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import { Departed } from '../../../core/pubsub/departed.ts'
-import { type Brought, type LogPosition, LogReader, type Room } from '../../../core/pubsub/log-reader.ts'
+import { type Brought, type LogCheckpoint, LogReader, type Room } from '../../../core/pubsub/log-reader.ts'
 import type { Clock } from '../../ports.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import type { AssuredSubscription } from '../assured-subscription.ts'
@@ -63,6 +63,10 @@ export class LogFeed {
     this.#behind = write && new WriteBehind({ clock, linger: limits.cursor, retry: AGAIN, write })
   }
 
+  unfetched(): number {
+    return this.#logs.values().reduce((sum, { reader }) => sum + reader.unfetched, 0)
+  }
+
   get logs(): Iterable<FollowedLog> {
     return this.#logs.values()
   }
@@ -94,8 +98,9 @@ export class LogFeed {
   async #resume(): Promise<void> {
     const { cursors, pattern } = this.#c
     const now = this.#c.clock.now()
-    for (const { publisher, epoch, sequence } of this.#from.after ?? []) {
-      this.#log(publisher, { epoch, sequence })
+    for (const { publisher, epoch, sequence, time = 0 } of this.#from.after ?? []) {
+      const mark = Number.isSafeInteger(time) && time > 0 ? { sequence, time } : undefined
+      this.#log(publisher, { epoch, sequence, mark })
       this.#departed.left(publisher, now)
     }
     if (cursors === undefined) return
@@ -120,7 +125,7 @@ export class LogFeed {
     }
   }
 
-  #log(publisher: string, at: LogPosition | undefined): FollowedLog {
+  #log(publisher: string, at: LogCheckpoint | undefined): FollowedLog {
     const { clock, limits, cursors, ask, members, register } = this.#c
     const begin = beginningWith(publisher, this.#from, this.#created, this.#established)
     const log = register((id) => {
@@ -129,6 +134,11 @@ export class LogFeed {
         ...{ clock, ask, replica: cursors && limits.replica },
         others: () => members().filter((peer) => peer !== publisher),
         room: () => this.#room(),
+        isFeed: true,
+        unavailable: (from, to) => {
+          const { owner, pattern } = this.#c.subscription
+          this.#c.emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
+        },
         brought: (log, brought) => this.#brought(log, brought)
       })
     })
@@ -198,16 +208,17 @@ export class LogFeed {
     }
     for (const { sequence, time, topic, bytes } of entries) {
       const place = { publisher, epoch, sequence, time }
-      if (!subscription.offerLogged(publisher, topic, bytes, place)) this.settled(place, bytes.length)
+      const taken = !reader.wasProcessed(sequence) && subscription.offerLogged(publisher, topic, bytes, place)
+      if (!taken) this.settled(place, bytes.length)
     }
     this.#behind?.changed(publisher)
   }
 
   /** The subscription is done with a message of so many bytes; undefined: with the news that some are missing. */
-  settled({ publisher, epoch, sequence }: LogPlace, bytes: number | undefined): void {
+  settled({ publisher, epoch, sequence, time }: LogPlace, bytes: number | undefined): void {
     if (this.#closed) return
     const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
-    this.#logs.get(publisher)?.settled(epoch, sequence, room)
+    this.#logs.get(publisher)?.settled(epoch, sequence, room, time)
     this.#behind?.changed(publisher)
   }
 
@@ -217,7 +228,7 @@ export class LogFeed {
     const changes = publishers.flatMap((publisher) => {
       const log = this.#logs.get(publisher)
       if (log === undefined) return [cursors.without(publisher)]
-      const { position } = log.reader
+      const position = log.reader.checkpoint
       const lived = Math.floor(this.#departed.since(publisher) ?? now)
       return position === undefined ? [] : [cursors.at(publisher, position, lived)]
     })

@@ -1,6 +1,8 @@
-import { EntriesWriter } from '../../../../protocols/publish-subscribe/log-codec.ts'
-import type { Fetch, LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
+import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
+import { EntriesWriter, markEntries } from '../../../../protocols/publish-subscribe/log-codec.ts'
+import type { Fetch, LogEntry, LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../../../core/pubsub/pattern.ts'
+import { findDivergence } from './divergence.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 import { Watches } from './watches.ts'
 
@@ -11,7 +13,8 @@ export interface LogServerComponents {
   /** Whether the peer may be sent what a pattern matches; it may be told how long the log is in any case. */
   reads(peer: string, pattern: string): boolean
   /** False where the peer's link has no room now: `pump` follows. */
-  send(peer: string, entries: Uint8Array): boolean
+  send(peer: string, kind: number, body: Uint8Array): boolean
+  unreadable(peer: string, error: unknown): void
   /** Readers of one peer. */
   readers: number
   /** Somebody more reads, or nobody does any more. */
@@ -23,6 +26,10 @@ interface Reader {
   readonly peer: string
   readonly fetch: Fetch
   readonly log: ReadableLog
+  /** The reader sent a mark, so it understands `markedEntries`. */
+  readonly marked: boolean
+  /** The next frame tells it that its mark is not in the log. */
+  diverged: boolean
   scan: LogScan
   /** Looked at up to here. */
   at: number
@@ -54,6 +61,8 @@ const UNKNOWN = { turn: 0, epoch: 0, first: 1, last: 0, to: 0 }
 export class LogServer {
   readonly #c: LogServerComponents
   readonly #readers = new Map<string, Map<number, Reader>>()
+  /** Each peer's latest mark, which applies to the fetch that follows it. */
+  readonly #marks = new Map<string, LogMark & { reader: number }>()
   readonly #watches = new Watches<Reader>()
 
   constructor(components: LogServerComponents) {
@@ -63,10 +72,16 @@ export class LogServer {
   fetch(peer: string, fetch: Fetch): void {
     const readers = this.#readers.get(peer)
     const known = readers?.get(fetch.reader)
+    const mark = this.#marks.get(peer)
+    this.#marks.delete(peer)
+    if (fetch.turn === 0 && fetch.beginning === 'position') {
+      this.#marks.set(peer, { reader: fetch.reader, sequence: fetch.value, time: fetch.epoch })
+    }
     if (fetch.turn === 0) this.#drop(known)
-    else if (fetch.beginning !== 'more') this.#open(peer, fetch, known)
+    else if (fetch.beginning !== 'more')
+      this.#open(peer, fetch, known, mark?.reader === fetch.reader ? mark : undefined)
     else if (known?.fetch.turn === fetch.turn) this.#renew(known, fetch)
-    else this.#c.send(peer, new EntriesWriter(0).finish({ ...UNKNOWN, reader: fetch.reader }))
+    else this.#c.send(peer, FRAME.entries, new EntriesWriter(0).finish({ ...UNKNOWN, reader: fetch.reader }))
   }
 
   #renew(reader: Reader, { messages, bytes, value }: Fetch): void {
@@ -77,21 +92,23 @@ export class LogServer {
     this.#serve(reader)
   }
 
-  #open(peer: string, fetch: Fetch, known: Reader | undefined): void {
+  #open(peer: string, fetch: Fetch, known: Reader | undefined, mark: LogMark | undefined): void {
     const log = fetch.publisher === '' ? this.#c.own : this.#c.replica(fetch.publisher, fetch.pattern, fetch.epoch)
     const digest = fetch.beginning === 'digest'
     if (!digest) this.#drop(known)
     if (log === undefined) return
     const end = fetch.beginning === 'now' ? log.end() : undefined
-    const at = typeof end === 'number' ? end : beginningOf(fetch, log)
+    const at = typeof end === 'number' ? end : beginningOf(fetch, log, (mark?.sequence ?? 0) > 0)
     const { messages, bytes } = fetch
     const reader: Reader = {
+      marked: mark !== undefined && log.mark !== undefined,
+      diverged: false,
       ...{ peer, fetch, log, at, told: at, handed: at, scan: log.scan(at) },
       ...{ granted: { messages, bytes }, sent: { messages: 0, bytes: 0 } },
       ...{ owed: true, busy: false, gone: false, ahead: undefined, frame: undefined }
     }
     if (digest) {
-      this.#c.send(peer, this.#finish(reader, new EntriesWriter(at), at))
+      this.#c.send(peer, FRAME.entries, this.#finish(reader, new EntriesWriter(at), at))
       return
     }
     const readers = this.#readers.get(peer) ?? new Map<number, Reader>()
@@ -99,10 +116,27 @@ export class LogServer {
     this.#readers.set(peer, readers.set(fetch.reader, reader))
     this.#c.read(true)
     if (end instanceof Promise) this.#await(reader, end)
+    else if (mark !== undefined && needsCheck(fetch, log, mark)) this.#await(reader, this.#resume(reader, mark))
     else this.#serve(reader)
   }
 
-  /** What was published before it asked is on its way to disk, and not for it. */
+  /** Finds where a reader continues, which is before its position if the log was restored from a copy. */
+  async #resume(reader: Reader, mark: LogMark): Promise<number> {
+    const { log, peer, at } = reader
+    try {
+      const common = await findDivergence(log, mark)
+      if (common === undefined) return at
+      reader.diverged = true
+      if (log === this.#c.own) return Math.max(log.first - 1, Math.min(at, common))
+    } catch (error) {
+      this.#c.unreadable(peer, error)
+    }
+    // A replica of another history is of no use to the reader.
+    this.#drop(reader)
+    return at
+  }
+
+  /** Serves the reader once its starting point is known. */
   #await(reader: Reader, end: Promise<number>): void {
     reader.busy = true
     void end.then((at) => {
@@ -110,13 +144,13 @@ export class LogServer {
       if (reader.gone) return
       reader.scan.close()
       reader.scan = reader.log.scan(at)
-      reader.at = reader.told = at
+      reader.at = reader.told = reader.handed = at
       this.#serve(reader)
     })
   }
 
   #drop(reader: Reader | undefined): void {
-    if (reader === undefined) return
+    if (reader === undefined || reader.gone) return
     reader.gone = true
     reader.scan.close()
     const readers = this.#readers.get(reader.peer)
@@ -140,7 +174,10 @@ export class LogServer {
           chunk
             .then(
               (found) => this.#found(reader, found),
-              () => this.#drop(reader)
+              (error) => {
+                if (!reader.gone) this.#c.unreadable(reader.peer, error)
+                this.#drop(reader)
+              }
             )
             .finally(() => {
               reader.busy = false
@@ -186,7 +223,9 @@ export class LogServer {
   }
 
   #say(reader: Reader, writer: EntriesWriter, to: number): void {
-    reader.frame = { body: this.#finish(reader, writer, to), to }
+    const body = this.#finish(reader, writer, to)
+    reader.frame = { body: reader.marked ? markEntries(reader.log.mark!, reader.diverged, body) : body, to }
+    reader.diverged = false
     reader.told = to
     reader.owed = false
   }
@@ -201,18 +240,36 @@ export class LogServer {
 
   #flush(reader: Reader): boolean {
     if (reader.frame === undefined) return true
-    if (!this.#c.send(reader.peer, reader.frame.body)) return false
+    if (!this.#c.send(reader.peer, reader.marked ? FRAME.markedEntries : FRAME.entries, reader.frame.body)) return false
     reader.handed = reader.frame.to
     reader.frame = undefined
     this.#watches.handed(reader)
     return true
   }
 
+  #ownReaders(): Reader[] {
+    return [...this.#readers.values()].flatMap((readers) =>
+      [...readers.values()].filter(({ log }) => log === this.#c.own)
+    )
+  }
+
+  /** For each reader of this node's log that is behind `newest`: its peer and the entries still to send. */
+  behind(newest: number): { peer: string; entries: number }[] {
+    return this.#ownReaders()
+      .map(({ peer, at, handed, frame }) => ({ peer, entries: newest - (frame === undefined ? at : handed) }))
+      .filter(({ entries }) => entries > 0)
+  }
+
+  /** Tells every reader how long the log is, including readers that have no room for more. */
+  reportHead(): void {
+    for (const reader of this.#ownReaders()) reader.owed = true
+    this.pump()
+  }
+
   /** Readers of this node's own log that want the topic and may have it. */
   wanting(topic: string): Reader[] {
-    const all = [...this.#readers.values()].flatMap((readers) => [...readers.values()])
-    return all.filter(({ peer, fetch: { publisher, pattern } }) => {
-      return publisher === '' && matches(pattern, topic) && this.#c.reads(peer, pattern)
+    return this.#ownReaders().filter(({ peer, fetch: { pattern } }) => {
+      return matches(pattern, topic) && this.#c.reads(peer, pattern)
     })
   }
 
@@ -229,6 +286,7 @@ export class LogServer {
 
   /** Whatever was on its way to the peer may be lost: it will ask again. */
   forget(peer: string): void {
+    this.#marks.delete(peer)
     for (const reader of [...(this.#readers.get(peer)?.values() ?? [])]) this.#drop(reader)
   }
 
@@ -237,12 +295,21 @@ export class LogServer {
   }
 }
 
+function needsCheck({ beginning, epoch }: Fetch, log: ReadableLog, { sequence, time }: LogMark): boolean {
+  if (beginning !== 'position' || epoch !== log.epoch || sequence === 0) return false
+  // A replica may simply end before the mark.
+  if (log.mark === undefined) return sequence <= log.last
+  return log.mark.sequence !== sequence || log.mark.time !== time
+}
+
 /** What is looked at first is behind this number. */
-function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog): number {
+function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog, hasMark: boolean): number {
   const start = log.first - 1
   if (beginning === 'now' || beginning === 'digest') return log.last
   if (beginning === 'time') return Math.max(start, log.before(value))
   if (beginning === 'sequence') return Math.max(start, value - 1)
   if (beginning === 'start' || epoch !== log.epoch) return start
+  // Without a mark, a position beyond the end is the only sign of a restore.
+  if (value > (log.newest ?? log.last) && !hasMark) return Math.max(start, log.began ?? log.last)
   return Math.max(start, Math.min(value, log.last))
 }

@@ -1,6 +1,11 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
-import { decodeFetch, encodeFetch } from '../../../../protocols/publish-subscribe/log-codec.ts'
+import {
+  decodeEntries,
+  decodeFetch,
+  decodeMarkedEntries,
+  encodeFetch
+} from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { QueueLimits } from '../../../core/flow/watermarks.ts'
 import { validatePattern } from '../../../core/pubsub/topic.ts'
@@ -62,7 +67,9 @@ export class Logs {
       own: this.log,
       replica: (publisher, pattern, epoch) =>
         components.streamed(publisher, pattern, epoch) ?? this.#client.replica(publisher, pattern),
-      send: (peer, body) => (peer === this.#self ? this.#here(body) : outbound.offer(peer, FRAME.entries, body)),
+      send: (peer, kind, body) => (peer === this.#self ? this.#here(kind, body) : outbound.offer(peer, kind, body)),
+      unreadable: (peer, error) =>
+        coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
       readers: limits.readers,
       reads: (peer, pattern) => peer === this.#self || components.admission.reads(peer, pattern),
       read: (somebody) => {
@@ -83,8 +90,8 @@ export class Logs {
   }
 
   /** For this node itself: in a turn of its own, as from a link. */
-  #here(body: Uint8Array): boolean {
-    this.#c.clock.endOfTurn(() => this.#client.entries(this.#self, body))
+  #here(kind: number, body: Uint8Array): boolean {
+    this.#c.clock.endOfTurn(() => this.entries(this.#self, kind, body))
     return true
   }
 
@@ -95,8 +102,8 @@ export class Logs {
     this.#server.fetch(peer, fetch)
   }
 
-  entries(peer: string, body: Uint8Array): void {
-    this.#client.entries(peer, body)
+  entries(peer: string, kind: number, body: Uint8Array): void {
+    this.#client.entries(peer, kind === FRAME.entries ? decodeEntries(body) : decodeMarkedEntries(body))
   }
 
   /** Ours to the peer carried what it reads here, the peer's to us what we read there. */
@@ -108,6 +115,17 @@ export class Logs {
   /** Links have room again. */
   pump(): void {
     this.#server.pump()
+  }
+
+  /** Entries of this node's log that its readers have yet to be sent. */
+  get unsent(): number {
+    return this.#server.behind(this.log.newest).reduce((sum, { entries }) => sum + entries, 0)
+  }
+
+  /** Tells every reader how long the log is, once it is written. */
+  async reportHead(): Promise<void> {
+    await this.log.end()
+    this.#server.reportHead()
   }
 
   /** How many subscriptions read the topic here. */
@@ -150,6 +168,9 @@ export class Logs {
   }
 
   stop(): Promise<void> {
+    if (!this.log.durable) {
+      for (const { peer } of this.#server.behind(this.log.newest)) this.#c.outbound.onDropped(peer, 'ERR_STOPPED')
+    }
     this.#client.stop()
     this.#server.stop()
     return this.log.close()

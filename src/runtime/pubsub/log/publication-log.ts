@@ -1,4 +1,5 @@
 import { decodeRecord, encodeRecord } from '../../../../protocols/publish-subscribe/log-codec.ts'
+import type { LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
 import { Recent } from '../../../core/pubsub/recent.ts'
 import { Retention } from '../../../core/pubsub/retention.ts'
 import type { Clock, Disk, Timer } from '../../ports.ts'
@@ -46,6 +47,8 @@ export class PublicationLog implements ReadableLog {
   began = 0
   /** When the newest was published: times never fall, whatever the clock does. */
   #time = 0
+  /** The newest entry known to be on disk. */
+  #stored: LogMark = { sequence: 0, time: 0 }
   /** Bytes that are not on disk. */
   #unwritten = 0
   #timer: Timer | undefined
@@ -63,6 +66,10 @@ export class PublicationLog implements ReadableLog {
 
   get durable(): boolean {
     return this.#disk !== undefined
+  }
+
+  get mark(): LogMark {
+    return this.#disk === undefined ? { sequence: this.last, time: this.#time } : this.#stored
   }
 
   get newest(): number {
@@ -89,6 +96,7 @@ export class PublicationLog implements ReadableLog {
       visit: ({ index, payload }) => {
         const { time } = decodeRecord(index, payload)
         this.#time = Math.max(time, this.#time)
+        this.#stored = { sequence: index, time }
         this.#retention.add(index, this.#time, payload.length)
       },
       onWritten: (_segment, _base, last) => this.#written(last),
@@ -142,6 +150,8 @@ export class PublicationLog implements ReadableLog {
   }
 
   #written(last: number): void {
+    const time = this.#recent.timeOf(last)
+    if (time !== undefined) this.#stored = { sequence: last, time }
     this.last = last
     if (last === this.#newest) this.#unwritten = 0
     else this.#unwritten = this.#recent.sizeAbove(last, OVERHEAD)

@@ -1,4 +1,4 @@
-import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
+import type { LogEntry, LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { LogPlace } from '../types.ts'
 
 /** Everything in a log from behind `after` up to `to`. */
@@ -23,6 +23,12 @@ export interface ReadableLog {
   readonly first: number
   /** The newest number that may be read. */
   readonly last: number
+  /** The newest readable entry. Undefined for a replica. */
+  readonly mark?: LogMark
+  /** The newest number written before this run. Undefined for a replica. */
+  readonly began?: number
+  /** The newest number assigned, which may not be readable yet. Undefined for a replica. */
+  readonly newest?: number
   /** The newest number that was given until now, once it may be read or is known to be lost. */
   end(): number | Promise<number>
   /** A number that everything published at `time` (wall-clock ms) or later is above. */
@@ -33,6 +39,8 @@ export interface ReadableLog {
 /** What a subscription sees of what feeds it. */
 export interface Feed {
   readonly ready: Promise<void>
+  /** The number of entries known to be in publishers' logs and not yet fetched. */
+  unfetched(): number
   settled(place: LogPlace, bytes: number | undefined): void
   close(): Promise<void>
   /**

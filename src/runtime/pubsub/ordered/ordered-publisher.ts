@@ -16,6 +16,9 @@ const TIMEOUT = 5_000
 
 /** Publications in total order: they stand in a group's log, and whoever subscribes reads them there. */
 export class OrderedPublisher {
+  /** Proposals made so far, and those still awaiting their result. */
+  proposed = 0
+  pending = 0
   readonly #self: string
   readonly #ordering: PublicationOrdering
   readonly #unread: (topic: string, group: string) => void
@@ -47,8 +50,14 @@ export class OrderedPublisher {
     }
     this.#unread(topic, group)
     const { timeout = TIMEOUT, signal } = options
-    const { value } = await client.propose('sequences', command, { timeout, signal })
-    return numberIn(value)
+    this.proposed++
+    this.pending++
+    try {
+      const { value } = await client.propose('sequences', command, { timeout, signal })
+      return numberIn(value)
+    } finally {
+      this.pending--
+    }
   }
 }
 
