@@ -49,6 +49,12 @@ export const MAX_REPAIR = 64
 /** Separates these signatures from every other use of the host's key. */
 export const SIGNATURE_DOMAIN = 'phoenix-publish-subscribe-1:'
 
+/** In place of a publisher in a digest: asks which departed publishers the peer has read. */
+export const ANY_PUBLISHER = '*'
+
+/** Logs in one `departed` frame. */
+export const MAX_DEPARTED = 1_024
+
 /** Frame kinds; framing keeps those below 0x10 for itself. Counted frames keep their order, the others may overtake them. */
 export const FRAME = {
   /** A batch. Counted. */
@@ -74,5 +80,7 @@ export const FRAME = {
   assign: 0x1b,
   report: 0x1c,
   /** `entries` with a mark, for a reader that sent a mark. Counted. */
-  markedEntries: 0x1d
+  markedEntries: 0x1d,
+  /** Answers a digest for `ANY_PUBLISHER`. Counted. */
+  departed: 0x1e
 } as const

@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
-import type { Beginning, Entries, Fetch, LogEntry, LogMark } from './messages.ts'
+import { MAX_DEPARTED, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
+import type { Beginning, DepartedLogs, Entries, Fetch, LogEntry, LogMark } from './messages.ts'
 
 /** On the wire a beginning is its index. */
 const BEGINNINGS: readonly Beginning[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
@@ -106,6 +106,25 @@ export function decodeMarkedEntries(body: Uint8Array): Entries {
   const mark = { sequence: from.number(), time: from.number() }
   const diverged = from.number(1) === 1
   return { ...decodeEntries(from.rest()), mark, diverged }
+}
+
+export function encodeDeparted({ reader, logs }: DepartedLogs): Uint8Array {
+  const writer = new ByteWriter(128).number(reader).number(logs.length)
+  for (const { publisher, epoch, sequence } of logs) writer.text(publisher).number(epoch).number(sequence)
+  return writer.finish()
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function decodeDeparted(body: Uint8Array): DepartedLogs {
+  const from = new ByteReader(body)
+  const reader = from.number()
+  const logs = Array.from({ length: from.number(MAX_DEPARTED) }, () => ({
+    publisher: from.text(MAX_PEER_BYTES),
+    epoch: from.number(),
+    sequence: from.number()
+  }))
+  from.end()
+  return { reader, logs }
 }
 
 /** A log's record on disk: it has its number from its place. */

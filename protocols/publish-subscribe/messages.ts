@@ -162,3 +162,15 @@ export interface Entries {
   /** The log does not contain the reader's mark. Only in `markedEntries`. */
   diverged?: boolean
 }
+
+/** The log of a publisher that is gone, and the position at which a subscriber began to read it. */
+export interface DepartedLog {
+  publisher: string
+  epoch: number
+  sequence: number
+}
+
+export interface DepartedLogs {
+  reader: number
+  logs: DepartedLog[]
+}

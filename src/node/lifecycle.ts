@@ -53,6 +53,8 @@ export class Lifecycle {
   async drained(): Promise<void> {
     const parts = this.#parts
     parts.pubsub.flush()
+    // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
+    void parts.pubsub.drained()
     await parts.gossip.drained()
     parts.links.flush()
     await parts.delivery.drained()
@@ -63,6 +65,7 @@ export class Lifecycle {
       await new Promise<void>((resolve) => parts.clock.after(5, resolve))
     }
     await parts.receiver.quiet()
+    await parts.pubsub.drained()
   }
 
   /** Says farewell and lets go of everything; each step is bounded by its own. */

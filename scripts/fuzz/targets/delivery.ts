@@ -6,6 +6,7 @@ import * as framing from '../../../protocols/framing/messages.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
+import * as queue from '../../../protocols/publish-subscribe/queue-codec.ts'
 import * as requestResponse from '../../../protocols/request-response/codec.ts'
 import { type Target, target, Unequal } from './target.ts'
 
@@ -255,6 +256,48 @@ export const delivery: readonly Target[] = [
       return writer.finish(rest)
     },
     inputs: [entries.finish({ reader: 1, turn: 2, epoch: 3, first: 1, last: 9, to: 7 })]
+  }),
+  target({
+    name: 'publish-subscribe marked entries',
+    read: log.decodeMarkedEntries,
+    write({ after, entries, mark, diverged, ...rest }) {
+      const writer = new log.EntriesWriter(after)
+      for (const entry of entries) writer.add(entry)
+      return log.markEntries(mark!, diverged!, writer.finish(rest))
+    },
+    inputs: [
+      log.markEntries(
+        { sequence: 9, time: 1_700 },
+        true,
+        entries.finish({ reader: 1, turn: 2, epoch: 3, first: 1, last: 9, to: 7 })
+      )
+    ]
+  }),
+  target({
+    name: 'publish-subscribe departed',
+    read: log.decodeDeparted,
+    write: log.encodeDeparted,
+    values: [{ reader: 1, logs: [{ publisher: 'peer', epoch: 3, sequence: 4 }] }]
+  }),
+  target({
+    name: 'publish-subscribe assign',
+    read: queue.decodeAssignment,
+    write: queue.encodeAssignment,
+    values: [
+      {
+        session: 1,
+        member: 2,
+        round: 4,
+        mode: 'work',
+        messages: [{ tag: 3, redelivered: false, topic: 'jobs', bytes: bytes(1, 2) }]
+      }
+    ]
+  }),
+  target({
+    name: 'publish-subscribe report',
+    read: queue.decodeReport,
+    write: queue.encodeReport,
+    values: [{ session: 1, member: 2, round: 4, state: 'active', want: 1, complete: true, outcomes: [[3, 'done']] }]
   }),
   target({
     name: 'publish-subscribe record',

@@ -41,23 +41,31 @@ export class Drain {
   /** Peers that have let a sync time out are not waited for again. */
   readonly #silent = new Set<string>()
   #stalled = false
+  /** The value of `#published()` at the last flush. */
+  #flushed: number | undefined
+  #running: Promise<void> = Promise.resolve()
 
   constructor(components: DrainComponents) {
     this.#c = components
     this.#stopped = new Promise((resolve) => components.stopped.addEventListener('abort', () => resolve()))
   }
 
-  async run(): Promise<void> {
+  /** Calls run one after another, and each covers what was published since the previous one. */
+  run(): Promise<void> {
+    this.#c.queueMembers.drain()
+    return (this.#running = this.#running.then(() => this.#drain()))
+  }
+
+  async #drain(): Promise<void> {
     const { clock, queueMembers, queues, logs, stopped } = this.#c
-    queueMembers.drain()
-    let flushed = logs.log.began
+    this.#flushed ??= logs.log.began
     // Signed publications leave at the end of the turn.
     await new Promise<void>((resolve) => clock.endOfTurn(resolve))
     while (!stopped.aborted) {
       // A loop that is still working may publish its result, which needs another flush.
-      if (this.#published() !== flushed) {
+      if (this.#published() !== this.#flushed) {
         const wasBusy = queueMembers.busy
-        flushed = this.#published()
+        this.#flushed = this.#published()
         await this.#flush()
         if (!wasBusy && !queueMembers.busy) return
       } else if (queueMembers.busy) {

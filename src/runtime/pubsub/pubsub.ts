@@ -98,10 +98,6 @@ class MeshPubSub implements PubSub {
     return { ...structuredClone(this.#parts.stats), retained: Math.max(0, newest - first + 1) }
   }
 
-  withdraw(): void {
-    this.#parts.queueMembers.drain()
-  }
-
   drained(): Promise<void> {
     return this.#parts.drain.run()
   }

@@ -84,6 +84,7 @@ export class Receiver implements LinkHandler {
     FRAME.numbered,
     FRAME.entries,
     FRAME.assign,
+    FRAME.departed,
     FRAME.markedEntries
   ])
   readonly #c: ReceiverComponents
@@ -145,6 +146,7 @@ export class Receiver implements LinkHandler {
     else if (kind === FRAME.numbered) this.#c.assured.frame(link, body)
     else if (kind === FRAME.entries || kind === FRAME.markedEntries) this.#c.logs.entries(peer, kind, body)
     else if (kind === FRAME.assign) this.#c.queueMembers.frame(link, body)
+    else if (kind === FRAME.departed) this.#c.logs.departed(peer, body)
     else if (kind === FRAME.asked) {
       const { token, batch } = decodeAsked(body)
       const subscribers = this.#batch(Way.link, peer, batch)

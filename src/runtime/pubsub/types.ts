@@ -270,9 +270,9 @@ export interface PubSub {
   stats(): PubSubStats & { retained: number }
   /** Sends every batch now. */
   flush(): void
-  /** Stops this node's queue group members from taking work from other nodes. */
-  withdraw(): void
+
   /**
+   * Begins a graceful stop: queue group members here take no more work from other nodes. May be called again.
    * Resolves when connected subscribers have received what this node published and its queue group members are idle.
    * It gives up on subscribers that make no progress for `limits.stall` ms, and on everything at `stop()`. Never rejects.
    */

@@ -1,5 +1,5 @@
 import type { Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
-import type { Brought, LogReader, Room } from '../../../core/pubsub/log-reader.ts'
+import type { Brought, LogPosition, LogReader, Room } from '../../../core/pubsub/log-reader.ts'
 import type { RecentLimits } from '../../../core/pubsub/recent.ts'
 import { mayHaveHeard } from '../../../core/pubsub/witness.ts'
 import type { Clock, Timer } from '../../ports.ts'
@@ -48,6 +48,10 @@ export class FollowedLog {
   readonly #c: FollowedLogComponents
   /** How much whoever it was last read from instead of the publisher has said to have. */
   aim = 0
+  /** Where reading began in the current epoch. */
+  origin: LogPosition | undefined
+  /** Whether any entry has matched. */
+  hasEntries = false
   /** Whom it is read from. */
   #source: string | undefined
   #heard = false
@@ -194,6 +198,8 @@ export class FollowedLog {
   #take(frame: Entries): void {
     const brought = this.reader.take(frame)
     if (brought === undefined) return
+    if (this.origin?.epoch !== frame.epoch) this.origin = { epoch: frame.epoch, sequence: frame.after }
+    this.hasEntries ||= frame.entries.length > 0
     this.#heard = true
     this.#tries = 0
     this.replica?.extend(frame.epoch, frame.after, frame.to, frame.entries)

@@ -1,5 +1,6 @@
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
+import { MAX_DEPARTED } from '../../../../protocols/publish-subscribe/constants.ts'
+import type { DepartedLog, DepartedLogs, Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { QueueLimits } from '../../../core/flow/watermarks.ts'
 import { covers } from '../../../core/pubsub/pattern.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -173,6 +174,17 @@ export class LogClient {
     const log = this.#readers.get(frame.reader)
     log?.entries(peer, frame)
     if (log?.replica !== undefined) this.#replicas.extended(log.replica)
+  }
+
+  /** The publishers that subscriptions here have read and that left after `since` (wall-clock ms). */
+  departedSince(pattern: string, since: number): DepartedLog[] {
+    return [...this.#feeds]
+      .flatMap((feed) => (feed instanceof LogFeed && covers(feed.pattern, pattern) ? feed.departedSince(since) : []))
+      .slice(-MAX_DEPARTED)
+  }
+
+  discovered(peer: string, departed: DepartedLogs): void {
+    for (const feed of this.#feeds) if (feed instanceof LogFeed) feed.discovered(peer, departed)
   }
 
   broken(peer: string): void {

@@ -1,7 +1,9 @@
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
+import { ANY_PUBLISHER } from '../../../../protocols/publish-subscribe/constants.ts'
+import type { DepartedLog, DepartedLogs, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import { Departed } from '../../../core/pubsub/departed.ts'
 import { type Brought, type LogCheckpoint, LogReader, type Room } from '../../../core/pubsub/log-reader.ts'
+import { mayHaveHeard } from '../../../core/pubsub/witness.ts'
 import type { Clock } from '../../ports.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import type { AssuredSubscription } from '../assured-subscription.ts'
@@ -48,6 +50,10 @@ export class LogFeed {
   #from: From
   #created: number
   #started = false
+  /** Wall-clock ms when it resumed from stored positions; undefined for a new subscription. */
+  #resumedAt: number | undefined
+  /** Peers whose list of departed publishers is awaited. */
+  readonly #asked = new Set<string>()
   /** Whom it meets from now on has published before, and after, the subscription was made. */
   #established = false
   #closed = false
@@ -89,6 +95,7 @@ export class LogFeed {
     this.#established = true
     // Of publishers that are gone others may have received more.
     for (const log of this.#logs.values()) log.seek()
+    for (const peer of members) this.#discover(peer)
     // Who is gone answers nothing, and publishes nothing.
     await Promise.all(members.map((peer) => this.#logs.get(peer)!.answered.promise))
     // Should it not get there now: what was published since the subscription was made is read all the same.
@@ -116,6 +123,7 @@ export class LogFeed {
       })
     }
     this.#created = remembered.created
+    this.#resumedAt = now
     this.#from = remembered.from
     this.#established = true
     const positions = [...remembered.positions].sort(([, a], [, b]) => (a.lived ?? now) - (b.lived ?? now))
@@ -162,9 +170,37 @@ export class LogFeed {
     log.up()
     // It may have more of those that are gone.
     for (const other of this.#logs.values()) other.seek(began)
+    this.#discover(peer, began)
+  }
+
+  /** Asks a peer, running since `began`, for publishers that came and went while this subscription was closed. */
+  #discover(peer: string, began = 0): void {
+    const { kind } = this.#from
+    if (this.#resumedAt === undefined || !mayHaveHeard(began, this.#resumedAt) || kind === 'sequence') return
+    const since = kind === 'time' ? this.#from.value : this.#created
+    this.#asked.add(peer)
+    this.#c.ask(peer, { ...this.#logs.get(peer)!.reader.digest(), publisher: ANY_PUBLISHER, value: since })
+  }
+
+  departedSince(since: number): DepartedLog[] {
+    return [...this.#logs].flatMap(([publisher, { origin, hasEntries, replica }]) => {
+      const isRecent =
+        (this.#departed.since(publisher) ?? -1) >= Math.max(since, this.#c.clock.now() - this.#c.limits.retention.age)
+      return isRecent && hasEntries && origin && replica ? [{ publisher, ...origin }] : []
+    })
+  }
+
+  discovered(peer: string, { reader, logs }: DepartedLogs): void {
+    if (this.#closed || this.#logs.get(peer)?.reader.id !== reader || !this.#asked.delete(peer)) return
+    for (const { publisher, epoch, sequence } of logs) {
+      if (publisher === '' || this.#logs.has(publisher)) continue
+      this.#departed.left(publisher, this.#c.clock.now())
+      this.#log(publisher, { epoch, sequence: this.#from.kind === 'start' ? 0 : sequence }).seek()
+    }
   }
 
   down(peer: string): void {
+    this.#asked.delete(peer)
     if (this.#live.delete(peer)) {
       this.#departed.left(peer, this.#c.clock.now())
       this.#behind?.changed(peer)

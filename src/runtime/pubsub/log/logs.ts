@@ -1,9 +1,11 @@
 import { MeshError } from '../../../../protocols/errors.ts'
-import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
+import { ANY_PUBLISHER, FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
 import {
+  decodeDeparted,
   decodeEntries,
   decodeFetch,
   decodeMarkedEntries,
+  encodeDeparted,
   encodeFetch
 } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
@@ -99,7 +101,19 @@ export class Logs {
   fetch(peer: string, body: Uint8Array): void {
     const fetch = decodeFetch(body)
     if (fetch.turn !== 0) validatePattern(fetch.pattern)
-    this.#server.fetch(peer, fetch)
+    if (fetch.turn !== 0 && fetch.publisher === ANY_PUBLISHER) this.#listDeparted(peer, fetch)
+    else this.#server.fetch(peer, fetch)
+  }
+
+  #listDeparted(peer: string, { reader, pattern, value: since }: Fetch): void {
+    const { admission, outbound } = this.#c
+    const logs = admission.reads(peer, pattern) ? this.#client.departedSince(pattern, since) : []
+    if (logs.length > 0) outbound.send([peer], FRAME.departed, encodeDeparted({ reader, logs }))
+  }
+
+  /** Throws `ERR_MALFORMED`. */
+  departed(peer: string, body: Uint8Array): void {
+    this.#client.discovered(peer, decodeDeparted(body))
   }
 
   entries(peer: string, kind: number, body: Uint8Array): void {

@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { releaseRoot } from '../../scripts/release.ts'
+import type { Node } from '../../src/index.ts'
+import { meshOf } from '../kit/mesh.ts'
+import { record } from '../kit/record.ts'
+import { until } from '../kit/until.ts'
+
+const JOBS = Array.from({ length: 100 }, (_, i) => i)
+
+async function member(node: Node) {
+  const subscription = (await node.agent('worker')).subscribe('jobs', { queue: 'pool', delivery: 'at-least-once' })
+  await subscription.ready
+  return subscription
+}
+
+describe('queue groups over TCP', () => {
+  it('work around a stuck member and take over its job when its node stops', async () => {
+    await using mesh = await meshOf({}, {}, {})
+    const [a, b, c] = mesh.nodes
+    const stuck = (await member(b))[Symbol.asyncIterator]().next()
+    const planner = await a.agent('planner')
+    await Promise.all(JOBS.map((job) => planner.publish('jobs', job)))
+    assert.equal((await stuck).value.data, 0)
+    const { all } = record(await member(c))
+    await until('the other jobs', () => all.length === 99)
+    await b.stop({ drain: false })
+    await until('the stuck job', () => all.length === 100)
+    assert.deepEqual(
+      all.map(({ data }) => data),
+      [...JOBS.slice(1), 0]
+    )
+  })
+
+  it('share the publications of a released node, whose log stays readable', async () => {
+    const released: typeof import('../../src/index.ts') = await import(join(releaseRoot(), 'src/index.ts'))
+    await using mesh = await meshOf({}, {})
+    await using old = await released.createNode({
+      listen: ['/ip4/127.0.0.1/tcp/0'],
+      bootstrap: mesh.nodes[0].multiaddrs.map(String)
+    })
+    await old.ready({ peers: 2 })
+    const planner = await old.agent('planner')
+    const shares = (await Promise.all(mesh.nodes.map(member))).map((subscription) => record(subscription).all)
+    await Promise.all(JOBS.map((job) => planner.publish('jobs', job)))
+    const log = record((await mesh.nodes[0].agent('audit')).subscribe('jobs', { from: 'start' }))
+    await until('all jobs', () => shares.flat().length >= 100 && log.all.length === 100)
+    assert.deepEqual(
+      shares
+        .flat()
+        .map(({ data }) => data)
+        .sort((x, y) => x - y),
+      JOBS
+    )
+    assert.ok(shares.every(({ length }) => length > 0))
+  })
+})

@@ -1,0 +1,86 @@
+import assert from 'node:assert/strict'
+import { cp, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { createNode, type Node } from '../../src/index.ts'
+import { temporaryFolder } from '../kit/folder.ts'
+import { record } from '../kit/record.ts'
+import { until } from '../kit/until.ts'
+
+const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i)
+
+function start(dataDir: string, peer?: Node): Promise<Node> {
+  return createNode({ dataDir, listen: ['/ip4/127.0.0.1/tcp/0'], bootstrap: peer?.multiaddrs.map(String) ?? [] })
+}
+
+async function publish(node: Node, data: number[], topic = 'orders'): Promise<void> {
+  const shop = await node.agent('shop')
+  await Promise.all(data.map((n) => shop.publish(topic, n, { durable: true })))
+}
+
+/** Runs a node until it has published the data. */
+async function publishOnce(dataDir: string, data: number[], peer?: Node, topic?: string): Promise<void> {
+  await using node = await start(dataDir, peer)
+  if (peer !== undefined) await node.ready()
+  await publish(node, data, topic)
+}
+
+async function restore(dataDir: string): Promise<void> {
+  await rm(dataDir, { recursive: true })
+  await cp(`${dataDir}.copy`, dataDir, { recursive: true })
+}
+
+async function audit(node: Node): Promise<() => number[]> {
+  const subscription = (await node.agent('audit')).subscribe('orders', { durable: true, name: 'audit' })
+  await subscription.ready
+  const { all } = record(subscription)
+  return () => all.map(({ data }) => data)
+}
+
+describe('durable subscriptions and a data folder restored from a copy', () => {
+  for (const [count, lostTopic] of [
+    [5, 'orders'],
+    [40, 'orders'],
+    [40, 'other']
+  ] as const) {
+    it(`deliver ${count} publications that reuse the numbers of 20 lost ones on "${lostTopic}"`, async () => {
+      await using folder = await temporaryFolder()
+      const [shop, reader] = [join(folder.path, 'shop'), join(folder.path, 'reader')]
+      {
+        await using node = await start(reader)
+        const seen = await audit(node)
+        await publishOnce(shop, range(10), node)
+        await cp(shop, `${shop}.copy`, { recursive: true })
+        await publishOnce(shop, range(20, 10), node, lostTopic)
+        await until('the first publications', () => seen().length === (lostTopic === 'orders' ? 30 : 10))
+      }
+      await restore(shop)
+      await publishOnce(shop, range(count, 100))
+      await using publisher = await start(shop)
+      await using node = await start(reader, publisher)
+      const events = record(node.events())
+      const seen = await audit(node)
+      await until('the new publications', () => seen().includes(99 + count))
+      assert.deepEqual(seen(), range(count, 100))
+      await events.first(({ kind }) => kind === 'lost')
+    })
+  }
+
+  it('repeat what a restored subscriber had read since the copy', async () => {
+    await using folder = await temporaryFolder()
+    const reader = join(folder.path, 'reader')
+    await using publisher = await start(join(folder.path, 'shop'))
+    const read = async (count: number): Promise<number[]> => {
+      await using node = await start(reader, publisher)
+      const seen = await audit(node)
+      await until(`${count} publications`, () => seen().length >= count)
+      return seen()
+    }
+    await read(0)
+    await cp(reader, `${reader}.copy`, { recursive: true })
+    await publish(publisher, range(10))
+    await read(10)
+    await restore(reader)
+    await publish(publisher, range(10, 10))
+    assert.deepEqual(await read(20), range(20))
+  })
+})
