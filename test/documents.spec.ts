@@ -22,7 +22,7 @@ import { Kind as SecureChannel } from '../protocols/secure-channel/constants.ts'
 import { candidateKey } from '../src/node/placement/record.ts'
 import { agentKey } from '../src/node/routing/atlas.ts'
 import { groupEntry } from '../src/runtime/ordering/sequences.ts'
-import { CHANNELS_KEY, SUBSCRIPTION_PREFIX } from '../src/runtime/pubsub/interest.ts'
+import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../src/runtime/pubsub/interest.ts'
 import { readRepositoryFile, rows } from './kit/markdown.ts'
 
 const ROOT = join(import.meta.dirname, '..')
@@ -79,6 +79,7 @@ describe('the documents', () => {
       'load',
       `${SUBSCRIPTION_PREFIX}<id>`,
       CHANNELS_KEY,
+      QUEUES_KEY,
       `${RATE_PREFIX}<id>`,
       `${KEY_PREFIX}<agent>`,
       `${MAP_PREFIX}<kind>/<name>`,

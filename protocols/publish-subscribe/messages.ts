@@ -174,3 +174,38 @@ export interface DepartedLogs {
   reader: number
   logs: DepartedLog[]
 }
+
+export type QueueOutcome = 'done' | 'returned' | 'failed' | 'declined' | 'held'
+
+export interface AssignedMessage {
+  /** Identifies this assignment. A message that is assigned again gets a new tag. */
+  readonly tag: number
+  readonly redelivered: boolean
+  readonly topic: string
+  readonly bytes: Uint8Array
+}
+
+/** From a publisher to one member of a queue group. */
+export interface QueueAssignment {
+  /** Random for each run of the publisher. Tags and rounds are comparable only within a session. */
+  readonly session: number
+  readonly member: number
+  /** Rises with every assignment except `empty`. */
+  readonly round: number
+  readonly mode: 'work' | 'empty' | 'probe' | 'handover'
+  readonly messages: readonly AssignedMessage[]
+}
+
+/** From a member of a queue group to a publisher. */
+export interface QueueReport {
+  readonly session: number
+  readonly member: number
+  /** The latest round that the member has received. */
+  readonly round: number
+  readonly state: 'active' | 'draining' | 'closed'
+  /** The number of messages requested; 0 if the report is not a request. */
+  readonly want: number
+  /** Whether `outcomes` lists every message that the member holds. */
+  readonly complete: boolean
+  readonly outcomes: readonly (readonly [tag: number, outcome: QueueOutcome])[]
+}

@@ -1,45 +1,11 @@
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MAX_TOPIC_BYTES } from './constants.ts'
+import type { AssignedMessage, QueueAssignment, QueueOutcome, QueueReport } from './messages.ts'
 
 // Each of these is written as its index.
 const MODES = ['work', 'empty', 'probe', 'handover'] as const
 const STATES = ['active', 'draining', 'closed'] as const
 const OUTCOMES = ['done', 'returned', 'failed', 'declined', 'held'] as const
-
-export type QueueOutcome = (typeof OUTCOMES)[number]
-
-export interface AssignedMessage {
-  /** Identifies this assignment. A message that is assigned again gets a new tag. */
-  readonly tag: number
-  readonly redelivered: boolean
-  readonly topic: string
-  readonly bytes: Uint8Array
-}
-
-/** From a publisher to one member of a queue group. */
-export interface QueueAssignment {
-  /** Random for each run of the publisher. Tags and rounds are comparable only within a session. */
-  readonly session: number
-  readonly member: number
-  /** Rises with every assignment except `empty`. */
-  readonly round: number
-  readonly mode: (typeof MODES)[number]
-  readonly messages: readonly AssignedMessage[]
-}
-
-/** From a member of a queue group to a publisher. */
-export interface QueueReport {
-  readonly session: number
-  readonly member: number
-  /** The latest round that the member has received. */
-  readonly round: number
-  readonly state: (typeof STATES)[number]
-  /** The number of messages requested; 0 if the report is not a request. */
-  readonly want: number
-  /** Whether `outcomes` lists every message that the member holds. */
-  readonly complete: boolean
-  readonly outcomes: readonly (readonly [tag: number, outcome: QueueOutcome])[]
-}
 
 export function encodeAssignment({ session, member, round, mode, messages }: QueueAssignment): Uint8Array {
   const writer = new ByteWriter(512).number(session).number(member).number(round).number(MODES.indexOf(mode))

@@ -9,6 +9,7 @@ import { letters } from './letters.ts'
 import { lost } from './lost.ts'
 import { overlay } from './overlay.ts'
 import { protection } from './protection.ts'
+import { queueGroups } from './queue-groups.ts'
 import { recovery } from './recovery.ts'
 import { totalOrder } from './total-order.ts'
 import { twice } from './twice.ts'
@@ -21,6 +22,7 @@ export const mutants: readonly Mutant[] = [
   ...causalOrder,
   ...letters,
   ...gaps,
+  ...queueGroups,
   ...agreement,
   ...totalOrder,
   ...council,

@@ -6,6 +6,7 @@ export type Promised =
   | 'causal order'
   | 'dead letters are never lost'
   | 'subscriptions never gap silently'
+  | 'a queue group shares its publications'
   | 'what is committed stays'
   | 'total order'
   | 'a group is as one'

@@ -22,6 +22,7 @@ import { pipeline } from './pipeline.ts'
 import { protectedMessages } from './protected-messages.ts'
 import { protectedTopics } from './protected-topics.ts'
 import { publishSubscribe } from './publish-subscribe.ts'
+import { queueGroups } from './queue-groups.ts'
 import { raft } from './raft/raft.ts'
 import { rateLimits } from './rate-limits.ts'
 import { realTime, requestResponse } from './request-response.ts'
@@ -42,6 +43,7 @@ const claims: readonly Scenario[] = [
   realTime,
   publishSubscribe,
   durableSubscriptions,
+  queueGroups,
   groupKeys,
   protectedMessages,
   protectedTopics,

@@ -1,5 +1,5 @@
 import { MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
-import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
+import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { QueueInterest } from './interest.ts'
 import { matches } from './pattern.ts'
 import { type Job, QueueBacklog } from './queue-backlog.ts'

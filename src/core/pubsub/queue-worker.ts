@@ -3,7 +3,7 @@ import type {
   QueueAssignment,
   QueueOutcome,
   QueueReport
-} from '../../../protocols/publish-subscribe/queue-codec.ts'
+} from '../../../protocols/publish-subscribe/messages.ts'
 
 /** ms after which a prefetched message that no loop has started goes back to its publisher. */
 const HOLD_MS = 50

@@ -1,4 +1,4 @@
-import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
+import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import { TopicCache } from '../../core/pubsub/cache.ts'
 import type { Reader } from '../../core/pubsub/explain.ts'
 import type { QueueInterest } from '../../core/pubsub/interest.ts'

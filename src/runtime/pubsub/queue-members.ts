@@ -1,12 +1,8 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { readBatch } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
-import {
-  decodeAssignment,
-  encodeReport,
-  type QueueAssignment,
-  type QueueReport
-} from '../../../protocols/publish-subscribe/queue-codec.ts'
+import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
+import { decodeAssignment, encodeReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
 import type { QueueInterest } from '../../core/pubsub/interest.ts'
 import type { QueueDropReason } from '../../core/pubsub/queue-group.ts'

@@ -1,6 +1,6 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/queue-codec.ts'
+import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
 import type { QueueInterest } from '../../core/pubsub/interest.ts'
 import { matches } from '../../core/pubsub/pattern.ts'

@@ -21,7 +21,7 @@ function feedOf(time: Time, from: From): { feed: LogFeed; asked: [string, Fetch]
     subscription: {} as AssuredSubscription,
     register: (make) => make(++id),
     unregister: ({ publisher }) => forgotten.push(publisher),
-    ask: (peer, fetch) => asked.push([peer, fetch]),
+    ask: (peer, fetch) => fetch.turn > 0 && asked.push([peer, fetch]),
     members: () => ['a', 'b', 'c'],
     emit: () => {}
   })
