@@ -1,6 +1,7 @@
 import { agreement } from './agreement.ts'
 import { causalOrder } from './causal-order.ts'
 import { council } from './council.ts'
+import { dataFaults } from './data-faults.ts'
 import { disorder } from './disorder.ts'
 import { gaps } from './gaps.ts'
 import { gossip } from './gossip.ts'
@@ -18,6 +19,7 @@ import type { Mutant } from './types.ts'
 export const mutants: readonly Mutant[] = [
   ...lost,
   ...twice,
+  ...dataFaults,
   ...disorder,
   ...causalOrder,
   ...letters,

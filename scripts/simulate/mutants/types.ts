@@ -2,6 +2,7 @@
 export type Promised =
   | 'acknowledged is never lost'
   | 'no effect twice'
+  | 'data faults lose nothing silently'
   | 'order per key'
   | 'causal order'
   | 'dead letters are never lost'

@@ -1,0 +1,63 @@
+import type { Mutant } from './types.ts'
+
+const common = { promise: 'data faults lose nothing silently', scenario: 'data-faults' } as const
+
+export const dataFaults: readonly Mutant[] = [
+  {
+    ...common,
+    name: 'a running clone is never detected',
+    soon: true,
+    file: 'src/core/membership/identity-conflict.ts',
+    find: 'const proven = theirs !== undefined &&',
+    replace: 'const proven = theirs === -1 &&'
+  },
+  {
+    ...common,
+    name: 'an earlier process is taken for a running clone',
+    file: 'src/core/membership/identity-conflict.ts',
+    find: '    if (!proven || now - this.#reportedAt',
+    replace: '    if (now - this.#reportedAt'
+  },
+  {
+    ...common,
+    name: 'a restored sender believes every duplicate answer',
+    file: 'src/node/delivery/collisions.ts',
+    find: 'if (claim === undefined || consignment.gone)',
+    replace: 'if (claim !== null)'
+  },
+  {
+    ...common,
+    name: 'a restart forgets which numbers are unverified',
+    file: 'src/core/delivery/sequence-history.ts',
+    find: 'stored?.unverified ?? []',
+    replace: '[]'
+  },
+  {
+    ...common,
+    name: 'a refused write runs the handler again',
+    file: 'src/runtime/delivery/producer.ts',
+    find: 'if (isRetryableWrite(error))',
+    replace: 'if (error === null)'
+  },
+  {
+    ...common,
+    name: 'a refused commit is recorded without its changes',
+    file: 'src/runtime/delivery/producer.ts',
+    find: '(retry === undefined ? write() : retry(write))',
+    replace: 'write().catch(() => this.record(delivery))'
+  },
+  {
+    ...common,
+    name: 'a restarted receiver forgets which messages it committed',
+    file: 'src/runtime/delivery/delivery-record.ts',
+    find: 'if (young === undefined) return',
+    replace: 'if (young !== null) return'
+  },
+  {
+    ...common,
+    name: 'repair does not report what it dropped',
+    file: 'src/runtime/storage/integrity.ts',
+    find: 'return repaired',
+    replace: 'return []'
+  }
+]
