@@ -11,6 +11,8 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'pipeline-stopped': 'error',
   'storage-damaged': 'error',
   'record-unreadable': 'error',
+  'storage-write-failed': 'error',
+  'scheduled-stalled': 'error',
   unlogged: 'error',
   'consensus-failed': 'error',
   'snapshot-failed': 'error',

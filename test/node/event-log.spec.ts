@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
+import { mock } from 'node:test'
 import { pino } from 'pino'
 import { createNode, type Logger } from '../../src/index.ts'
 import { EventLog } from '../../src/node/event-log.ts'
 import { EventHub, type NodeEvent } from '../../src/node/events.ts'
+import { FileDisk } from '../../src/runtime/storage/file-disk.ts'
+import { openStore } from '../../src/runtime/storage/store.ts'
 import { jsonLogger, textLogger } from '../../src/runtime/telemetry/log.ts'
+import { temporaryFolder } from '../kit/folder.ts'
 import { recordingLogger } from '../kit/logger.ts'
 import { until } from '../kit/until.ts'
 import { Clockwork } from '../runtime/clockwork.ts'
@@ -60,6 +65,25 @@ describe('the event log', () => {
     hub.emit('live')
     const firsts = await Promise.all(readers.map(async (reader) => (await reader.next()).value))
     assert.deepEqual([...firsts, (await readers[1]!.next()).value], ['live', 'starting', 'live', 'live'])
+  })
+
+  it('reports a start-up problem to the first reader, and on standard error unless logging is off', async () => {
+    await using folder = await temporaryFolder()
+    await (await createNode({ dataDir: folder.path })).stop()
+    const store = await openStore(new FileDisk(join(folder.path, 'store')))
+    await store.write([{ key: 'scheduled/00000000000001/one', value: Uint8Array.of(99) }])
+    await store.close()
+    const write = mock.method(process.stderr, 'write', () => true)
+    try {
+      for (const logger of [undefined, false] as const) {
+        await using node = await createNode({ name: 'a', dataDir: folder.path, logger, logLevel: 'error' })
+        assert.equal((await node.events().next()).value.kind, 'record-unreadable')
+      }
+      assert.equal(write.mock.callCount(), 1)
+      assert.match(String(write.mock.calls[0]!.arguments[0]), /^\[phoenix a\] error: record-unreadable/)
+    } finally {
+      write.mock.restore()
+    }
   })
 
   it('names a blocking handler as the cause of a blocked event loop', async () => {
