@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { releaseRoot } from '../../scripts/release.ts'
 import { importFrom } from '../../scripts/upgrade/fixtures.ts'
 import { type Agent, createNode, type KeyValueGroup, type Node, type Receiver } from '../../src/index.ts'
+import { within } from '../cli/phoenix.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { until } from '../kit/until.ts'
 
@@ -130,6 +131,9 @@ describe('a rolling upgrade from the release', () => {
       const others = hosts.filter((other) => other !== host)
       await host.stopLoad()
       await host.node.stop()
+      const dataDir = join(folder.path, host.name)
+      const backup = await within(['data', 'backup', `${dataDir}.tar.gz`, '--data', dataDir])
+      assert.equal(backup.code, 0, backup.stderr)
       const before = others.map(({ sent }) => sent.length)
       await until('a backlog', () => others.every(({ sent }, i) => sent.length >= before[i]! + 3))
       await start(host, createNode, others)
