@@ -35,6 +35,8 @@ const CODES = {
   ERR_UNSUPPORTED: ['ConfigError', false],
   ERR_PROTOCOL: ['ProtocolError', false],
   ERR_TERMINATED: ['DeliveryError', false],
+  ERR_POISON: ['DeliveryError', false],
+  ERR_RETURNED: ['FlowError', true],
   ERR_HANDLER: ['HandlerError', false],
   ERR_PIPELINE: ['PipelineError', false],
   ERR_NO_DATA_DIR: ['ConfigError', false],

@@ -45,6 +45,10 @@ export interface DeliveryGuarantee {
   group?: string | undefined
   acknowledgmentRequired?: boolean | undefined
   duplicateDetection?: boolean | undefined
+  /** `timeout` bounds only the receiver's silence, not its handler: the receiver renews it while the handler runs. */
+  lease?: boolean | undefined
+  /** The sender keeps the message on disk and waits for a receiver that is away. */
+  durable?: boolean | undefined
 }
 
 export interface RoutingMetadata {

@@ -90,7 +90,9 @@ const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
     ordering: oneOf(...CHARACTERISTICS.ordering),
     group: TEXT,
     acknowledgmentRequired: FLAG,
-    duplicateDetection: FLAG
+    duplicateDetection: FLAG,
+    lease: FLAG,
+    durable: FLAG
   },
   routing: {
     pattern: oneOf('point-to-point', 'publish-subscribe', 'request-response', 'pipeline', 'gossip', 'consensus'),

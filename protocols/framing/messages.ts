@@ -18,6 +18,8 @@ export interface Hello {
   compressions?: readonly Compression[]
   /** What its sender runs on, such as 'javascript' or 'beam'. */
   runtime?: string
+  /** Optional protocol extensions that its sender implements. */
+  features?: readonly string[]
 }
 
 /** Limits counted from the start of the stream, so that a credit frame may be repeated or merged. */

@@ -21,7 +21,15 @@ export const Kind = {
    */
   numbered: 0x17,
   /** Receiver to sender: ranges of numbers on this stream whose messages were handled before. */
-  again: 0x18
+  again: 0x18,
+  /** Receiver to sender, with the `jobs` feature: the handler has started for this number. */
+  started: 0x19,
+  /** Receiver to sender, with the `jobs` feature: losing the stream no longer means that this handler crashed. */
+  stopped: 0x1a,
+  /** Sender to receiver, with the `jobs` feature: the message that will get this number must run alone. */
+  suspect: 0x1b,
+  /** Sender to receiver, with the `jobs` feature: the message with this number is cancelled. */
+  cancel: 0x1c
 } as const
 
 /** Ranges in one acknowledgement: a receiver with more sends a second frame. */

@@ -15,7 +15,11 @@ export const Kind = {
   /** Client to server: nobody waits any longer. Body: call. */
   cancel: 0x15,
   /** Either way: this many more parts, and bytes of them, may be sent. Body: call, parts, bytes. */
-  more: 0x16
+  more: 0x16,
+  /** Server to client, with the `jobs` feature: the call waits for a handler slot. Body: call. */
+  queued: 0x17,
+  /** Server to client, with the `jobs` feature: the handler has started. Body: call. */
+  started: 0x18
 } as const
 
 /** Flags of a request. */

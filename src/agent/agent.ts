@@ -4,8 +4,10 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { AgentCallOptions } from '../node/calls/calling.ts'
 import type { Evidence, PublishOptions, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
 import type { AgentNode } from './agent-port.ts'
+import { currentAgent } from './current.ts'
 import type { DelegateHolder, DelegateOptions } from './delegate.ts'
 import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
+import { DRAIN_TIMEOUT_MS } from './handler-queue.ts'
 import type { Inbox } from './inbox.ts'
 import {
   checkMessage,
@@ -13,13 +15,15 @@ import {
   checkRequestOptions,
   checkWait,
   checkWaitKeys,
-  isExactlyOnce
+  isExactlyOnce,
+  wrong
 } from './options.ts'
 import { particularsOf } from './particulars.ts'
 import { Sends } from './sends.ts'
 import type { Template, Templates } from './templates.ts'
 import type {
   AgentState,
+  CloseOptions,
   HandlerOptions,
   MessageOptions,
   Receipt,
@@ -286,25 +290,34 @@ export class Agent {
   }
 
   /**
-   * Takes the agent off the mesh, and its subscriptions with it. What waits is refused, so that its senders try another
-   * member. Resolves when the mesh was told; `timeout` (ms, default none) and `signal` bound the wait for that: `ERR_TIMEOUT`,
-   * `ERR_ABORTED`. Safe to call twice.
+   * Withdraws the agent from the mesh, closes its subscriptions, returns unstarted jobs to their senders and waits for
+   * running handlers. Handlers that outlast the wait keep running and can still send. Rejects with `ERR_TIMEOUT` if the
+   * mesh was not told within `timeout`, and with `ERR_ABORTED`. Safe to call twice, and from the agent's own handler.
    *
    * @example
    * await planner.close({ timeout: 1_000 })
    */
-  async close(options: WaitOptions = {}): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
     checkWait(options)
-    checkWaitKeys(options)
+    checkWaitKeys(options, 'drain')
+    const { drain = true, timeout = DRAIN_TIMEOUT_MS, signal } = options
+    if (typeof drain !== 'boolean') throw wrong('drain', 'true or false')
     this.#closing ??= this.#close()
-    return this.#node.bounded(this.#closing, options)
+    const announced = this.#node.bounded(this.#closing, options)
+    // A handler that closes its own agent would wait for itself.
+    if (!drain || this.#inbox.active === 0 || currentAgent() === this.name) return announced
+    const finished = this.#node.bounded(this.#inbox.finished(), { timeout, signal }).catch((error: MeshError) => {
+      if (error.code !== 'ERR_TIMEOUT') throw error
+    })
+    await Promise.all([announced, finished])
   }
 
   async #close(): Promise<void> {
     this.#closed = true
     for (const subscription of this.#subscriptions ?? []) void subscription.close()
-    await this.#node.closeAgent()
+    const announced = this.#node.closeAgent()
     this.#inbox.close()
+    await announced
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -312,7 +325,7 @@ export class Agent {
   }
 
   #assertOpen(): void {
-    if (this.#closed) throw new MeshError('ERR_STOPPED', `the agent ${this.name} is closed`)
+    if (this.#closed && !this.#inbox.finishing) throw new MeshError('ERR_STOPPED', `the agent ${this.name} is closed`)
   }
 
   #callOptions(template: Template, options: RequestOptions, fallback: number | undefined): AgentCallOptions {

@@ -39,6 +39,8 @@ export class ReceiveContext implements Context, Enlisted {
   /** Called when the handler asks for its time anew, and when that time is up. */
   renew: (() => void) | undefined
   late: (() => void) | undefined
+  /** Called when the signal is aborted while the handler runs. */
+  aborted: ((reason: MeshError) => void) | undefined
   /** Called when the handler has committed and whoever comes next sees that already. */
   committed: (() => void) | undefined
 
@@ -68,7 +70,7 @@ export class ReceiveContext implements Context, Enlisted {
 
   get deadline(): number | undefined {
     const ttl = this.message.qos?.deadline
-    if (this.at === Number.POSITIVE_INFINITY) return ttl
+    if (this.at === Number.POSITIVE_INFINITY || this.inbound.timeout === undefined) return ttl
     const { clock } = this.#host
     const handler = clock.now() + (this.at - clock.monotonic())
     return ttl === undefined ? handler : Math.min(ttl, handler)
@@ -150,6 +152,7 @@ export class ReceiveContext implements Context, Enlisted {
 
   /** Nobody waits for the result any longer. */
   abort(reason: MeshError): void {
+    if (this.#reason === undefined) this.aborted?.(reason)
     this.#reason ??= reason
     this.#abort?.abort(reason)
   }

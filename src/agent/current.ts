@@ -11,7 +11,7 @@ const storage = new AsyncLocalStorage<Followed>()
 let running: Followed | undefined
 
 /** What is sent meanwhile follows from it. */
-type Followed = Pick<Message, 'trace'>
+type Followed = Pick<Message, 'trace' | 'routing'>
 
 /** What else keeps a trace for this process: OpenTelemetry, whose spans a handler may open around what it sends. */
 export interface Surroundings {
@@ -47,8 +47,9 @@ export function within<T>(message: Message, run: () => T): T {
 
 /** What is sent in `run`, now and after each await, goes on with that trace, whatever is being handled. */
 export function following<T>(trace: TraceContext, run: () => T): T {
-  if (surroundings !== undefined) return surroundings.within(trace, () => followed({ trace }, run))
-  return followed({ trace }, run)
+  const from = { trace, routing: (running ?? storage.getStore())?.routing }
+  if (surroundings !== undefined) return surroundings.within(trace, () => followed(from, run))
+  return followed(from, run)
 }
 
 function followed<T>(from: Followed, run: () => T): T {
@@ -58,6 +59,11 @@ function followed<T>(from: Followed, run: () => T): T {
   } finally {
     leave(before)
   }
+}
+
+/** The name of the agent whose handler is running this code. */
+export function currentAgent(): string | undefined {
+  return (running ?? storage.getStore())?.routing?.target
 }
 
 /** The trace of the message being handled, or of a span that was opened since; undefined outside any handler. */

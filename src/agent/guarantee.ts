@@ -8,6 +8,8 @@ export interface Guarantee {
   readonly delivery: Delivery
   /** ms of one attempt. */
   readonly timeout: number
+  /** The receiver renews `timeout` while its handler runs. */
+  readonly lease: boolean
   readonly policy: RetryPolicy
   /** The receiver's handler has to say that it is done; else a link that takes the message ends it. */
   readonly acknowledged: boolean
@@ -19,6 +21,7 @@ export interface Guarantee {
 
 export interface GuaranteeDefaults {
   deliveryTimeout: number
+  deliveryLease?: boolean
   maxRetries: number
 }
 
@@ -44,7 +47,8 @@ export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: G
   const detected = flag(options, 'duplicateDetection') ?? false
   checkTogether(options, delivery, durable, acknowledged, detected)
   const numbered = acknowledged && (delivery === 'exactly-once' || durable || detected)
-  return { delivery, timeout, policy: { strategy, maxRetries }, acknowledged, numbered, durable }
+  const lease = guarantee.timeout === undefined && defaults.deliveryLease === true
+  return { delivery, timeout, lease, policy: { strategy, maxRetries }, acknowledged, numbered, durable }
 }
 
 /** The same of a message that was stored, where `durable` is whether it is kept on disk. */
@@ -58,6 +62,7 @@ export function storedGuarantee(
   return {
     delivery,
     timeout: said?.timeout ?? deliveryTimeout,
+    lease: said?.lease === true,
     policy: { strategy: said?.retryStrategy ?? 'exponential', maxRetries: said?.maxRetries ?? maxRetries },
     acknowledged,
     numbered: acknowledged && (delivery === 'exactly-once' || durable || said?.duplicateDetection === true),

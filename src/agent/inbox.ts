@@ -1,19 +1,23 @@
-import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../core/flow/queue.ts'
 import type { AgentWork } from '../node/observability/work.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
 import type { ServedCall } from '../runtime/delivery/served-call.ts'
+import type { Job } from './job.ts'
 import { wrong } from './options.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
+import { DEFAULT_TYPE } from './templates.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from './types.ts'
 
 export interface InboxHost extends ReceiverHost, ResponderHost {
-  attributes(type: string): AttributeSet
+  /** Whether the rules would let the job's sender use another type. */
+  permits(job: Job, type: string): boolean
   /** The agent may go on at another host. */
   readonly placed: boolean
 }
+
+const FINISH_POLL_MS = 20
 
 /** Everything that comes to one instance of an agent, and who handles it. */
 export class Inbox {
@@ -107,7 +111,7 @@ export class Inbox {
     const queue = this.#receivers.get(inbound.message.type) ?? this.#receiver
     if (queue !== undefined) queue.push(inbound)
     else {
-      this.#reject(inbound, new MeshError('ERR_NO_HANDLER', `${inbound.target} receives no ${inbound.message.type}`))
+      this.#reject(inbound, this.#noHandler(inbound, 'receive', this.#receivers.keys()))
     }
   }
 
@@ -120,7 +124,55 @@ export class Inbox {
     }
     const queue = this.#responders.get(call.message.type) ?? this.#responders.get('*')
     if (queue !== undefined) queue.push(call)
-    else call.fail(new MeshError('ERR_NO_HANDLER', `${call.target} answers no ${call.message.type}`))
+    else call.fail(this.#noHandler(call, 'request', this.#responders.keys()))
+  }
+
+  #noHandler(job: Job, kind: string, types: Iterable<string>): MeshError {
+    const { type } = job.message
+    const usable = [...types].filter((other) => this.#host.permits(job, other)).map((other) => `"${other}"`)
+    const asked = type === DEFAULT_TYPE ? 'the default type' : `type "${type}"`
+    const remedy = usable.length === 0 ? '' : ` Pass "type": one of ${usable.join(', ')}.`
+    return new MeshError('ERR_NO_HANDLER', `Agent "${job.target}" has no ${kind} handler for ${asked}.${remedy}`)
+  }
+
+  /** The queue that would take the jobs of a reservation. */
+  queueFor({ message: { type, routing } }: ServedCall): ReceiverQueue | ResponderQueue | undefined {
+    if (this.#state !== 'open') return undefined
+    if (routing?.pattern === 'point-to-point') return this.#receivers.get(type) ?? this.#receiver
+    return this.#responders.get(type) ?? this.#responders.get('*')
+  }
+
+  /** Running handlers whose result is still wanted. */
+  get active(): number {
+    let active = 0
+    for (const queue of this.#queues()) active += queue.running - queue.abandoned
+    return active
+  }
+
+  /** Whether a drain has to wait for this instance. */
+  get busy(): boolean {
+    return this.active > 0 || [...this.#queues()].some((queue) => queue.length > 0)
+  }
+
+  /** Whether a closed agent still has handlers to wait for. */
+  get finishing(): boolean {
+    return this.active > 0 && !this.#host.handling.stopped
+  }
+
+  /** Resolves when no handler is running for a sender that still waits, or the node has stopped. */
+  async finished(): Promise<void> {
+    const { clock } = this.#host
+    while (this.finishing) await new Promise<void>((resolve) => clock.after(FINISH_POLL_MS, resolve))
+  }
+
+  /** Another instance of the agent has joined. */
+  rebalance(): void {
+    for (const queue of this.#queues()) queue.rebalance()
+  }
+
+  /** The node is draining. */
+  leave(): void {
+    for (const queue of this.#queues()) queue.leave()
   }
 
   /** Begins no message until `resume`; what comes waits. Requests go on. */

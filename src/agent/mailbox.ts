@@ -67,6 +67,15 @@ export class Mailbox {
     return inbound
   }
 
+  /** Removes and returns the messages in memory that match, oldest first. */
+  extract(matches: (inbound: Inbound) => boolean): Inbound[] {
+    const extracted = this.#queue.extract(matches)
+    for (const inbound of this.#excess.splice(0)) (matches(inbound) ? extracted : this.#excess).push(inbound)
+    this.#spill?.refill()
+    if (!this.#slows) this.#paused.resume()
+    return extracted
+  }
+
   /** What fills its senders' windows came last: it follows once nothing waits on disk. */
   #lastOnes(): Inbound | undefined {
     if (this.#spill?.active) return undefined

@@ -95,13 +95,20 @@ export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
 
 /** How many a handler may have under way at once. Throws `ERR_CONFIG`. */
 export function concurrencyOf(options: HandlerOptions, fallback: number): number {
-  const { concurrency = fallback, delivery: _, ...unknown } = options
+  const { concurrency = fallback, delivery: _, maxDuration: __, ...unknown } = options
   const [key] = Object.keys(unknown)
   if (key !== undefined) throw new MeshError('ERR_CONFIG', `${key} is no option of a handler`, { details: { key } })
   if (!Number.isInteger(concurrency) || concurrency < 1) {
     throw new MeshError('ERR_CONFIG', 'concurrency is a whole number, at least 1', { details: { key: 'concurrency' } })
   }
   return concurrency
+}
+
+/** Throws `ERR_CONFIG`. */
+export function maxDurationOf({ maxDuration }: HandlerOptions): number | undefined {
+  if (maxDuration === undefined || maxDuration === Infinity || (isDuration(maxDuration) && maxDuration > 0))
+    return maxDuration
+  throw wrong('maxDuration', 'a positive number of ms, or Infinity')
 }
 
 /** Protection is asked for plainly, or not at all. Throws `ERR_CONFIG`. */

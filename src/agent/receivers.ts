@@ -2,6 +2,7 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { Convoys } from '../core/delivery/convoys.ts'
+import { RETRY_MOST } from '../core/delivery/retry.ts'
 import type { Tally } from '../core/flow/tally.ts'
 import { UrgentFirst } from '../core/flow/urgent-first.ts'
 import type { MailboxLimits } from '../node/config/limits.ts'
@@ -10,19 +11,18 @@ import type { Inbound } from '../runtime/delivery/inbound.ts'
 import { ReceiveContext, type ReceiveHost } from './context.ts'
 import { enter, isAsynchronous, isThenable, leave, within } from './current.ts'
 import { type ExactlyOnceHost, exactlyOnce } from './exactly-once.ts'
-import type { Handling } from './handling.ts'
+import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
+import { CANCELLED } from './handling.ts'
 import { Mailbox, type MailboxHost } from './mailbox.ts'
 import { type MailboxPlan, mailboxOf, withoutMailbox } from './mailbox-options.ts'
-import { concurrencyOf, isExactlyOnce } from './options.ts'
+import { concurrencyOf, isExactlyOnce, maxDurationOf } from './options.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import type { HandlerOptions, Receiver } from './types.ts'
 
-export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost {
+export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost, HandlerQueueHost {
   readonly limits: MailboxLimits
   /** Times out handlers. */
   readonly alarm: Alarm<ReceiveContext>
-  /** Tells handlers that nobody waits for them any longer. */
-  readonly handling: Handling
   /** Left out where nobody traces. */
   readonly recorder?: HandlerRecorder | undefined
 }
@@ -30,9 +30,9 @@ export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost 
 /**
  * One handler and its mailbox, in which messages stay in order unless they are urgent, and at most `concurrency` of them being handled. Of the messages with one key at most one is.
  */
-export class ReceiverQueue {
+export class ReceiverQueue extends HandlerQueue<Inbound> {
   readonly #handler: (message: Message, context: ReceiveContext) => unknown
-  readonly #concurrency: number
+  readonly #maxDuration: number | undefined
   readonly #host: ReceiverHost
   readonly #mailboxes: UrgentFirst<Inbound, Mailbox>
   /** Taken from the mailboxes while another with their key was being handled: these bound them no longer. */
@@ -42,39 +42,46 @@ export class ReceiverQueue {
   readonly #exactlyOnce: boolean
   readonly #tally: Tally
   #asynchronous: boolean
-  #running = 0
   /** Handlers that have committed and are not over yet. */
   #tails = 0
   #draining = false
   /** Nothing is begun for the time being. */
   #held = false
+  /** The message that is about to start, or a suspect that is running. No other starts meanwhile. */
+  #exclusive: Inbound | undefined
+  #preparing = false
 
   /** `type`: of the messages; undefined for every type. */
   constructor(handler: Receiver, options: HandlerOptions, type: string | undefined, host: ReceiverHost) {
+    super(concurrencyOf(withoutMailbox(options), 1), host)
     this.#exactlyOnce = isExactlyOnce(options)
     const run = this.#exactlyOnce ? exactlyOnce(handler, host) : handler
     this.#handler = host.recorder?.receiver(run) ?? run
     this.#asynchronous = isAsynchronous(run)
-    const { delivery: _, ...own } = withoutMailbox(options)
-    this.#concurrency = concurrencyOf(own, 1)
+    this.#maxDuration = maxDurationOf(options)
     this.#host = host
     this.#tally = host.work.messages
     const plan = mailboxOf(options, host.limits)
-    const mailbox = (plan: MailboxPlan) => new Mailbox(plan, type, host, () => this.#drain())
+    this.returnsJobs = plan.overflow === 'reject'
+    const mailbox = (plan: MailboxPlan) => new Mailbox(plan, type, host, () => this.advance())
     // What is urgent is not dropped, spilled or sent on: there is little of it.
     this.#mailboxes = new UrgentFirst(mailbox(plan), () => mailbox({ ...plan, overflow: 'reject' }))
   }
 
   /** Messages waiting. */
   get length(): number {
-    return this.#mailboxes.length + this.#convoys.waiting + this.#next.length
+    return this.#mailboxes.length + this.#convoys.waiting + this.#next.length + Number(this.#preparing)
   }
 
-  get running(): number {
-    return this.#running
+  protected override get suspended(): boolean {
+    return this.#held || this.#exclusive?.lease?.suspect === true
   }
 
-  push(inbound: Inbound): void {
+  protected extract(matches: (inbound: Inbound) => boolean): Inbound[] {
+    return [...this.#mailboxes.all()].flatMap((mailbox) => mailbox.extract(matches))
+  }
+
+  protected accept(inbound: Inbound): void {
     if (this.#free) {
       this.#start(inbound)
       return
@@ -82,7 +89,8 @@ export class ReceiverQueue {
     const urgency = urgencyOf(inbound.message)
     this.#mailboxes.for(urgency).push(inbound)
     // Others may wait for the disk.
-    if (urgency !== undefined) this.#drain()
+    if (urgency !== undefined) this.advance()
+    this.watchQueue()
   }
 
   /** What waits behind its key holds up nobody else's. */
@@ -91,8 +99,12 @@ export class ReceiverQueue {
     return usual.isEmpty && urgent === 0 && this.#next.length === 0 && this.#mayTake && !this.#draining
   }
 
+  get #hasSlot(): boolean {
+    return this.running < this.concurrency && this.pauses === 0 && !this.#held && this.#exclusive === undefined
+  }
+
   get #mayTake(): boolean {
-    return !this.#held && this.#running < this.#concurrency && this.#convoys.waiting < this.#host.limits.highWatermark
+    return this.#hasSlot && this.#convoys.waiting < this.#host.limits.highWatermark
   }
 
   /** Begins nothing until `resume`; what comes waits. */
@@ -103,11 +115,17 @@ export class ReceiverQueue {
   resume(): void {
     if (!this.#held) return
     this.#held = false
-    this.#drain()
+    this.advance()
   }
 
   /** Refuses everything that waits. */
   close(reason: MeshError): void {
+    this.returnQueued()
+    if (this.#preparing) {
+      this.#preparing = false
+      this.#next.push(this.#exclusive!)
+      this.#exclusive = undefined
+    }
     for (const inbound of this.#convoys.clear()) this.#refuse(inbound, reason)
     for (const inbound of this.#next.splice(0)) {
       this.#behind(inbound.message.routing?.key)
@@ -117,10 +135,10 @@ export class ReceiverQueue {
   }
 
   /** Handles what waits until the handler is busy. */
-  #drain(): void {
+  protected startQueued(): void {
     if (this.#draining) return
     this.#draining = true
-    while (!this.#held && this.#running < this.#concurrency) {
+    while (this.#hasSlot) {
       const next = this.#next.shift()
       if (next === undefined) break
       this.#work(next, next.message.routing?.key)
@@ -134,7 +152,7 @@ export class ReceiverQueue {
   }
 
   #start(inbound: Inbound): void {
-    const key = this.#concurrency > 1 || this.#exactlyOnce ? inbound.message.routing?.key : undefined
+    const key = this.concurrency > 1 || this.#exactlyOnce ? inbound.message.routing?.key : undefined
     if (key !== undefined && !this.#convoys.enter(key, inbound)) inbound.detach()
     else this.#work(inbound, key)
   }
@@ -153,28 +171,70 @@ export class ReceiverQueue {
       this.#refuse(inbound, error)
       return true
     }
-    const began = this.#tally.begin()
-    const context = new ReceiveContext(inbound, this.#host)
-    let later: Promise<unknown> | undefined
-    try {
-      const result = this.#asynchronous
-        ? within(inbound.message, () => this.#handler(inbound.message, context))
-        : this.#call(inbound, context)
-      // A promise stays itself; what only looks like one may throw when it is followed.
-      if (isThenable(result)) later = Promise.resolve(result)
-    } catch (error) {
-      this.#tally.end(began)
-      context.refuse(error, undefined, true)
+    const { lease } = inbound
+    if (lease === undefined) return this.#invoke(inbound, key)
+    if (lease.cancelled) {
+      inbound.refuse(CANCELLED)
       return true
     }
+    const reported = lease.suspect ? undefined : lease.start()
+    if (reported === undefined && !lease.suspect) return this.#invoke(inbound, key)
+    void this.#startLater(inbound, key, reported)
+    return false
+  }
+
+  /** Starts a message once its start was `reported`. A suspect has no report yet and first waits until it is alone. */
+  async #startLater(inbound: Inbound, key: string | undefined, reported: Promise<unknown> | undefined): Promise<void> {
+    const { handling, clock } = this.#host
+    const alone = reported === undefined
+    inbound.detach()
+    this.#exclusive = inbound
+    this.#preparing = true
+    while (alone && (this.running > this.abandoned || handling.runsSuspect)) {
+      await new Promise<void>((resolve) => clock.after(SUSPECT_POLL_MS, resolve))
+      if (this.#exclusive !== inbound) return
+    }
+    if (alone) handling.runsSuspect = true
+    const release = (): void => {
+      if (alone) handling.runsSuspect = false
+      if (this.#exclusive === inbound) this.#exclusive = undefined
+    }
+    await (reported ?? inbound.lease!.start())
+    if (this.#exclusive !== inbound) return release()
+    this.#preparing = false
+    const { cancelled } = inbound.lease!
+    if (cancelled) inbound.refuse(CANCELLED)
+    const over = cancelled || this.#invoke(inbound, key, alone ? release : undefined)
+    if (over || !alone) release()
+    this.#proceed(over ? key : undefined)
+  }
+
+  /** Calls the handler and returns whether the run is over. Otherwise `ended` is called when it ends or is aborted. */
+  #invoke(inbound: Inbound, key: string | undefined, ended?: () => void): boolean {
+    const began = this.#tally.begin()
+    const context = new ReceiveContext(inbound, this.#host)
+    // At-most-once messages are never paused, because a full queue would drop them.
+    const calledAt = inbound.lease === undefined ? -1 : this.beforeCall()
+    let later: Promise<unknown> | undefined
+    try {
+      later = this.scope.runInAsyncScope(this.#call, this, context)
+    } catch (error) {
+      this.#threw(context, error)
+    }
+    this.afterCall(calledAt, later === undefined)
     if (later === undefined) {
       this.#tally.end(began)
       context.ack()
       return true
     }
     this.#asynchronous = true
-    this.#follow(context, later, key, began)
+    this.#follow(context, later, key, began, calledAt < 0 ? this.#host.clock.monotonic() : calledAt, ended)
     return false
+  }
+
+  #threw(context: ReceiveContext, error: unknown): void {
+    this.reportFailure(context.message, context.attempt, error, context.signal)
+    context.refuse(error, undefined, true)
   }
 
   /** It was not begun. Of what nobody acknowledges this is the only trace. */
@@ -183,79 +243,131 @@ export class ReceiverQueue {
     inbound.refuse(error)
   }
 
-  #call(inbound: Inbound, context: ReceiveContext): unknown {
-    const { message } = inbound
+  #call(context: ReceiveContext): Promise<unknown> | undefined {
+    const { message } = context
     const before = enter(message)
     try {
-      return this.#handler(message, context)
+      const result = this.#asynchronous
+        ? within(message, () => this.#handler(message, context))
+        : this.#handler(message, context)
+      // A thenable that is not a promise may throw when it is followed.
+      return isThenable(result) ? Promise.resolve(result) : undefined
     } finally {
       leave(before)
     }
   }
 
-  /** An asynchronous handler: counted while it runs, and no longer than its time. */
-  #follow(context: ReceiveContext, result: Promise<unknown>, key: string | undefined, began: number): void {
-    this.#running++
+  /** Holds a slot and the message's key until an asynchronous handler returns. */
+  #follow(
+    context: ReceiveContext,
+    result: Promise<unknown>,
+    key: string | undefined,
+    began: number,
+    startedAt: number,
+    ended: (() => void) | undefined
+  ): void {
+    this.running++
     let over = false
     let tail = false
+    let returned: (() => void) | undefined
     const finish = (): void => {
-      if (over) return
       over = true
+      context.renew = undefined
       this.#tally.end(began)
       this.#host.alarm.remove(context)
       this.#host.handling.delete(context)
+      if (returned === undefined) ended?.()
+      else returned()
       if (tail) this.#tails--
-      else this.#running--
-      const next = this.#behind(key)
-      // What has committed holds its key after its place among the running went to another.
-      if (next !== undefined) {
-        if (!this.#held && this.#running < this.#concurrency) this.#work(next, key)
-        else this.#next.push(next)
+      else {
+        this.running--
+        this.runEnded(startedAt, returned !== undefined)
       }
-      this.#drain()
+      this.#proceed(key)
     }
-    // What it has committed is seen by whoever comes next, so that one need not wait for the disk; its key it keeps.
+    context.aborted = (reason) => {
+      if (tail) return
+      returned = this.abandon(context.message, startedAt, reason)
+      if (ended === undefined) return
+      ended()
+      this.advance()
+    }
+    // The next handler sees what this one has committed, so it need not wait for the disk. The key stays taken.
     if (this.#exactlyOnce) {
       context.committed = () => {
-        if (over || tail || this.#tails >= MOST_TAILS) return
+        if (over || tail || returned !== undefined || this.#tails >= MOST_TAILS) return
         tail = true
         this.#tails++
-        this.#running--
+        this.running--
         this.#host.alarm.remove(context)
-        this.#drain()
+        this.runEnded(startedAt, false)
+        this.advance()
       }
     }
     this.#host.handling.add(context)
-    this.#limit(context, finish)
+    this.#limit(context, startedAt)
     result.then(
       () => {
-        if (!over) context.ack()
+        context.ack()
         finish()
       },
       (error: unknown) => {
-        if (!over) context.refuse(error, undefined, true)
+        this.#threw(context, error)
         finish()
       }
     )
   }
 
-  #limit(context: ReceiveContext, finish: () => void): void {
-    const { timeout } = context.inbound
-    if (timeout === undefined) return
-    const { alarm, clock } = this.#host
-    context.at = clock.monotonic() + timeout
+  /** Passes a key to the next message that waits for it, and fills free slots. */
+  #proceed(key: string | undefined): void {
+    const next = this.#behind(key)
+    if (next !== undefined) this.#next.push(next)
+    this.advance()
+  }
+
+  /** Bounds a run by `maxDuration`, and by the sender's timeout unless that is a lease. */
+  #limit(context: ReceiveContext, startedAt: number): void {
+    const { alarm, clock, name } = this.#host
+    const timeout = context.message.guarantee?.lease === true ? undefined : context.inbound.timeout
+    const limit =
+      timeout === undefined
+        ? (this.#maxDuration ?? DEFAULT_MAX_DURATION_MS)
+        : Math.min(timeout, this.#maxDuration ?? Infinity)
+    if (limit === Infinity) return
+    context.at = startedAt + limit
     alarm.add(context)
     context.renew = () => {
       alarm.remove(context)
-      context.at = clock.monotonic() + timeout
+      context.at = clock.monotonic() + limit
       alarm.add(context)
     }
+    context.late = () =>
+      this.#expire(context, limit, limit === timeout ? exceededTimeout(name, limit) : exceededMaxDuration(name, limit))
+  }
+
+  /** Fails the attempt. While the handler keeps running, retries that wait behind it time out as well. */
+  #expire(context: ReceiveContext, limit: number, error: MeshError): void {
+    context.refuse(error)
+    context.abort(error)
+    const { id, source, guarantee } = context.message
+    let retries = (guarantee?.maxRetries ?? 0) + 1 - context.attempt
+    const until = this.#host.clock.monotonic() + retries * (2 * limit + RETRY_MOST)
+    const isRetry = ({ message }: Inbound): boolean => message.id === id && message.source === source
+    const { renew } = context
+    let waited: Inbound[] = []
+    context.renew = undefined
     context.late = () => {
-      const error = new MeshError('ERR_TIMEOUT', `the handler took longer than ${timeout} ms`)
-      context.refuse(error)
-      context.abort(error)
-      finish()
+      const seen = waited
+      waited = []
+      const expired = this.extract((inbound) => {
+        if (isRetry(inbound)) waited.push(inbound)
+        return seen.includes(inbound)
+      })
+      for (const retry of expired) retry.refuse(error)
+      retries -= expired.length
+      if (retries > 0 && this.#host.clock.monotonic() < until) renew?.()
     }
+    if (retries > 0) renew?.()
   }
 
   /** The next message with this key, which goes on being handled; where there is none, the key is free. */
@@ -266,3 +378,10 @@ export class ReceiverQueue {
 
 /** Commits of one handler on their way to disk: more wait their turn. A guess: one group of the store. */
 const MOST_TAILS = 256
+/** How often a suspect checks whether it is alone. */
+const SUSPECT_POLL_MS = 25
+
+function exceededTimeout(agent: string, ms: number): MeshError {
+  const remedy = 'Raise or remove guarantee.timeout or limits.deliveryTimeout at the sender.'
+  return new MeshError('ERR_TIMEOUT', `A handler of agent "${agent}" took longer than ${ms} ms. ${remedy}`)
+}

@@ -1,4 +1,3 @@
-import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Priority } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
@@ -8,14 +7,16 @@ import type { Tally } from '../core/flow/tally.ts'
 import { UrgentFirst } from '../core/flow/urgent-first.ts'
 import type { MailboxLimits } from '../node/config/limits.ts'
 import type { ServedCall } from '../runtime/delivery/served-call.ts'
+import type { Timer } from '../runtime/ports.ts'
 import { CallContext, type ContextHost } from './context.ts'
 import { enter, isAsynchronous, isThenable, leave, within } from './current.ts'
-import { concurrencyOf } from './options.ts'
+import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
+import { concurrencyOf, maxDurationOf } from './options.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import { streamOf } from './reply-stream.ts'
 import type { HandlerOptions, RequestHandler } from './types.ts'
 
-export interface ResponderHost extends ContextHost {
+export interface ResponderHost extends ContextHost, HandlerQueueHost {
   readonly limits: MailboxLimits
   /** A request is not taken, since the queue for its handler never drains; returns the error to tell. */
   shed(peer: string, priority: Priority | undefined): MeshError
@@ -23,8 +24,6 @@ export interface ResponderHost extends ContextHost {
   refused(peer: string): void
   /** Left out where nobody traces. */
   readonly recorder?: HandlerRecorder | undefined
-  /** What every reply of this agent to requests of that type has in common. */
-  attributes(type: string): AttributeSet
 }
 
 /** Requests answered at once by one handler where it does not say: a guess, above any bench's in-flight window. */
@@ -40,6 +39,15 @@ interface Unread {
   readonly since: number
 }
 
+/** One call that holds a slot. */
+interface Run {
+  readonly call: ServedCall
+  /** In the phase `reply` the handler has returned, and its value waits for the client to read. */
+  phase: 'handler' | 'stream' | 'reply'
+  /** Ends the handler's stream. Returns when its clean-up is done, if the iterator supports that. */
+  stopStream: (() => Promise<void> | undefined) | undefined
+}
+
 interface Waiting {
   readonly call: ServedCall
   /** Monotonic ms. */
@@ -47,9 +55,9 @@ interface Waiting {
 }
 
 /** One handler of requests: a bounded queue, and at most `concurrency` of them being answered. */
-export class ResponderQueue {
+export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #handler: RequestHandler
-  readonly #concurrency: number
+  readonly #maxDuration: number | undefined
   readonly #host: ResponderHost
   readonly #tally: Tally
   readonly #queue: UrgentFirst<Waiting, BoundedQueue<Waiting>>
@@ -57,12 +65,14 @@ export class ResponderQueue {
   readonly #unread = new Set<Unread>()
   #overload: Overload | undefined
   #asynchronous: boolean
-  #running = 0
+  /** Queued calls that were cancelled and are not removed yet. */
+  #cancelled = 0
 
   constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost) {
+    super(concurrencyOf(options, CONCURRENCY), host)
     this.#handler = host.recorder?.responder(handler) ?? handler
     this.#asynchronous = isAsynchronous(handler)
-    this.#concurrency = concurrencyOf(options, CONCURRENCY)
+    this.#maxDuration = maxDurationOf(options)
     this.#host = host
     this.#tally = host.work.requests
     const { messages, bytes, highWatermark, lowWatermark } = host.limits
@@ -75,19 +85,34 @@ export class ResponderQueue {
     return this.#queue.length
   }
 
-  get running(): number {
-    return this.#running
+  get #hasSlot(): boolean {
+    return this.running < this.concurrency && this.pauses === 0
   }
 
-  push(call: ServedCall): void {
-    if (this.#running < this.#concurrency) this.#run(call)
+  protected extract(matches: (call: ServedCall) => boolean): ServedCall[] {
+    const waiting = [...this.#queue.all()].flatMap((queue) => queue.extract(({ call }) => matches(call)))
+    return waiting.map(({ call }) => call)
+  }
+
+  /** Removes cancelled calls from the queue, all of one batch together. */
+  readonly #onQueuedCancel = (): void => {
+    if (this.#cancelled++ > 0) return
+    this.#host.clock.endOfTurn(() => {
+      this.#cancelled = 0
+      this.extract((call) => call.over)
+      this.advance()
+    })
+  }
+
+  protected accept(call: ServedCall): void {
+    if (this.#hasSlot) this.#run(call)
     else this.#enqueue(call)
   }
 
   #enqueue(call: ServedCall): void {
     const now = this.#host.clock.monotonic()
     this.#dropUnread(now)
-    if (this.#running < this.#concurrency) {
+    if (this.#hasSlot) {
       this.#run(call)
       return
     }
@@ -98,13 +123,17 @@ export class ResponderQueue {
       call.fail(this.#host.shed(call.peer, priority))
       return
     }
-    if (!this.#queue.for(urgencyOf(call.message)).push({ call, since: now }, call.bytes)) {
+    if (this.#queue.for(urgencyOf(call.message)).push({ call, since: now }, call.bytes)) {
+      call.onCancel = this.#onQueuedCancel
+      this.watchQueue()
+    } else {
       this.#host.refused(call.peer)
       call.fail(new MeshError('ERR_QUEUE_FULL', `${this.#queue.length} requests wait for ${call.target} already`))
     }
   }
 
   close(reason: MeshError): void {
+    this.returnQueued()
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) next.call.fail(reason)
   }
 
@@ -116,64 +145,95 @@ export class ResponderQueue {
       call.fail(new MeshError('ERR_TTL', 'the request outlived its time before it was handled'))
       return
     }
-    // Generators and continuations run in here too, so that what they send follows from the request.
-    if (this.#asynchronous) {
-      within(call.message, () => this.#answer(call))
-      return
-    }
+    call.onCancel = undefined
+    call.start?.()
+    this.scope.runInAsyncScope(this.#enter, this, call)
+  }
+
+  /** Generators and continuations run in here too, so that what they send continues the request's trace. */
+  #enter(call: ServedCall): void {
     const before = enter(call.message)
-    this.#answer(call)
+    if (this.#asynchronous) within(call.message, () => this.#answer(call))
+    else this.#answer(call)
     leave(before)
   }
 
   #answer(call: ServedCall): void {
     const began = this.#tally.begin()
+    const calledAt = this.beforeCall()
+    const run: Run = { call, phase: 'handler', stopStream: undefined }
     let work: PromiseLike<void> | undefined
     try {
       const result = this.#handler(call.message, new CallContext(call, this.#host))
       if (isThenable(result)) {
         this.#asynchronous = true
-        work = result.then((value) => this.#respond(call, value))
+        work = Promise.resolve(result).then((value) => this.#respond(run, value))
       } else {
         if (streamOf(result) !== undefined) this.#asynchronous = true
-        work = this.#respond(call, result)
+        work = this.#respond(run, result)
       }
     } catch (error) {
       this.#fail(call, error)
     }
+    this.afterCall(calledAt, work === undefined)
     if (work === undefined) this.#tally.end(began)
-    else this.#occupy(work, call, began)
+    else this.#occupy(work, run, began, calledAt < 0 ? this.#host.clock.monotonic() : calledAt)
   }
 
-  /** Counts a call while it is worked on; a handler that ignores its signal stops counting when its call is over. */
-  #occupy(work: PromiseLike<void>, call: ServedCall, began: number): void {
-    this.#running++
+  /** Holds a slot until the handler has returned and its reply was written or dropped. */
+  #occupy(work: PromiseLike<void>, run: Run, began: number, startedAt: number): void {
+    const { call } = run
+    const timer = this.#limit(run)
     let over = false
+    let returned: (() => void) | undefined
+    this.running++
     const finish = (): void => {
       if (over) return
       over = true
+      timer?.cancel()
+      returned?.()
       this.#tally.end(began)
-      this.#running--
-      this.#drain()
+      this.running--
+      this.runEnded(startedAt, returned !== undefined)
+      this.advance()
     }
     work.then(finish, (error: unknown) => {
-      this.#fail(call, error)
+      // Without a running handler, the error is that of a link that closed.
+      if (run.phase === 'reply') call.fail(error)
+      else this.#fail(call, error)
       finish()
     })
-    const before = call.onCancel
     call.onCancel = () => {
-      before?.()
-      finish()
+      if (run.phase === 'reply') finish()
+      if (over) return
+      returned = this.abandon(call.message, startedAt, call.signal.reason)
+      // An iterator may finish without settling the `next()` that is pending.
+      void run.stopStream?.()?.then(finish)
     }
+  }
+
+  /** The default of `maxDuration` applies only to calls without a deadline, and not to a stream, which may be endless. */
+  #limit(run: Run): Timer | undefined {
+    const { call } = run
+    const limit = this.#maxDuration ?? (call.deadline === undefined ? DEFAULT_MAX_DURATION_MS : Infinity)
+    const isExempt = (): boolean =>
+      this.#maxDuration === undefined && (run.phase === 'stream' || call.streamed === true)
+    if (limit === Infinity || isExempt()) return undefined
+    return this.#host.clock.after(limit, () => {
+      if (call.over || isExempt()) return
+      this.#tally.failed++
+      call.abort(exceededMaxDuration(this.#host.name, limit))
+    })
   }
 
   #fail(call: ServedCall, error: unknown): void {
     this.#tally.failed++
+    this.reportFailure(call.message, new CallContext(call, this.#host).attempt, error, call.signal)
     call.fail(error, true)
   }
 
-  #drain(): void {
-    while (this.#running < this.#concurrency) {
+  protected startQueued(): void {
+    while (this.#hasSlot) {
       const next = this.#queue.shift()
       if (next === undefined) return
       // Who goes first says nothing of the queue.
@@ -186,9 +246,11 @@ export class ResponderQueue {
     }
   }
 
-  #respond(call: ServedCall, value: unknown): Promise<void> | undefined {
+  #respond(run: Run, value: unknown): Promise<void> | undefined {
+    const { call } = run
     const parts = streamOf(value)
-    if (parts !== undefined) return this.#stream(call, parts)
+    if (parts !== undefined) return this.#stream(run, parts)
+    run.phase = 'reply'
     // A client that is slow to read keeps its replies here, unwritten: they count as running, and hold up its requests.
     const wait = call.room()
     if (wait !== undefined) return this.#replyLater(call, value, wait)
@@ -234,41 +296,39 @@ export class ResponderQueue {
     }
   }
 
-  async #stream(call: ServedCall, parts: AsyncIterable<unknown>): Promise<void> {
+  async #stream(run: Run, parts: AsyncIterable<unknown>): Promise<void> {
+    const { call } = run
     const iterator = parts[Symbol.asyncIterator]()
-    // Not awaited: a handler may sit in an await of its own and never come back.
-    const quit = (): void => void (async () => iterator.return?.())().catch(() => {})
+    let stopped: Promise<void> | undefined
+    const stop = (): Promise<void> | undefined => iterator.return && (stopped ??= close(iterator))
+    run.phase = 'stream'
+    run.stopStream = stop
     if (!call.stream) {
-      quit()
+      void stop()
       throw new MeshError(
         'ERR_UNSUPPORTED',
         `${call.message.type} answers with a stream: ask for one (stream(), --stream)`
       )
     }
-    // Its caller may have left before the handler came with its stream.
-    if (call.over) {
-      quit()
-      return
-    }
-    const before = call.onCancel
-    call.onCancel = () => {
-      before?.()
-      quit()
-    }
     const attributes = this.#host.attributes(call.message.type)
-    for (;;) {
+    while (!call.over) {
       const { done, value } = await iterator.next()
-      if (call.over) return
-      if (done === true) break
+      if (done === true) return call.end()
       try {
         for (let wait = call.room(); wait !== undefined; wait = call.room()) await wait
         call.part(attributes, value)
       } catch (error) {
-        quit()
         call.fail(error)
-        return
       }
     }
-    call.end()
+    await stop()
+  }
+}
+
+async function close(iterator: AsyncIterator<unknown>): Promise<void> {
+  try {
+    await iterator.return?.()
+  } catch {
+    // The call is over, so nobody can be told.
   }
 }

@@ -151,7 +151,14 @@ export class Templates {
     const { numbered, durable } = guarantee
     return {
       ...{ attributes, name, destination: destinationOf(name), flow, peer, instance, lane, ordering, group, plain },
-      ...{ delivery, timeout, policy, acknowledged, numbered, durable, safeguard }
+      delivery,
+      timeout,
+      lease: guarantee.lease,
+      policy,
+      acknowledged,
+      numbered,
+      durable,
+      safeguard
     }
   }
 }
@@ -195,7 +202,8 @@ function saidOf(guarantee: Guarantee, { ordering, group }: Order): DeliveryGuara
   const { strategy: retryStrategy, maxRetries } = policy
   const order = group === undefined ? { ordering } : { ordering, group }
   const all = { mode, ...order, timeout, retryStrategy, maxRetries, acknowledgmentRequired: acknowledged }
-  return numbered ? { ...all, duplicateDetection: true } : all
+  const { lease, durable } = guarantee
+  return { ...all, ...(numbered && { duplicateDetection: true }), ...(lease && { lease }), ...(durable && { durable }) }
 }
 
 /** Throws `ERR_CONFIG`. */

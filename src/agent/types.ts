@@ -17,6 +17,11 @@ export interface WaitOptions {
   timeout?: number | undefined
 }
 
+export interface CloseOptions extends WaitOptions {
+  /** Waits for running handlers, for `timeout` or by default 25 s. Default true. */
+  drain?: boolean | undefined
+}
+
 /** Whom a message is for: an agent's name, or one host or instance of that name. */
 export type Target = string | { name: string; peer?: { toString(): string } | undefined; instance?: string | undefined }
 
@@ -35,7 +40,7 @@ export interface Context {
   nak(delay?: number): void
   /** Gives the message up: its sender fails with `ERR_TERMINATED` and does not try again. Only for `receive`. */
   term(reason?: string): void
-  /** Starts the handler's time anew. Only for `receive`. */
+  /** Restarts `maxDuration` and an explicit attempt timeout. Only for `receive`. */
   working(): void
   /** The agent's state. What is read of it here is checked at `commit`. */
   readonly state: AgentState
@@ -120,6 +125,11 @@ export interface HandlerOptions extends MailboxOptions {
   delivery?: 'exactly-once' | undefined
   /** Messages handled at once. Default 1 for `receive` (they are handled in order), 256 for `handle` (a guess). */
   concurrency?: number | undefined
+  /**
+   * How long one run may take, in ms, or `Infinity`. After that `ctx.signal` is aborted and the attempt fails with
+   * `ERR_TIMEOUT`. The default of 30 minutes does not apply to streams, or where the sender set a timeout of its own.
+   */
+  maxDuration?: number | undefined
 }
 
 /**
@@ -266,7 +276,7 @@ export interface SendOptions extends MessageOptions {
 
 /** The specification's `Guarantee`: delivery and ordering are options of their own. */
 export interface GuaranteeOptions {
-  /** ms that one attempt may take without a sign of life. Default `limits.deliveryTimeout`: 5,000 (the specification's). */
+  /** How long one attempt may take, handler included, in ms. By default only a silent receiver times out. */
   timeout?: number | undefined
   retryStrategy?: RetryStrategy | undefined
   maxRetries?: number | undefined

@@ -70,6 +70,23 @@ export function wasUnaccepted(code: string): boolean {
   return UNACCEPTED.has(code)
 }
 
+/** Whether contact with the receiver was lost, as opposed to an answer from it. */
+export function isSilence(error: unknown): boolean {
+  const code = codeOf(error)
+  return (code === 'ERR_LINK_CLOSED' || code === 'ERR_TIMEOUT') && !(error instanceof RemoteError)
+}
+
+export function cancelled(id: string): MeshError {
+  return new MeshError('ERR_ABORTED', `Message "${id}" was cancelled.`, { details: { id } })
+}
+
+export function poisoned({ crashes, template }: { crashes: number; template: { name: string } }): MeshError {
+  const summary = `${crashes} processes died while agent "${template.name}" handled this message (limits.maxCrashes).`
+  return new MeshError('ERR_POISON', `${summary} Fix the handler, then replay the dead letter.`, {
+    details: { crashes }
+  })
+}
+
 export function stopped(): MeshError {
   return new MeshError('ERR_STOPPED', 'the node is stopped')
 }

@@ -95,6 +95,7 @@ export class Lifecycle {
     parts.work.stop()
     parts.delivery.stop()
     parts.caller.stop()
+    parts.pools.stop(stopped)
     parts.requests.stop()
     parts.pointToPoint.stop()
     parts.order.stop()

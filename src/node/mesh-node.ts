@@ -3,6 +3,7 @@ import { peerIdFromString } from '@libp2p/peer-id'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
+import { DRAIN_TIMEOUT_MS } from '../agent/handler-queue.ts'
 import { checkWait, checkWaitKeys } from '../agent/options.ts'
 import type { AgentHandlers, WaitOptions } from '../agent/types.ts'
 import type { Counters } from '../core/flow/counters.ts'
@@ -260,7 +261,8 @@ export class MeshNode implements Node {
     return this.#stopping
   }
 
-  async #stop({ drain = true, timeout = STOP_TIMEOUT }: StopOptions): Promise<void> {
+  async #stop({ drain = true, timeout: given }: StopOptions): Promise<void> {
+    const timeout = given ?? (drain && this.#lifecycle.hasRunningHandlers ? DRAIN_TIMEOUT_MS : STOP_TIMEOUT)
     const started = this.#state === 'started'
     this.#state = 'stopping'
     const { clock } = this.#services

@@ -39,9 +39,9 @@ export interface Peer {
 }
 
 export interface StopOptions {
-  /** Waits for what is being handled and for acknowledgements, within the timeout. Default true. */
+  /** Withdraws the agents, returns unstarted jobs, and waits for running handlers and open sends. Default true. */
   drain?: boolean | undefined
-  /** ms for all of it. Default 5,000 (a guess: one delivery timeout). */
+  /** Bounds the whole stop, in ms. Default 25,000 if a handler is running, otherwise 5,000. */
   timeout?: number | undefined
 }
 

@@ -1,6 +1,7 @@
 import type { MeshError } from '../../protocols/errors.ts'
 import type { ReceiveContext } from '../agent/context.ts'
 import { Handling } from '../agent/handling.ts'
+import { SlotOffers } from '../agent/slot-offers.ts'
 import { Counters } from '../core/flow/counters.ts'
 import { Router } from '../core/routing/router.ts'
 import { ProtectionPolicy } from '../core/security/policy.ts'
@@ -36,6 +37,7 @@ import type { Caller } from './calls/caller.ts'
 import type { NodeConfig } from './config/config.ts'
 import type { ConsensusGroups } from './consensus/groups.ts'
 import type { Delivery } from './delivery/delivery.ts'
+import type { JobPools } from './delivery/job-pools.ts'
 import { lossesOf, lost } from './delivery/losses.ts'
 import { EventLog } from './event-log.ts'
 import { EventHub, type NodeEvent, type NodeEventBody } from './events.ts'
@@ -101,6 +103,7 @@ export class Services {
   readonly datagrams: DatagramDriver | undefined
   readonly delivery: Delivery
   readonly caller: Caller
+  readonly pools: JobPools
   readonly alarm: Alarm<ReceiveContext>
   readonly handling = new Handling()
   readonly persistence: Persistence
@@ -168,7 +171,16 @@ export class Services {
       ...telling
     }))
     const policy = (this.policy = new ProtectionPolicy(config.security.policy))
+    const offers = new SlotOffers({
+      clock,
+      instances: (agent) => {
+        const group = router.group(agent)
+        const local = group?.targets.get(host.peer)?.members.length ?? 0
+        return { local, remote: (group?.size ?? 0) - local }
+      }
+    })
     const registry = (this.registry = createRegistry(ground, {
+      offers,
       ...{ ...telling, shedder, authority, policy, keys: () => this.keys }
     }))
     const keys = (this.keys = createKeys(ground, {
@@ -196,6 +208,7 @@ export class Services {
     const orphaned = (reason: MeshError): void => handling.orphaned(reason)
     const pointToPoint = (this.pointToPoint = new PointToPoint({
       ...{ clock, turn: links.turn, deliver: registry.deliver, order, orphaned, ...losses },
+      cancelled: () => handling.abortCancelled(),
       recognise: (inbound) => receiver.receive(inbound)
     }))
     const requests = (this.requests = new RequestResponse(clock, random, composer, registry.serve))
@@ -207,7 +220,7 @@ export class Services {
     const sent = (this.sent = new SentLog((peer) =>
       peer === host.peer ? 'local' : (foreign.at(peer)?.transport ?? host.transportTo(peer) ?? 'tcp')
     ))
-    const { forwarder, delivery, caller } = createSending(ground, {
+    const { forwarder, delivery, caller, pools } = createSending(ground, {
       ...{ links, roads: this.roads, router, resolver, composer, foreign, paths, pointToPoint, requests, order },
       ...{ registry, receiver, groups: consensus, policy, sent, store, asked: work.asked },
       lost: (inbound, error) => lost(telling, inbound.target, inbound, error),
@@ -215,6 +228,7 @@ export class Services {
     })
     this.delivery = delivery
     this.caller = caller
+    this.pools = pools
 
     const pubsub = (this.pubsub = createPublishSubscribe(ground, {
       ...{ broadcast, links, membership, order, router, counters, authority, policy, sent },
@@ -232,6 +246,7 @@ export class Services {
     this.rates = new Rates({ clock, links, membership, first })
 
     const agents = (this.agents = createAgents(ground, {
+      offers,
       ...{ membership, directory, registry, atlas, composer, alarm, handling, shedder, resolver, router, delivery },
       ...{ caller, pubsub, sealing, unsealing, readers, keys, counters, coalescer, forwarder, persistence },
       ...{ consensus, policy, authority, sent, work }
@@ -299,7 +314,11 @@ export class Services {
     this.log.write(told)
     this.events.emit(told)
     this.told.set(event.kind, (this.told.get(event.kind) ?? 0) + 1)
-    if (event.kind === 'agent-up') this.delivery.wake(event.name)
+    if (event.kind === 'agent-up' || event.kind === 'agent-down') this.pools.changed(event.name, event.peer)
+    if (event.kind === 'agent-up') {
+      this.delivery.wake(event.name)
+      this.registry.rebalance(event.name)
+    }
     if (event.kind === 'duplicate-identity') this.delivery.cloned()
   }
 }

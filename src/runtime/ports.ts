@@ -22,6 +22,17 @@ export interface Clock {
   after(ms: number, fn: () => void): Timer
   /** Calls `fn` after everything that this turn of the event loop still has to do. */
   endOfTurn(fn: () => void): void
+  /** The context for user callbacks, if this clock needs one of its own. */
+  readonly scope?: AsyncScope
+}
+
+/** Runs a function in a fixed asynchronous context. */
+export interface AsyncScope {
+  runInAsyncScope<This, Args extends unknown[], Result>(
+    fn: (this: This, ...args: Args) => Result,
+    self?: This,
+    ...args: Args
+  ): Result
 }
 
 export interface Dice {

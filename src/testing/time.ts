@@ -1,5 +1,6 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { MeshError } from '../../protocols/errors.ts'
+import { ROOT_SCOPE } from '../runtime/async-scope.ts'
 import type { Clock, Timer } from '../runtime/ports.ts'
 import { EventQueue, type Scheduled } from './event-queue.ts'
 
@@ -34,6 +35,8 @@ export class Time {
   audience: Audience | undefined
   readonly #queue = new EventQueue()
   readonly #inside = new AsyncLocalStorage<true>()
+  /** Handlers run inside the simulation, with no other store. */
+  readonly #scope = ROOT_SCOPE.runInAsyncScope(() => this.#inside.run(true, () => new AsyncResource('Simulation')))
   #now = 0
   #born = 0
   #advancing = false
@@ -77,6 +80,7 @@ export class Time {
       },
       monotonic: () => this.#now,
       after: (ms, fn) => this.at(this.#now + Math.max(ms, 0), guarded(fn)),
+      scope: this.#scope,
       endOfTurn: (fn) => void this.at(this.#now, guarded(fn)),
       stop: () => {
         alive = false

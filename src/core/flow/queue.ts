@@ -95,6 +95,28 @@ export class BoundedQueue<T> {
     return item
   }
 
+  /** Removes and returns the items that match, oldest first. */
+  extract(matches: (item: T) => boolean): T[] {
+    const extracted: T[] = []
+    const sizes: number[] = []
+    const { length } = this
+    for (let i = 0; i < length; i++) {
+      const from = (this.#head + i) & this.#mask
+      const to = (from - extracted.length) & this.#mask
+      const item = this.#items[from]!
+      this.#items[from] = undefined
+      if (matches(item)) {
+        extracted.push(item)
+        sizes.push(this.#sizes[from]!)
+      } else {
+        this.#items[to] = item
+        this.#sizes[to] = this.#sizes[from]!
+      }
+    }
+    for (const bytes of sizes) this.#marks.remove(bytes)
+    return extracted
+  }
+
   clear(): void {
     this.#marks.clear()
     this.#resize(SMALLEST)

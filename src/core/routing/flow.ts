@@ -1,5 +1,6 @@
 import { Throttle, type ThrottleSettings } from '../flow/throttle.ts'
 import { Line, type Waiter } from './line.ts'
+import { OrderMark } from './order-mark.ts'
 
 /** Types told apart at the members of one name; all others together are one more. A guess, above any agent's handlers. */
 const MOST = 64
@@ -29,6 +30,7 @@ export type Defer = (deed: () => void) => void
 /** A flow at one of the targets. */
 export class TargetFlow {
   readonly throttle: Throttle
+  readonly order = new OrderMark()
   /** Whoever takes none but a member there. */
   readonly line = new Line()
   /** Those there is room for are about to be called. */

@@ -9,6 +9,7 @@ import { Inbox, type InboxHost } from '../../agent/inbox.ts'
 import { checkWait, checkWaitKeys } from '../../agent/options.ts'
 import type { GroupFor } from '../../agent/ordering.ts'
 import type { HandlerRecorder } from '../../agent/recorder.ts'
+import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { sourceOf } from '../../agent/source.ts'
 import { StateSpace } from '../../agent/state.ts'
 import { SharedState, type StateHome } from '../../agent/state-home.ts'
@@ -47,6 +48,7 @@ export interface AgentsParts {
   composer: Composer
   alarm: Alarm<ReceiveContext>
   handling: Handling
+  offers: SlotOffers
   /** Where the state is kept of agents that share it with no other host. */
   home: () => StateHome
   /** What agents share by a group, by the control plane where it is undefined. `ERR_NO_CONSENSUS`, `ERR_CONFIG`. */
@@ -180,9 +182,24 @@ export class Agents {
     await Promise.all([placed.known, membership.announced(membership.set(candidateKey(name), {}))])
   }
 
+  /**
+   * Begins a drain: returns unstarted jobs and withdraws the agents from the mesh. They stay registered here, because
+   * running handlers may still call them. Resolves when the peers know.
+   */
+  async withdrawAll(): Promise<void> {
+    const { registry, membership, directory } = this.#parts
+    let version: number | undefined
+    for (const { name, instance, inbox } of registry) {
+      inbox.leave()
+      directory.withdraw(name)
+      version = membership.delete(agentKey(name, instance))
+    }
+    if (version !== undefined) await membership.announced(version)
+  }
+
   /** The node is leaving: nobody is told, since they were told that. */
   stop(): void {
-    for (const agent of this.#local.keys()) void agent.close()
+    for (const agent of this.#local.keys()) void agent.close({ drain: false })
   }
 
   async #close(agent: Agent): Promise<void> {
@@ -228,7 +245,16 @@ export class Agents {
       this.#parts
     const source = sourceOf(self, name)
     const replies = new Map<string, AttributeSet>()
+    const { offers, emit } = this.#parts
     return {
+      name,
+      self,
+      offers,
+      permits: (job, type) => registry.permits(job, type),
+      handlerFailed: ({ type, id }, attempt, error) =>
+        emit({ kind: 'handler-failed', agent: name, type, id, attempt, error }),
+      handlerStuck: ({ type, id }, runningMs, reason) =>
+        emit({ kind: 'handler-stuck', agent: name, type, id, runningMs, reason }),
       clock,
       work: registry.workOf(name) ?? work.ofAgent(),
       limits: limits.mailbox,

@@ -63,7 +63,7 @@ export function agentNode(parts: AgentNodeParts): Omit<AgentNode, 'closeAgent'> 
     post: (template, data, particulars) => delivery.post(template, data, particulars),
     ship: (template, data, particulars) => delivery.ship(template, data, particulars),
     schedule: (template, data, particulars, when) => delivery.scheduler.schedule(template, data, particulars, when),
-    cancel: (source, id) => delivery.scheduler.cancel(source, id),
+    cancel: (source, id) => delivery.cancel(source, id),
     place: (template, id, key, timeout) => delivery.place(template, id, key, timeout),
     members: (name) => resolver.members(name),
     resolve: (name, options) => resolver.resolve(name, undefined, undefined, options),

@@ -1,6 +1,9 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
 import type { Inbox } from '../../agent/inbox.ts'
+import { isCall, type Job } from '../../agent/job.ts'
+import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { affinity, hashText, memberHash } from '../../core/routing/hash.ts'
 import type { Inbound } from '../../runtime/delivery/inbound.ts'
 import type { ServedCall } from '../../runtime/delivery/served-call.ts'
@@ -37,7 +40,8 @@ export class AgentRegistry {
   readonly #limit: number
   readonly #shedder: Pick<LoadShedder, 'level' | 'refuses'>
   readonly #lost: (inbound: Inbound, error: MeshError) => void
-  readonly #gate: Pick<Gate, 'refusal'>
+  readonly #gate: Pick<Gate, 'refusal' | 'permits'>
+  readonly #offers: SlotOffers | undefined
   #size = 0
   #turn = 0
 
@@ -47,8 +51,10 @@ export class AgentRegistry {
     limit: number,
     shedder: Pick<LoadShedder, 'level' | 'refuses'> = NEVER_OVERLOADED,
     lost: (inbound: Inbound, error: MeshError) => void = () => {},
-    gate: Pick<Gate, 'refusal'> = OPEN
+    gate: Pick<Gate, 'refusal' | 'permits'> = OPEN,
+    offers?: SlotOffers
   ) {
+    this.#offers = offers
     this.#gate = gate
     this.#shedder = shedder
     this.#lost = lost
@@ -105,8 +111,10 @@ export class AgentRegistry {
 
   /** What was let in here already, for whomever it is now. */
   readonly accept = (inbound: Inbound): void => {
+    if (this.#offers?.intercept(inbound)) return
     const agent = this.#pick(inbound.target, inbound.instance, inbound.message)
     if (agent === undefined) {
+      if (this.#offers?.giveBackFromClosed(inbound)) return
       const gone = nobody(inbound.target)
       if (inbound.timeout === undefined) this.#lost(inbound, gone)
       inbound.refuse(gone)
@@ -118,14 +126,40 @@ export class AgentRegistry {
   }
 
   readonly serve = (call: ServedCall): void => {
-    const refusal = this.#gate.refusal('request', call)
-    if (refusal !== undefined) {
-      call.fail(refusal)
-      return
-    }
+    const reserves = call.instance === RESERVATION_INSTANCE
+    const action = reserves && call.message.routing?.pattern === 'point-to-point' ? 'send' : 'request'
+    const refusal = this.#gate.refusal(action, call)
+    if (refusal !== undefined) call.fail(refusal)
+    else if (reserves) this.#reserve(call)
+    else if (!this.#offers?.intercept(call)) this.#serve(call)
+  }
+
+  permits(job: Job, type: string): boolean {
+    return this.#gate.permits(isCall(job) ? 'request' : 'send', job, type)
+  }
+
+  /** The number of instances of an agent on this node. */
+  count(name: string): number {
+    return this.#groups.get(name)?.length ?? 0
+  }
+
+  /** An instance has joined. An agent that was a pool already is balanced by its reservations. */
+  rebalance(name: string): void {
+    if (this.count(name) <= 2) for (const { agent } of this.#groups.get(name) ?? []) agent.inbox.rebalance()
+  }
+
+  #reserve(call: ServedCall): void {
+    const all = (this.#groups.get(call.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(call) ?? [])
+    const open = all.filter((queue) => queue.takesReservations)
+    const working = open.filter((queue) => queue.hung === undefined)
+    if (working.length === 0 && open.length > 0) call.fail(open[0]!.hung)
+    else this.#offers?.reserve(call, working)
+  }
+
+  #serve(call: ServedCall): void {
     const agent = this.#pick(call.target, call.instance, call.message)
     if (agent === undefined) {
-      call.fail(nobody(call.target))
+      if (!this.#offers?.giveBackFromClosed(call)) call.fail(nobody(call.target))
       return
     }
     const error = this.#shedder.level > 0 ? this.#refuses(call) : undefined
@@ -162,7 +196,7 @@ export class AgentRegistry {
   }
 }
 
-const OPEN = { refusal: () => undefined }
+const OPEN = { refusal: () => undefined, permits: () => true }
 const NEVER_OVERLOADED = { level: 0, refuses: () => undefined }
 
 /** The rule of `Group.owner`, among the instances of one node. */

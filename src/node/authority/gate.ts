@@ -47,6 +47,11 @@ export class Gate {
     return refusal
   }
 
+  /** Whether the same sender could use another type. Reports nothing. */
+  permits(action: 'send' | 'request', arriving: Arriving, type: string): boolean {
+    return this.#authority.open || this.#judge(action, arriving, type).refusal === undefined
+  }
+
   #verdict(action: 'send' | 'request', arriving: Arriving): Verdict {
     const { message, peer } = arriving
     const { attributes } = message as WireMessage
@@ -65,8 +70,8 @@ export class Gate {
     return until !== Number.POSITIVE_INFINITY && until <= this.#clock.now()
   }
 
-  #judge(action: 'send' | 'request', { message, peer, target }: Arriving): Judgement {
-    const { type, routing, security } = message
+  #judge(action: 'send' | 'request', { message, peer, target }: Arriving, type = message.type): Judgement {
+    const { routing, security } = message
     const from = principalOf(message, peer)
     const pipeline = pipelineOf(target)
     const judge = (what: typeof action | 'pipeline', to: string): Judgement =>

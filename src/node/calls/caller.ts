@@ -6,7 +6,9 @@ import { outcomeOf } from '../../core/routing/outcome.ts'
 import { Refusals } from '../../core/routing/refusals.ts'
 import type { Asker } from '../../runtime/delivery/client-call.ts'
 import type { Serve } from '../../runtime/delivery/served-call.ts'
+import { wasReturned } from '../delivery/job-pools.ts'
 import { checkWithin } from '../delivery/sending.ts'
+import { isSilence } from '../failures.ts'
 import { leavable } from '../leavable.ts'
 import {
   type AgentCallOptions,
@@ -19,12 +21,32 @@ import {
 } from './calling.ts'
 import { LocalCalls } from './local-calls.ts'
 import { RemoteCalls } from './remote-calls.ts'
-import { aborted } from './waiting.ts'
+import { requestTimedOut } from './timeouts.ts'
+import { aborted, bounded } from './waiting.ts'
 
 /** Members tried for one request, those aside that had no room for it. */
 const MOST_ATTEMPTS = 4
 /** Asks for a stream, whose reader hears all. */
 const NOBODY: Asker = { replied: () => {}, failed: () => {} }
+
+const RESERVATION: Omit<Question, 'template' | 'data'> = {
+  options: {
+    particulars: undefined,
+    wish: undefined,
+    timeout: undefined,
+    signal: undefined,
+    idempotent: false,
+    internal: true
+  },
+  deadline: undefined,
+  stream: true,
+  attempt: 1,
+  began: 0,
+  ticket: 0,
+  since: 0
+}
+/** Timers may fire this much before a deadline, because they count whole milliseconds from the start of a turn. */
+const TIMER_SLACK_MS = 10
 
 /** Brings requests to agents, and the replies back: whom to ask, and whether to ask another. */
 export class Caller {
@@ -32,6 +54,8 @@ export class Caller {
   readonly #local: LocalCalls
   readonly #remote: RemoteCalls
   #stopped = false
+  #outstanding = 0
+  #countedUpTo = Infinity
 
   constructor(parts: CallerParts) {
     this.#parts = parts
@@ -53,15 +77,59 @@ export class Caller {
 
   #question(template: Template, data: unknown, options: CallOptions, stream: boolean): Question {
     const { timeout } = options
-    const deadline = timeout === undefined ? undefined : this.#parts.clock.monotonic() + timeout
-    return { template, data, options, deadline, stream, attempt: 1, began: this.#parts.asked.begin() }
+    const { clock, pools, asked } = this.#parts
+    const since = clock.monotonic()
+    const deadline = timeout === undefined ? undefined : since + timeout
+    const ticket = pools.nextTicket()
+    if (!stream && this.#countedUpTo === Infinity) this.#outstanding++
+    return { template, data, options, deadline, stream, attempt: 1, began: asked.begin(), ticket, since }
+  }
+
+  /** Unanswered requests that were made before `beginDrain`. Streams do not count, because they may never end. */
+  get outstanding(): number {
+    return this.#outstanding
+  }
+
+  beginDrain(): void {
+    this.#countedUpTo = this.#parts.pools.nextTicket()
+  }
+
+  #concluded({ began, stream, ticket }: Question): void {
+    this.#parts.asked.end(began)
+    if (!stream && ticket < this.#countedUpTo) this.#outstanding--
+  }
+
+  /** Sends a reservation for `JobPools`. It bypasses routing, throttles and circuits. */
+  reserve(peer: string, template: Template, data: unknown): OpenCall {
+    const { self, serve } = this.#parts
+    const question: Question = { ...RESERVATION, template, data }
+    return peer === self ? this.#local.send(peer, serve, question, NOBODY) : this.#remote.send(peer, question, NOBODY)
+  }
+
+  #mustWait({ template, options, data }: Question): boolean {
+    return this.#parts.pools.mustWait(template, options.wish) && streamOf(data) === undefined
+  }
+
+  /** Waits in the pool's backlog. Resolves with undefined if ordinary routing has to decide. */
+  async #awaitWorker({ template, options, ticket, since, attempt, deadline }: Question): Promise<Member | undefined> {
+    const { pools, clock } = this.#parts
+    const { promise, resolve, reject } = Promise.withResolvers<Member | undefined>()
+    const job = { template, ticket, since, attempts: attempt, wanted: options.wish, gone: false }
+    pools.add(job, { dispatch: (_, member) => resolve(member), fail: (_, error) => reject(error) })
+    const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
+    try {
+      return await bounded(promise, clock, { timeout, signal: options.signal })
+    } finally {
+      job.gone = true
+    }
   }
 
   /** Who can be asked at once. Each choice counts as a probe of a circuit that is half open. */
-  #choose({ template, options }: Question): Member | undefined {
+  #choose(question: Question): Member | undefined {
+    const { template, options } = question
     const { name, attributes } = template
     const { signal, wish } = options
-    if (this.#stopped || signal?.aborted === true) return undefined
+    if (this.#stopped || signal?.aborted === true || this.#mustWait(question)) return undefined
     return this.#parts.router.choose(name, attributes.type, this.#parts.links.turn.monotonic, wish)
   }
 
@@ -74,7 +142,11 @@ export class Caller {
   /** What the caller changes while somebody is looked for is not sent. */
   #kept(question: Question): Question {
     const { data } = question
-    return streamOf(data) === undefined ? { ...question, data: this.#parts.composer.copy(data) } : question
+    try {
+      return streamOf(data) === undefined ? { ...question, data: this.#parts.composer.copy(data) } : question
+    } catch (error) {
+      throw this.#failed(question, error)
+    }
   }
 
   /** Without a promise but the caller's own: most requests have nothing to wait for before they leave. */
@@ -86,19 +158,19 @@ export class Caller {
       const abort = signal && ((): void => call.cancel(aborted(signal)))
       const ended = (error: unknown): void => {
         if (abort !== undefined) signal!.removeEventListener('abort', abort)
-        this.#ended(member, type, error, began)
+        this.#ended(question, member, type, error, began)
       }
       const asker: Asker = {
         replied: (reply) => {
           ended(undefined)
-          this.#parts.asked.end(question.began)
+          this.#concluded(question)
           resolve(reply)
         },
         failed: (error) => {
           ended(error)
           const again = this.#again(question, call, member, error)
           if (again !== undefined) resolve(this.#askWhoever(again, member))
-          else reject(this.#failed(question, error))
+          else reject(this.#failed(question, error, call))
         }
       }
       const call = this.#send(member, question, asker)
@@ -158,20 +230,22 @@ export class Caller {
       failure = error
       const again = type === undefined ? undefined : this.#again(question, call, member, error)
       if (again !== undefined) return again
-      if (type !== undefined) throw this.#failed(question, error)
+      if (type !== undefined) throw this.#failed(question, error, call)
       // Its time was taken when the first part came.
       this.#parts.asked.failed++
-      throw error
+      throw this.#explained(question, error, true)
     } finally {
       signal?.removeEventListener('abort', abort)
-      this.#ended(member, type, failure, began)
+      this.#ended(question, member, type, failure, began)
     }
   }
 
   /** Waits until somebody can be asked. */
   async #find(question: Question, avoid: Member | undefined): Promise<Member> {
     try {
-      return await this.#resolve(question, avoid)
+      const waits = !this.#stopped && (question.returned === true || this.#mustWait(question))
+      const offered = waits ? await this.#awaitWorker(question) : undefined
+      return offered ?? (await this.#resolve(question, avoid))
     } catch (error) {
       throw this.#failed(question, error)
     }
@@ -211,7 +285,7 @@ export class Caller {
       }
       return this.#remote.send(peer, question, asker)
     } catch (error) {
-      this.#ended(member, type, error)
+      this.#ended(question, member, type, error)
       throw this.#failed(question, error)
     }
   }
@@ -226,6 +300,8 @@ export class Caller {
   /** What to ask another member after this one failed; undefined where something was executed, and may not be twice. */
   #again(question: Question, call: OpenCall, member: Member, error: unknown): Question | undefined {
     const { template, options, refusals = new Refusals() } = question
+    if (wasReturned(error) && streamOf(question.data) === undefined)
+      return { ...question, data: call.data, returned: true }
     this.#parts.tracer?.failed(options.particulars?.parent, member.target.place.peer, error)
     // A stream of data was begun, and nobody can begin it again.
     if (streamOf(question.data) !== undefined || wasThrown(error)) return undefined
@@ -244,18 +320,37 @@ export class Caller {
   }
 
   /** Nobody else is asked, and whoever asked is told. */
-  #failed({ began }: Question, error: unknown): unknown {
-    const { asked } = this.#parts
-    asked.failed++
-    asked.end(began)
-    return error
+  #failed(question: Question, error: unknown, call?: OpenCall): unknown {
+    this.#parts.asked.failed++
+    this.#concluded(question)
+    return this.#explained(question, error, call?.transmitted ? call.started : false)
+  }
+
+  /** Adds to a timeout or a lost link whether the handler had started. */
+  #explained(question: Question, error: unknown, started: boolean | undefined): unknown {
+    if (!(error instanceof MeshError) || !isSilence(error)) return error
+    if (error.code === 'ERR_LINK_CLOSED') {
+      return new MeshError('ERR_LINK_CLOSED', error.message, {
+        cause: error.cause,
+        details: { ...error.details, started }
+      })
+    }
+    const expired = this.#parts.clock.monotonic() + TIMER_SLACK_MS >= (question.deadline ?? Infinity)
+    return expired ? requestTimedOut(question, started) : error
   }
 
   /** `type`: undefined where an answer came before. */
-  #ended(member: Member, type: string | undefined, error: unknown, began?: number): void {
+  #ended(
+    { template, ticket }: Question,
+    member: Member,
+    type: string | undefined,
+    error: unknown,
+    began?: number
+  ): void {
     const code = error === undefined ? undefined : ((error as MeshError).code ?? 'ERR_HANDLER')
     const { router, links } = this.#parts
     router.ended(member, type, outcomeOf(code, wasThrown(error)), links.turn.monotonic, began, error)
+    this.#parts.pools.ended(template, ticket, member)
     if (error !== undefined) this.#parts.resolver.failed(member, error)
   }
 }

@@ -14,6 +14,7 @@ import type { LinkTable } from '../../runtime/links/table.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import type { Paths } from '../../runtime/selection/paths.ts'
 import type { Tracer } from '../../runtime/tracing/types.ts'
+import type { JobPools } from '../delivery/job-pools.ts'
 import type { SentLog } from '../explain/sent-log.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import type { Resolver } from '../routing/resolver.ts'
@@ -34,6 +35,7 @@ export interface CallerParts {
   foreign: ForeignTable
   paths: Pick<Paths, 'transport' | 'isRealTime'>
   sent: Pick<SentLog, 'asked'>
+  pools: JobPools
   tracer?: Pick<Tracer, 'failed'> | undefined
   /** What becomes of them, as those who ask see it. */
   asked: Tally
@@ -48,6 +50,8 @@ export interface CallOptions {
   signal: Cancellable | undefined
   /** May run on another member although it was transmitted to one. */
   idempotent: boolean
+  /** The node's own call, which `explain` and the metrics leave out. */
+  internal?: boolean
 }
 
 /** The same of a call by an agent, which may want a stream. */
@@ -70,6 +74,11 @@ export interface Question {
   readonly began: number
   /** Who had no room for it. */
   readonly refusals?: Refusals | undefined
+  /** Its position in the order of sending, and the monotonic ms at which it was made. */
+  readonly ticket: number
+  readonly since: number
+  /** The last worker returned it unstarted. */
+  readonly returned?: boolean
 }
 
 /** One call on its way, wherever it is answered. */
@@ -80,6 +89,8 @@ export interface OpenCall {
   readonly data: unknown
   /** False while it certainly has not left this node. */
   readonly transmitted: boolean
+  /** Whether the handler has started. Undefined if that is unknown. */
+  readonly started: boolean | undefined
   cancel(reason: MeshError): void
 }
 

@@ -32,10 +32,12 @@ export class LocalCalls {
     const draft = new Draft(template.attributes)
     composer.stamp(draft, template.attributes, options.particulars)
     const message = composer.local(draft, source === undefined ? data : undefined)
-    sent.asked(draft, peer, undefined)
+    if (!options.internal) sent.asked(draft, peer, undefined)
     const due = deadline ?? Number.POSITIVE_INFINITY
     const call = new LocalCall(message, self, stream, due, composer, bus, asker, this.#settled)
     if (source !== undefined) message.carry(isUnshared(source) ? lent(source, call) : copies(source, composer, call))
+    call.streamed = source !== undefined
+    if (peer === self) call.started = false
     this.#open.add(call)
     if (deadline !== undefined) this.#deadlines.add(call)
     bus.post(() => {

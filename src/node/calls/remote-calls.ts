@@ -33,7 +33,7 @@ export class RemoteCalls {
     const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.safeguard)
     composer.fit(draft, link)
     const call = requests.request(link, draft, asker, { deadline, stream, streamed: source !== undefined })
-    sent.asked(draft, peer, link.transport)
+    if (!options.internal) sent.asked(draft, peer, link.transport)
     if (source !== undefined) void this.#pump(call, template, source)
     return call
   }

@@ -72,8 +72,15 @@ export interface Limits {
   directFanout: number
   /** ms that a request may take where the caller says nothing. Default 5,000 (the specification). */
   requestTimeout: number
-  /** ms that one attempt of an at-least-once message may take. Default 5,000 (the specification). */
+  /** How long a sender waits without hearing from the receiver before it retries a message, in ms. Default 5,000. */
   deliveryTimeout: number
+  /**
+   * Whether a receiver renews `deliveryTimeout` while its handler runs. If false, the timeout also bounds the handler.
+   * Default: true, unless `deliveryTimeout` is set.
+   */
+  deliveryLease: boolean
+  /** How many workers may die while they handle one message before it becomes a dead letter. Default 3. */
+  maxCrashes: number
   /** ms that an at-most-once send may wait for room on its link. Default 1,000 (the specification). */
   atMostOnceTimeout: number
   /** ms that finding a name may take while the view is partial. Default 2,000 (the API). */
@@ -163,7 +170,7 @@ const retention = v.strictObject(
 )
 
 /** The defaults are written once, here; `Limits` says where each comes from. */
-export const limits = v.strictObject(
+const members = v.strictObject(
   {
     messageBytes: bytes(16 * 2 ** 20, 1_024),
     linkQueueBytes: bytes(8 * 2 ** 20, 1_024),
@@ -180,7 +187,9 @@ export const limits = v.strictObject(
     subscriptions: count('subscriptions', 10_000),
     directFanout: count('peers', 32, 0),
     requestTimeout: ms(5_000),
-    deliveryTimeout: ms(5_000),
+    deliveryTimeout: v.optional(whole('milliseconds', 1, MAX_TIMER)),
+    deliveryLease: v.optional(v.boolean('must be true or false')),
+    maxCrashes: count('crashes', 3),
     atMostOnceTimeout: ms(1_000),
     resolveTimeout: ms(2_000),
     maxRetries: count('retries', 3, 0),
@@ -198,4 +207,13 @@ export const limits = v.strictObject(
     retention: v.optional(retention, {})
   },
   'must be an object'
+)
+
+export const limits = v.pipe(
+  members,
+  v.transform((given) => ({
+    ...given,
+    deliveryTimeout: given.deliveryTimeout ?? 5_000,
+    deliveryLease: given.deliveryLease ?? given.deliveryTimeout === undefined
+  }))
 )

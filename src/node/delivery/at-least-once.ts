@@ -3,13 +3,16 @@ import type { MeshError } from '../../../protocols/errors.ts'
 import type { Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
 import { Outbox, type OutboxEffect } from '../../core/delivery/outbox.ts'
+import type { Member } from '../../core/routing/group.ts'
 import type { Outcome } from '../../core/routing/outcome.ts'
 import { Draft } from '../../runtime/delivery/composer.ts'
 import { Wakeup } from '../../runtime/wakeup.ts'
 import { bounded } from '../calls/waiting.ts'
-import { codeOf, isFinal, stopped, wasUnaccepted, whyGivenUp } from '../failures.ts'
+import { cancelled, codeOf, isFinal, poisoned, stopped, wasUnaccepted, whyGivenUp } from '../failures.ts'
 import { Carrier } from './carrier.ts'
 import type { Undelivered } from './dead-letters.ts'
+import { type JobOwner, wasReturned } from './job-pools.ts'
+import { OpenSends } from './open-sends.ts'
 import { afterCoolDown, goesElsewhere, type SendingParts, type SendParticulars, wishFor } from './sending.ts'
 import { Shipment, type Shipper } from './shipment.ts'
 
@@ -17,11 +20,12 @@ import { Shipment, type Shipper } from './shipment.ts'
 export type Bury = (lost: Undelivered, code: string, error: unknown) => Promise<boolean>
 
 /** Brings messages to agents until they are acknowledged, and does nothing more: the path that most of them take. */
-export class AtLeastOnce implements Shipper {
+export class AtLeastOnce implements Shipper, JobOwner<Shipment> {
   readonly #parts: SendingParts
   readonly #carrier: Carrier
   readonly #bury: Bury
   readonly #outbox: Outbox<Shipment>
+  readonly #open = new OpenSends<Shipment>()
   readonly #sink = { push: (effect: OutboxEffect<Shipment>) => this.#perform(effect) }
   readonly #wakeup: Wakeup
   #idle: PromiseWithResolvers<void> | undefined
@@ -67,8 +71,22 @@ export class AtLeastOnce implements Shipper {
     if (draft.data === data) draft.data = copyFrom(draft.data, 0)
     const expires = particulars?.ttl === undefined ? Number.POSITIVE_INFINITY : links.turn.monotonic + particulars.ttl
     const shipment = new Shipment(this, template, draft, particulars?.wish, expires)
+    this.#open.add(shipment)
+    this.#carrier.enter(shipment)
     this.#outbox.handle({ kind: 'send', parcel: shipment }, links.turn.monotonic, this.#sink)
     return bounded(shipment.receipt, clock, particulars)
+  }
+
+  /** Withdraws an agent's unsettled messages with this id. Returns whether there were any. */
+  cancel(source: string, id: string): boolean {
+    const found = this.#open.find(source, id)
+    for (const shipment of found) {
+      shipment.cancelled = true
+      this.#outbox.discard(shipment)
+      this.#perform({ kind: 'given-up', parcel: shipment, code: undefined, error: cancelled(id) })
+      if (shipment.peer !== '') this.#parts.pointToPoint.cancel(shipment.peer, shipment)
+    }
+    return found.length > 0
   }
 
   #perform(effect: OutboxEffect<Shipment>): void {
@@ -78,9 +96,11 @@ export class AtLeastOnce implements Shipper {
         this.#transmit(parcel)
         break
       case 'done':
+        this.#open.delete(parcel)
         parcel.delivered(this.#parts.sent)
         break
       case 'given-up':
+        this.#open.delete(parcel)
         this.#carrier.forget(parcel)
         this.#giveUp(effect)
         break
@@ -97,26 +117,36 @@ export class AtLeastOnce implements Shipper {
     const { parcel, code, error } = effect
     const why = whyGivenUp(parcel, code, error)
     const final = code ?? codeOf(error)
-    if (this.#stopped || wasUnaccepted(final)) parcel.reject(why)
+    if (this.#stopped || parcel.cancelled || wasUnaccepted(final)) parcel.reject(why)
     else void this.#bury(parcel, final, why).then(() => parcel.reject(why))
   }
 
   // ---- one attempt -------------------------------------------------------------------------------------------------
 
   #transmit(shipment: Shipment): void {
+    const { pools } = this.#parts
+    if (pools.mustWait(shipment.template, shipment.wish)) pools.add(shipment, this)
+    else this.dispatch(shipment, undefined)
+  }
+
+  fail(shipment: Shipment, error: unknown): void {
+    this.#failed(shipment, error, undefined, false)
+  }
+
+  dispatch(shipment: Shipment, offered: Member | undefined): void {
     if (shipment.state !== 'in-flight') return
     const { router, links, self, pointToPoint, order } = this.#parts
     const { template } = shipment
     const wish = shipment.member === undefined ? shipment.wish : { ...shipment.wish, avoid: shipment.member }
     const open = wishFor(this.#parts, template.flow, wish, shipment.refusals)
-    const member = router.choose(template.name, template.attributes.type, links.turn.monotonic, open)
+    const member = offered ?? router.choose(template.name, template.attributes.type, links.turn.monotonic, open)
     if (member === undefined) {
       this.#unresolved(shipment)
       return
     }
     const { peer } = member.target.place
     const { paused } = pointToPoint
-    if (paused.has(peer, template.flow)) {
+    if (offered === undefined && paused.has(peer, template.flow)) {
       router.unanswered(member)
       paused.wait(template.flow, () => this.#transmit(shipment))
       return
@@ -127,9 +157,7 @@ export class AtLeastOnce implements Shipper {
       void room.then(() => this.#transmit(shipment))
       return
     }
-    shipment.member = member
-    shipment.peer = peer
-    router.began(member, template.attributes.type)
+    this.#carrier.bind(shipment, member)
     try {
       this.#carrier.carry(shipment, peer)
     } catch (error) {
@@ -168,8 +196,12 @@ export class AtLeastOnce implements Shipper {
     this.#carrier.ended(shipment, code, error, outcome)
     if (error === undefined) this.#outbox.acknowledge(shipment, this.#sink)
     else if (this.#stopped) this.#failed(shipment, stopped(), undefined, true)
+    else if (wasReturned(error)) {
+      this.#carrier.forget(shipment)
+      this.#parts.pools.add(shipment, this)
+    } else if (this.#carrier.isPoison(shipment, error)) this.#failed(shipment, poisoned(shipment), undefined, true)
     else if (goesElsewhere(this.#parts, shipment, error, shipment.wish)) this.#failed(shipment, error, 0, false, true)
-    else this.#failed(shipment, error, delay, isFinal(error))
+    else this.#failed(shipment, error, delay, isFinal(error), shipment.unstarted)
   }
 
   #failed(shipment: Shipment, error: unknown, delay: number | undefined, final: boolean, spared = false): void {

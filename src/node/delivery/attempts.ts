@@ -2,12 +2,17 @@ import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import type { Member } from '../../core/routing/group.ts'
 import type { Outcome } from '../../core/routing/outcome.ts'
 import type { Draft } from '../../runtime/delivery/composer.ts'
+import { codeOf } from '../failures.ts'
 import type { Places } from '../ordering/places.ts'
 import { Carrier } from './carrier.ts'
 import type { Consignment } from './consignment.ts'
+import type { JobOwner } from './job-pools.ts'
 import { Readings } from './readings.ts'
 import { afterCoolDown, type SendingParts, wishFor } from './sending.ts'
 import { WriteAhead, type WriteAheadOwner, type WriteAheadParts, type Writing } from './write-ahead.ts'
+
+/** At most one first attempt on this node is recorded before its start in this time. Each costs a disk sync. */
+const PRECHARGE_INTERVAL_MS = 250
 
 export interface AttemptsParts extends SendingParts, WriteAheadParts {
   /** In total order. */
@@ -32,12 +37,13 @@ export interface AttemptsOwner {
  * transmission. Invariants: a durable message leaves after its record, with its number, is on disk, or beside its first
  * (`WriteAhead`); no number leaves that another life could use again; what is exactly-once never leaves under a second number.
  */
-export class Attempts implements WriteAheadOwner {
+export class Attempts implements WriteAheadOwner, JobOwner<Consignment> {
   readonly #parts: AttemptsParts
   readonly #owner: AttemptsOwner
   readonly #carrier: Carrier
   readonly #ahead: WriteAhead
   readonly #readings: Readings
+  #prechargedAt = Number.NEGATIVE_INFINITY
 
   constructor(parts: AttemptsParts, owner: AttemptsOwner) {
     this.#parts = parts
@@ -77,7 +83,59 @@ export class Attempts implements WriteAheadOwner {
       this.#place(consignment)
       return
     }
-    const member = this.#choose(consignment)
+    const { pools } = this.#parts
+    const { template } = consignment
+    this.#carrier.enter(consignment)
+    // A worker that may still be running it is asked first, so that it recognises the copy.
+    const waits = template.acknowledged && !this.#mayBeRunning(consignment)
+    if (waits && pools.mustWait(template, consignment.wanted)) pools.add(consignment, this)
+    else this.dispatch(consignment, undefined)
+  }
+
+  /** A worker has returned the message unstarted. It waits for a free worker within the same attempt. */
+  returned(consignment: Consignment): void {
+    const { numbers, pools } = this.#parts
+    this.#carrier.forget(consignment)
+    if (consignment.state !== 'in-flight') return
+    // A copy from an earlier attempt could still reach the worker, so only a first attempt is released.
+    if (consignment.pin !== undefined && consignment.attempts === 1 && !consignment.resent) {
+      numbers.abandon(consignment)
+      consignment.claim = undefined
+      consignment.claimedAt = ''
+      if (consignment.stored) this.note(consignment)
+    }
+    pools.add(consignment, this)
+  }
+
+  isPoison(consignment: Consignment, error: unknown): boolean {
+    return this.#carrier.isPoison(consignment, error)
+  }
+
+  /**
+   * A handler on this node that ends the process leaves nobody to count the crash. So the crash of a durable message is
+   * recorded before the handler starts, and taken back when it stops.
+   */
+  progress(consignment: Consignment, running: boolean): Promise<unknown> | undefined {
+    if (running === consignment.precharged || consignment.gone) return undefined
+    if (running) {
+      if (consignment.peer !== this.#parts.self || consignment.record === '') return undefined
+      const now = this.#parts.clock.monotonic()
+      if (consignment.attempts === 1 && now - this.#prechargedAt < PRECHARGE_INTERVAL_MS) return undefined
+      this.#prechargedAt = now
+    }
+    consignment.precharged = running
+    consignment.crashes += running ? 1 : -1
+    return this.#ahead.note(consignment).ended
+  }
+
+  fail(consignment: Consignment, error: unknown): void {
+    if (codeOf(error) === 'ERR_STOPPED') this.#owner.refused(consignment, error)
+    else this.#owner.failed(consignment, error, undefined, false)
+  }
+
+  dispatch(consignment: Consignment, offered: Member | undefined): void {
+    if (consignment.state !== 'in-flight') return
+    const member = offered ?? this.#choose(consignment)
     if (member === undefined) {
       this.#unresolved(consignment)
       return
@@ -93,7 +151,7 @@ export class Attempts implements WriteAheadOwner {
     const written = consignment.transmitted && consignment.writes > 0 ? this.#ahead.ended() : undefined
     const { paused } = pointToPoint
     const { flow } = consignment.template
-    if (written === undefined && paused.has(peer, flow)) {
+    if (written === undefined && offered === undefined && paused.has(peer, flow)) {
       router.unanswered(member)
       paused.wait(flow, () => this.#goOn(consignment))
       return
@@ -101,13 +159,11 @@ export class Attempts implements WriteAheadOwner {
     const wait = written ?? room
     if (wait !== undefined) {
       router.unanswered(member)
-      void wait.then(() => this.#goOn(consignment))
+      void wait.then(() => (offered ? this.dispatch(consignment, offered) : this.#goOn(consignment)))
       return
     }
     this.#owner.found(consignment)
-    consignment.member = member
-    consignment.peer = peer
-    router.began(member, consignment.template.attributes.type)
+    this.#carrier.bind(consignment, member)
     this.#leave(consignment, peer)
   }
 
@@ -124,34 +180,39 @@ export class Attempts implements WriteAheadOwner {
 
   /** Whoever may have handled it already is asked first, where it would recognise it. */
   #choose(consignment: Consignment): Member | undefined {
-    const { template, claim, claimedAt, member, transmitted } = consignment
+    const { template, claimedAt, member, transmitted } = consignment
     const { router, links } = this.#parts
     const now = links.turn.monotonic
     const { name, attributes, flow } = template
     const open = wishFor(this.#parts, flow, consignment.wish, consignment.refusals)
     // The first attempt, as most of them are.
     if (!transmitted && member === undefined) return router.choose(name, attributes.type, now, open)
-    const { pin, among, failure, attempts } = consignment
+    const { pin, among } = consignment
     const wish = among === undefined ? open : { ...open, coordinated: among }
     const choose = (narrowed: Consignment['wish']) => router.choose(name, attributes.type, now, narrowed)
     if (pin !== undefined) return choose({ ...wish, peer: pin })
-    const uncertain =
-      claim !== undefined && transmitted && !(failure instanceof RemoteError) && consignment.refusals === undefined
-    if (uncertain && (template.durable || attempts <= 2)) {
+    if (this.#mayBeRunning(consignment)) {
       const same = choose({ ...wish, peer: claimedAt })
       if (same !== undefined) return same
     }
     return choose(member === undefined ? wish : { ...wish, avoid: member })
   }
 
+  /** Whether the last worker may have the message although the sender has heard no outcome. */
+  #mayBeRunning({ claim, transmitted, failure, refusals, template, attempts }: Consignment): boolean {
+    const uncertain = claim !== undefined && transmitted && !(failure instanceof RemoteError) && refusals === undefined
+    return uncertain && (template.durable || attempts <= 2)
+  }
+
   /** Now, or once what has to be on disk is there. */
   #leave(consignment: Consignment, peer: string): void {
     const { numbers } = this.#parts
     if (consignment.template.numbered && consignment.claimedAt !== peer) {
+      const unbound = !consignment.transmitted || consignment.claim === undefined
       numbers.abandon(consignment)
       consignment.claim = numbers.for(peer).take()
       consignment.claimedAt = peer
-      if (!consignment.transmitted) consignment.coordinated = consignment.member!.coordinated ?? ''
+      if (unbound) consignment.coordinated = consignment.member!.coordinated ?? ''
     }
     const { claim, storedClaim, stored, record } = consignment
     const may = claim === undefined || numbers.for(peer).mayLeave(claim)

@@ -4,12 +4,17 @@ import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import type { Way } from '../../agent/receipt.ts'
 import type { Template } from '../../agent/templates.ts'
 import type { Mark } from '../../core/causality/destination.ts'
+import { countCrash, isSuspect } from '../../core/delivery/crashes.ts'
 import type { Member } from '../../core/routing/group.ts'
 import { type Outcome, outcomeOf } from '../../core/routing/outcome.ts'
 import type { Draft } from '../../runtime/delivery/composer.ts'
 import type { Tracked } from '../../runtime/delivery/conversation.ts'
 import type { Deliver } from '../../runtime/delivery/inbound.ts'
 import { LocalInbound } from '../../runtime/delivery/local-inbound.ts'
+import { isSilence } from '../failures.ts'
+import { SOMEBODY } from '../routing/resolver.ts'
+import { type PooledJob, wasReturned } from './job-pools.ts'
+import type { JobState } from './job-state.ts'
 import { checkWithin, goesByDatagram, laneFor, type SendingParts } from './sending.ts'
 
 /** What is carried, and hears how it ended. */
@@ -32,9 +37,9 @@ interface Ended extends Pick<Freight, 'mark'> {
 }
 
 /** What somebody was chosen for. */
-interface Chosen {
-  readonly template: Template
-  readonly member: Member | undefined
+interface Chosen extends JobState, Omit<PooledJob, keyof JobState> {
+  member: Member | undefined
+  peer: string
   readonly began: number | undefined
 }
 
@@ -44,6 +49,32 @@ export class Carrier {
 
   constructor(parts: SendingParts) {
     this.#parts = parts
+  }
+
+  /** Gives a message its position in the order of sending, once. */
+  enter(send: JobState): void {
+    if (send.ticket !== 0) return
+    send.ticket = this.#parts.pools.nextTicket()
+    send.since = this.#parts.links.turn.monotonic
+  }
+
+  /** Begins a transmission to `member`. `ended` or `left` must follow. */
+  bind(send: Chosen, member: Member): void {
+    const { router, pools, maxCrashes } = this.#parts
+    send.member = member
+    send.peer = member.target.place.peer
+    send.previous = pools.sent(send, member)
+    send.suspect = isSuspect(send, maxCrashes)
+    send.running = send.unstarted = false
+    router.began(member, send.template.attributes.type)
+  }
+
+  /** Counts a worker that was lost while it ran the message. Returns whether the message must be given up. */
+  isPoison(send: Chosen, error: unknown): boolean {
+    const { self, maxCrashes } = this.#parts
+    const instance = send.member?.instance
+    if (send.peer !== self && isSilence(error)) countCrash(send, instance === SOMEBODY ? undefined : instance)
+    return send.crashes >= maxCrashes
   }
 
   /** Throws where it cannot be handed over; else exactly one callback of `freight` is called. */
@@ -82,13 +113,16 @@ export class Carrier {
 
   /** Tells the router and the resolver how it went, where somebody was chosen; `outcome`: what the end says of the member, where its code does not. */
   ended(
-    { member, template, began }: Chosen,
+    send: Chosen,
     code: string | undefined,
     error: unknown,
     outcome: Outcome = outcomeOf(code, wasThrown(error))
   ): void {
+    const { member, template, began } = send
     if (member === undefined) return
-    const { router, links } = this.#parts
+    const { router, links, pools } = this.#parts
+    pools.ended(template, send.ticket, member)
+    if (wasReturned(error)) pools.returned(send, member, send.previous)
     router.ended(member, template.attributes.type, outcome, links.turn.monotonic, began, error)
     if (error !== undefined) this.#parts.resolver.failed(member, error)
   }
@@ -100,7 +134,7 @@ export class Carrier {
 
   /** An attempt has ended. Whatever the receiver's end said, it had handed the message out: only a link or a time-out says nothing. */
   settled({ mark, draft, peer }: Ended, error: unknown): void {
-    if (error !== undefined) this.#parts.tracer?.failed(draft?.trace, peer, error)
+    if (error !== undefined && !wasReturned(error)) this.#parts.tracer?.failed(draft?.trace, peer, error)
     if (mark !== undefined && (error === undefined || error instanceof RemoteError))
       this.#parts.order.settle(mark, true)
   }

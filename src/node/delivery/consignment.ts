@@ -1,3 +1,4 @@
+import { formatId } from '../../../protocols/envelope/id.ts'
 import { type ReceiptLog, SettledReceipt, StoredReceipt, type Way } from '../../agent/receipt.ts'
 import { destinationOf, type Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
@@ -12,11 +13,13 @@ import type { Wish } from '../../core/routing/wish.ts'
 import type { Draft } from '../../runtime/delivery/composer.ts'
 import type { Tracked } from '../../runtime/delivery/conversation.ts'
 import type { Change } from '../../runtime/storage/types.ts'
+import type { JobState } from './job-state.ts'
 
 /** Hears how a transmission ended: `error` undefined where it was acknowledged. */
 export interface Consignor {
   settle(consignment: Consignment, error: unknown, delay: number | undefined): void
   recognised(consignment: Consignment): void
+  progress(consignment: Consignment, running: boolean): Promise<unknown> | undefined
 }
 
 /**
@@ -50,11 +53,12 @@ export interface Consignor {
  *   left, or once with its first write (`WriteAhead`): then the next life knows the number, or nothing of the message.
  * - `transmitted` never falls; from then on what is exactly-once keeps `claim` and `claimedAt` (`pin`), unless it went to a
  *   member that knows by a group what the others have handled: then it keeps to members of that group (`coordinated`).
+ *   A worker that returns its only transmission unstarted releases the pin.
  * - While `claim` and `storedClaim` differ both numbers are in use: a crash goes back to the stored one.
  * - `settled` ends at most once, after it has left the dispatcher, a letter's once that is kept; `receipt` resolves when it is
  *   `stored`, where it is durable, else with the end.
  */
-export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
+export class Consignment implements Parcel, Tracked, Dispatched, Enlisted, JobState {
   readonly template: Template
   readonly wish: Wish | undefined
   readonly agent: string
@@ -71,6 +75,16 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
   spared = 0
   /** How many receivers died while they handled it. Stored with the attempt state. */
   crashes = 0
+  /** `crashes` includes the current run on this node, in case that run ends the process. */
+  precharged = false
+  ticket = 0
+  since = 0
+  previous = 0
+  crashed: string[] | undefined
+  running = false
+  suspect = false
+  cancelled = false
+  unstarted = false
   state: Parcel['state'] = 'new'
   at = 0
   slot = -1
@@ -118,6 +132,9 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
   began: number | undefined
   readonly #consignor: Consignor
   readonly #log: ReceiptLog
+  /** The id or its parts, which are needed while the draft is only on disk. */
+  readonly #id: string | number
+  readonly #idMs: number
   #end: PromiseWithResolvers<Receipt> | undefined
   #receipt: PromiseWithResolvers<Receipt> | undefined
   /** Its sender has its receipt: it is stored. */
@@ -134,6 +151,8 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
   ) {
     this.#consignor = consignor
     this.#log = log
+    this.#id = draft.id ?? draft.counter
+    this.#idMs = draft.ms
     this.template = template
     this.draft = draft
     this.accepted = accepted
@@ -145,6 +164,10 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
       wish === undefined ? template.destination : destinationOf(template.name, wish.peer, wish.instance)
     // Members that the sender named are apart: one that is away holds up no other's copy of what goes to all.
     this.order = wish?.key === undefined ? undefined : `${this.destination}\0${wish.key}`
+  }
+
+  get id(): string {
+    return typeof this.#id === 'string' ? this.#id : formatId(this.#idMs, this.#id, this.template.attributes.lineage!)
   }
 
   get policy(): Template['policy'] {
@@ -181,6 +204,11 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted {
   }
 
   // ---- what becomes of a transmission ------------------------------------------------------------------------------
+
+  progress(running: boolean): Promise<unknown> | undefined {
+    this.running = running
+    return this.#consignor.progress(this, running)
+  }
 
   acknowledged(): void {
     this.#consignor.settle(this, undefined, undefined)

@@ -3,15 +3,26 @@ import { destinationOf, type Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
 import { Dispatch } from '../../core/delivery/dispatch.ts'
 import { Outbox, type OutboxEffect } from '../../core/delivery/outbox.ts'
-import { Roster } from '../../core/delivery/roster.ts'
 import type { Outcome } from '../../core/routing/outcome.ts'
 import { Wakeup } from '../../runtime/wakeup.ts'
-import { codeOf, isAway, isFinal, isVoided, stopped, wasUnaccepted, whyGivenUp } from '../failures.ts'
+import {
+  cancelled,
+  codeOf,
+  isAway,
+  isFinal,
+  isVoided,
+  poisoned,
+  stopped,
+  wasUnaccepted,
+  whyGivenUp
+} from '../failures.ts'
 import type { Bury } from './at-least-once.ts'
 import { Attempts, type AttemptsOwner, type AttemptsParts } from './attempts.ts'
 import { Collisions, collision } from './collisions.ts'
 import type { Consignment, Consignor } from './consignment.ts'
+import { wasReturned } from './job-pools.ts'
 import type { NamedSends } from './named-sends.ts'
+import { OpenSends } from './open-sends.ts'
 import { Packer } from './packer.ts'
 import { Removals } from './removals.ts'
 import { goesElsewhere, type SendParticulars } from './sending.ts'
@@ -39,7 +50,7 @@ export class Dispatcher implements Consignor, AttemptsOwner {
   readonly #collisions: Collisions
   readonly #outbox: Outbox<Consignment>
   readonly #dispatch: Dispatch<Consignment>
-  readonly #all = new Roster<Consignment>()
+  readonly #all = new OpenSends<Consignment>()
   readonly #removals: Removals
   readonly #sink = { push: (effect: OutboxEffect<Consignment>) => this.#perform(effect) }
   readonly #wakeup: Wakeup
@@ -93,6 +104,21 @@ export class Dispatcher implements Consignor, AttemptsOwner {
   wake(agent: string): void {
     this.#dispatch.wake(agent)
     this.#pump()
+  }
+
+  /** Withdraws an agent's unsettled messages with this id. Resolves when their records are deleted. */
+  async cancel(source: string, id: string): Promise<boolean> {
+    const { numbers, shelf, store, pointToPoint } = this.#parts
+    const found = this.#all.find(source, id)
+    const removals = found.flatMap((consignment) => shelf.removal(consignment))
+    for (const consignment of found) {
+      consignment.cancelled = true
+      if (consignment.peer !== '') pointToPoint.cancel(consignment.peer, consignment)
+      this.#abandon(consignment, cancelled(id))
+      numbers.release(consignment)
+    }
+    if (removals.length > 0) await store().write(removals)
+    return found.length > 0
   }
 
   // ---- taking ------------------------------------------------------------------------------------------------------
@@ -169,6 +195,7 @@ export class Dispatcher implements Consignor, AttemptsOwner {
     switch (effect.kind) {
       case 'transmit':
         if (this.#stopped) this.#abandon(parcel, stopped())
+        else if (parcel.crashes >= this.#parts.maxCrashes) this.failed(parcel, poisoned(parcel), undefined, true)
         else this.#attempts.begin(parcel)
         break
       case 'done':
@@ -250,6 +277,10 @@ export class Dispatcher implements Consignor, AttemptsOwner {
     this.#pump()
   }
 
+  progress(consignment: Consignment, running: boolean): Promise<unknown> | undefined {
+    return this.#attempts.progress(consignment, running)
+  }
+
   recognised(consignment: Consignment): void {
     this.#collisions.check(consignment, (error) => {
       consignment.again = error === undefined
@@ -259,6 +290,7 @@ export class Dispatcher implements Consignor, AttemptsOwner {
 
   settle(consignment: Consignment, error: unknown, delay: number | undefined, outcome?: Outcome): void {
     const code = error === undefined ? undefined : codeOf(error)
+    if (consignment.precharged) void this.progress(consignment, false)
     this.#attempts.settled(consignment, error)
     const barred = consignment.template.group !== undefined && !this.#placed(consignment, error)
     const collided = code === 'ERR_FENCED' && !wasThrown(error)
@@ -269,9 +301,16 @@ export class Dispatcher implements Consignor, AttemptsOwner {
     } else if (collided && consignment.state === 'in-flight') {
       const resend = this.#collisions.resolve(consignment)
       this.failed(consignment, collision(consignment.peer), 0, !resend, resend)
-    } else if (goesElsewhere(this.#parts, consignment, error, consignment.wanted)) {
+    } else this.#retry(consignment, error, delay, barred)
+  }
+
+  #retry(consignment: Consignment, error: unknown, delay: number | undefined, barred: boolean): void {
+    if (wasReturned(error)) this.#attempts.returned(consignment)
+    else if (this.#attempts.isPoison(consignment, error))
+      this.failed(consignment, poisoned(consignment), undefined, true)
+    else if (goesElsewhere(this.#parts, consignment, error, consignment.wanted)) {
       this.failed(consignment, error, 0, false, true)
-    } else this.failed(consignment, error, delay, barred || isFinal(error))
+    } else this.failed(consignment, error, delay, barred || isFinal(error), consignment.unstarted)
   }
 
   /** Of a message in total order: false where its place came too late, and it can have no other. */
@@ -286,7 +325,8 @@ export class Dispatcher implements Consignor, AttemptsOwner {
 
   failed(consignment: Consignment, error: unknown, delay: number | undefined, final: boolean, none = false): void {
     if (consignment.state !== 'in-flight') return
-    const spared = none || (consignment.template.durable && isAway(error))
+    const timedOutHere = consignment.peer === this.#parts.self && codeOf(error) === 'ERR_TIMEOUT'
+    const spared = none || (consignment.template.durable && isAway(error) && !timedOutHere)
     const over = (final && !spared) || (consignment.overdue && codeOf(error) === 'ERR_TTL')
     this.#outbox.handle(
       { kind: 'failed', parcel: consignment, error, delay, final: over, spared },

@@ -21,6 +21,7 @@ import type { Paths } from '../../runtime/selection/paths.ts'
 import type { Tracer } from '../../runtime/tracing/types.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import type { Resolver } from '../routing/resolver.ts'
+import type { JobPools } from './job-pools.ts'
 
 /** What both guarantees need to send a message. */
 export interface SendingParts {
@@ -30,6 +31,9 @@ export interface SendingParts {
   roads: Roads
   router: Router
   resolver: Resolver
+  pools: JobPools
+  /** `limits.maxCrashes`. */
+  maxCrashes: number
   composer: Composer
   pointToPoint: PointToPoint
   order: CausalDriver

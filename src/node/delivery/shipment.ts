@@ -9,6 +9,7 @@ import type { Refusals } from '../../core/routing/refusals.ts'
 import type { Wish } from '../../core/routing/wish.ts'
 import type { Draft } from '../../runtime/delivery/composer.ts'
 import type { Tracked } from '../../runtime/delivery/conversation.ts'
+import type { JobState } from './job-state.ts'
 
 /** Hears how a transmission ended: `error` undefined where it was acknowledged. */
 export interface Shipper {
@@ -16,7 +17,7 @@ export interface Shipper {
 }
 
 /** A message under way until it is acknowledged. */
-export class Shipment implements Parcel, Tracked {
+export class Shipment implements Parcel, Tracked, JobState {
   readonly template: Template
   readonly draft: Draft
   readonly wish: Wish | undefined
@@ -27,6 +28,16 @@ export class Shipment implements Parcel, Tracked {
   state: Parcel['state'] = 'new'
   at = 0
   slot = -1
+  place = -1
+  crashes = 0
+  ticket = 0
+  since = 0
+  previous = 0
+  crashed: string[] | undefined
+  running = false
+  suspect = false
+  cancelled = false
+  unstarted = false
   failure: unknown
   /** Who has it now, or had it last. */
   member: Member | undefined
@@ -69,6 +80,22 @@ export class Shipment implements Parcel, Tracked {
 
   get timeout(): number {
     return this.template.timeout
+  }
+
+  get id(): string {
+    return this.draft.idText
+  }
+
+  get gone(): boolean {
+    return this.state === 'settled'
+  }
+
+  get wanted(): Wish | undefined {
+    return this.wish
+  }
+
+  progress(running: boolean): undefined {
+    this.running = running
   }
 
   acknowledged(): void {

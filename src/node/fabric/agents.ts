@@ -1,6 +1,7 @@
 import type { ReceiveContext } from '../../agent/context.ts'
 import type { Handling } from '../../agent/handling.ts'
 import { HandlerRecorder } from '../../agent/recorder.ts'
+import type { SlotOffers } from '../../agent/slot-offers.ts'
 import type { Counters } from '../../core/flow/counters.ts'
 import type { Router } from '../../core/routing/router.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
@@ -40,6 +41,7 @@ import type { Ground } from './ground.ts'
 
 interface RegistryParts extends LossParts {
   shedder: LoadShedder
+  offers: SlotOffers
   authority: NodeAuthority
   policy: ProtectionPolicy
   keys: () => KeysDriver
@@ -47,7 +49,7 @@ interface RegistryParts extends LossParts {
 
 /** The agents of this node, and who is let in to them. */
 export function createRegistry({ config, world }: Ground, parts: RegistryParts): AgentRegistry {
-  const { shedder, authority, policy, keys, ...telling } = parts
+  const { shedder, authority, policy, keys, offers, ...telling } = parts
   const { peer } = world.network.host
   const protection = new ProtectionGate({
     ...{ self: peer, policy, ...telling },
@@ -60,7 +62,11 @@ export function createRegistry({ config, world }: Ground, parts: RegistryParts):
     shedder,
     (inbound, error) => lost(telling, inbound.target, inbound, error),
     // What is proven is known before anybody is asked who may do what.
-    { refusal: (action, arriving) => protection.refusal(arriving) ?? gate.refusal(action, arriving) }
+    {
+      refusal: (action, arriving) => protection.refusal(arriving) ?? gate.refusal(action, arriving),
+      permits: (action, arriving, type) => gate.permits(action, arriving, type)
+    },
+    offers
   )
 }
 
@@ -98,6 +104,7 @@ interface AgentsParts {
   alarm: Alarm<ReceiveContext>
   handling: Handling
   shedder: LoadShedder
+  offers: SlotOffers
   resolver: Resolver
   router: Router
   delivery: Delivery
@@ -136,6 +143,7 @@ export function createAgents({ config: { limits }, world, emit }: Ground, parts:
     coordinator: (group) => consensus.coordinator(group),
     ...{ protect: protectBy(policy), protectGuest: protectNobody(policy) },
     ...{ membership, directory, registry, router, atlas, composer, alarm, handling, shedder },
+    offers: parts.offers,
     home: () => persistence.state,
     mailboxes: new Mailboxes({
       ...{ counters, coalescer, emit },

@@ -9,13 +9,14 @@ import type { Store } from '../../runtime/storage/types.ts'
 import type { AgentRegistry } from '../agents/registry.ts'
 import { Caller } from '../calls/caller.ts'
 import { Delivery, type DeliveryParts } from '../delivery/delivery.ts'
+import { JobPools } from '../delivery/job-pools.ts'
 import type { SendingParts } from '../delivery/sending.ts'
 import type { SentLog } from '../explain/sent-log.ts'
 import { protectBy } from '../protection.ts'
 import { Forwarder } from '../routing/forwarder.ts'
 import type { Ground } from './ground.ts'
 
-interface Parts extends Omit<SendingParts, 'self' | 'clock' | 'bus' | 'deliver'> {
+interface Parts extends Omit<SendingParts, 'self' | 'clock' | 'bus' | 'deliver' | 'pools' | 'maxCrashes'> {
   requests: RequestResponse
   sent: SentLog
   asked: Tally
@@ -32,7 +33,22 @@ export function createSending({ config: { limits }, world, emit }: Ground, parts
   const { registry, receiver, groups, policy, store, feed, requests, asked, ...shared } = parts
   const { network, clock, dice, tracer } = world
   const protect = protectBy(policy)
-  const sending = { ...shared, self: network.host.peer, clock, bus: new LocalBus(clock), tracer }
+  const pools = new JobPools({
+    clock,
+    router: shared.router,
+    resolver: shared.resolver,
+    reserve: (peer, template, reservation) => caller.reserve(peer, template, reservation)
+  })
+  const sending = {
+    ...shared,
+    pools,
+    maxCrashes: limits.maxCrashes,
+    self: network.host.peer,
+    clock,
+    bus: new LocalBus(clock),
+    tracer
+  }
+  const caller: Caller = new Caller({ ...sending, requests, asked, serve: registry.serve })
   const arrive = (inbound: Inbound): void => {
     if (inbound.place === undefined) registry.deliver(inbound)
     else receiver.receive(inbound)
@@ -44,6 +60,7 @@ export function createSending({ config: { limits }, world, emit }: Ground, parts
       random: () => dice.random(),
       nonce: () => Buffer.from(dice.bytes(16)).toString('base64url')
     }),
-    caller: new Caller({ ...sending, requests, asked, serve: registry.serve })
+    caller,
+    pools
   }
 }

@@ -28,7 +28,7 @@ export interface ResolverParts {
 }
 
 /** The instance of a member that the directory named: its host chooses. */
-const SOMEBODY = '*'
+export const SOMEBODY = '*'
 /** ms for which what the directory said is believed. A guess. */
 const BELIEVED = 30_000
 /** ms for which a host that has no such agent, or is not there, is not taken again. A guess: a restart takes as long. */

@@ -84,6 +84,13 @@ export class ServedRequest implements ServedCall, Due, Numbered {
     this.#finish()
   }
 
+  abort(reason: MeshError): void {
+    this.#reason = reason
+    this.fail(reason, true)
+    this.#abort?.abort(reason)
+    this.onCancel?.()
+  }
+
   /** Nobody waits any longer: stops whatever works on it. */
   cancel(reason: MeshError): void {
     if (this.over) return

@@ -29,6 +29,8 @@ export class ClientCall implements Due, Numbered, Answered {
   at: number
   slot = -1
   settled = false
+  /** Whether the handler has started. Undefined until the server reports it. */
+  started: boolean | undefined
   /** Where the caller asked for a stream of parts. */
   reader: PartReader | undefined
   /** Where the request's data is a stream: what of it may be sent. */

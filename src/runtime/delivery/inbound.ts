@@ -3,6 +3,19 @@ import type { Place } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../storage/types.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
+/** What the sender and the receiver of an acknowledged message tell each other before its outcome. */
+export interface Lease {
+  /** The sender takes the message back unstarted without counting an attempt. */
+  readonly returnable: boolean
+  /** The message may have crashed earlier workers and must run alone. */
+  readonly suspect: boolean
+  readonly cancelled: boolean
+  /** Reports that the handler is about to start. If this returns a promise, the handler waits for it. Never rejects. */
+  start(): Promise<unknown> | undefined
+  /** Reports that a crash from now on is not this handler's doing. */
+  stop(): void
+}
+
 /** A message on its way into an agent, however it came. Invariant: settled once, by `done`, `again`, `commit` or `refuse`. */
 export interface Inbound {
   readonly message: Message
@@ -15,7 +28,7 @@ export interface Inbound {
   readonly attempt: number
   /** The host it came from, as text. */
   readonly peer: string
-  /** ms that the handler may take; undefined for a message that nobody waits for. */
+  /** The sender's attempt timeout in ms; undefined for a message that nobody waits for. */
   readonly timeout: number | undefined
   /** Bytes it takes in memory, about. */
   readonly bytes: number
@@ -23,6 +36,7 @@ export interface Inbound {
   readonly bounded: boolean
   /** True once nobody hears any longer how it ended, although its sender asked to. */
   readonly orphaned: boolean
+  readonly lease?: Lease | undefined
   /** Lets go of the chunk it came in: it is to be kept for a while. */
   detach(): void
   /** It no longer fills its sender's window: it was queued where a bound of its own holds. */

@@ -23,6 +23,9 @@ export class LocalCall implements ServedCall, Due, Enlisted {
   slot = -1
   place = -1
   over = false
+  streamed = false
+  /** Undefined for a host outside the mesh, which reports nothing. */
+  started: boolean | undefined
   onCancel: (() => void) | undefined
   /** Called when the call is over, however it ended: set by whoever feeds the request's own stream. */
   onOver: (() => void) | undefined
@@ -94,6 +97,14 @@ export class LocalCall implements ServedCall, Due, Enlisted {
     return true
   }
 
+  get returnable(): boolean {
+    return !this.streamed
+  }
+
+  start(): void {
+    this.started = true
+  }
+
   release(): void {}
 
   reply(attributes: AttributeSet, data: unknown): void {
@@ -128,6 +139,13 @@ export class LocalCall implements ServedCall, Due, Enlisted {
     const own = !thrown && error instanceof MeshError
     const told = own ? error : new RemoteError({ ...toRemoteShape(error), thrown })
     this.#bus.post(() => this.#reject(told))
+  }
+
+  abort(reason: MeshError): void {
+    this.#reason = reason
+    this.fail(reason, true)
+    this.#abort?.abort(reason)
+    this.onCancel?.()
   }
 
   /** The client waits no longer. `told`: what it hears, where that is not what the handler hears. */

@@ -3,7 +3,7 @@ import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors
 import { flowOf, type Place } from '../../../protocols/point-to-point/codec.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import type { Tracked } from './conversation.ts'
-import type { Inbound } from './inbound.ts'
+import type { Inbound, Lease } from './inbound.ts'
 import type { PausedFlows } from './paused-flows.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
@@ -13,7 +13,7 @@ export interface Window {
 }
 
 /** A message from an agent of this node, or one that was sent on within it. */
-export class LocalInbound implements Inbound {
+export class LocalInbound implements Inbound, Lease {
   readonly message: WireMessage
   readonly peer: string
   readonly attempt: number
@@ -61,6 +61,27 @@ export class LocalInbound implements Inbound {
   }
   get timeout(): number | undefined {
     return this.#tracked?.timeout
+  }
+
+  get lease(): Lease | undefined {
+    return this.#tracked?.progress === undefined ? undefined : this
+  }
+  get returnable(): boolean {
+    return true
+  }
+  get suspect(): boolean {
+    return this.#tracked?.suspect === true
+  }
+  get cancelled(): boolean {
+    return this.#tracked?.cancelled === true
+  }
+
+  start(): Promise<unknown> | undefined {
+    return this.#tracked?.progress?.(true)
+  }
+
+  stop(): void {
+    void this.#tracked?.progress?.(false)
   }
 
   detach(): void {}

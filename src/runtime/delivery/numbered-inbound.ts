@@ -2,7 +2,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Place } from '../../../protocols/point-to-point/codec.ts'
 import type { Delivery } from '../../core/delivery/deliveries.ts'
 import type { Change } from '../storage/types.ts'
-import type { CommitRetry, Inbound } from './inbound.ts'
+import type { CommitRetry, Inbound, Lease } from './inbound.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** Keeps the record of what was delivered. */
@@ -55,6 +55,9 @@ export class NumberedInbound implements Inbound, Delivery {
   get peer(): string {
     return this.#first.peer
   }
+  get lease(): Lease | undefined {
+    return (this.#copies?.at(-1) ?? this.#first).lease
+  }
   get timeout(): number | undefined {
     return this.#first.timeout
   }
@@ -89,6 +92,7 @@ export class NumberedInbound implements Inbound, Delivery {
   done(): void {
     if (this.#settled) return
     this.#settled = true
+    this.lease?.stop()
     this.#recorder.record(this)
   }
 
@@ -99,6 +103,7 @@ export class NumberedInbound implements Inbound, Delivery {
 
   commit(changes: readonly Change[], retry?: CommitRetry): Promise<void> {
     this.#settled = true
+    this.lease?.stop()
     return this.#recorder.commit(this, changes, retry)
   }
 

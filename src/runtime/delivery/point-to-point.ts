@@ -3,11 +3,13 @@ import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/var
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { COUNTED, LANES } from '../../../protocols/framing/constants.ts'
+import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import {
   decodeAck,
   decodeFlow,
   decodeNak,
   decodeNumber,
+  encodeNumber,
   MAX_PLACE_BYTES,
   type Place,
   readPlace,
@@ -25,6 +27,8 @@ import { PausedFlows } from './paused-flows.ts'
 import { type Onward, RemoteInbound } from './remote-inbound.ts'
 import { SignsOfLife } from './signs-of-life.ts'
 
+const MAX_CANCELLED = 16_384
+
 export interface PointToPointOptions {
   clock: Clock
   turn: Turn
@@ -38,6 +42,8 @@ export interface PointToPointOptions {
   dropped: (peer: string, count: number, cause: Error | undefined) => void
   /** A link closed over which tracked messages came that are still being handled, or wait for it. */
   orphaned: (reason: MeshError) => void
+  /** A sender has cancelled a message that may be queued or running here. */
+  cancelled?: () => void
 }
 
 /** The driver of `protocols/point-to-point`: messages out, messages in, and what is said about them in between. */
@@ -74,6 +80,7 @@ export class PointToPoint implements LinkHandler {
   /** Sends and follows up: exactly one of `entry`'s two callbacks is called, unless this throws. */
   track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked): boolean {
     const conversation = this.#conversation(link)
+    if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT
     let at = link.begin(Kind.tracked | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
@@ -85,12 +92,34 @@ export class PointToPoint implements LinkHandler {
   /** The same for a message that has to be recognised when it comes twice: by its place. */
   trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: Place, entry: Tracked): void {
     const conversation = this.#conversation(link)
+    if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT + MAX_PLACE_BYTES
     let at = link.begin(Kind.numbered | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
     at = writePlace(link.buffer, at, place)
     link.end(link.encoder.write(link.buffer, at, message), true)
     this.#follow(link, conversation, entry)
+  }
+
+  /** Tells the receiver, on this node or another, that `entry` is now `cancelled`. */
+  cancel(peer: string, entry: Tracked): void {
+    for (const link of this.#life.links) {
+      if (link.peer !== peer) continue
+      for (const [sequence, sent] of (link.state as Conversation).sent) {
+        if (sent.entry !== entry) continue
+        this.ready(link).then(
+          () => this.#tell(link, Kind.cancel, sequence),
+          () => {}
+        )
+        return
+      }
+    }
+    this.#options.cancelled?.()
+  }
+
+  /** Sends a frame of the `jobs` feature if the peer implements it. */
+  #tell(link: StreamLink, kind: number, sequence: number): void {
+    if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 
   #follow(link: StreamLink, conversation: Conversation, entry: Tracked): void {
@@ -141,6 +170,18 @@ export class PointToPoint implements LinkHandler {
       case Kind.hold:
         this.#life.heard(this.#conversation(link), decodeNumber(body))
         break
+      case Kind.started:
+      case Kind.stopped:
+        void this.#conversation(link)
+          .sent.get(decodeNumber(body))
+          ?.entry.progress?.(kind === Kind.started)
+        break
+      case Kind.suspect:
+        this.#conversation(link).suspect = decodeNumber(body)
+        break
+      case Kind.cancel:
+        this.#cancelled(this.#conversation(link), decodeNumber(body))
+        break
       case Kind.pause:
         this.paused.pause(link.peer, decodeFlow(body), link)
         break
@@ -174,6 +215,7 @@ export class PointToPoint implements LinkHandler {
     const cause = new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed before an acknowledgement`, {
       cause: error
     })
+    conversation.markUnstarted()
     for (const [sequence, { entry }] of [...conversation.sent]) {
       conversation.sent.settle(sequence)
       entry.failed(cause, undefined)
@@ -231,6 +273,16 @@ export class PointToPoint implements LinkHandler {
     conversation.open++
     this.#life.holds(conversation, message.attributes.guarantee?.timeout)
     return conversation.received++
+  }
+
+  #cancelled(conversation: Conversation, sequence: number): void {
+    if (sequence >= conversation.received) throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
+    if (conversation.open === 0) return
+    const cancelled = (conversation.cancelled ??= new Set())
+    // Cancellations that crossed their acks stay in the set, so it needs a bound.
+    if (cancelled.size >= MAX_CANCELLED) cancelled.delete(cancelled.values().next().value!)
+    cancelled.add(sequence)
+    this.#options.cancelled?.()
   }
 
   #acknowledged(link: StreamLink, body: Uint8Array, how: (sent: Sent) => void): void {

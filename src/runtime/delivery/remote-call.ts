@@ -4,6 +4,7 @@ import { MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { COUNTED } from '../../../protocols/framing/constants.ts'
+import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { encodeFail } from '../../../protocols/request-response/codec.ts'
 import { Kind } from '../../../protocols/request-response/constants.ts'
@@ -34,6 +35,8 @@ export class RemoteCall implements ServedCall, Due, Numbered {
   #reason: unknown
   #window: PartWindow | undefined
   #holdsCredit = true
+  #started = false
+  #reported = false
 
   constructor(
     link: StreamLink,
@@ -85,6 +88,28 @@ export class RemoteCall implements ServedCall, Due, Numbered {
     return (this.#window ??= new PartWindow())
   }
 
+  get streamed(): boolean {
+    return this.reader !== undefined
+  }
+
+  get returnable(): boolean {
+    return !this.streamed && supportsJobs(this.link.remote)
+  }
+
+  start(): void {
+    this.#started = true
+    if (!this.#reported) return
+    this.link.send(Kind.started, encodeNumber(this.number), false)
+    this.link.flush()
+  }
+
+  /** Tells the client once whether the handler has started. `start` reports a later change. */
+  report(): void {
+    if (this.#reported) return
+    this.#reported = true
+    this.link.send(this.#started ? Kind.started : Kind.queued, encodeNumber(this.number), false)
+  }
+
   release(): void {
     if (!this.#holdsCredit) return
     this.#holdsCredit = false
@@ -118,6 +143,13 @@ export class RemoteCall implements ServedCall, Due, Numbered {
     const shape = { ...toRemoteShape(error), thrown }
     if (!this.link.closed) this.link.sendInOrder(Kind.fail, encodeFail(this.number, shape))
     this.finish()
+  }
+
+  abort(reason: MeshError): void {
+    this.#reason = reason
+    this.fail(reason, true)
+    this.#abort?.abort(reason)
+    this.onCancel?.()
   }
 
   /** Nobody waits any longer: stops whatever works on it. */

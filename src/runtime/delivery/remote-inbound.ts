@@ -1,12 +1,13 @@
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { toRemoteShape } from '../../../protocols/errors.ts'
-import { encodeFlow, encodeNak, flowOf, type Place } from '../../../protocols/point-to-point/codec.ts'
+import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
+import { encodeFlow, encodeNak, encodeNumber, flowOf, type Place } from '../../../protocols/point-to-point/codec.ts'
 import { Kind, MAX_FLOW_BYTES } from '../../../protocols/point-to-point/constants.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
 import type { Ordered } from '../causality/ordered.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { Conversation } from './conversation.ts'
-import type { Inbound } from './inbound.ts'
+import type { Inbound, Lease } from './inbound.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** Where a message goes that has a place in the causal order. */
@@ -17,10 +18,11 @@ export interface Onward {
 }
 
 /** A message that came over a link. */
-export class RemoteInbound implements Inbound, Ordered {
+export class RemoteInbound implements Inbound, Ordered, Lease {
   readonly message: WireMessage
   readonly attempt: number
   readonly bytes: number
+  readonly suspect: boolean
   readonly place: Place | undefined
   /** Set where it has to wait for its turn. */
   onward: Onward | undefined
@@ -30,6 +32,7 @@ export class RemoteInbound implements Inbound, Ordered {
   readonly #sequence: number
   #holdsCredit = true
   #settled = false
+  #reported = false
 
   constructor(
     link: StreamLink,
@@ -47,6 +50,7 @@ export class RemoteInbound implements Inbound, Ordered {
     this.attempt = attempt
     this.bytes = bytes
     this.place = place
+    this.suspect = conversation?.suspect === sequence
   }
 
   get target(): string {
@@ -72,6 +76,39 @@ export class RemoteInbound implements Inbound, Ordered {
 
   get orphaned(): boolean {
     return this.#conversation !== undefined && this.#link.closed
+  }
+
+  get lease(): Lease | undefined {
+    return this.#conversation === undefined ? undefined : this
+  }
+
+  get returnable(): boolean {
+    return supportsJobs(this.#link.remote)
+  }
+
+  get cancelled(): boolean {
+    return this.#conversation!.cancelled?.has(this.#sequence) === true
+  }
+
+  /** The report is written before the handler runs, because the handler may end the process at once. */
+  start(): Promise<unknown> | undefined {
+    const conversation = this.#conversation!
+    if ((this.attempt === 1 && conversation.startReports <= 0) || !this.returnable) return undefined
+    conversation.startReports--
+    this.#reported = true
+    const link = this.#link
+    link.send(Kind.started, encodeNumber(this.#sequence), false)
+    conversation.acks.flush()
+    link.flush()
+    // QUIC writes from another thread, so only a round trip shows that the report has left.
+    return link.carrier === 'quic' && this.attempt > 1 && this.place !== undefined
+      ? link.echo().catch(() => {})
+      : undefined
+  }
+
+  stop(): void {
+    if (this.#reported) this.#link.send(Kind.stopped, encodeNumber(this.#sequence), false)
+    this.#reported = false
   }
 
   hand(waited: Readonly<Record<string, number>> | undefined): void {

@@ -2,6 +2,7 @@ import type { Outgoing } from '../../../protocols/envelope/outgoing.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { COUNTED, LANES } from '../../../protocols/framing/constants.ts'
+import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { decodeNumber, encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { decodeFail, decodeMore, encodeMore } from '../../../protocols/request-response/codec.ts'
 import { Kind, MAX_CALLS, PROTOCOL, RequestFlag } from '../../../protocols/request-response/constants.ts'
@@ -18,12 +19,17 @@ import { PartWindow } from './part-window.ts'
 import { RemoteCall, room, writeMessage } from './remote-call.ts'
 import type { Serve } from './served-call.ts'
 
+/** Calls that are answered faster than this mostly cost no progress report. */
+const REPORT_DELAY_MS = 25
+
 interface Calls {
   next: number
   /** Sent from here and not answered. */
   client: NumberedTable<ClientCall>
   /** Came from there and not answered. */
   server: NumberedTable<RemoteCall>
+  /** A report on the open calls is scheduled. */
+  reporting: boolean
 }
 
 export interface RequestOptions {
@@ -135,6 +141,12 @@ export class RequestResponse implements LinkHandler {
       case Kind.cancel:
         calls.server.get(decodeNumber(body))?.cancel(cancelled())
         break
+      case Kind.queued:
+      case Kind.started: {
+        const call = calls.client.get(decodeNumber(body))
+        if (call !== undefined) call.started = kind === Kind.started
+        break
+      }
       case Kind.more: {
         const { call, parts, bytes } = decodeMore(this.#cursor.open(body))
         const window = outbound ? calls.client.get(call)?.window : calls.server.get(call)?.window
@@ -190,6 +202,16 @@ export class RequestResponse implements LinkHandler {
     calls.server.add(call)
     if (timeout !== 0) this.#alarm.add(call)
     this.#serve(call)
+    if (!call.over && !calls.reporting) this.#scheduleReport(link, calls)
+  }
+
+  #scheduleReport(link: StreamLink, calls: Calls): void {
+    calls.reporting = true
+    if (!supportsJobs(link.remote)) return
+    this.#clock.after(REPORT_DELAY_MS, () => {
+      calls.reporting = false
+      for (const call of calls.server.values()) call.report()
+    })
   }
 
   readonly #served = (call: RemoteCall): void => {
@@ -247,7 +269,7 @@ export class RequestResponse implements LinkHandler {
 
   #noCalls(): Calls {
     const entropy = this.#random() * 2 ** 32
-    return { next: 0, client: new NumberedTable(entropy), server: new NumberedTable(entropy) }
+    return { next: 0, reporting: false, client: new NumberedTable(entropy), server: new NumberedTable(entropy) }
   }
 
   #reader(link: StreamLink, call: number, cancel: () => void): PartReader {

@@ -1,6 +1,6 @@
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { Place } from '../../../protocols/point-to-point/codec.ts'
-import type { Inbound } from './inbound.ts'
+import type { Inbound, Lease } from './inbound.ts'
 
 /**
  * A message that was on disk meanwhile: what it says was read from there, how it ends is told to whoever still waits for
@@ -32,6 +32,9 @@ export class RestoredInbound implements Inbound {
   }
   get attempt(): number {
     return this.#first?.attempt ?? 1
+  }
+  get lease(): Lease | undefined {
+    return this.#first?.lease
   }
   get timeout(): number | undefined {
     return this.#first?.timeout

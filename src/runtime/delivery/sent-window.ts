@@ -42,6 +42,10 @@ export class SentWindow<T> {
     return this.#base + this.#entries.push(entry) - 1
   }
 
+  get(sequence: number): T | undefined {
+    return sequence < this.#base ? this.#aside.get(sequence) : this.#entries[sequence - this.#base]
+  }
+
   /** Takes an entry out; undefined when it was settled before. */
   settle(sequence: number): T | undefined {
     const at = sequence - this.#base

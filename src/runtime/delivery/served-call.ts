@@ -1,5 +1,6 @@
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 
 /**
  * A request on its way through an agent, however it came. Invariant: `reply`, `end` or `fail` is called once, last. What
@@ -22,6 +23,12 @@ export interface ServedCall {
   /** Called when nobody waits any longer although it was not answered: set by whoever works on it. Cheaper than `signal`. */
   onCancel: (() => void) | undefined
   readonly bytes: number
+  /** The request's data is a stream, so it cannot be sent again. */
+  readonly streamed?: boolean
+  /** The client takes the request back unstarted and gives it to another worker. */
+  readonly returnable?: boolean
+  /** The handler is about to start. */
+  start?(): void
   /** It left the queue, or was refused: gives its credit back. */
   release(): void
   /**
@@ -34,6 +41,8 @@ export interface ServedCall {
   end(): void
   /** `thrown`: by a handler, which had the request then. */
   fail(error: unknown, thrown?: boolean): void
+  /** Fails the call while its handler runs, and aborts the handler's signal. */
+  abort(reason: MeshError): void
 }
 
 /** Takes the requests for the agents of this node. */

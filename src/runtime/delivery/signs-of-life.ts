@@ -1,9 +1,10 @@
 import { MeshError } from '../../../protocols/errors.ts'
+import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { Kind } from '../../../protocols/point-to-point/constants.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { Clock, Timer } from '../ports.ts'
-import { type Conversation, HOLD } from './conversation.ts'
+import { type Conversation, HOLD, START_REPORTS } from './conversation.ts'
 
 /** ms between looks at what was sent and not acknowledged. A guess. */
 const SWEEP = 500
@@ -44,6 +45,10 @@ export class SignsOfLife {
     this.#links.delete(link)
   }
 
+  get links(): Iterable<StreamLink> {
+    return this.#links
+  }
+
   stop(): void {
     this.#sweeper?.cancel()
     this.#holder?.cancel()
@@ -76,6 +81,7 @@ export class SignsOfLife {
       for (const [sequence, { entry, at }] of [...sent]) {
         const heard = sequence <= heldUpTo ? Math.max(at, heldAt) : at
         if (now - heard <= entry.timeout) continue
+        entry.unstarted = !entry.running && sequence <= heldUpTo && supportsJobs(link.remote)
         sent.settle(sequence)
         entry.failed(new MeshError('ERR_TIMEOUT', `no acknowledgement within ${entry.timeout} ms`), undefined)
       }
@@ -117,6 +123,8 @@ export class SignsOfLife {
     let rhythm = Number.POSITIVE_INFINITY
     for (const link of this.#links) {
       const conversation = link.state as Conversation
+      conversation.startReports = START_REPORTS
+      if (conversation.open === 0) conversation.cancelled = undefined
       if (conversation.open === 0) conversation.rhythm = HOLD
       if (conversation.open === 0 || link.closed) continue
       link.send(Kind.hold, encodeNumber(conversation.received - 1), false)

@@ -2,6 +2,7 @@ import type { Compression, Format } from '../../../protocols/envelope/message.ts
 import { MeshError } from '../../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../../protocols/framing/constants.ts'
 import type { Hello } from '../../../protocols/framing/messages.ts'
+import { JOBS_FEATURE } from '../../../protocols/jobs/reservation.ts'
 import { SECURE } from '../../../protocols/secure-channel/constants.ts'
 import { Allowance } from '../../core/admission/allowance.ts'
 import type { Channel, Clock, ConnectionTransport, Dice, Host } from '../ports.ts'
@@ -79,7 +80,8 @@ export class LinkTable implements Links, LinkOwner {
       maxFrame: options.limits.maxFrame,
       formats: [...options.formats],
       compressions: [...(options.compressions ?? [])],
-      runtime: RUNTIME
+      runtime: RUNTIME,
+      features: [JOBS_FEATURE]
     }
     this.#rounds = new Rounds(options.clock, SWEEP, (now) => this.#sweep(now))
     this.#rounds.start()

@@ -2,7 +2,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { Place } from '../../../protocols/point-to-point/codec.ts'
 import type { Placed } from '../../core/ordering/hold-back.ts'
-import type { CommitRetry, Inbound } from '../delivery/inbound.ts'
+import type { CommitRetry, Inbound, Lease } from '../delivery/inbound.ts'
 import type { PausedSenders } from '../delivery/paused-senders.ts'
 import type { Change } from '../storage/types.ts'
 
@@ -46,6 +46,9 @@ export class SequencedInbound implements Inbound, Placed {
   }
   get peer(): string {
     return this.#inner.peer
+  }
+  get lease(): Lease | undefined {
+    return this.#inner.lease
   }
   get timeout(): number | undefined {
     return this.#inner.timeout

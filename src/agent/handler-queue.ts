@@ -1,0 +1,303 @@
+import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
+import type { Message } from '../../protocols/envelope/message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
+import { Prefetch } from '../core/delivery/prefetch.ts'
+import { scopeOf } from '../runtime/async-scope.ts'
+import type { AsyncScope, Clock, Timer } from '../runtime/ports.ts'
+import type { Handling } from './handling.ts'
+import { isAddressed, isCall, isCausal, isMovable, isReturnable, type Job, refuse } from './job.ts'
+import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
+
+/** The default of the handler option `maxDuration`. */
+export const DEFAULT_MAX_DURATION_MS = 30 * 60_000
+/** How long a drain waits for running handlers by default. It fits within the 30 s that Kubernetes allows. */
+export const DRAIN_TIMEOUT_MS = 25_000
+
+/** After a run this long the queue lets the event loop turn, so that acks leave and cancellations arrive. */
+const LONG_RUN_MS = 50
+/** A handler call that takes this long to return blocks the event loop. */
+const BLOCKING_MS = 100
+/** Calls of a handler that does not block are timed this rarely, because reading the clock is not free. */
+const TIMING_INTERVAL = 32
+/** The pause after an aborted run. Queued jobs are often cancelled by the same signal or deadline. */
+const ABORT_PAUSE_MS = 10
+/** How long a handler may run after its signal was aborted before it is reported. */
+const STUCK_MS = 1_000
+/** How long jobs wait for a handler whose slots are all stuck before they are refused. */
+const HUNG_MS = 60_000
+/** A queue is trimmed only above this multiple of its prefetch limit, so that short bursts stay. */
+const TRIM_FACTOR = 4
+
+export interface HandlerQueueHost {
+  /** The agent's name. */
+  readonly name: string
+  /** This node's peer id. */
+  readonly self: string
+  readonly clock: Clock
+  readonly offers: SlotOffers
+  readonly handling: Handling
+  /** The attributes of this agent's replies to requests of a type. */
+  attributes(type: string): AttributeSet
+  handlerFailed(message: Message, attempt: number, error: unknown): void
+  handlerStuck(message: Message, runningMs: number, reason: string): void
+}
+
+/**
+ * The slots and the pool behaviour of one handler. Subclasses store and run messages or requests.
+ *
+ * Invariant: a run holds its slot until the handler returns, even if it was cancelled or has timed out.
+ */
+export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
+  readonly prefetch: Prefetch
+  readonly reservations: OpenReservation[] = []
+  offered = 0
+  /** Slots in use. */
+  running = 0
+  /** Slots in use by runs whose signal was aborted. */
+  abandoned = 0
+  protected readonly concurrency: number
+  protected readonly scope: AsyncScope
+  /** No job starts while this is above zero. */
+  protected pauses = 0
+  /** False if an overflow strategy decides what happens to queued jobs. */
+  protected returnsJobs = true
+  readonly #host: HandlerQueueHost
+  #kept: WeakSet<Job> | undefined
+  #trimTimer: Timer | undefined
+  #untimedCalls = 0
+  #blocking = false
+  #hungRuns = 0
+  #leaving = false
+
+  constructor(concurrency: number, host: HandlerQueueHost) {
+    this.concurrency = concurrency
+    this.prefetch = new Prefetch(concurrency)
+    this.scope = scopeOf(host.clock)
+    this.#host = host
+  }
+
+  /** Jobs that have not started. */
+  abstract get length(): number
+  /** Starts the job or queues it. */
+  protected abstract accept(job: J): void
+  /** Starts queued jobs while slots are free. */
+  protected abstract startQueued(): void
+  /** Removes and returns the queued jobs that match, visiting them in the order in which they would start. */
+  protected abstract extract(matches: (job: J) => boolean): J[]
+
+  get capacity(): number {
+    return this.#freeSlots + this.prefetch.limit - this.length - this.offered
+  }
+
+  get takesReservations(): boolean {
+    return !this.#leaving
+  }
+
+  /** The error for new jobs while every slot is held by a handler that has ignored its signal for a long time. */
+  get hung(): MeshError | undefined {
+    if (this.#hungRuns < this.concurrency) return undefined
+    const message = `Every slot of agent "${this.#host.name}" is held by a handler that ignores ctx.signal.`
+    return new MeshError('ERR_OVERLOADED', message)
+  }
+
+  /** True while the queue starts nothing for an unknown time. */
+  protected get suspended(): boolean {
+    return false
+  }
+
+  get #freeSlots(): number {
+    return this.suspended ? 0 : Math.min(this.#blocking ? 1 : this.concurrency, this.concurrency - this.running)
+  }
+
+  push(job: J): void {
+    if (this.#leaving && this.#goesElsewhere(job)) this.#sendElsewhere(job)
+    else if (this.#hungRuns >= this.concurrency && isAwaited(job) && !this.#isSurplus(job)) refuse(job, this.hung!)
+    else if (this.running + this.offered >= this.concurrency && this.#isSurplus(job)) this.#host.offers.giveBack(job)
+    else this.accept(job)
+  }
+
+  pushOffered(job: Job, kept: boolean): void {
+    if (kept) (this.#kept ??= new WeakSet()).add(job)
+    this.accept(job as J)
+  }
+
+  replyAttributes(type: string): AttributeSet {
+    return this.#host.attributes(type)
+  }
+
+  /** Another instance has joined. Returns the jobs that it could start sooner. */
+  rebalance(): void {
+    if (this.length === 0) return
+    this.#trim(true)
+    this.watchQueue()
+  }
+
+  /** The node is draining. From now on the queue keeps only the jobs that would otherwise fail. */
+  leave(): void {
+    this.#leaving = true
+    this.#refuseReservations()
+    for (const job of this.extract((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)
+  }
+
+  /** The instance is closed. Returns the queued jobs that another instance can take. */
+  protected returnQueued(): void {
+    this.#refuseReservations()
+    const { offers, name } = this.#host
+    const { local, remote } = offers.instances(name)
+    if (local + remote === 0) return
+    for (const job of this.extract((job) => isReturnable(job) && !isAddressed(job))) offers.giveBack(job)
+  }
+
+  /** Call after a job was queued. In a pool, the queue is then checked until it is empty or has stalled. */
+  protected watchQueue(): void {
+    if (this.#trimTimer !== undefined || !this.returnsJobs || !this.#host.offers.isPool(this.#host.name)) return
+    this.#trimTimer = this.#host.clock.after(this.prefetch.horizonMs, () => {
+      this.#trimTimer = undefined
+      if (this.length === 0) return
+      this.prefetch.tick()
+      this.#trim(false)
+      if (this.length > 0 && !this.prefetch.slow) this.watchQueue()
+    })
+  }
+
+  /** Call before the handler. Returns the argument for `afterCall`. */
+  protected beforeCall(): number {
+    return this.#untimedCalls-- > 0 ? -1 : this.#host.clock.monotonic()
+  }
+
+  /** Call when the handler call has returned. `finished` is false if the run continues asynchronously. */
+  protected afterCall(calledAt: number, finished: boolean): void {
+    if (calledAt < 0) return
+    const ms = this.#host.clock.monotonic() - calledAt
+    if (finished) this.prefetch.ran(ms)
+    this.#blocking = ms >= BLOCKING_MS
+    this.#untimedCalls = ms < 1 ? TIMING_INTERVAL : 0
+    if (this.#blocking) this.#pause(0)
+  }
+
+  /** Call when an asynchronous run has ended, before `advance`. */
+  protected runEnded(startedAt: number, aborted: boolean): void {
+    const ms = this.#host.clock.monotonic() - startedAt
+    this.prefetch.ran(ms)
+    if (this.length === 0) return
+    for (const reservation of this.reservations) reservation.overtakes--
+    if (aborted) this.#pause(ABORT_PAUSE_MS)
+    else if (ms >= LONG_RUN_MS) this.#pause(0)
+  }
+
+  /** Fills free slots from the queue, then offers the remaining capacity. */
+  protected advance(): void {
+    this.startQueued()
+    if (this.reservations.length > 0) this.#host.offers.offer(this)
+  }
+
+  /** Reports what a handler threw, unless it only reacted to its aborted signal. */
+  protected reportFailure(message: Message, attempt: number, error: unknown, signal: AbortSignal): void {
+    const expected = signal.aborted && (error === signal.reason || isAbortError(error))
+    if (!expected) this.#host.handlerFailed(message, attempt, error)
+  }
+
+  /** Watches a run whose signal was aborted. Returns the function to call when the handler returns. */
+  protected abandon(message: Message, startedAt: number, reason: Error): () => void {
+    const { clock, offers } = this.#host
+    let hung = false
+    this.abandoned++
+    let timer = clock.after(STUCK_MS, () => {
+      this.#host.handlerStuck(message, Math.round(clock.monotonic() - startedAt), reason.message)
+      timer = clock.after(HUNG_MS, () => {
+        hung = true
+        this.#hungRuns++
+        const error = this.hung
+        if (error === undefined) return
+        offers.refuseReservations(this, error)
+        for (const job of this.extract(isAwaited)) refuse(job, error)
+      })
+    })
+    return () => {
+      timer.cancel()
+      this.abandoned--
+      if (hung) this.#hungRuns--
+    }
+  }
+
+  #pause(ms: number): void {
+    if (this.pauses > 0) return
+    this.pauses++
+    const resume = (): void => {
+      this.pauses--
+      if (this.length > 0) this.#trim(false)
+      this.advance()
+    }
+    if (ms === 0) this.#host.clock.endOfTurn(resume)
+    else this.#host.clock.after(ms, resume)
+  }
+
+  /** Whether an arriving job would wait long here, or overtake jobs that wait at their senders. */
+  #isSurplus(job: J): boolean {
+    if (!this.prefetch.slow && this.offered + this.reservations.length === 0) return false
+    if (!this.returnsJobs || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
+    return isMovable(job) && (this.length === 0 || urgencyOf(job.message) === undefined)
+  }
+
+  /** Returns the movable jobs beyond the prefetch limit. */
+  #trim(joined: boolean): void {
+    const { offers, name } = this.#host
+    const { limit } = this.prefetch
+    if (!this.returnsJobs || this.length <= this.#freeSlots + TRIM_FACTOR * limit || !offers.isPool(name)) return
+    // A sender tracks causal order per node, so one local instance must not return what another has overtaken.
+    const returnsCausal = offers.instances(name).local <= (joined ? 2 : 1)
+    const returnedFlows = new Set<string>()
+    let keep = this.#freeSlots + limit
+    const surplus = this.extract((job) => {
+      if (keep-- > 0) return false
+      const movable = isMovable(job) && !this.#kept?.has(job)
+      if (!isCausal(job)) return movable
+      if (movable && returnsCausal) returnedFlows.add(flowOf(job))
+      return returnedFlows.size > 0 && isReturnable(job) && returnedFlows.has(flowOf(job))
+    })
+    for (const job of surplus) offers.giveBack(job)
+  }
+
+  #refuseReservations(): void {
+    if (this.reservations.length + this.offered === 0) return
+    const error = new MeshError('ERR_STOPPED', `Agent "${this.#host.name}" is closing on this node.`)
+    this.#host.offers.refuseReservations(this, error)
+  }
+
+  /** Whether a draining node can refuse the job without making it fail. */
+  #goesElsewhere(job: J): boolean {
+    const { offers, name, self } = this.#host
+    const { guarantee } = job.message
+    if (job.peer !== self && guarantee?.durable === true && isReturnable(job)) return true
+    if (offers.instances(name).remote === 0 || isAddressed(job)) return false
+    // This node still counts its own instance when it routes a key.
+    if (job.peer === self) return isMovable(job)
+    if (isReturnable(job)) return true
+    if (isCall(job)) return job.streamed !== true
+    return isAwaited(job) && guarantee?.mode === 'at-least-once' && job.attempt <= (guarantee.maxRetries ?? 0)
+  }
+
+  #sendElsewhere(job: J): void {
+    if (isReturnable(job)) this.#host.offers.giveBack(job)
+    else refuse(job, new MeshError('ERR_NO_RESPONDERS', `Agent "${this.#host.name}" is draining on this node.`))
+  }
+}
+
+/** Whether the sender waits for the outcome. */
+function isAwaited(job: Job): boolean {
+  return isCall(job) || job.timeout !== undefined
+}
+
+function isAbortError(error: unknown): boolean {
+  try {
+    return (error as Error | undefined)?.name === 'AbortError'
+  } catch {
+    return false
+  }
+}
+
+export function exceededMaxDuration(agent: string, ms: number): MeshError {
+  const message = `A handler of agent "${agent}" ran longer than ${ms} ms. Raise the handler option "maxDuration".`
+  return new MeshError('ERR_TIMEOUT', message)
+}

@@ -1,0 +1,41 @@
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import type { Inbound } from '../runtime/delivery/inbound.ts'
+import type { ServedCall } from '../runtime/delivery/served-call.ts'
+
+/** A message or request that has arrived for a handler. */
+export type Job = Inbound | ServedCall
+
+export function isCall(job: Job): job is ServedCall {
+  return 'stream' in job
+}
+
+export function isCausal(job: Job): boolean {
+  return job.message.guarantee?.ordering === 'causal'
+}
+
+/** Whether the sender takes the job back without counting an attempt. */
+export function isReturnable(job: Job): boolean {
+  if (isCall(job)) return job.returnable === true
+  const { extra } = job.message as WireMessage
+  // A redirected message has another sender, and a message in total order has a position on this node.
+  return job.lease?.returnable === true && extra?.hops === undefined && extra?.sequence === undefined
+}
+
+/** Whether the sender named this node or one instance. */
+export function isAddressed(job: Job): boolean {
+  return job.instance !== undefined || job.message.routing?.peer !== undefined
+}
+
+/** Whether any other instance of the agent could take the job. */
+export function isMovable(job: Job): boolean {
+  return isReturnable(job) && !isAddressed(job) && job.message.routing?.key === undefined
+}
+
+export function refuse(job: Job, error: MeshError): void {
+  if (isCall(job)) job.fail(error)
+  else job.refuse(error)
+}
+
+/** Shared by all returned jobs, because a stack trace costs more than the return itself. */
+export const RETURNED: MeshError = new MeshError('ERR_RETURNED', 'The worker returned the job without starting it.')
