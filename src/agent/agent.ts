@@ -31,8 +31,7 @@ import type {
   RequestHandler,
   RequestOptions,
   SendOptions,
-  Target,
-  WaitOptions
+  Target
 } from './types.ts'
 
 /** One registration of an agent: what it is sent, and what it sends. */

@@ -1,9 +1,14 @@
 import { MeshError } from '../../protocols/errors.ts'
+import { bounded } from './calls/waiting.ts'
 import { CONTROL_PLANE } from './consensus/groups.ts'
 import { isAgentChange } from './events.ts'
 import type { Inside } from './gateway/gateway.ts'
 import { metricsOf } from './observability/metrics.ts'
 import type { Services } from './services.ts'
+
+/** How long a drain waits for peers to confirm that its agents are withdrawn. A dead peer never does. */
+const WITHDRAW_TIMEOUT_MS = 1_000
+const IDLE_POLL_MS = 5
 
 /** How a node's parts begin, come to rest and end, each after those that it needs. */
 export class Lifecycle {
@@ -49,23 +54,39 @@ export class Lifecycle {
     for (const gateway of parts.world.gateways ?? []) await gateway.start(inside)
   }
 
-  /** Resolves once nothing waits for its way out, for an acknowledgement, for what it follows or for a handler. */
+  get hasRunningHandlers(): boolean {
+    return [...this.#parts.registry].some(({ inbox }) => inbox.active > 0)
+  }
+
+  /** Stops taking work, and resolves when all accepted work is done and all sends have left or are acknowledged. */
   async drained(): Promise<void> {
     const parts = this.#parts
+    parts.caller.beginDrain()
     parts.pubsub.flush()
     // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
     void parts.pubsub.drained()
-    await parts.gossip.drained()
-    parts.links.flush()
+    await Promise.allSettled([
+      bounded(parts.agents.withdrawAll(), parts.clock, { timeout: WITHDRAW_TIMEOUT_MS }),
+      parts.delivery.scheduler.drain(),
+      parts.gossip.drained(),
+      ...(parts.world.gateways ?? []).map((gateway) => gateway.drain?.())
+    ])
+    await this.#idle()
+    await parts.pipelines.drain()
     await parts.delivery.drained()
-    const waiting = () => parts.order.waiting + parts.sequencer.waiting
-    const busy = () =>
-      parts.links.waiting || waiting() > 0 || [...parts.registry].some(({ inbox }) => inbox.pending > 0)
-    while (!this.#closing && busy()) {
-      await new Promise<void>((resolve) => parts.clock.after(5, resolve))
-    }
+    await this.#idle()
     await parts.receiver.quiet()
     await parts.pubsub.drained()
+  }
+
+  async #idle(): Promise<void> {
+    const { links, order, sequencer, caller, registry, clock } = this.#parts
+    const busy = (): boolean =>
+      links.waiting ||
+      order.waiting + sequencer.waiting + caller.outstanding > 0 ||
+      [...registry].some(({ inbox }) => inbox.busy)
+    links.flush()
+    while (!this.#closing && busy()) await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
   }
 
   /** Says farewell and lets go of everything; each step is bounded by its own. */

@@ -162,6 +162,12 @@ export class Delivery {
     this.#numbers.distrust()
   }
 
+  /** Withdraws an agent's scheduled, queued or running sends with this id. Resolves with whether there were any. */
+  async cancel(source: string, id: string): Promise<boolean> {
+    const paths = [this.scheduler, this.#atLeastOnce, this.#dispatcher]
+    return (await Promise.all(paths.map((path) => path.cancel(source, id)))).includes(true)
+  }
+
   /** An agent of that name is there now. */
   wake(agent: string): void {
     this.#dispatcher.wake(agent)
