@@ -4,18 +4,21 @@ import type { Random } from '../machine.ts'
 const NUMBERS_PER_MS = 1_024
 /** Leaves half of the safe integers available if the clock is centuries ahead. */
 const MAX_CLOCK_POSITION = 2 ** 52
+/** 64 ms' worth: separates processes that start at the same wall-clock time without reordering others. */
+const CLOCK_JITTER = 2 ** 16
 const RANDOM_SKIP = 2 ** 24
 /** Consecutive epoch changes without an acknowledgement. The last one advances the epoch by over a century. */
 const MAX_RESETS = 12
 
 /**
  * The first sequence number of a process that opens an existing store. The store may be an old copy, so numbers above
- * the stored `bound` may have been used. The store's `age` in ms gives a position beyond them. If the clock is behind,
- * a random skip makes it unlikely that two processes started from one copy use the same numbers.
+ * the stored `bound` may have been used. The store's `age` in ms gives a position beyond them. A random
+ * skip makes it unlikely that two processes started from one copy use the same numbers.
  */
 export function firstNumber(bound: number, age: number, random: Random): number {
   const position = Math.min(age * NUMBERS_PER_MS, MAX_CLOCK_POSITION)
-  return position > bound ? position : bound + 1 + Math.floor(random() * RANDOM_SKIP)
+  if (position > bound) return position + Math.floor(random() * CLOCK_JITTER)
+  return bound + 1 + Math.floor(random() * RANDOM_SKIP)
 }
 
 /** Numbers that one process assigned in one epoch. `end` is exclusive and was never assigned. */
