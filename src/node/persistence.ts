@@ -2,6 +2,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { checkWait } from '../agent/options.ts'
 import { HostState } from '../agent/state-home.ts'
 import { createMemoryStore } from '../runtime/storage/memory-store.ts'
+import { Reserve } from '../runtime/storage/reserve.ts'
 import { SpillFolders } from '../runtime/storage/spill-folders.ts'
 import { openStore } from '../runtime/storage/store.ts'
 import type { BackupResult, DataOptions, Store } from '../runtime/storage/types.ts'
@@ -15,6 +16,7 @@ export class Persistence {
   readonly #emit: (event: NodeEventBody) => void
   #claimed: AsyncDisposable | undefined
   #store: Store = createMemoryStore()
+  #reserve: Reserve | undefined
   #spills: SpillFolders | undefined
   /** From the first agent on. */
   #state: HostState | undefined
@@ -45,8 +47,10 @@ export class Persistence {
     const { disk, claim, clock } = this.#world
     this.#claimed = await claim?.()
     if (disk === undefined) return
-    this.#store = await openStore(disk, { report: this.#emit })
-    this.#spills = new SpillFolders(disk.folder('spill'), this.#spillBytes, this.#emit, clock)
+    const reserve = (this.#reserve = new Reserve(disk))
+    await reserve.open()
+    this.#store = await openStore(disk, { report: this.#emit, reserve })
+    this.#spills = new SpillFolders(disk.folder('spill'), this.#spillBytes, this.#emit, clock, reserve)
   }
 
   async backup(path: string, { signal, onProgress, ...others }: DataOptions): Promise<BackupResult> {
@@ -66,6 +70,7 @@ export class Persistence {
   async close(): Promise<void> {
     await this.#spills?.closed()
     await this.#store.close()
+    await this.#reserve?.close()
     await this.#claimed?.[Symbol.asyncDispose]()
   }
 }

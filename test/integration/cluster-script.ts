@@ -1,6 +1,7 @@
 import cluster from 'node:cluster'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { authority, LOOPBACK } from '../kit/certificates.ts'
 
 /** Starts two cluster workers on one folder, and prints how each fared and how many sockets they asked to share. */
 const [folder, epmdPort] = process.argv.slice(2) as [string, string | undefined]
@@ -16,12 +17,13 @@ if (cluster.isPrimary) {
 } else {
   const { createNode } = await import('../../src/index.ts')
   const { serveControl } = await import('../../src/runtime/control/server.ts')
+  const { cert, key } = await (await authority()).issue(LOOPBACK)
   const listen = '127.0.0.1:0'
   const erlang = epmdPort === undefined ? {} : { erlang: { cookie: 'cluster-test', epmdPort: Number(epmdPort) } }
   const [node, control] = await Promise.allSettled([
     createNode({
       dataDir: join(folder, 'node'),
-      transports: { http2: { listen }, datagram: { listen }, ...erlang },
+      transports: { http2: { listen, cert, key }, datagram: { listen }, ...erlang },
       observability: { listen }
     }),
     serveControl(join(folder, 'control'), {})

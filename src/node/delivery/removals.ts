@@ -14,7 +14,10 @@ export class Removals {
   readonly #store: () => Store
   readonly #clock: Clock
   #changes: Change[] = []
+  /** Changes that the disk refused, and later ones behind them. Without a retry their space would never be freed. */
+  #refused: (readonly Change[])[] = []
   #timer: Timer | undefined
+  #stopped = false
 
   constructor(store: () => Store, clock: Clock) {
     this.#store = store
@@ -32,19 +35,32 @@ export class Removals {
 
   /** What is left goes to disk as the store is closed. */
   stop(): void {
+    this.#stopped = true
     this.#timer?.cancel()
+    this.#retry()
   }
 
   readonly #removeAll = (): void => {
     const changes = this.#changes
     this.#changes = []
-    this.#store().writeLater(changes)
+    if (this.#refused.length > 0) this.#refused.push(changes)
+    else this.#store().writeLater(changes, 'drain', this.#lost)
     this.#timer ??= this.#clock.after(LINGER, this.#sync)
+  }
+
+  readonly #lost = (changes: readonly Change[]): void => {
+    if (this.#stopped) return
+    this.#refused.push(changes)
+    this.#timer ??= this.#clock.after(LINGER, this.#sync)
+  }
+
+  #retry(): void {
+    for (const changes of this.#refused.splice(0)) this.#store().writeLater(changes, 'drain', this.#lost)
   }
 
   readonly #sync = (): void => {
     this.#timer = undefined
-    // Where that fails the next life sends them again.
+    this.#retry()
     this.#store()
       .sync()
       .catch(() => {})

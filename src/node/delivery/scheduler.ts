@@ -216,7 +216,7 @@ export class Scheduler implements HandoffOwner {
         content: '',
         coordinated: ''
       }
-      send.written = store().write([{ key: send.record, value: encodeRecord(progress, draft) }])
+      send.written = store().write([{ key: send.record, value: encodeRecord(progress, draft) }], 'intake')
       send.written.then(
         () => {
           send.draft = undefined

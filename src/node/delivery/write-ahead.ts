@@ -1,3 +1,4 @@
+import { MeshError } from '../../../protocols/errors.ts'
 import type { Claim } from '../../core/delivery/numbering.ts'
 import type { Store } from '../../runtime/storage/types.ts'
 import type { Consignment } from './consignment.ts'
@@ -71,6 +72,8 @@ export class WriteAhead {
   readonly #groups: Group[] = []
   /** Writings that an attempt waits for. */
   #waiting = 0
+  /** New messages that wait for the store to look for room on a full disk. */
+  #held: Group | undefined
 
   constructor(parts: WriteAheadParts, owner: WriteAheadOwner) {
     this.#parts = parts
@@ -79,8 +82,9 @@ export class WriteAhead {
 
   /** Puts it on disk as it is now. Its draft must be here. */
   write(consignment: Consignment): Writing {
-    const writing = new Writing(consignment, !consignment.writing && mayLeaveEarly(consignment))
-    const group = this.note(consignment)
+    const held = isIntake(consignment) && (this.#held !== undefined || this.#parts.store().full === true)
+    const writing = new Writing(consignment, !held && !consignment.writing && mayLeaveEarly(consignment))
+    const group = held ? this.#hold(consignment) : this.#put(consignment)
     consignment.writing = true
     consignment.writes++
     group.writings.push(writing)
@@ -98,13 +102,31 @@ export class WriteAhead {
     }
   }
 
-  /** Puts it on disk as it is now; nobody hears how that went. */
-  note(consignment: Consignment): Group {
+  /** Stores its attempt counts without reporting back. On a full disk the space is kept for deliveries. */
+  note(consignment: Consignment): void {
+    if (!this.#parts.store().full) this.#put(consignment)
+  }
+
+  #hold({ bytes }: Consignment): Group {
+    this.#held ??= new Group(this.#parts.store().makeRoom!(bytes), (group, error) => {
+      this.#held = undefined
+      if (error === undefined) {
+        for (const writing of group.writings.splice(0)) {
+          const next = writing.consignment.gone ? group : this.#put(writing.consignment)
+          next.writings.push(writing)
+        }
+      }
+      this.#report(group, error ?? new MeshError('ERR_STORAGE', 'The message ended before it was stored.'))
+    })
+    return this.#held
+  }
+
+  #put(consignment: Consignment): Group {
     const { store, numbers, shelf } = this.#parts
     const changes = shelf.changes(consignment)
     const { claim, claimedAt } = consignment
     const reservation = claim === undefined ? undefined : numbers.reserve(claimedAt, changes)
-    const written = store().write(changes)
+    const written = store().write(changes, consignment.stored ? 'drain' : isIntake(consignment) ? 'intake' : 'normal')
     let group = this.#groups.at(-1)
     // What shares an fdatasync shares its promise: nothing is made for each message.
     if (group?.written !== written) this.#groups.push((group = new Group(written, this.#tell)))
@@ -114,7 +136,7 @@ export class WriteAhead {
 
   /** Resolves when it was told of all that is on its way. */
   ended(): Promise<void> | undefined {
-    return this.#groups.at(-1)?.ended
+    return (this.#held ?? this.#groups.at(-1))?.ended
   }
 
   #mayPrecede({ early, claim, claimedAt }: Writing): boolean {
@@ -123,6 +145,10 @@ export class WriteAhead {
 
   readonly #tell = (group: Group, error?: unknown): void => {
     this.#groups.splice(this.#groups.indexOf(group), 1)
+    this.#report(group, error)
+  }
+
+  #report(group: Group, error: unknown): void {
     for (const reservation of group.reservations) {
       if (error === undefined) reservation.done()
       else reservation.failed()
@@ -156,4 +182,9 @@ export class WriteAhead {
 
 function mayLeaveEarly({ template, name, resent }: Consignment): boolean {
   return template.delivery === 'at-least-once' && template.acknowledged && name === undefined && !resent
+}
+
+/** Whether its record adds to the store, as opposed to updating or replacing one. */
+function isIntake({ stored, replaces }: Consignment): boolean {
+  return !stored && replaces === undefined
 }

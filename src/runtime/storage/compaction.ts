@@ -2,6 +2,7 @@ import { eachChange } from './batch.ts'
 import type { Directory } from './directory.ts'
 import { readValues } from './reading.ts'
 import { HEADER_BYTES } from './record.ts'
+import type { Reserve } from './reserve.ts'
 import { scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
@@ -16,11 +17,24 @@ const MOST_LOOKED_THROUGH = 8_192
 const FEW_SHARE = 16
 /** Segments that restarts leave half empty, beside those that the store needs. A guess. */
 const SPARE_SEGMENTS = 16
+/** A growing backlog begins a new segment after this share of its size, but not before so many bytes. */
+const BACKLOG_SHARE = 1 / 8
+const BACKLOG_SEGMENT_BYTES = 1_048_576
+/** On a full disk: the least outdated bytes that are worth compacting, and their least share of the live bytes. */
+const MIN_GARBAGE_BYTES = 16_384
+const MIN_GARBAGE_SHARE = 1 / 8
+/** The share of the reserve that one segment's copy may take. The rest is for deliveries meanwhile. */
+const RESERVE_SHARE = 0.6
 
 /** What compaction asks of the store. */
 export interface Compacted {
   readonly log: SegmentLog
   readonly directory: Directory
+  readonly reserve: Reserve | undefined
+  /** Begins a new segment. */
+  rollOver(): Promise<void>
+  /** Called after a segment was deleted. */
+  freed(): Promise<void>
   /** Whether a newer value of the key is on its way to disk. */
   isPending(key: string): boolean
   /** Writes values again as they are: nobody's write. */
@@ -37,6 +51,8 @@ export class Compaction {
   readonly #store: Compacted
   #running: Promise<void> | undefined
   #stopped = false
+  /** On a full disk: the last segment that the current run may compact, which bounds the run. */
+  #urgentUpTo = 0
   /** A segment with current values that cannot be read. It stays, or their keys would silently disappear. */
   #damaged: Segment | undefined
 
@@ -44,14 +60,35 @@ export class Compaction {
     this.#store = store
   }
 
+  get running(): boolean {
+    return this.#running !== undefined
+  }
+
   /** Begins in the background where it is due. What fails is tried again when the next write has succeeded. */
   consider(): void {
-    if (this.#running !== undefined || this.#stopped || !this.#isDue()) return
+    if (this.#running !== undefined || this.#stopped) return
+    const { reserve, log } = this.#store
+    this.#urgentUpTo = reserve?.low ? log.segments.at(-1)!.number : 0
+    if (!this.#isDue()) return
     this.#running = this.#run()
       .catch(() => {})
       .finally(() => {
         this.#running = undefined
       })
+  }
+
+  /** Spreads a growing backlog over several segments, so that its space comes back while it drains. */
+  splitBacklog(): void {
+    const { log, directory } = this.#store
+    if (2 * directory.bytes < log.bytes) return
+    if (log.segments.at(-1)!.end >= Math.max(BACKLOG_SEGMENT_BYTES, BACKLOG_SHARE * directory.bytes)) log.rollOver()
+  }
+
+  /** Compacts what is due, and resolves when that is done. */
+  async finish(): Promise<void> {
+    await this.#running
+    this.consider()
+    await this.#running
   }
 
   async stop(): Promise<void> {
@@ -63,22 +100,41 @@ export class Compaction {
   #isDue(): boolean {
     const { log, directory } = this.#store
     const { segments, segmentBytes } = log
-    if (segments.length < 2) return false
-    if (directory.keysIn(segments[0]!) === 0) return true
-    if (segments[0] === this.#damaged) return false
-    return (
-      log.bytes > 2 * (directory.bytes + segmentBytes) ||
-      segments.length > SPARE_SEGMENTS + (2 * log.bytes) / segmentBytes
-    )
+    const oldest = segments[0]!
+    if (segments.length > 1 && directory.keysIn(oldest) === 0) return true
+    if (oldest === this.#damaged) return false
+    if (oldest.number <= this.#urgentUpTo) return this.#isUrgent(oldest)
+    if (segments.length < 2 || this.#store.reserve?.low) return false
+    // A few long-lived keys must not hold back the segments of a backlog that has drained.
+    const drained =
+      oldest.end >= BACKLOG_SEGMENT_BYTES &&
+      directory.keysIn(oldest) <= FEW_KEYS &&
+      directory.bytesIn(oldest) < oldest.end / FEW_SHARE
+    if (drained && segments.length > 2) return true
+    if (log.bytes > 2 * (directory.bytes + segmentBytes)) return true
+    const allowed = SPARE_SEGMENTS + (2 * log.bytes) / segmentBytes
+    return segments.length > allowed && segments.filter(({ end }) => end < BACKLOG_SEGMENT_BYTES).length > allowed
+  }
+
+  /** On a full disk less garbage is worth a copy, but only a copy that fits: half of one would free nothing. */
+  #isUrgent(oldest: Segment): boolean {
+    const { log, directory, reserve } = this.#store
+    const live = directory.bytesIn(oldest)
+    if (live > RESERVE_SHARE * reserve!.size) return false
+    if (oldest.end - live > Math.max(MIN_GARBAGE_BYTES, live)) return true
+    return log.bytes - directory.bytes > Math.max(MIN_GARBAGE_BYTES, MIN_GARBAGE_SHARE * directory.bytes)
   }
 
   async #run(): Promise<void> {
     const { log, directory } = this.#store
     while (!this.#stopped && this.#isDue()) {
       const oldest = log.segments[0]!
+      if (log.segments.length === 1) await this.#store.rollOver()
       if (directory.keysIn(oldest) > 0 && !(await this.#copyFew(oldest))) await this.#copy(oldest)
       if (this.#stopped) return
-      if (directory.keysIn(oldest) === 0) await log.dropOldest()
+      if (directory.keysIn(oldest) > 0) continue
+      await log.dropOldest()
+      await this.#store.freed()
     }
   }
 

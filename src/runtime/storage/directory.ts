@@ -21,6 +21,8 @@ export interface Place {
 interface Holding {
   readonly segment: Segment
   keys: number
+  /** Their share of `Directory.bytes`. */
+  bytes: number
 }
 
 /**
@@ -58,6 +60,11 @@ export class Directory {
   /** How many keys have their value in a segment. */
   keysIn(segment: Segment): number {
     return this.#segments.get(segment.number)?.keys ?? 0
+  }
+
+  /** Bytes that copying a segment's current values would take. */
+  bytesIn(segment: Segment): number {
+    return this.#segments.get(segment.number)?.bytes ?? 0
   }
 
   /** Keys, of whatever segment. */
@@ -117,11 +124,10 @@ export class Directory {
       if (row >= this.#version.length) this.#grow()
       if (++this.#came >= RENEWED) this.#renew()
       this.#rows.set(key, row)
-      this.#enter(segment)
-      this.#bytes += weight(key, size)
+      this.#enter(segment, weight(key, size))
     } else {
-      this.#move(this.#segment[row]!, segment)
-      this.#bytes += size - this.#size[row]!
+      this.#enter(segment, weight(key, size))
+      this.#leave(this.#segment[row]!, weight(key, this.#size[row]!))
     }
     this.#segment[row] = segment.number
     this.#record[row] = record
@@ -134,8 +140,7 @@ export class Directory {
   delete(key: string): void {
     const row = this.#rows.get(key)
     if (row === undefined) return
-    this.#leave(this.#segment[row]!)
-    this.#bytes -= weight(key, this.#size[row]!)
+    this.#leave(this.#segment[row]!, weight(key, this.#size[row]!))
     this.#rows.delete(key)
     this.#free.push(row)
   }
@@ -149,24 +154,21 @@ export class Directory {
     if (this.#rows.size < RENEWED) this.#rows = new Map(this.#rows)
   }
 
-  /** Most keys that are written again were written a moment ago. */
-  #move(from: number, to: Segment): void {
-    if (from === to.number) return
-    this.#leave(from)
-    this.#enter(to)
-  }
-
-  #enter(segment: Segment): void {
+  #enter(segment: Segment, bytes: number): void {
     const { number } = segment
     // Nearly always the one that grows.
     let known = this.#entered?.segment === segment ? this.#entered : this.#segments.get(number)
-    if (known === undefined || known.keys === 0) this.#segments.set(number, (known = { segment, keys: 0 }))
+    if (known === undefined || known.keys === 0) this.#segments.set(number, (known = { segment, keys: 0, bytes: 0 }))
     known.keys++
+    known.bytes += bytes
+    this.#bytes += bytes
     this.#entered = known
   }
 
-  #leave(number: number): void {
+  #leave(number: number, bytes: number): void {
     const known = this.#segments.get(number)!
+    known.bytes -= bytes
+    this.#bytes -= bytes
     if (--known.keys === 0) this.#segments.delete(number)
   }
 

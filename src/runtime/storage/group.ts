@@ -1,4 +1,5 @@
 import { HEADER_BYTES, sealRecord } from './record.ts'
+import type { Cost } from './reserve.ts'
 
 /** A guess: a group of some hundred messages needs no second allocation. */
 const INITIAL_BYTES = 65_536
@@ -11,6 +12,7 @@ export class Group {
   first = 0
   /** Index of the last record; below `first` while there is none. */
   last = -1
+  readonly cost: Cost = { intake: 0, normal: 0 }
   #buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)
   #used = 0
   /** Where the last record begins, which has no header yet; -1 where all have theirs. */
@@ -89,6 +91,7 @@ export class Group {
     this.#used = 0
     this.#unsealed = -1
     this.last = -1
+    this.cost.intake = this.cost.normal = 0
     if (this.#buffer.length > KEPT_BYTES) this.#buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)
     if (error === undefined) ended?.resolve()
     else ended?.reject(error)

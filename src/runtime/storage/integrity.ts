@@ -6,6 +6,7 @@ import { ASIDE_SUFFIX, copyRange, isSetAside, setAside } from './damage.ts'
 import { openLog } from './open-log.ts'
 import { HEADER_BYTES } from './record.ts'
 import { type DamageHandler, recover } from './recovery.ts'
+import { RESERVE_FILE } from './reserve.ts'
 import { isSegmentName, openSegments, type Segment } from './segment.ts'
 
 /** A damaged range of a file. */
@@ -56,7 +57,7 @@ export function originalOf(file: string): string {
 
 /** Whether a file holds nothing that a node reads back. */
 export function isDisposable(name: string): boolean {
-  return name.endsWith('.new') || name.endsWith(originalOf(''))
+  return name === RESERVE_FILE || name.endsWith('.new') || name.endsWith(originalOf(''))
 }
 
 async function* walk(disk: Disk, prefix: string): AsyncGenerator<[prefix: string, folder: Disk]> {

@@ -42,7 +42,11 @@ async function begin(disk: Disk, options: LogOptions, found: readonly Segment[])
     if (doubtful !== undefined) await keepDoubtful(disk, newest, doubtful, report)
   }
   const number = (found.at(-1)?.number ?? 0) + 1
-  const current = await createSegment(disk, number, synced + tail.length + 1)
+  const create = (): Promise<Segment> => createSegment(disk, number, synced + tail.length + 1)
+  const current = await create().catch(
+    (error: unknown) =>
+      options.reserve?.retry(error, HEADER_BYTES, { intake: 0, normal: 0 }, create) ?? Promise.reject(error)
+  )
   const segments: Segment[] = []
   for (const segment of found) {
     if (segment.first > 0 && !segment.isEmpty) segments.push(segment)

@@ -3,10 +3,11 @@ import { damageEvent } from './damage.ts'
 import { closedError, corruptError, storageError } from './failure.ts'
 import { Group } from './group.ts'
 import type { DamageHandler, Visit } from './recovery.ts'
+import type { Cost, Reserve } from './reserve.ts'
 import { type Gap, scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import { Segments } from './segments.ts'
-import type { StorageReport } from './types.ts'
+import type { StorageReport, WriteKind } from './types.ts'
 
 export interface LogOptions {
   /** A segment that has so many bytes gets no more. Default 64 MiB, a guess: few files, each soon free again. */
@@ -19,6 +20,10 @@ export interface LogOptions {
   readonly report?: StorageReport | undefined
   /** Decides on damage that is found at opening. By default, unrepaired damage is `ERR_CORRUPT`. */
   readonly onDamage?: DamageHandler | undefined
+  /** Space for writes that find the disk full. Records count as `drain` unless they are charged otherwise. */
+  readonly reserve?: Reserve | undefined
+  /** Runs before each group is written. A rejection fails the group. */
+  readonly beforeWrite?: ((cost: Cost) => Promise<void> | undefined) | undefined
   /** Told of each record that is there when the log is opened, in order. */
   readonly visit?: Visit | undefined
   /** Runs before those who wait for the records up to `last` go on; they stand in `segment` from `base` on. */
@@ -66,6 +71,8 @@ export class SegmentLog {
   #underWay = new Group()
   #running: Promise<void> | undefined
   #closed = false
+  /** The next write begins a new segment. */
+  #rollOver = false
   /** Damaged ranges that were reported, as `<segment>:<offset>`. */
   readonly #reported = new Set<string>()
 
@@ -120,6 +127,17 @@ export class SegmentLog {
     const at = this.#open.extend(payload, most)
     if (at >= 0 && this.#due) this.#run()
     return at
+  }
+
+  /** Declares the kind of the bytes that were just appended. */
+  charge(kind: WriteKind, bytes: number): void {
+    if (kind === 'intake') this.#open.cost.intake += bytes
+    else if (kind === 'normal') this.#open.cost.normal += bytes
+  }
+
+  /** Makes the next write begin a new segment, so that the current one can be dropped. */
+  rollOver(): void {
+    this.#rollOver = true
   }
 
   /**
@@ -245,7 +263,20 @@ export class SegmentLog {
   }
 
   async #write(group: Group): Promise<void> {
-    if (this.#current === undefined || this.#current.end >= this.segmentBytes) {
+    const { reserve, beforeWrite } = this.#options
+    const prepared = beforeWrite?.(group.cost)
+    if (prepared !== undefined) await prepared
+    try {
+      await this.#put(group)
+    } catch (error) {
+      if (reserve === undefined) throw error
+      // Unlike a second fdatasync, this is safe: it writes every byte of the group again.
+      await reserve.retry(error, group.size, group.cost, () => this.#put(group))
+    }
+  }
+
+  async #put(group: Group): Promise<void> {
+    if (this.#current === undefined || this.#rollOver || this.#current.end >= this.segmentBytes) {
       await this.#begin(group.first)
     }
     const segment = this.#current!
@@ -259,6 +290,7 @@ export class SegmentLog {
 
   async #begin(first: number): Promise<void> {
     this.#current = undefined
+    this.#rollOver = false
     this.#current = await this.#segments.add(first)
   }
 

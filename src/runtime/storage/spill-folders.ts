@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { Clock, Disk, Timer } from '../ports.ts'
 import { Heir } from './heir.ts'
+import type { Reserve } from './reserve.ts'
 import { type SpillHost, SpillQueue } from './spill-queue.ts'
 import type { StorageReport } from './types.ts'
 
@@ -20,6 +21,7 @@ export class SpillFolders {
   readonly #most: number
   readonly #report: StorageReport
   readonly #clock: Clock
+  readonly #reserve: Reserve | undefined
   /** By folder. */
   readonly #open = new Map<string, Closable>()
   /** Folders that their last owner is letting go of. */
@@ -30,7 +32,8 @@ export class SpillFolders {
   readonly #timers = new Map<string, Timer>()
 
   /** `most`: bytes that wait in one folder at most. */
-  constructor(disk: Disk, most: number, report: StorageReport, clock: Clock) {
+  constructor(disk: Disk, most: number, report: StorageReport, clock: Clock, reserve?: Reserve) {
+    this.#reserve = reserve
     this.#disk = disk
     this.#most = most
     this.#report = report
@@ -53,7 +56,14 @@ export class SpillFolders {
   }
 
   #queue<T>(folder: string, host: SpillHost<T>): SpillQueue<T> {
-    return new SpillQueue<T>(this.#disk.folder(folder), this.#most, this.#report, host, this.#closing.get(folder))
+    return new SpillQueue<T>(
+      this.#disk.folder(folder),
+      this.#most,
+      this.#report,
+      host,
+      this.#closing.get(folder),
+      this.#reserve
+    )
   }
 
   /** Whoever opens the folder next has it once it is let go of. `discard`: with nothing left in it. */

@@ -1,6 +1,7 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Disk } from '../ports.ts'
 import { openLog } from './open-log.ts'
+import { isDiskFull, type Reserve } from './reserve.ts'
 import type { SegmentLog } from './segment-log.ts'
 import type { StorageReport } from './types.ts'
 
@@ -57,6 +58,9 @@ export class SpillQueue<T> {
   #early: { bytes: Uint8Array; item: T; guarded: boolean }[] = []
   #pending: { index: number; item: T; bytes: number }[] = []
   #flushing = false
+  readonly #reserve: Reserve | undefined
+  /** Pushes are refused, so that they cannot fail the write that hands items out on a full disk. */
+  #paused = false
   #reader: AsyncGenerator<readonly [number, Uint8Array]> | undefined
   #taking: Promise<unknown> | undefined
   /** Everything below was handed out, or is to be passed over. */
@@ -65,7 +69,15 @@ export class SpillQueue<T> {
   #bytes = 0
 
   /** `most`: bytes that wait at most. `free`: the folder is another's until it resolves. */
-  constructor(disk: Disk, most: number, report: StorageReport, host: SpillHost<T>, free?: Promise<void>) {
+  constructor(
+    disk: Disk,
+    most: number,
+    report: StorageReport,
+    host: SpillHost<T>,
+    free?: Promise<void>,
+    reserve?: Reserve
+  ) {
+    this.#reserve = reserve
     this.#host = host
     this.#most = most
     this.#opening = this.#open(disk, report, free)
@@ -84,7 +96,7 @@ export class SpillQueue<T> {
   /** Takes a copy of the bytes; false where no more fits. */
   push(bytes: Uint8Array, item: T, guarded: boolean): boolean {
     if (this.#closed || this.#broken !== undefined || this.#bytes + bytes.length > this.#most) return false
-    if (guarded && this.#guards.size >= MOST_GUARDED) return false
+    if (this.#paused || (guarded && this.#guards.size >= MOST_GUARDED)) return false
     this.#length++
     this.#bytes += bytes.length
     if (this.#log === undefined) this.#early.push({ bytes, item, guarded })
@@ -104,19 +116,53 @@ export class SpillQueue<T> {
     const log = this.#log
     if (log === undefined) return []
     const taken: Spilled<T>[] = []
+    const { first } = log
     try {
-      await this.#read(log, taken, count, bytes)
+      await this.#retryAlone(() => this.#read(log, taken, count, bytes))
       if (taken.length === 0) return taken
       // Nobody is there any more to have it: what is nobody else's waits for whoever opens the folder next.
       if (this.#closed) return taken.filter(({ item }) => item !== undefined)
-      log.append(takenUpTo(this.#next - 1))
-      await log.sync()
+      await this.#retryAlone(() => this.#markTaken(log))
       await log.dropBefore(this.#next)
+      // The reserve gets back what it lent, as far as that is free now.
+      if (this.#length === 0 || log.first > first) await this.#reserve?.refill()
       return taken
     } catch (error) {
       this.#unread(taken, error as MeshError)
       return taken.filter(({ item }) => item !== undefined)
     }
+  }
+
+  async #markTaken(log: SegmentLog): Promise<void> {
+    const release = this.#length === 0 && this.#reserve?.low === true
+    if (release) {
+      // Only marks are left. The disk gets the last segment's space back once no reader holds it open.
+      log.rollOver()
+      this.#next = log.last + 1
+    }
+    log.append(takenUpTo(this.#next - 1))
+    await log.sync()
+    if (release) await this.#closeReader()
+  }
+
+  /** A step can fail because pushes in the same write did not fit. It is then repeated without them. */
+  async #retryAlone(step: () => Promise<void>): Promise<void> {
+    try {
+      await step()
+    } catch (error) {
+      if (!isDiskFull(error)) throw error
+      this.#paused = true
+      await this.#closeReader()
+      await this.#log!.sync().catch(() => {})
+      await step()
+    } finally {
+      this.#paused = false
+    }
+  }
+
+  async #closeReader(): Promise<void> {
+    await this.#reader?.return(undefined)
+    this.#reader = undefined
   }
 
   async #read(log: SegmentLog, taken: Spilled<T>[], count: number, bytes: number): Promise<void> {
@@ -186,7 +232,7 @@ export class SpillQueue<T> {
     await this.#opening
     // Who stopped reading in the middle of a file would keep it open.
     await this.#taking
-    await this.#reader?.return(undefined)
+    await this.#closeReader()
     await this.#log?.close()
   }
 
@@ -198,6 +244,7 @@ export class SpillQueue<T> {
       const log = await openLog(disk, {
         segmentBytes: SEGMENT_BYTES,
         report,
+        reserve: this.#reserve,
         visit: ({ index, payload }) => {
           if (payload[0] === Mark.own) left.push({ index, bytes: payload.length - 1 })
           if (payload[0] !== Mark.taken) return
@@ -228,6 +275,7 @@ export class SpillQueue<T> {
     record[0] = guarded ? Mark.guarded : Mark.own
     record.set(bytes, 1)
     const index = log.append(record)
+    log.charge('intake', record.length)
     if (guarded) this.#guards.set(index, item)
     this.#pending.push({ index, item, bytes: bytes.length })
     if (!this.#flushing) void this.#flush(log)

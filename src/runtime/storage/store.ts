@@ -2,14 +2,15 @@ import type { Disk } from '../ports.ts'
 import { eachChange, encodeBatch } from './batch.ts'
 import { Compaction } from './compaction.ts'
 import { Directory, type Place } from './directory.ts'
-import { closedError } from './failure.ts'
+import { closedError, storageError } from './failure.ts'
 import { openLog } from './open-log.ts'
 import { Overlay } from './overlay.ts'
 import { readValue, readValues } from './reading.ts'
 import { RecentValues } from './recent.ts'
+import { type Cost, Reserve } from './reserve.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
-import type { Change, StorageReport, Store } from './types.ts'
+import type { Change, StorageReport, Store, WriteKind } from './types.ts'
 
 /** Smaller than a log's own default: what is outdated takes two of them before it is cleared away. A guess. */
 const SEGMENT_BYTES = 16_777_216
@@ -40,12 +41,17 @@ interface Pending {
   readonly offset: number
 }
 
+/** Deletes a key that is never used, for when the log needs a write. */
+const NO_CHANGE: readonly Change[] = [{ key: '\0', value: undefined }]
+
 /** Where the values of the batch begin that is being placed. Nothing awaits while it is in use. */
 const offsets: number[] = []
 
 export interface StoreOptions {
   /** Told of what was damaged. */
   readonly report?: StorageReport | undefined
+  /** Lets the store drain on a full disk. It must be open; the store sets its size. */
+  readonly reserve?: Reserve | undefined
   /** Default 16 MiB. */
   readonly segmentBytes?: number | undefined
 }
@@ -65,6 +71,8 @@ export async function openStore(disk: Disk, options: StoreOptions = {}): Promise
   const log = await openLog(disk, {
     segmentBytes: options.segmentBytes ?? SEGMENT_BYTES,
     report: options.report,
+    reserve: options.reserve,
+    beforeWrite: (cost) => store!.prepare(cost),
     visit({ offset: record, payload }, segment) {
       version++
       eachChange(payload, (key, offset, size) => {
@@ -75,7 +83,8 @@ export async function openStore(disk: Disk, options: StoreOptions = {}): Promise
     onWritten: (segment, base, last) => store!.written(segment, base, last),
     onFailed: () => store!.failed()
   })
-  store = new LogStore(log, directory, version)
+  await options.reserve?.refill(Reserve.sizeFor(directory.size, directory.bytes))
+  store = new LogStore(log, directory, version, options.reserve)
   return store
 }
 
@@ -89,16 +98,76 @@ class LogStore implements Store {
   readonly #recent = new RecentValues()
   readonly #compaction: Compaction
   #pending: Pending[] = []
+  readonly #reserve: Reserve | undefined
+  /** Keys at the last intake. Draining adds keys for a moment, which must not grow the reserve. */
+  #intakeKeys: number
+  /** Deferred batches whose callers want to hear of a failure, with the index of their record. */
+  #watched: { readonly index: number; readonly lost: () => void }[] = []
   #version: number
   #closed = false
 
-  constructor(log: SegmentLog, directory: Directory, version: number) {
+  constructor(log: SegmentLog, directory: Directory, version: number, reserve: Reserve | undefined) {
     this.#log = log
     this.#directory = directory
     this.#version = version
-    const isPending = (key: string) => this.#overlay.has(key)
-    this.#compaction = new Compaction({ log, directory, isPending, copy: (changes) => this.#place(changes, 0) })
+    this.#reserve = reserve
+    this.#intakeKeys = directory.size
+    this.#compaction = new Compaction({
+      log,
+      directory,
+      reserve,
+      isPending: (key) => this.#overlay.has(key),
+      copy: (changes) => this.#place(changes, 0, 'drain'),
+      rollOver: () => {
+        log.rollOver()
+        return this.write(NO_CHANGE, 'drain')
+      },
+      freed: async () => {
+        const size = this.#reserveSize()
+        if (reserve !== undefined && (reserve.low || reserve.size > size + SEGMENT_BYTES / 8))
+          await reserve.resize(size).catch(() => {})
+      }
+    })
     this.#compaction.consider()
+  }
+
+  get full(): boolean {
+    return this.#reserve?.low ?? false
+  }
+
+  async makeRoom(bytes: number): Promise<void> {
+    // Deferred deletions free their space only once they are written.
+    await this.sync().catch(() => {})
+    await this.#compaction.finish()
+    await this.#reserve?.resize(this.#reserveSize(bytes), bytes).catch((cause: unknown) => {
+      throw storageError('The disk is full. Free some space, or let the stored messages drain', cause)
+    })
+  }
+
+  /** Grows the reserve before a group is written. A backlog grows only if the space to drain it is set aside. */
+  prepare(cost: Cost): Promise<void> | undefined {
+    const reserve = this.#reserve
+    if (reserve === undefined || cost.intake + cost.normal === 0) return undefined
+    const live = this.#directory.bytes + cost.intake
+    if (cost.intake > 0) {
+      this.#intakeKeys = this.#directory.size + this.#pending.length
+      this.#compaction.splitBacklog()
+    }
+    const size = this.#reserveSize(cost.intake)
+    // A disk that is full of outdated records has no reason to refuse messages: compaction pays the reserve back.
+    if (this.#log.bytes > 2 * live && live < reserve.size / 2) {
+      cost.normal += cost.intake
+      cost.intake = 0
+    }
+    if (size <= reserve.size && !reserve.low) return undefined
+    return reserve.resize(Math.max(size, reserve.size)).catch((error: unknown) => {
+      if (cost.intake > 0) throw error
+    })
+  }
+
+  #reserveSize(moreBytes = 0): number {
+    const { size, bytes } = this.#directory
+    return Reserve.sizeFor(Math.min(this.#intakeKeys, size + this.#pending.length), bytes + moreBytes)
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
@@ -114,15 +183,20 @@ class LogStore implements Store {
     return pending.value === undefined ? 0 : pending.version
   }
 
-  write(changes: readonly Change[]): Promise<void> {
+  write(changes: readonly Change[], kind?: WriteKind): Promise<void> {
     if (this.#closed) return Promise.reject(closedError())
-    this.writeLater(changes)
+    this.writeLater(changes, kind)
     return this.#log.sync()
   }
 
-  writeLater(changes: readonly Change[]): void {
+  writeLater(
+    changes: readonly Change[],
+    kind: WriteKind = kindOf(changes),
+    onLost?: (changes: readonly Change[]) => void
+  ): void {
     if (this.#closed) return
-    this.#place(changes, ++this.#version)
+    this.#place(changes, ++this.#version, kind)
+    if (onLost !== undefined) this.#watched.push({ index: this.#log.last, lost: () => onLost(changes) })
   }
 
   sync(): Promise<void> {
@@ -154,6 +228,7 @@ class LogStore implements Store {
       this.#settle(pending[count]!, segment, base)
     }
     this.#pending = pending.slice(count)
+    this.#watched = this.#watched.filter(({ index }) => index > last)
     this.#overlay.written(this.#pending.length === 0)
     this.#compaction.consider()
   }
@@ -162,6 +237,9 @@ class LogStore implements Store {
   failed(): void {
     this.#pending = []
     this.#overlay.clear()
+    for (const { lost } of this.#watched.splice(0)) lost()
+    // The log accepts writes again once this call has returned.
+    if (this.full && !this.#compaction.running) queueMicrotask(() => this.#compaction.consider())
   }
 
   async #read(key: string): Promise<Uint8Array | undefined> {
@@ -174,7 +252,7 @@ class LogStore implements Store {
     return value
   }
 
-  #place(changes: readonly Change[], version: number): void {
+  #place(changes: readonly Change[], version: number, kind: WriteKind): void {
     if (changes.length === 0) return
     const batch = encodeBatch(changes, offsets)
     const from = this.#log.extend(batch, RECORD_BYTES)
@@ -185,6 +263,7 @@ class LogStore implements Store {
       record = { index: this.#log.last, at, length: 0 }
     }
     record.length += batch.length
+    this.#log.charge(kind, batch.length)
     for (let i = 0; i < changes.length; i++) {
       const { key, value } = changes[i]!
       const pending = { key, value, version, record, offset: Math.max(0, from) + offsets[i]! }
@@ -221,4 +300,8 @@ class LogStore implements Store {
     for (const [i, key] of stored.entries()) values.set(key, read[i])
     return [...values].filter((entry): entry is [string, Uint8Array] => entry[1] !== undefined)
   }
+}
+
+function kindOf(changes: readonly Change[]): WriteKind {
+  return changes.every(({ value }) => value === undefined) ? 'drain' : 'normal'
 }

@@ -6,12 +6,25 @@ export interface Change {
 }
 
 /**
+ * How much of the reserve a write may use on a full disk. `intake` adds to a backlog and gets none. `drain` works a
+ * backlog off and may use all of it. `normal` is the default, and may use half.
+ */
+export type WriteKind = 'intake' | 'normal' | 'drain'
+
+/**
  * What a node remembers: keys and values, any set of which changes at once or not at all. With a data folder it
  * outlives the process; without one it is the same thing in memory.
  */
 export interface Store {
   /** False where nothing outlives the process: there is no data folder. */
   readonly durable: boolean
+  /**
+   * True while the disk is full. Call `makeRoom` before an `intake` write then: a write that fails takes the others of
+   * its group with it.
+   */
+  readonly full?: boolean
+  /** Reclaims space. Rejects with `ERR_STORAGE` unless so many more bytes fit. */
+  makeRoom?(bytes: number): Promise<void>
   /**
    * Sees writes that are still on their way to disk. Nobody may change the value: it is shared. `ERR_STORAGE`;
    * `ERR_CORRUPT` where the bytes are no longer what was written.
@@ -27,12 +40,13 @@ export interface Store {
    * When one fails, every one behind it that is on its way fails too, because it may rest on what it read there:
    * `ERR_STORAGE`, `details.reason` such as `'ENOSPC'`.
    */
-  write(changes: readonly Change[]): Promise<void>
+  write(changes: readonly Change[], kind?: WriteKind): Promise<void>
   /**
    * For what nobody waits for and a crash may undo: readers see it at once, and it is on disk with the next write, or when
    * the store is closed. So it costs no fdatasync of its own, nor makes the next write wait for one.
+   * `onLost` is called if that write fails.
    */
-  writeLater(changes: readonly Change[]): void
+  writeLater(changes: readonly Change[], kind?: WriteKind, onLost?: (changes: readonly Change[]) => void): void
   /** Resolves once all that was written until now is on disk: at once where it is. `ERR_STORAGE`. */
   sync(): Promise<void>
   /** Whatever begins with the prefix when it is asked for, in the order of the keys. */
