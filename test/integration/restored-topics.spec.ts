@@ -8,8 +8,13 @@ import { until } from '../kit/until.ts'
 
 const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i)
 
-function start(dataDir: string, peer?: Node): Promise<Node> {
-  return createNode({ dataDir, listen: ['/ip4/127.0.0.1/tcp/0'], bootstrap: peer?.multiaddrs.map(String) ?? [] })
+function start(dataDir: string, peer?: Node, voters: string[] = []): Promise<Node> {
+  return createNode({
+    dataDir,
+    controlPlane: { voters },
+    listen: ['/ip4/127.0.0.1/tcp/0'],
+    bootstrap: peer?.multiaddrs.map(String) ?? []
+  })
 }
 
 async function publish(node: Node, data: number[], topic = 'orders'): Promise<void> {
@@ -62,6 +67,46 @@ describe('durable subscriptions and a data folder restored from a copy', () => {
       await until('the new publications', () => seen().includes(99 + count))
       assert.deepEqual(seen(), range(count, 100))
       await events.first(({ kind }) => kind === 'lost')
+    })
+  }
+
+  for (const count of [2, 30]) {
+    it(`deliver or report ${count} totally ordered publications of a restored sole voter`, async () => {
+      await using folder = await temporaryFolder()
+      const [shop, reader] = [join(folder.path, 'shop'), join(folder.path, 'reader')]
+      const first = await start(shop)
+      const voters = [String(first.peerId)]
+      await first.stop()
+      const order = async (node: Node, data: number[]): Promise<void> => {
+        const agent = await node.agent('shop')
+        for (const n of data) await agent.publish('orders', n, { ordering: 'total', timeout: 30_000 })
+      }
+      {
+        await using voter = await start(shop, undefined, voters)
+        await order(voter, [0])
+      }
+      await cp(shop, `${shop}.copy`, { recursive: true })
+      {
+        await using voter = await start(shop, undefined, voters)
+        await using node = await start(reader, voter, voters)
+        await node.ready()
+        const seen = await audit(node)
+        await order(voter, range(15, 1))
+        await until('the first publications', () => seen().includes(15))
+      }
+      await restore(shop)
+      await using voter = await start(shop, undefined, voters)
+      await order(voter, range(count, 100))
+      await using node = await start(reader, voter, voters)
+      const events = record(node.events())
+      const seen = await audit(node)
+      await events.first(({ kind }) => kind === 'sequence-rewound')
+      // A log that is shorter than the subscriber's position skips ahead, which compacts it.
+      if (count < 15) await events.first(({ kind }) => kind === 'sequence-gap')
+      else {
+        await until('the new publications', () => seen().includes(99 + count))
+        assert.deepEqual(seen(), [0, ...range(count, 100)])
+      }
     })
   }
 

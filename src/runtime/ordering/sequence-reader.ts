@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
 import { unpack } from '../../../protocols/envelope/messagepack.ts'
 import { type Missing, SequenceCursor } from '../../core/ordering/sequence-cursor.ts'
@@ -25,7 +26,21 @@ export interface OrderedPublication {
   readonly token: number
 }
 
+/** Identifies a publication in a group's log, so that a reader notices when the log was replaced by an older copy. */
+export interface SequenceMark {
+  readonly sequence: string
+  readonly index: number
+  readonly checksum: number
+}
+
+export function markOf({ sequence, index, publication }: Sequenced): SequenceMark {
+  return { sequence, index, checksum: crc32(publication.bytes) }
+}
+
 export interface ReaderParts {
+  /** If the log contradicts this mark, the reader calls `diverged` and `begins` again from the start. */
+  readonly mark?: SequenceMark | undefined
+  diverged?(): void
   readonly clock: Clock
   readonly client: OrderingClient
   /** Index to begin at; undefined: what is said from now on. */
@@ -86,12 +101,15 @@ export class SequenceReader {
   }
 
   async #run(): Promise<void> {
-    const cursor = await this.#begin()
+    let { mark } = this.#parts
+    let cursor = await this.#begin()
     if (cursor !== undefined && !this.#over) this.#parts.begins(cursor.next)
     this.#ready.resolve()
     while (cursor !== undefined && !this.#over) {
       try {
         await this.#opened()
+        if (mark !== undefined) cursor = await this.#verify(cursor, mark)
+        mark = undefined
         if (this.#over) return
         const { client } = this.#parts
         const { next, value } = await client.follow('sequences', cursor.next, { signal: this.#stopped.signal })
@@ -101,6 +119,20 @@ export class SequenceReader {
         await this.#again()
       }
     }
+  }
+
+  /** Returns the cursor to continue with. Rejects if the group cannot be read. */
+  async #verify(cursor: SequenceCursor, mark: SequenceMark): Promise<SequenceCursor> {
+    const { client, diverged, begins } = this.#parts
+    while (!this.#over) {
+      const { next, value } = await client.follow('sequences', mark.index, { signal: this.#stopped.signal })
+      if (next <= mark.index) continue
+      if (!contradicts(value, mark)) break
+      diverged?.()
+      begins(1)
+      return new SequenceCursor(1, true)
+    }
+    return cursor
   }
 
   /** Where it begins: behind all that was said before, as far as anybody in reach can tell. */
@@ -166,6 +198,16 @@ export class SequenceReader {
     this.#pause = { timer: this.#parts.clock.after(AGAIN, over), over }
     return promise
   }
+}
+
+function contradicts([snapshot, ...entries]: FollowValue, { sequence, index, checksum }: SequenceMark): boolean {
+  if (snapshot !== null) return [...lastOf(snapshot[1])].some((last) => last.key === sequence && last.index < index)
+  return !entries.some(([at, , record]) => {
+    if (at !== index) return false
+    const [{ data }] = unpack(record) as [{ data?: unknown }]
+    const publication = publicationOf(data)
+    return publication !== undefined && crc32(publication.bytes) === checksum
+  })
 }
 
 /** Undefined where nobody could say. */

@@ -1,4 +1,5 @@
 import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
+import type { SequenceMark } from '../../ordering/sequence-reader.ts'
 import type { Store } from '../../storage/types.ts'
 
 /** How far a durable subscription is in the logs of groups: `ordered/<agent>/<name>/<group>` has the index, all up to which is done with. */
@@ -12,15 +13,25 @@ export class OrderedCursors {
   }
 
   /** `ERR_STORAGE`, `ERR_MALFORMED`. */
-  async load(group: string): Promise<number | undefined> {
+  async load(group: string): Promise<{ position: number; mark: SequenceMark | undefined } | undefined> {
     const value = await this.#store.get(this.#key(group))
-    return value === undefined ? undefined : new ByteReader(value).number()
+    if (value === undefined) return undefined
+    const reader = new ByteReader(value)
+    const position = reader.number()
+    const mark = reader.done
+      ? undefined
+      : { sequence: reader.text(value.length), index: reader.number(), checksum: reader.number() }
+    return { position, mark }
   }
 
   /** `ERR_STORAGE`. */
-  write(positions: Iterable<readonly [group: string, position: number]>): Promise<void> {
-    const changes = Array.from(positions, ([group, position]) => {
-      return { key: this.#key(group), value: new ByteWriter(8).number(position).finish() }
+  write(
+    positions: Iterable<readonly [group: string, position: number, mark: SequenceMark | undefined]>
+  ): Promise<void> {
+    const changes = Array.from(positions, ([group, position, mark]) => {
+      const writer = new ByteWriter(64).number(position)
+      if (mark !== undefined) writer.text(mark.sequence).number(mark.index).number(mark.checksum)
+      return { key: this.#key(group), value: writer.finish() }
     })
     return changes.length === 0 ? Promise.resolve() : this.#store.write(changes)
   }

@@ -1,7 +1,7 @@
 import { Progress } from '../../../core/ordering/progress.ts'
 import type { Missing } from '../../../core/ordering/sequence-cursor.ts'
 import { matches } from '../../../core/pubsub/pattern.ts'
-import { type Sequenced, SequenceReader } from '../../ordering/sequence-reader.ts'
+import { markOf, type Sequenced, type SequenceMark, SequenceReader } from '../../ordering/sequence-reader.ts'
 import { topicOf } from '../../ordering/sequences.ts'
 import type { Clock } from '../../ports.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
@@ -30,6 +30,8 @@ export class OrderedFeed implements Settling {
   readonly #c: OrderedFeedParts
   readonly #readers = new Map<string, SequenceReader | undefined>()
   readonly #progress = new Map<string, Progress>()
+  /** The last publication read from each group. */
+  readonly #marks = new Map<string, SequenceMark | undefined>()
   /** Of a durable subscription: how far it is in each group. Should it not get there: what is acknowledged next tries again, and so does the end. */
   readonly #behind: WriteBehind | undefined
   #closed = false
@@ -37,7 +39,7 @@ export class OrderedFeed implements Settling {
   constructor(parts: OrderedFeedParts) {
     this.#c = parts
     const { clock, cursors, linger } = parts
-    const at = (group: string) => [group, this.#progress.get(group)!.position] as const
+    const at = (group: string) => [group, this.#progress.get(group)!.position, this.#marks.get(group)] as const
     const write = cursors && ((groups: readonly string[]) => cursors.write(groups.map(at)))
     this.#behind = write && new WriteBehind({ clock, linger, write })
     parts.subscription.onRoom = () => {
@@ -56,14 +58,28 @@ export class OrderedFeed implements Settling {
     this.#readers.set(group, undefined)
     const known = await cursors?.load(group)
     if (this.#closed) return
+    this.#marks.set(group, known?.mark)
     const reader = new SequenceReader({
-      ...{ clock, client, awaited, from: known === undefined ? (from === 'start' ? 1 : undefined) : known + 1 },
+      mark: known?.mark,
+      diverged: () => {
+        this.#marks.delete(group)
+        this.#c.emit({ kind: 'sequence-rewound', group, owner: subscription.owner, pattern: subscription.pattern })
+      },
+      ...{
+        clock,
+        client,
+        awaited,
+        from: known === undefined ? (from === 'start' ? 1 : undefined) : known.position + 1
+      },
       open: () => !subscription.full,
       begins: (next) => {
         this.#progress.set(group, new Progress(next))
         this.#behind?.changed(group)
       },
-      hand: (sequenced) => this.#hand(group, sequenced),
+      hand: (sequenced) => {
+        if (cursors !== undefined) this.#marks.set(group, markOf(sequenced))
+        this.#hand(group, sequenced)
+      },
       missing: (missing, index) => this.#missing(group, missing, index),
       passed: (next) => {
         this.#progress.get(group)!.passed(next)

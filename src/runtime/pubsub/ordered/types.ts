@@ -30,3 +30,5 @@ export type OrderedEvent =
    * order before it is reached.
    */
   | { kind: 'sequence-unread'; group: string; owner: string; pattern: string }
+  /** The group's log was replaced by an older copy while a durable subscription was closed. It is read from the start. */
+  | { kind: 'sequence-rewound'; group: string; owner: string; pattern: string }
