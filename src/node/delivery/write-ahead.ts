@@ -103,8 +103,8 @@ export class WriteAhead {
   }
 
   /** Stores its attempt counts without reporting back. On a full disk the space is kept for deliveries. */
-  note(consignment: Consignment): void {
-    if (!this.#parts.store().full) this.#put(consignment)
+  note(consignment: Consignment): Pick<Group, 'ended'> {
+    return this.#parts.store().full ? { ended: Promise.resolve() } : this.#put(consignment)
   }
 
   #hold({ bytes }: Consignment): Group {
