@@ -199,7 +199,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   }
 
   /** Watches a run whose signal was aborted. Returns the function to call when the handler returns. */
-  protected abandon(message: Message, startedAt: number, reason: Error): () => void {
+  protected abandon(message: Message, startedAt: number, reason: Error, onStuck?: () => void): () => void {
     const { clock, offers } = this.#host
     let hung = false
     this.abandoned++
@@ -213,6 +213,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
         offers.refuseReservations(this, error)
         for (const job of this.extract(isAwaited)) refuse(job, error)
       })
+      onStuck?.()
     })
     return () => {
       timer.cancel()

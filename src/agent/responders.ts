@@ -58,6 +58,7 @@ interface Waiting {
 export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #handler: RequestHandler
   readonly #maxDuration: number | undefined
+  readonly #defaultConcurrency: boolean
   readonly #host: ResponderHost
   readonly #tally: Tally
   readonly #queue: UrgentFirst<Waiting, BoundedQueue<Waiting>>
@@ -73,6 +74,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     this.#handler = host.recorder?.responder(handler) ?? handler
     this.#asynchronous = isAsynchronous(handler)
     this.#maxDuration = maxDurationOf(options)
+    this.#defaultConcurrency = options.concurrency === undefined
     this.#host = host
     this.#tally = host.work.requests
     const { messages, bytes, highWatermark, lowWatermark } = host.limits
@@ -206,7 +208,9 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     call.onCancel = () => {
       if (run.phase === 'reply') finish()
       if (over) return
-      returned = this.abandon(call.message, startedAt, call.signal.reason)
+      // A generator that awaits a quiet source cannot be ended. Such streams must not use up a limit that nobody set.
+      const release = run.phase === 'stream' && this.#defaultConcurrency ? finish : undefined
+      returned = this.abandon(call.message, startedAt, call.signal.reason, release)
       // An iterator may finish without settling the `next()` that is pending.
       void run.stopStream?.()?.then(finish)
     }

@@ -139,7 +139,8 @@ for (const [where, sender] of [
           log.push('worked')
         }
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const send = (type: string) => agent.send('worker', 0, { ...ACKNOWLEDGED, type, maxRetries: 1 })
+        const send = (type: string) =>
+          agent.send('worker', 0, { ...ACKNOWLEDGED, type, maxRetries: 1, guarantee: { timeout: 5_000 } })
         assert.equal((await mesh.run(send('ack'))).status, 'delivered')
         const before = mesh.now
         assert.equal((await mesh.run(send('nak'))).attempts, 2)
@@ -191,7 +192,7 @@ for (const [where, sender] of [
           signals.push(ctx.signal)
           if (contexts.length === 1) await held.passed
         }
-        await mesh.run(mesh.nodes[0]!.agent('worker', { receive }))
+        await mesh.run(mesh.nodes[0]!.agent('worker', { receive: [receive, { concurrency: 2, maxDuration: 5_000 }] }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
         const receipt = await mesh.run(agent.send('worker', 1, ACKNOWLEDGED))
         assert.equal(receipt.attempts, 2)

@@ -68,16 +68,16 @@ for (const [where, caller] of [
       })
     })
 
-    it('is free again for whoever comes after callers that left a stream which never goes on', async () => {
+    it('does not lose its default slots to cancelled streams that never continue', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         async function* stuck(): AsyncGenerator<number> {
           yield 1
           await new Promise(() => {})
         }
-        worker.handle('stuck', async () => stuck(), { concurrency: 1 })
+        worker.handle('stuck', async () => stuck())
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
-        for (let i = 0; i < 3; i++) {
+        for (let i = 0; i < 260; i++) {
           const parts = agent.stream('worker', i, { type: 'stuck', timeout: 1_000 })[Symbol.asyncIterator]()
           assert.equal((await mesh.run(parts.next())).value?.data, 1)
           await mesh.run(parts.return!())
@@ -224,7 +224,7 @@ for (const [where, caller] of [
           fates.map(({ status }) => status),
           numbers(60).map((i) => (i % 3 === 0 ? 'rejected' : 'fulfilled'))
         )
-        // A stream has no deadline: its handler's place is free again when its caller has left.
+        // A stream has no deadline, but its caller can leave.
         for (let i = 0; i < 6; i++) {
           const stop = new AbortController()
           const stream = agent.stream('worker', i, { type: 'stuck', signal: stop.signal })

@@ -60,6 +60,8 @@ export class TestProducer implements AsyncDisposable {
       onEvent: () => {},
       onHeard: () => {}
     })
+    // This sender cannot take jobs back.
+    this.#links.hello.features = []
     const ignore = (): void => {}
     const { turn } = this.#links
     const order = { arrive: ignore, severed: ignore }

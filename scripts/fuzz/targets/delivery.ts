@@ -1,8 +1,10 @@
 import * as datagram from '../../../protocols/datagram/codec.ts'
+import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import * as framing from '../../../protocols/framing/messages.ts'
+import { parseReservation } from '../../../protocols/jobs/reservation.ts'
 import * as pointToPoint from '../../../protocols/point-to-point/codec.ts'
 import * as pubsub from '../../../protocols/publish-subscribe/codec.ts'
 import * as log from '../../../protocols/publish-subscribe/log-codec.ts'
@@ -278,6 +280,12 @@ export const delivery: readonly Target[] = [
     read: log.decodeDeparted,
     write: log.encodeDeparted,
     values: [{ reader: 1, logs: [{ publisher: 'peer', epoch: 3, sequence: 4 }] }]
+  }),
+  target({
+    name: 'jobs reservation',
+    read: (input) => parseReservation(unpack(input)),
+    write: (reservation) => pack(reservation),
+    values: [{ jobs: 3, age: 1.5 }]
   }),
   target({
     name: 'publish-subscribe assign',

@@ -12,6 +12,7 @@ import { cancelled, codeOf, isFinal, poisoned, stopped, wasUnaccepted, whyGivenU
 import { Carrier } from './carrier.ts'
 import type { Undelivered } from './dead-letters.ts'
 import { type JobOwner, wasReturned } from './job-pools.ts'
+import { onlyWaited } from './job-state.ts'
 import { OpenSends } from './open-sends.ts'
 import { afterCoolDown, goesElsewhere, type SendingParts, type SendParticulars, wishFor } from './sending.ts'
 import { Shipment, type Shipper } from './shipment.ts'
@@ -201,12 +202,12 @@ export class AtLeastOnce implements Shipper, JobOwner<Shipment> {
       this.#parts.pools.add(shipment, this)
     } else if (this.#carrier.isPoison(shipment, error)) this.#failed(shipment, poisoned(shipment), undefined, true)
     else if (goesElsewhere(this.#parts, shipment, error, shipment.wish)) this.#failed(shipment, error, 0, false, true)
-    else this.#failed(shipment, error, delay, isFinal(error), shipment.unstarted)
+    else this.#failed(shipment, error, delay, isFinal(error))
   }
 
   #failed(shipment: Shipment, error: unknown, delay: number | undefined, final: boolean, spared = false): void {
     this.#outbox.handle(
-      { kind: 'failed', parcel: shipment, error, delay, final, spared },
+      { kind: 'failed', parcel: shipment, error, delay, final, spared: spared || onlyWaited(shipment, error) },
       this.#parts.clock.monotonic(),
       this.#sink
     )

@@ -65,7 +65,7 @@ export class Carrier {
     send.peer = member.target.place.peer
     send.previous = pools.sent(send, member)
     send.suspect = isSuspect(send, maxCrashes)
-    send.running = send.unstarted = false
+    send.running = false
     router.began(member, send.template.attributes.type)
   }
 

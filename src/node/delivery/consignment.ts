@@ -207,6 +207,7 @@ export class Consignment implements Parcel, Tracked, Dispatched, Enlisted, JobSt
 
   progress(running: boolean): Promise<unknown> | undefined {
     this.running = running
+    this.unstarted = false
     return this.#consignor.progress(this, running)
   }
 

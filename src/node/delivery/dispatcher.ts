@@ -21,6 +21,7 @@ import { Attempts, type AttemptsOwner, type AttemptsParts } from './attempts.ts'
 import { Collisions, collision } from './collisions.ts'
 import type { Consignment, Consignor } from './consignment.ts'
 import { wasReturned } from './job-pools.ts'
+import { onlyWaited } from './job-state.ts'
 import type { NamedSends } from './named-sends.ts'
 import { OpenSends } from './open-sends.ts'
 import { Packer } from './packer.ts'
@@ -310,7 +311,7 @@ export class Dispatcher implements Consignor, AttemptsOwner {
       this.failed(consignment, poisoned(consignment), undefined, true)
     else if (goesElsewhere(this.#parts, consignment, error, consignment.wanted)) {
       this.failed(consignment, error, 0, false, true)
-    } else this.failed(consignment, error, delay, barred || isFinal(error), consignment.unstarted)
+    } else this.failed(consignment, error, delay, barred || isFinal(error))
   }
 
   /** Of a message in total order: false where its place came too late, and it can have no other. */
@@ -326,7 +327,8 @@ export class Dispatcher implements Consignor, AttemptsOwner {
   failed(consignment: Consignment, error: unknown, delay: number | undefined, final: boolean, none = false): void {
     if (consignment.state !== 'in-flight') return
     const timedOutHere = consignment.peer === this.#parts.self && codeOf(error) === 'ERR_TIMEOUT'
-    const spared = none || (consignment.template.durable && isAway(error) && !timedOutHere)
+    const spared =
+      none || onlyWaited(consignment, error) || (consignment.template.durable && isAway(error) && !timedOutHere)
     const over = (final && !spared) || (consignment.overdue && codeOf(error) === 'ERR_TTL')
     this.#outbox.handle(
       { kind: 'failed', parcel: consignment, error, delay, final: over, spared },

@@ -96,6 +96,7 @@ export class Shipment implements Parcel, Tracked, JobState {
 
   progress(running: boolean): undefined {
     this.running = running
+    this.unstarted = false
   }
 
   acknowledged(): void {

@@ -81,7 +81,7 @@ export class SignsOfLife {
       for (const [sequence, { entry, at }] of [...sent]) {
         const heard = sequence <= heldUpTo ? Math.max(at, heldAt) : at
         if (now - heard <= entry.timeout) continue
-        entry.unstarted = !entry.running && sequence <= heldUpTo && supportsJobs(link.remote)
+        entry.unstarted ||= !entry.running && sequence <= heldUpTo && supportsJobs(link.remote)
         sent.settle(sequence)
         entry.failed(new MeshError('ERR_TIMEOUT', `no acknowledgement within ${entry.timeout} ms`), undefined)
       }
