@@ -87,7 +87,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   protected abstract extract(matches: (job: J) => boolean): J[]
 
   get capacity(): number {
-    return this.#freeSlots + this.prefetch.limit - this.length - this.offered
+    return this.#freeSlots + this.prefetch.limit - (this.length - this.blocked) - this.offered
   }
 
   get takesReservations(): boolean {
@@ -99,6 +99,11 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     if (this.#hungRuns < this.concurrency) return undefined
     const message = `Every slot of agent "${this.#host.name}" is held by a handler that ignores ctx.signal.`
     return new MeshError('ERR_OVERLOADED', message)
+  }
+
+  /** Queued jobs that wait for their key. They cannot use a free slot, so they do not reduce the capacity. */
+  protected get blocked(): number {
+    return 0
   }
 
   /** True while the queue starts nothing for an unknown time. */

@@ -73,6 +73,11 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     return this.#mailboxes.length + this.#convoys.waiting + this.#next.length + Number(this.#preparing)
   }
 
+  protected override get blocked(): number {
+    // At the high watermark the queue starts nothing else.
+    return this.#convoys.waiting < this.#host.limits.highWatermark ? this.#convoys.waiting : 0
+  }
+
   protected override get suspended(): boolean {
     return this.#held || this.#exclusive?.lease?.suspect === true
   }

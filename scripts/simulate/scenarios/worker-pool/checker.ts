@@ -82,9 +82,10 @@ export class PoolChecker {
     const details = { ...describe(job), worker: handler.process.node, at: this.#mesh.now }
     const must = (holds: boolean, invariant: string): void => this.#play.must(holds, invariant, details)
     must(handler.running < handler.concurrency, 'a handler never exceeds its concurrency')
-    must(!handler.draining, 'a draining worker starts no job')
     must(this.#mayRun(job, handler), 'a job runs again only after a fault')
     if (!this.#metFault(job)) {
+      // After a fault the worker may know no other instance. It then runs its queued jobs rather than fail them.
+      must(!handler.draining, 'a draining worker starts no job')
       must(this.#mesh.now <= (job.cancelledAt ?? Infinity) + CANCEL_GRACE_MS, 'a cancelled job does not start')
       must(this.#isNextOfKey(job), 'jobs with one key run in order, one at a time')
     }
@@ -99,6 +100,15 @@ export class PoolChecker {
     run.finished = true
     if (handler.running === handler.concurrency) handler.freeSince = this.#mesh.now
     handler.running--
+  }
+
+  /** A drain need not wait for a run whose sender has cancelled it or was lost. */
+  drained(process: Process): void {
+    for (const job of this.jobs) {
+      if (job.cancelledAt !== undefined || job.sender.crashed || this.#metFault(job, 'partition')) continue
+      const cutShort = job.runs.some((run) => run.handler.process === process && !run.finished)
+      this.#play.must(!cutShort, 'a drain waits for running jobs', describe(job))
+    }
   }
 
   succeeded(job: Job): void {

@@ -69,8 +69,7 @@ export class Pool {
     const drained = scope === 'agent' ? agent.close() : this.#mesh.nodes[node]!.stop({ timeout: TIMEOUT_MS })
     for (const handler of handlers) handler.draining = true
     await drained
-    const finished = handlers.every((handler) => handler.running === 0)
-    this.#play.must(finished, 'a drain waits for running jobs', { node, scope })
+    this.#checker.drained(process)
   }
 
   crash(node: number): void {
@@ -114,7 +113,7 @@ export class Pool {
     const receipt = await agent.send('worker', job.number, { ...options, key: job.key, to: 'one' })
     if (receipt.status === 'stored' && !job.sender.crashed) {
       job.stored = true
-      this.#cancellers.set(job, () => (agent as Agent & { cancel(id: string): unknown }).cancel(receipt.id))
+      this.#cancellers.set(job, () => agent.cancel(receipt.id))
     }
     await receipt.settled
   }
