@@ -1,4 +1,4 @@
-import type { Message } from '../../../protocols/envelope/message.ts'
+import type { DeliveryGuarantee, Message } from '../../../protocols/envelope/message.ts'
 import type { Headers } from '../../../protocols/http2/events.ts'
 import type { RequestOptions, SendOptions, Target } from '../../agent/types.ts'
 
@@ -27,10 +27,18 @@ export function targetOf(name: string, { routing }: Message): Target {
   return routing?.instance === undefined ? name : { name, instance: routing.instance }
 }
 
+/**
+ * The part of a guarantee that crosses a gateway. `lease` and `durable` describe the sending node, and released gateways
+ * reject them. A leased timeout is left out, because the other side would take it for a limit on the handler.
+ */
+export function requestedGuarantee({ lease, durable: _, timeout, ...rest }: DeliveryGuarantee): DeliveryGuarantee {
+  return lease === true || timeout === undefined ? rest : { ...rest, timeout }
+}
+
 /** What an event asks for, as its sender would have said it here. `now`: wall-clock ms. */
 export function sendOptionsOf(event: Message, { async, wait }: Preferences, now: number): SendOptions {
   const { guarantee } = event
-  const { mode, ordering, group, ...rest } = guarantee ?? { mode: undefined }
+  const { mode, ordering, group, ...rest } = guarantee ? requestedGuarantee(guarantee) : { mode: undefined }
   const options: SendOptions = { ...messageOptionsOf(event, now), delivery: mode, ordering, timeout: wait }
   if (group !== undefined) options.group = { name: group }
   if (guarantee !== undefined) options.guarantee = rest

@@ -15,6 +15,7 @@ import type { Response } from '../../runtime/http2/client/response.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import { streamOf } from '../calls/calling.ts'
 import { FOREIGN_INSTANCE } from '../routing/foreign-hosts.ts'
+import { requestedGuarantee } from './options.ts'
 
 export interface RemoteHostParts {
   peer: Http2Peer
@@ -63,7 +64,8 @@ export class RemoteHost implements ForeignHost {
     const response = await this.#parts.peer.ask({
       headers: { ...this.#headersOf(message, pathOf('messages', target)), ...headers },
       body,
-      timeout
+      // A lease lasts as long as the connection, which `Outside` probes.
+      timeout: message.guarantee?.lease === true ? Number.POSITIVE_INFINITY : timeout
     })
     await this.#checked(response)
     await response.body(this.#parts.maxBytes)
@@ -165,7 +167,8 @@ function addressed(message: Message): Message {
 function triedOnce(message: Message): Message {
   const attributes = attributesOf(addressed(message)) as unknown as Message
   const { guarantee } = attributes
-  return guarantee === undefined ? attributes : { ...attributes, guarantee: { ...guarantee, maxRetries: 0 } }
+  if (guarantee === undefined) return attributes
+  return { ...attributes, guarantee: { ...requestedGuarantee(guarantee), maxRetries: 0 } }
 }
 
 function withoutData(message: Message): Message {
