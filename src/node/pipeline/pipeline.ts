@@ -2,6 +2,7 @@ import type { Payload } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { PipelineStats } from '../../../protocols/pipeline/messages.ts'
 import { parentOf } from '../../agent/current.ts'
+import { DRAIN_TIMEOUT_MS } from '../../agent/handler-queue.ts'
 import { checkWait } from '../../agent/options.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import { lossError, type PipelineDriver } from './driver.ts'
@@ -11,13 +12,10 @@ import { checkSource, type PipelineSource, processSource } from './process.ts'
 import { type ItemOptions, submit } from './submission.ts'
 import { bounded, type WaitOptions } from './wait.ts'
 
-/** ms that `close` lets what is in flight finish when it is not told. As api.md's `node.stop`. */
-const CLOSE_TIMEOUT = 5_000
-
 export interface CloseOptions {
   /** Lets what is in flight finish first. Default true. */
   drain?: boolean | undefined
-  /** ms; what is in flight then is cancelled. Default 5,000. */
+  /** ms; what is in flight then is cancelled. Default 25,000. */
   timeout?: number | undefined
 }
 
@@ -86,7 +84,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
     )
   }
 
-  async function end({ drain = true, timeout = CLOSE_TIMEOUT }: CloseOptions): Promise<void> {
+  async function end({ drain = true, timeout = DRAIN_TIMEOUT_MS }: CloseOptions): Promise<void> {
     const error = new MeshError('ERR_STOPPED', `pipeline '${id}' is closed`, { details: { pipeline: id } })
     driver.door.close(error)
     // What does not finish in time is cancelled; that is no failure of `close`.
