@@ -85,7 +85,14 @@ export const FORMATS: Readonly<Record<string, string>> = {
 /** `--quick` runs each case once at its full size, with these exceptions. */
 export const QUICK: Readonly<Record<string, Partial<Pace>>> = {
   'one-way': { runs: 3 },
-  acknowledged: { runs: 3 },
-  requests: { runs: 3 },
+  'flooded-by-connections': { divisor: 2 },
+  causal: { divisor: 2 },
+  durable: { divisor: 2 },
+  'durable-jetstream': { divisor: 2 },
+  'exactly-once': { divisor: 2 },
+  'exactly-once-mqtt': { divisor: 2 },
+  consensus: { divisor: 2 },
+  'consensus-etcd': { divisor: 2 },
+  'consensus-reads-etcd': { divisor: 2 },
   'consensus-failover': { divisor: 10 }
 }
