@@ -76,6 +76,34 @@ describe('scheduled sends', () => {
     })
   }
 
+  for (const options of [{}, { durable: true }, { durable: true, to: 'all' }] as SendOptions[]) {
+    it(`can be cancelled while they run: ${JSON.stringify(options)}`, async () => {
+      await using t = await setUp()
+      const signals: AbortSignal[] = []
+      for (let i = 0; i < 2; i++) {
+        await t.mesh.nodes[1]!.agent('slow', {
+          receive: (_, { signal }) => {
+            signals.push(signal)
+            return t.mesh.sleep(3_000)
+          }
+        })
+      }
+      const { id, settled } = [await t.planner.send('slow', 1, { ...options, delay: 100 })].flat()[0]!
+      await t.mesh.advance(500)
+      assert.equal(await t.planner.cancel(id), true)
+      await assert.rejects(settled, { code: 'ERR_ABORTED' })
+      await t.mesh.advance(100)
+      const expected = options.to === 'all' ? [true, true] : [true]
+      assert.deepEqual(
+        signals.map(({ aborted }) => aborted),
+        expected
+      )
+      const node = await t.mesh.restart(0)
+      await t.mesh.advance(8_000)
+      assert.deepEqual([signals.length, await letterCodes(node)], [expected.length, []])
+    })
+  }
+
   it('keep the order of due times, then of calls, across a restart', async () => {
     await using t = await setUp()
     const numbers = Array.from({ length: 40 }, (_, i) => i)

@@ -519,7 +519,7 @@ describe('the command', function () {
       const probe = `${stdout}\nCOMP_WORDS=(phoenix sub) COMP_CWORD=1; _phoenix; echo "\${COMPREPLY[@]}"; COMP_WORDS=(phoenix send --del) COMP_CWORD=2; _phoenix; echo "\${COMPREPLY[@]}"`
       const { stdout: completed, error } = spawnSync('bash', ['-c', probe], { encoding: 'utf8' })
       if (error !== undefined) this.skip()
-      assert.equal(completed, 'subscribe\n--delivery\n')
+      assert.equal(completed, 'subscribe\n--delivery --delay\n')
       for (const shell of ['zsh', 'fish']) assert.match((await within(['completion', shell])).stdout, /subscribe/)
     })
   })

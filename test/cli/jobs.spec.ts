@@ -48,6 +48,18 @@ describe('the job commands', () => {
     assert.match(failed.stdout, /ERR_HANDLER: bad \\u001b\[2J/)
   })
 
+  it('start logs the stack of a handler that throws', async () => {
+    await run('gather', 'worker', '--type', 'fail')
+    await node.printed(/error: handler-failed: .*bad \\u001b\[2J\n.*\n.*buggyHandler/)
+  })
+
+  it('cancel aborts a running handler', async () => {
+    await run('send', 'worker', 'wait', '--durable', '--id', 'running')
+    await node.printed(/started wait/)
+    assert.equal((await run('cancel', 'running')).code, 0)
+    await node.printed(/finished wait/)
+  })
+
   it('reject bad times, and scheduling through a temporary node', async () => {
     for (const flags of [
       ['--delay', 'soon'],
