@@ -55,4 +55,26 @@ describe("user callbacks never see another caller's AsyncLocalStorage store", ()
       for await (const _ of pipeline.process([tenant, tenant].values().map(observe))) observe(tenant)
     })
   })
+
+  it('pipeline stages', async () => {
+    await node.agent('store', { handle: { read: ({ data }) => observe(data) } })
+    const pipeline = await node.pipeline('rows', { stages: [{ name: 'read', agent: 'store' }] })
+    await assertIsolated((tenant) => pipeline.send(tenant))
+  })
+
+  for (const where of ['local', 'remote']) {
+    it(`streamed request bodies for a ${where} agent`, async () => {
+      await using other = await createNode({ bootstrap: node.multiaddrs.map(String) })
+      await other.ready()
+      const upload = async ({ data }: { data: AsyncIterable<string> }): Promise<void> => {
+        for await (const tenant of data) observe(tenant)
+      }
+      await (where === 'local' ? node : other).agent('store', { handle: { upload: [upload, { concurrency: 1 }] } })
+      const caller = await node.agent('caller')
+      async function* body(tenant: string): AsyncGenerator<string> {
+        for (let part = 0; part < 3; part++) if (observe(tenant)) yield tenant
+      }
+      await assertIsolated((tenant) => caller.request('store', body(tenant), { type: 'upload', timeout: 60_000 }))
+    })
+  }
 })

@@ -96,4 +96,60 @@ describe('long jobs in a pipeline', () => {
       )
     })
   }
+
+  it('gives waiting items to a worker that joins', async () => {
+    await addWorker(1, 2_000)
+    const pipeline = await mesh.nodes[0]!.pipeline('pool', { stages: [{ ...STAGE, concurrency: 8 }] })
+    const items = [1, 2, 3, 4, 5, 6, 7, 8]
+    const results = collect(pipeline.process(items))
+    await mesh.advance(500)
+    await addWorker(2, 2_000)
+    assert.deepEqual(await results, items)
+    assert.equal(started.filter(({ node }) => node === 2).length, 4)
+  })
+
+  it('holds the slot of a timed-out attempt until the handler returns', async () => {
+    await addWorker(1, 2_000)
+    const pipeline = await mesh.nodes[0]!.pipeline('timeout', { stages: [{ ...STAGE, timeout: 200 }] })
+    await assert.rejects(pipeline.send(1), { code: 'ERR_PIPELINE' })
+    assert.equal(peak, 1)
+  })
+
+  for (const worker of [0, 1]) {
+    it(`finishes accepted items when the coordinator drains, with a ${worker === 0 ? 'local' : 'remote'} stage`, async () => {
+      await addWorker(worker, 1_000)
+      const pipeline = await mesh.nodes[0]!.pipeline('drain', { stages: [STAGE], highWatermark: 2 })
+      const remote = mesh.nodes[2]!.pipelines.get('drain').send(1)
+      await mesh.advance(300)
+      const results = Promise.all([remote, pipeline.send(2), pipeline.send(3), pipeline.send(4)])
+      assert.deepEqual(await Promise.all([results, mesh.nodes[0]!.stop()]), [[1, 2, 3, 4], undefined])
+    })
+  }
+
+  it('uses no retry when a stage worker drains', async () => {
+    await Promise.all([addWorker(1, 1_000), addWorker(2, 1_000)])
+    const pipeline = await mesh.nodes[0]!.pipeline('deploy', {
+      stages: [{ ...STAGE, concurrency: 6, onError: 'stop' }]
+    })
+    const items = [1, 2, 3, 4, 5, 6]
+    const results = collect(pipeline.process(items))
+    await mesh.advance(300)
+    await mesh.nodes[1]!.stop()
+    assert.deepEqual(await results, items)
+    assert.equal(started.length, items.length)
+  })
+
+  it('reports the original error of a stage on its worker', async () => {
+    const error = new Error('out of tokens')
+    const events = mesh.nodes[1]!.events()
+    await mesh.nodes[1]!.agent('worker', { handle: { work: () => Promise.reject(error) } })
+    const pipeline = await mesh.nodes[0]!.pipeline('failing', { stages: [{ ...STAGE, onError: 'stop' }] })
+    await assert.rejects(pipeline.send(1), /out of tokens/)
+    await mesh.nodes[1]!.stop()
+    const failures = (await collect(events)).filter((event) => event.kind === 'handler-failed')
+    assert.deepEqual(
+      failures.map((event) => event.error),
+      [error]
+    )
+  })
 })
