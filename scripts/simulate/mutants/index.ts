@@ -15,6 +15,7 @@ import { recovery } from './recovery.ts'
 import { totalOrder } from './total-order.ts'
 import { twice } from './twice.ts'
 import type { Mutant } from './types.ts'
+import { workerPool } from './worker-pool.ts'
 
 export const mutants: readonly Mutant[] = [
   ...lost,
@@ -23,6 +24,7 @@ export const mutants: readonly Mutant[] = [
   ...disorder,
   ...causalOrder,
   ...letters,
+  ...workerPool,
   ...gaps,
   ...queueGroups,
   ...agreement,

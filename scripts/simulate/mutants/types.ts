@@ -10,6 +10,7 @@ export type Promised =
   | 'a queue group shares its publications'
   | 'what is committed stays'
   | 'total order'
+  | 'a pool shares and finishes its jobs'
   | 'a group is as one'
   | 'a group survives restores'
   | 'gossip converges'

@@ -29,6 +29,7 @@ import { realTime, requestResponse } from './request-response.ts'
 import { revocations } from './revocations.ts'
 import { totalOrder } from './total-order/total-order.ts'
 import type { Scenario } from './types.ts'
+import { workerPool } from './worker-pool/worker-pool.ts'
 
 const claims: readonly Scenario[] = [
   atLeastOnce,
@@ -53,6 +54,7 @@ const claims: readonly Scenario[] = [
   hyparview,
   overlays,
   pipeline,
+  workerPool,
   flow,
   rateLimits,
   revocations,

@@ -1,0 +1,77 @@
+import type { Mutant } from './types.ts'
+
+const POOL = { promise: 'a pool shares and finishes its jobs', scenario: 'worker-pool' } as const
+
+export const workerPool: readonly Mutant[] = [
+  {
+    ...POOL,
+    name: 'a freed slot is not offered',
+    soon: true,
+    file: 'src/agent/handler-queue.ts',
+    find: 'if (this.reservations.length > 0) this.#host.offers.offer(this)',
+    replace: ''
+  },
+  {
+    ...POOL,
+    name: 'jobs that wait for their key use up free slots',
+    file: 'src/agent/handler-queue.ts',
+    find: '(this.length - this.blocked)',
+    replace: 'this.length'
+  },
+  {
+    ...POOL,
+    name: 'a cancelled run frees its slot before the handler returns',
+    file: 'src/agent/receivers.ts',
+    find: 'return this.running < this.concurrency &&',
+    replace: 'return this.running - this.abandoned < this.concurrency &&'
+  },
+  {
+    ...POOL,
+    name: 'a lease limits the handler like an explicit timeout',
+    file: 'src/agent/receivers.ts',
+    find: 'context.message.guarantee?.lease === true ? undefined : context.inbound.timeout',
+    replace: 'context.inbound.timeout'
+  },
+  {
+    ...POOL,
+    name: 'a returned message is acknowledged',
+    file: 'src/agent/job.ts',
+    find: 'else job.refuse(error)',
+    replace: 'else job.done()'
+  },
+  {
+    ...POOL,
+    name: 'a returned job counts as failed',
+    file: 'src/agent/job.ts',
+    find: "new MeshError('ERR_RETURNED',",
+    replace: "new MeshError('ERR_TERMINATED',"
+  },
+  {
+    ...POOL,
+    name: 'a job that waited for its key is dropped',
+    file: 'src/agent/receivers.ts',
+    find: 'if (next !== undefined) this.#next.push(next)',
+    replace: ''
+  },
+  {
+    ...POOL,
+    name: 'a cancellation does not reach the delivery',
+    file: 'src/agent/agent.ts',
+    find: 'return this.#node.cancel(this.#sends.source, id)',
+    replace: 'return true'
+  },
+  {
+    ...POOL,
+    name: 'a draining worker keeps its queue',
+    file: 'src/agent/handler-queue.ts',
+    find: 'for (const job of this.extract((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)',
+    replace: ''
+  },
+  {
+    ...POOL,
+    name: 'a drain does not wait for running handlers',
+    file: 'src/agent/inbox.ts',
+    find: 'return this.active > 0 || ',
+    replace: 'return '
+  }
+]
