@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+
+describe('examples/agent-team', () => {
+  it('finishes every job while workers are added, restarted and killed', async function () {
+    this.timeout(240_000)
+    const { stdout } = await promisify(execFile)(process.execPath, ['examples/agent-team/main.ts'], {
+      timeout: 200_000
+    })
+
+    const [, killed] = /SIGKILL to worker-3, which is working on (\w+)/.exec(stdout)!
+    const [, drained] = /SIGTERM to worker-2, which is working on (\w+)/.exec(stdout)!
+    assert(stdout.includes(`Only ${killed}, the killed worker's job, ran twice.`), stdout)
+    assert(stdout.includes(`worker-2 ${drained} done`), 'the draining worker finishes its job')
+    assert.match(stdout, /worker-4 \w+ done/, 'the added worker takes jobs')
+    assert.match(stdout, /worker-2-restarted \w+ done/, 'the restarted worker takes jobs')
+    assert.match(stdout, /worker-1 \w+ \d+ %/, 'progress arrives during a job')
+  })
+})
