@@ -59,5 +59,12 @@ export const dataFaults: readonly Mutant[] = [
     file: 'src/runtime/storage/integrity.ts',
     find: 'return repaired',
     replace: 'return []'
+  },
+  {
+    ...common,
+    name: 'a restored publication log is taken for the original',
+    file: 'src/runtime/pubsub/log/divergence.ts',
+    find: 'if (mark.sequence < log.first)',
+    replace: 'if (mark.sequence >= 0)'
   }
 ]

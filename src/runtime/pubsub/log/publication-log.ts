@@ -1,5 +1,6 @@
 import { decodeRecord, encodeRecord } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
+import { fingerprint } from '../../../core/fingerprint.ts'
 import { Recent } from '../../../core/pubsub/recent.ts'
 import { Retention } from '../../../core/pubsub/retention.ts'
 import type { Clock, Disk, Timer } from '../../ports.ts'
@@ -104,7 +105,17 @@ export class PublicationLog implements ReadableLog {
     })
     this.#disk = log
     this.#newest = this.last = this.began = this.#recent.base = log.last
+    this.#separateTimes()
     this.#trim()
+  }
+
+  /**
+   * Readers detect a restored log by its entries' times. While the clock is behind the log, every process would repeat
+   * the last entry's time, so each one moves it forward by its own amount, of up to four seconds.
+   */
+  #separateTimes(): void {
+    const { clock } = this.#c
+    if (clock.now() < this.#time) this.#time += 1 + (fingerprint(`${clock.now()} ${clock.monotonic()}`) % 4_096)
   }
 
   /** Returns its number. */
