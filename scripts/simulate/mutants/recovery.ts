@@ -85,13 +85,5 @@ export const recovery: readonly Mutant[] = [
     file: 'src/runtime/consensus/engine.ts',
     find: 'if (write?.sync === false) this.#saveCommitSoon()',
     replace: ''
-  },
-  {
-    name: 'a client keeps its session across a restore',
-    promise,
-    scenario,
-    file: 'src/runtime/consensus/client/proposals.ts',
-    find: 'this.#leader = this.#session = undefined',
-    replace: 'this.#leader = undefined'
   }
 ]

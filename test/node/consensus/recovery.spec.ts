@@ -103,6 +103,22 @@ describe('restored voters', () => {
     assert.equal(await site.groups[leader]!.read('key', EVENTUAL), 'new')
   })
 
+  it("do not take a client's write for a repeat when copied-back folders reuse session ids", async () => {
+    await using site = await started(3, 3)
+    const backups = [await site.backup(0), await site.backup(1), await site.backup(2)]
+    const [first, second] = [site.groups[3]!, site.groups[4]!]
+    const ids: string[] = []
+    for (const client of [first, second]) {
+      for (const [i, backup] of backups.entries()) await site.copyBack(i, backup)
+      await site.restart(0, 1, 2)
+      ids.push((await client.propose('key', 1, WAIT)).id)
+    }
+    assert.equal(ids[0], ids[1], 'both clients were given the same session')
+    await second.propose('key', 'second', WAIT)
+    await first.propose('key', 'first', WAIT)
+    assert.equal(await first.read('key'), 'first')
+  })
+
   it('report a conflict when all folders were copied back and a client has seen more', async () => {
     await using site = await started(3)
     const backups = [await site.backup(0), await site.backup(1), await site.backup(2)]

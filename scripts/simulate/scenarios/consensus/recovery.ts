@@ -127,6 +127,7 @@ class RecoveryRun {
     const [survivor, ...lost] = chance.shuffled(site.voters) as [number, ...number[]]
     const saved = this.#kept.length
     await site.mesh.advance(500)
+    const { applied } = site.groups[survivor]!.status()
     site.crash(survivor)
     if (lost.length > 1) await this.#write()
     site.crash(...lost)
@@ -134,6 +135,7 @@ class RecoveryRun {
     await site.mesh.advance(1_000)
     this.#discardFrom(saved)
     await site.restart(survivor)
+    this.#play.must(site.groups[survivor]!.status().applied >= applied, 'applied state survives a crash', { applied })
     await this.#checkState(survivor)
     await site.recover(survivor)
     await site.restart(survivor)
@@ -175,6 +177,8 @@ class RecoveryRun {
     await this.#until('a new publication is not taken for an old one', () =>
       this.#received.some(({ data }) => data === news)
     )
+    const numbers = this.#received.slice(-2).map(({ extensions }) => Number(extensions?.['sequence']))
+    this.#play.must(numbers.length < 2 || numbers[0]! < numbers[1]!, 'sequence numbers rise', { numbers })
     if (chance.happens(0.2)) await this.#client.snapshot(WAIT)
   }
 
