@@ -21,7 +21,7 @@ const ENTRIES = [IDENTITY_FILE, ...FOLDERS]
 const CONSEQUENCES: readonly (readonly [prefix: string, loss: string])[] = [
   ['outbox/', 'durable messages may be lost or sent again'],
   ['scheduled/', 'delayed messages may be lost or sent again'],
-  ['try/', 'durable messages may be handled twice'],
+  ['t/', 'durable messages may be handled twice'],
   ['letters/', 'dead letters may be lost or reappear'],
   ['state/', 'agent state may go back to an older value'],
   ['inbox/', 'exactly-once messages may be handled again'],

@@ -7,7 +7,7 @@ import type { Change, Store } from '../../runtime/storage/types.ts'
 import type { Consignment } from './consignment.ts'
 
 const PREFIX = 'outbox/'
-const ATTEMPT_PREFIX = 'try/'
+const ATTEMPT_PREFIX = 't/'
 /** Digits of a record's key that its attempt key repeats: unique among 2^40 consecutive messages. */
 const ATTEMPT_DIGITS = 10
 /** Hexadecimal digits of a key. */
@@ -17,7 +17,7 @@ const LAST_TWO = Array.from({ length: 0x100 }, (_, n) => n.toString(16).padStart
 
 /**
  * The outbox on disk. A message is written once, as `outbox/<n>` in the order of sending. Later attempts write only a
- * small `try/<n>` record, so delivering a backlog does not copy it.
+ * small `t/<n>` record, so delivering a backlog does not copy it.
  */
 export class Shelf {
   readonly #store: () => Store

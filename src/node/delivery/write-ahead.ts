@@ -102,9 +102,9 @@ export class WriteAhead {
     }
   }
 
-  /** Stores its attempt counts without reporting back. On a full disk the space is kept for deliveries. */
+  /** Stores its attempt counts. On a full disk that is done only for a crash that is recorded in advance. */
   note(consignment: Consignment): Pick<Group, 'ended'> {
-    return this.#parts.store().full ? { ended: Promise.resolve() } : this.#put(consignment)
+    return this.#parts.store().full && !consignment.precharged ? { ended: Promise.resolve() } : this.#put(consignment)
   }
 
   #hold({ bytes }: Consignment): Group {

@@ -99,8 +99,8 @@ class LogStore implements Store {
   readonly #compaction: Compaction
   #pending: Pending[] = []
   readonly #reserve: Reserve | undefined
-  /** Keys at the last intake. Draining adds keys for a moment, which must not grow the reserve. */
-  #intakeKeys: number
+  /** The reserve's size at the last intake. Draining adds keys for a moment, which must not grow the reserve. */
+  #intakeReserve: number
   /** Deferred batches whose callers want to hear of a failure, with the index of their record. */
   #watched: { readonly index: number; readonly lost: () => void }[] = []
   #version: number
@@ -111,7 +111,7 @@ class LogStore implements Store {
     this.#directory = directory
     this.#version = version
     this.#reserve = reserve
-    this.#intakeKeys = directory.size
+    this.#intakeReserve = Reserve.sizeFor(directory.size, directory.bytes)
     this.#compaction = new Compaction({
       log,
       directory,
@@ -150,7 +150,7 @@ class LogStore implements Store {
     if (reserve === undefined || cost.intake + cost.normal === 0) return undefined
     const live = this.#directory.bytes + cost.intake
     if (cost.intake > 0) {
-      this.#intakeKeys = this.#directory.size + this.#pending.length
+      this.#intakeReserve = Reserve.sizeFor(this.#directory.size + this.#pending.length, live)
       this.#compaction.splitBacklog()
     }
     const size = this.#reserveSize(cost.intake)
@@ -167,7 +167,9 @@ class LogStore implements Store {
 
   #reserveSize(moreBytes = 0): number {
     const { size, bytes } = this.#directory
-    return Reserve.sizeFor(Math.min(this.#intakeKeys, size + this.#pending.length), bytes + moreBytes)
+    const live = bytes + moreBytes
+    const forBacklog = Math.min(this.#intakeReserve, Reserve.sizeFor(size + this.#pending.length, live))
+    return Math.max(forBacklog, Reserve.sizeFor(0, live))
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
