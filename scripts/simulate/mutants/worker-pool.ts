@@ -55,6 +55,13 @@ export const workerPool: readonly Mutant[] = [
   },
   {
     ...POOL,
+    name: 'jobs of one key leave in reverse order',
+    file: 'src/core/delivery/key-order.ts',
+    find: 'lane.line.push(item)',
+    replace: 'lane.line.unshift(item)'
+  },
+  {
+    ...POOL,
     name: 'a cancellation does not reach the delivery',
     file: 'src/agent/agent.ts',
     find: 'return this.#node.cancel(this.#sends.source, id)',
