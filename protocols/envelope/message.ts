@@ -1,7 +1,8 @@
 /**
- * The message: a CloudEvents 1.0 event with the Phoenix extensions. Types only, so that every floor may import them.
+ * The message type: a CloudEvents 1.0 event with the Phoenix extensions. This file has only types, so every layer may
+ * import it.
  *
- * A received message reads its attributes lazily from the wire: take them by name; a spread (`{ ...message }`) sees none.
+ * A received message decodes its attributes lazily. Access them by name, because `{ ...message }` does not copy them.
  */
 
 export type Delivery = 'at-most-once' | 'at-least-once' | 'exactly-once'
@@ -14,7 +15,7 @@ export type Pattern = 'point-to-point' | 'publish-subscribe' | 'request-response
 export type Compression = 'gzip' | 'brotli' | 'zstd'
 export type Format = 'messagepack' | 'protobuf' | 'json' | 'erlang-term'
 
-/** What a message type asks of the mesh; see `characteristicsOf`. */
+/** The default delivery settings of a message type; see `characteristicsOf`. */
 export interface Characteristics {
   priority: Priority
   consistency: Consistency
@@ -28,7 +29,7 @@ export interface TraceContext {
   tracestate?: string | undefined
 }
 
-/** Either a vector clock or the direct dependencies; both map a producer to the last sequence number seen of it. */
+/** A vector clock or the direct dependencies. Both map a producer to the last sequence number seen from it. */
 export interface Causality {
   clock?: Record<string, number> | undefined
   dependencies?: Record<string, number> | undefined
@@ -36,12 +37,12 @@ export interface Causality {
 
 export interface DeliveryGuarantee {
   mode: Delivery
-  /** ms that one attempt may take. */
+  /** Timeout of one attempt, in ms. */
   timeout?: number | undefined
   retryStrategy?: RetryStrategy | undefined
   maxRetries?: number | undefined
   ordering?: Ordering | undefined
-  /** The group of hosts that gives the total order. */
+  /** The consensus group that assigns the total order. */
   group?: string | undefined
   acknowledgmentRequired?: boolean | undefined
   duplicateDetection?: boolean | undefined
@@ -53,11 +54,11 @@ export interface DeliveryGuarantee {
 
 export interface RoutingMetadata {
   pattern?: Pattern | undefined
-  /** The name of the agent addressed. */
+  /** The name of the target agent. */
   target?: string | undefined
-  /** The instance addressed, where the sender asked for one. */
+  /** The target instance, if the sender specified one. */
   instance?: string | undefined
-  /** The PeerId of the host addressed, where the sender asked for one. */
+  /** The PeerId of the target host, if the sender specified one. */
   peer?: string | undefined
   topic?: string | undefined
   pipeline?: string | undefined
@@ -66,44 +67,44 @@ export interface RoutingMetadata {
   /** Hosts crossed so far. */
   hops?: number | undefined
   priority?: Priority | undefined
-  /** Messages with one key go to one member, in order. */
+  /** Messages with the same key go to the same instance, in order. */
   key?: string | undefined
 }
 
-/** What is proven of a message. On arrival it says what this node itself has checked, never what its sender wrote. */
+/** The security properties of a message. On a received message they are verified locally, not taken from the sender. */
 export interface SecurityContext {
-  /** The agent that proved to have sent it, and the id of the key by which it did. */
+  /** The authenticated sending agent. `key` is the id of the key that it used. */
   agent?: string | undefined
   key?: string | undefined
-  /** Wall-clock ms at which it was protected. */
+  /** Wall-clock time in ms at which the message was protected. */
   time?: number | undefined
-  /** What the protection is bound to, never the same twice; messages that were protected together share it. */
+  /** A unique value that the protection is bound to. Messages protected in one batch share it. */
   nonce?: string | undefined
   signed?: boolean | undefined
   authenticated?: boolean | undefined
   encrypted?: boolean | undefined
-  /** What proves it to a third: travels with a signed message that is handed on alone. */
+  /** Proof that a third party can verify. It accompanies a signed message that is forwarded on its own. */
   proof?: Uint8Array | undefined
-  /** A delegation that the sender shows. */
+  /** A delegation token presented by the sender. */
   delegation?: string | undefined
 }
 
 export interface QosRequirements {
-  /** Wall-clock ms since the epoch after which the message is worthless. */
+  /** Expiry time of the message, in wall-clock ms since the epoch. */
   deadline?: number | undefined
   latency?: Latency | undefined
   size?: 'small' | 'medium' | 'large' | undefined
   consistency?: Consistency | undefined
 }
 
-/** A number is a 32-bit integer; the other types of CloudEvents (bytes, URI, time) are their canonical text. */
+/** Numbers must be 32-bit integers. Other CloudEvents types (binary, URI, timestamp) use their canonical strings. */
 export type ExtensionValue = string | number | boolean
 
-// biome-ignore lint/suspicious/noExplicitAny: what a message carries is the agents' own agreement
+// biome-ignore lint/suspicious/noExplicitAny: applications define their own payload types
 export type Payload = any
 
 export interface Message<T = unknown> {
-  /** `'1.0'` on the wire, as CloudEvents demands. */
+  /** The CloudEvents version. */
   specversion: '1.0'
   id: string
   source: string
@@ -113,7 +114,10 @@ export interface Message<T = unknown> {
   time: string
   datacontenttype?: string | undefined
   dataschema?: string | undefined
-  /** Small bytes share their memory with others, as a `Buffer` does: a worker gets a copy, and to transfer them throws. */
+  /**
+   * The payload. Small byte arrays share pooled memory, like a `Buffer`. They can be copied to a worker, but
+   * transferring them throws.
+   */
   data: T
   trace?: TraceContext | undefined
   causality?: Causality | undefined
@@ -122,8 +126,8 @@ export interface Message<T = unknown> {
   security?: SecurityContext | undefined
   qos?: QosRequirements | undefined
   /**
-   * CloudEvents extension attributes of other systems, passed on as they came; names are `[a-z0-9]` only. `sequence` (the
-   * CloudEvents extension) is the number of a message in total order, in 16 digits, so that texts compare as numbers do.
+   * CloudEvents extension attributes, passed on unchanged. Names may contain only `[a-z0-9]`. For a totally ordered
+   * message, `sequence` is its sequence number, padded to 16 digits so that the strings sort numerically.
    */
   extensions?: Record<string, ExtensionValue> | undefined
 }

@@ -5,11 +5,11 @@ import { CHARACTERISTICS } from './taxonomy.ts'
 import { parseTraceparent, parseTracestate } from './trace.ts'
 
 /**
- * What a message must look like. Unknown members inside the extensions are kept, so that a later version may add some;
- * unknown attributes of the message itself are refused, because they belong into `extensions`.
+ * Message validation. Unknown members of structured attributes are kept for forward compatibility. Unknown top-level
+ * attributes are rejected, because they belong in `extensions`.
  */
 
-/** Names that `extensions` may not use: CloudEvents' own, the trace's, and those of `cloudevents.ts` and `protobuf/`. */
+/** Names that `extensions` may not use, because CloudEvents, tracing or the JSON and Protobuf mappings need them. */
 export const RESERVED_NAMES: ReadonlySet<string> = new Set([
   'specversion',
   'id',
@@ -34,14 +34,14 @@ export const RESERVED_NAMES: ReadonlySet<string> = new Set([
 
 interface Rule {
   readonly check: (value: unknown) => boolean
-  /** What the value must be, for the error's text. */
+  /** Describes a valid value, for the error message. */
   readonly must: string
 }
 
 const rule = (must: string, check: (value: unknown) => boolean): Rule => ({ must, check })
 const string = (must: string, check: (text: string) => boolean): Rule =>
   rule(must, (value) => typeof value === 'string' && check(value))
-/** For texts that most messages share with the one before: a check that passed is not made again. */
+/** A rule that caches the last valid string, for attributes that consecutive messages usually share. */
 const repeated = (must: string, check: (text: string) => boolean): Rule => {
   let passed: string | undefined
   return string(must, (text) => {
@@ -55,17 +55,20 @@ const oneOf = (...allowed: readonly unknown[]): Rule =>
   rule(`one of ${allowed.join(', ')}`, (value) => allowed.includes(value))
 
 const TEXT = string('text', () => true)
-const NAME = string('text, not empty', (text) => text !== '')
+const NAME = string('a non-empty string', (text) => text !== '')
 const FLAG = oneOf(true, false)
-const COUNT = rule('a whole number, not negative', isCount)
-const DURATION = rule('a number, finite and not negative', (value) => Number.isFinite(value) && (value as number) >= 0)
-const COUNTERS = rule('counts of events', (value) => isPlain(value) && Object.values(value).every(isCount))
+const COUNT = rule('a non-negative integer', isCount)
+const DURATION = rule('a finite, non-negative number', (value) => Number.isFinite(value) && (value as number) >= 0)
+const COUNTERS = rule(
+  'an object of non-negative integers',
+  (value) => isPlain(value) && Object.values(value).every(isCount)
+)
 
-/** Attributes of one value. */
+/** Rules for scalar attributes. */
 const SCALARS: Readonly<Record<string, Rule>> = {
   specversion: oneOf('1.0'),
   id: NAME,
-  source: repeated('a URI reference (RFC 3986), not empty', isUriReference),
+  source: repeated('a non-empty URI reference (RFC 3986)', isUriReference),
   type: NAME,
   subject: NAME,
   time: repeated('a time (RFC 3339)', isTimestamp),
@@ -75,7 +78,7 @@ const SCALARS: Readonly<Record<string, Rule>> = {
 
 const REQUIRED = ['specversion', 'id', 'source', 'type', 'time'] as const
 
-/** Attributes that have members, and the members known here. */
+/** Rules for the known members of structured attributes. */
 const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
   trace: {
     traceparent: string('a W3C traceparent', (text) => parseTraceparent(text) !== undefined),
@@ -125,14 +128,13 @@ const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
   }
 }
 
-/** Members without which a structure means nothing. */
 const REQUIRED_MEMBERS: Readonly<Record<string, string>> = { trace: 'traceparent', guarantee: 'mode' }
 
 const ATTRIBUTES: readonly string[] = [...Object.keys(SCALARS), 'data', ...Object.keys(STRUCTURES), 'extensions']
 
 /**
- * The attributes of a message that are set, as a plain object: a message may be one whose attributes are getters. Throws
- * `ERR_INVALID_MESSAGE` for what is no object, and for a plain one with an attribute that is none.
+ * Copies the defined attributes of a message, which may be getters, to a plain object. Throws `ERR_INVALID_MESSAGE` for
+ * a non-object, or for a plain object with an unknown attribute.
  */
 export function attributesOf(message: Message): Record<string, unknown> {
   if (typeof message !== 'object' || message === null) throw noMessage()
@@ -146,9 +148,9 @@ export function attributesOf(message: Message): Record<string, unknown> {
 }
 
 /**
- * `value` itself, once it is known to be a message; its data may be anything.
+ * Validates a message and returns it. Its data is not checked.
  *
- * Throws `ERR_INVALID_MESSAGE` with `details.attribute`, and the path inside it in the text.
+ * Throws `ERR_INVALID_MESSAGE` with `details.attribute`. The error message gives the path within that attribute.
  */
 export function validateMessage(value: unknown): Message {
   if (!isPlain(value)) throw noMessage()
@@ -160,13 +162,14 @@ export function validateMessage(value: unknown): Message {
 
 function refuseOthers(value: object): void {
   for (const name of Object.keys(value)) {
-    if (!ATTRIBUTES.includes(name)) throw invalid(name, `${name} is no attribute of a message`)
+    if (!ATTRIBUTES.includes(name))
+      throw invalid(name, `${name} is not a message attribute; put custom attributes in extensions`)
   }
 }
 
 /**
- * Checks the attributes of a message that are set, for whoever has some of them only; other members are no concern of
- * it. Throws `ERR_INVALID_MESSAGE` with `details.attribute`.
+ * Validates a partial set of attributes and ignores unknown ones. Throws `ERR_INVALID_MESSAGE` with
+ * `details.attribute`.
  */
 export function checkAttributes(attributes: Readonly<Record<string, unknown>>): void {
   for (const name of ATTRIBUTES) {
@@ -190,15 +193,16 @@ function checkStructure(name: string, value: unknown): void {
   for (const member of Object.keys(value)) {
     if (value[member] === undefined) continue
     if (Object.hasOwn(rules, member)) obey(rules[member]!, value[member], `${name}.${member}`, name)
-    else if (name === 'trace') throw invalid(name, `${name}.${member} is no member of a trace`)
+    else if (name === 'trace') throw invalid(name, `${name}.${member} is not a trace field`)
   }
 }
 
 function checkExtensions(value: unknown): void {
   if (!isPlain(value)) throw invalid('extensions', 'extensions must be a plain object')
   for (const name of Object.keys(value)) {
-    if (!isExtensionName(name)) throw invalid('extensions', `extensions.${name} must be named in a-z and 0-9 only`)
-    if (RESERVED_NAMES.has(name)) throw invalid('extensions', `extensions.${name} is an attribute of its own`)
+    if (!isExtensionName(name))
+      throw invalid('extensions', `the name of extensions.${name} may contain only a-z and 0-9`)
+    if (RESERVED_NAMES.has(name)) throw invalid('extensions', `extensions.${name} uses a reserved name`)
     if (!isExtensionValue(value[name])) {
       throw invalid('extensions', `extensions.${name} must be text, a 32-bit integer or a boolean`)
     }
@@ -224,9 +228,9 @@ function isPlain(value: unknown): value is Record<string, unknown> {
 }
 
 function noMessage(): MeshError {
-  return invalid('specversion', 'a message is an object with attributes')
+  return invalid('specversion', 'a message must be an object')
 }
 
 export function invalid(attribute: string, problem: string): MeshError {
-  return new MeshError('ERR_INVALID_MESSAGE', `no valid message: ${problem}`, { details: { attribute } })
+  return new MeshError('ERR_INVALID_MESSAGE', `invalid message: ${problem}`, { details: { attribute } })
 }

@@ -4,25 +4,25 @@ import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_FRAMING_BODY } from './constants.ts'
 
-/** The first frame in each direction of a stream: what its sender is ready to take. */
+/** The first frame in each direction of a stream. It announces the sender's receive limits and capabilities. */
 export interface Hello {
   version: number
-  /** Counted frames, and bytes of their bodies, that may be sent before the first credit frame. */
+  /** Initial credit, in counted frames and in body bytes. */
   frames: number
   bytes: number
-  /** Bytes of kind and body that one frame may have. */
+  /** Maximum size of a frame's kind and body, in bytes. */
   maxFrame: number
-  /** Data formats understood. Every node understands at least one of 'messagepack' and 'json'. */
+  /** Supported data formats. Every node supports at least one of 'messagepack' and 'json'. */
   formats: readonly Format[]
-  /** What data may be compressed with; none where it is left out. */
+  /** Supported compression algorithms. Default: none. */
   compressions?: readonly Compression[]
-  /** What its sender runs on, such as 'javascript' or 'beam'. */
+  /** The sender's runtime, such as 'javascript' or 'beam'. */
   runtime?: string
   /** Optional protocol extensions that its sender implements. */
   features?: readonly string[]
 }
 
-/** Limits counted from the start of the stream, so that a credit frame may be repeated or merged. */
+/** Cumulative limits since the start of the stream, so credit frames can be repeated or merged safely. */
 export interface Credit {
   frames: number
   bytes: number
@@ -41,7 +41,7 @@ export function decodeHello(body: Uint8Array): Hello {
   }
   if (!Array.isArray(hello.formats)) throw new MeshError('ERR_MALFORMED', 'a hello without formats')
   if (hello.compressions !== undefined && !Array.isArray(hello.compressions)) {
-    throw new MeshError('ERR_MALFORMED', 'a hello with compressions that are no list')
+    throw new MeshError('ERR_MALFORMED', 'the compressions of a hello must be a list')
   }
   return hello as Hello
 }
