@@ -111,6 +111,11 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     return false
   }
 
+  /** True if an arriving job is refused for lack of space. Its caller then fails at once instead of waiting. */
+  protected get full(): boolean {
+    return false
+  }
+
   get #freeSlots(): number {
     return this.suspended ? 0 : Math.min(this.#blocking ? 1 : this.concurrency, this.concurrency - this.running)
   }
@@ -242,7 +247,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   /** Whether an arriving job would wait long here, or overtake jobs that wait at their senders. */
   #isSurplus(job: J): boolean {
     if (!this.prefetch.slow && this.offered + this.reservations.length === 0) return false
-    if (!this.returnsJobs || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
+    if (!this.returnsJobs || this.full || this.capacity > 0 || !this.#host.offers.isPool(this.#host.name)) return false
     return isMovable(job) && (this.length === 0 || urgencyOf(job.message) === undefined)
   }
 

@@ -87,6 +87,10 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     return this.#queue.length
   }
 
+  protected override get full(): boolean {
+    return this.length >= this.#host.limits.messages
+  }
+
   get #hasSlot(): boolean {
     return this.running < this.concurrency && this.pauses === 0
   }

@@ -6,7 +6,7 @@ describe('at-least-once sends', () => {
     await using mesh = await createMesh({ nodes: 2, seed: 14 })
     let failing = true
     const receive = (): unknown => (failing ? new Promise(() => {}) : undefined)
-    await mesh.run(mesh.nodes[1]!.agent('worker', { receive }))
+    await mesh.run(mesh.nodes[1]!.agent('worker', { receive: [receive, { concurrency: 6, maxDuration: 5_000 }] }))
     const sender = await mesh.run(mesh.nodes[0]!.agent('sender'))
     const opened: string[] = []
     void (async () => {
