@@ -6,7 +6,6 @@ export const dataFaults: readonly Mutant[] = [
   {
     ...common,
     name: 'a running clone is never detected',
-    soon: true,
     file: 'src/core/membership/identity-conflict.ts',
     find: 'const proven = theirs !== undefined &&',
     replace: 'const proven = theirs === -1 &&'
@@ -14,6 +13,7 @@ export const dataFaults: readonly Mutant[] = [
   {
     ...common,
     name: 'an earlier process is taken for a running clone',
+    soon: true,
     file: 'src/core/membership/identity-conflict.ts',
     find: '    if (!proven || now - this.#reportedAt',
     replace: '    if (now - this.#reportedAt'
@@ -48,10 +48,10 @@ export const dataFaults: readonly Mutant[] = [
   },
   {
     ...common,
-    name: 'a restarted receiver forgets which messages it committed',
-    file: 'src/runtime/delivery/delivery-record.ts',
-    find: 'if (young === undefined) return',
-    replace: 'if (young !== null) return'
+    name: 'a retried commit stores its changes and still refuses the message',
+    file: 'src/runtime/delivery/producer.ts',
+    find: '(retry === undefined ? write() : retry(write))',
+    replace: 'write().catch((error) => retry(() => this.#host.write([], changes)).then(() => Promise.reject(error)))'
   },
   {
     ...common,
