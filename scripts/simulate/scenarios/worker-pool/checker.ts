@@ -125,10 +125,11 @@ export class PoolChecker {
   checkIdleWorkers(): void {
     const cutoff = this.#mesh.now - IDLE_GRACE_MS
     if (this.recoveredAt > cutoff) return
-    for (const { process, takes, concurrency, running, freeSince, draining } of this.handlers) {
+    for (const handler of this.handlers) {
+      const { process, concurrency, running, freeSince, draining } = handler
       if (process.crashed || draining || running === concurrency || freeSince > cutoff) continue
       const waiting = this.jobs.find(
-        (job) => job.submittedAt <= cutoff && isMovable(job) && (job.kind === 'request') === (takes === 'requests')
+        (job) => job.submittedAt <= cutoff && isWaiting(job) && this.#couldTake(handler, job)
       )
       if (waiting === undefined) continue
       const details = { ...describe(waiting), worker: process.node, freeSince, at: this.#mesh.now }
@@ -143,6 +144,20 @@ export class PoolChecker {
       // An error tells the caller that the job may not have run. Only a stored job is owed beyond that.
       return job.stored && job.cancelledAt === undefined && !hasFinished(job) && !deadLetters.has(job.number)
     })
+  }
+
+  #couldTake({ takes, process }: Handler, job: Job): boolean {
+    if ((job.kind === 'request') !== (takes === 'requests')) return false
+    // A keyed job belongs to the worker that its key hashes to.
+    if (job.kind === 'keyed') return false
+    // After a fault the sender cannot rule out that its worker has a copy, so the job stays pinned.
+    if (job.kind === 'exactly-once') return !this.#metFault(job)
+    if (job.kind !== 'causal') return true
+    // A worker must see one sender's causally ordered jobs in the order of sending.
+    const later = this.jobs
+      .slice(job.number + 1)
+      .filter(({ kind, sender }) => kind === 'causal' && sender === job.sender)
+    return !later.some(({ runs }) => runs.some((run) => run.handler.process.node === process.node))
   }
 
   #mayRun(job: Job, handler: Handler): boolean {
@@ -175,8 +190,7 @@ function hasFinished(job: Job): boolean {
   return job.runs.some((run) => run.finished)
 }
 
-/** Whether the job waits and any worker could take it. A keyed job belongs to the worker that its key hashes to. */
-function isMovable(job: Job): boolean {
+function isWaiting(job: Job): boolean {
   if (job.runs.length > 0 || job.outcome !== undefined || job.cancelledAt !== undefined) return false
-  return job.key === undefined && (!job.sender.crashed || job.stored === true)
+  return !job.sender.crashed || job.stored === true
 }
