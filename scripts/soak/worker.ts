@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { createNode } from '../../src/index.ts'
 import type { Sample } from './verdict.ts'
-import { type Operation, residentWorkload, visitorWorkload } from './workload.ts'
+import { LIMITS, type Operation, residentWorkload, visitorWorkload } from './workload.ts'
 
 export type Setup =
   | { role: 'resident'; bootstrap: string[]; index: number; dataDir: string }
@@ -35,16 +35,15 @@ async function repeat({ name, intervalMs, run }: Operation): Promise<never> {
 
 async function prepare(setup: Setup): Promise<Operation[]> {
   if (setup.role === 'visitors') return visitorWorkload(setup.bootstrap, setup.voters)
-  const node = await createNode({ dataDir: setup.dataDir, bootstrap: setup.bootstrap })
+  const node = await createNode({ dataDir: setup.dataDir, bootstrap: setup.bootstrap, limits: LIMITS })
   process.send!({ peer: String(node.peerId), addresses: node.multiaddrs.map(String) } satisfies Started)
   const [voters] = await once(process, 'message')
   return residentWorkload(node, setup.index, voters)
 }
 
 function measure(): Omit<Sample, 'minute'> {
-  // Buffers are swept in the background. The second collection waits for the sweep of the first.
-  gc!()
-  gc!()
+  // An ordinary collection leaves several megabytes that V8 frees only under memory pressure.
+  gc!({ type: 'major', execution: 'sync', flavor: 'last-resort' })
   const { heapUsed, arrayBuffers } = process.memoryUsage()
   const { user, system } = process.cpuUsage()
   return { heap: heapUsed, buffers: arrayBuffers, cpuSeconds: (user + system) / 1e6, operations }

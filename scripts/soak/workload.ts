@@ -10,6 +10,8 @@ export interface Operation {
 }
 
 export const RESIDENTS = 3
+/** On a loaded machine, a forced garbage collection can outlast the default failure timeout. */
+export const LIMITS = { failureTimeout: 30_000 }
 const KEYS = 32
 const PAYLOAD = { text: 'x'.repeat(200), bytes: new Uint8Array(32) }
 const timeout = 30_000
@@ -104,7 +106,7 @@ export async function residentWorkload(node: Node, index: number, voters: string
 /** Each visitor joins with a new identity, uses the mesh and leaves. Every second visitor has no listener. */
 export function visitorWorkload(bootstrap: string[], voters: string[]): Operation[] {
   const visit = async (round: number): Promise<void> => {
-    await using node = await createNode(round % 2 === 0 ? { bootstrap } : { bootstrap, listen: [] })
+    await using node = await createNode({ bootstrap, limits: LIMITS, listen: round % 2 === 0 ? undefined : [] })
     await node.ready({ peers: RESIDENTS, timeout })
     const service = `service-${round % RESIDENTS}`
     const agent = await node.agent(`visitor-${round}`, SERVICE)
