@@ -1,6 +1,4 @@
-/**
- * The public face: `createNode` and what it hands out, messages and their formats, errors. Nothing else is public.
- */
+/** The package's main entry point: `createNode`, the public types, message helpers and errors. */
 export {
   type Causality,
   type Characteristics,

@@ -34,13 +34,13 @@ import type {
   Target
 } from './types.ts'
 
-/** One registration of an agent: what it is sent, and what it sends. */
+/** One registered instance of an agent, as returned by `node.agent()`. It sends messages and holds their handlers. */
 export class Agent {
   readonly name: string
   readonly instance: string
   /**
-   * What the agent remembers on this host, all its instances together: in the `dataDir`, else in memory. Handlers change it
-   * by `ctx.commit`.
+   * Key-value state shared by all instances of this agent on this node. It is stored in `dataDir`, or in memory if
+   * there is none. Handlers change it with `ctx.commit()`.
    *
    * @example
    * const total = (await planner.state.get('total')) ?? 0
@@ -50,7 +50,7 @@ export class Agent {
   readonly #inbox: Inbox
   readonly #sends: Sends
   readonly #requests: Templates
-  /** Open ones; most agents have none. */
+  /** Open subscriptions. Allocated lazily because most agents have none. */
   #subscriptions: Set<Subscription> | undefined
   #closed = false
   #closing: Promise<void> | undefined
@@ -74,9 +74,11 @@ export class Agent {
   }
 
   /**
-   * Takes messages of one type, or of every type that has no handler of its own. Returning acknowledges, throwing asks
-   * for redelivery. With `delivery: 'exactly-once'` the effect is what the handler gives `ctx.commit`, and it happens once;
-   * see `HandlerOptions`. Throws `ERR_ALREADY_REGISTERED` for a second handler of a type, `ERR_CONFIG`.
+   * Registers a handler for messages sent with `send()`. Without `type`, it handles every type that has no handler of
+   * its own. Returning acknowledges the message, and throwing requests redelivery. With `delivery: 'exactly-once'`, the
+   * changes passed to `ctx.commit()` are applied once; see `HandlerOptions`.
+   *
+   * Throws `ERR_ALREADY_REGISTERED` if the type already has a handler, or `ERR_CONFIG`.
    *
    * @example
    * planner.receive('order.placed', async (message, ctx) => store(message.data), { concurrency: 4 })
@@ -99,7 +101,7 @@ export class Agent {
   ): this {
     const typed = typeof typeOrHandler === 'string'
     const handler = typed ? handlerOrOptions : typeOrHandler
-    if (typeof handler !== 'function') throw new MeshError('ERR_CONFIG', 'receive takes a function')
+    if (typeof handler !== 'function') throw new MeshError('ERR_CONFIG', '`receive()` needs a handler function.')
     if (typeOrHandler === '') throw emptyType()
     const given = (typed ? options : (handlerOrOptions as HandlerOptions | undefined)) ?? {}
     this.#assertOpen()
@@ -108,21 +110,30 @@ export class Agent {
   }
 
   /**
-   * Answers requests of one type, or of every other type as `'*'`. A generator answers with a stream.
-   * Throws `ERR_ALREADY_REGISTERED` for a second handler of a type.
+   * Registers a handler for requests of one type. The type `'*'` matches every type that has no handler of its own. The
+   * return value is the reply, and a generator replies with a stream.
+   *
+   * Throws `ERR_ALREADY_REGISTERED` if the type already has a handler, or `ERR_CONFIG`.
    *
    * @example
    * planner.handle('plan.make', async (message, ctx) => makePlan(message.data, ctx.signal))
    */
   handle(type: string, handler: RequestHandler, options: HandlerOptions = {}): this {
     if (typeof type !== 'string' || typeof handler !== 'function') {
-      throw new MeshError('ERR_CONFIG', 'handle takes a type and a function')
+      throw new MeshError(
+        'ERR_CONFIG',
+        '`handle()` needs a message type and a handler function. Use the type "*" to handle every request.'
+      )
     }
     if (type === '') throw emptyType()
     if (isExactlyOnce(options)) {
-      throw new MeshError('ERR_CONFIG', 'a request is answered once or fails: delivery is for receive', {
-        details: { key: 'delivery' }
-      })
+      throw new MeshError(
+        'ERR_CONFIG',
+        '`handle()` has no option "delivery". For exactly-once handling, use `receive()`.',
+        {
+          details: { key: 'delivery' }
+        }
+      )
     }
     this.#assertOpen()
     this.#inbox.handle(type, handler, options)
@@ -130,15 +141,19 @@ export class Agent {
   }
 
   /**
-   * Sends a message to an agent, wherever it lives. At-most-once resolves when it was handed to the link, at-least-once
-   * when the receiver's handler has returned, `durable` when it is on disk; `receipt.settled` is the end then. What is left
-   * out, the message's type decides; see `SendOptions`.
+   * Sends a message to an agent on any node. An at-most-once send resolves when the link has accepted the message, and
+   * an at-least-once send when the handler has returned. A `durable` send resolves when the message is on disk; await
+   * `receipt.settled` for its outcome. Omitted options take the defaults of the message type; see `SendOptions`.
    *
-   * Rejects at once with `ERR_CONFIG` naming the key, `ERR_UNSUPPORTED`, `ERR_STOPPED`, `ERR_MESSAGE_TOO_LARGE`,
-   * `ERR_UNREPRESENTABLE`, `ERR_INVALID_MESSAGE`, `ERR_ID_REUSED`, `ERR_NO_DATA_DIR`, `ERR_QUEUE_FULL`; where nobody takes it with
-   * `ERR_NO_RESPONDERS`, `ERR_BACKPRESSURE` and `ERR_LINK_CLOSED` (at-most-once), `ERR_STORAGE` (not on disk); where it was given up
-   * and is a dead letter with `ERR_MAX_RETRIES` (`ERR_COORDINATION_TIMEOUT` where the last attempt failed since the receiver's group had no majority), `ERR_TTL`, `ERR_NO_HANDLER`, `ERR_TERMINATED`; where the caller's own wait ended with
-   * `ERR_TIMEOUT`, `ERR_ABORTED`.
+   * Rejects with:
+   * - `ERR_CONFIG`, `ERR_UNSUPPORTED`, `ERR_STOPPED`, `ERR_MESSAGE_TOO_LARGE`, `ERR_UNREPRESENTABLE`,
+   *   `ERR_INVALID_MESSAGE`, `ERR_ID_REUSED`, `ERR_NO_DATA_DIR` or `ERR_QUEUE_FULL` if the message was not accepted.
+   * - `ERR_NO_RESPONDERS` if no agent has that name.
+   * - `ERR_BACKPRESSURE` or `ERR_LINK_CLOSED` if the link did not accept an at-most-once message.
+   * - `ERR_STORAGE` if a durable message could not be stored.
+   * - `ERR_MAX_RETRIES`, `ERR_TTL`, `ERR_NO_HANDLER` or `ERR_TERMINATED` if the message became a dead letter. The code
+   *   is `ERR_COORDINATION_TIMEOUT` if the last attempt failed because the receiver's consensus group had no quorum.
+   * - `ERR_TIMEOUT` or `ERR_ABORTED` if the caller's `timeout` or `signal` ended the wait.
    *
    * @example
    * const receipt = await planner.send('worker', { job: 7 }, { delivery: 'at-least-once' })
@@ -175,10 +190,15 @@ export class Agent {
   }
 
   /**
-   * Asks an agent and resolves with its reply. Rejects with what the handler threw, `ERR_NO_RESPONDERS` at once where
-   * nobody has that name, `ERR_NO_HANDLER`, `ERR_OVERLOADED`, `ERR_CIRCUIT_OPEN`, `ERR_QUEUE_FULL` (beyond the handler's concurrency and the mailbox behind it,
-   * 256 and 2,000 by default), `ERR_TTL` (it was not begun within its `ttl`), `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_LINK_CLOSED`.
-   * A `Uint8Array` as `data` is not copied: leave it as it is until the reply is there, since another member may be asked meanwhile.
+   * Sends a request to an agent and resolves with the reply. A `Uint8Array` passed as `data` is not copied. Do not
+   * modify it until the request settles, because it may be sent again to another instance.
+   *
+   * Rejects with the handler's error, or with:
+   * - `ERR_NO_RESPONDERS`, immediately, if no agent has that name.
+   * - `ERR_NO_HANDLER` if the agent has no handler for the type.
+   * - `ERR_QUEUE_FULL` if the handler's concurrency (default 256) and mailbox (default 2,000) are both exhausted.
+   * - `ERR_TTL` if the handler did not start within `ttl`.
+   * - `ERR_OVERLOADED`, `ERR_CIRCUIT_OPEN`, `ERR_LINK_CLOSED`, `ERR_TIMEOUT` or `ERR_ABORTED`.
    *
    * @example
    * const { data } = await planner.request('worker', { job: 7 }, { type: 'plan.make', timeout: 500 })
@@ -194,8 +214,9 @@ export class Agent {
   }
 
   /**
-   * Asks an agent for a stream of replies. Leaving the loop early cancels the remote handler. `data` may itself be an
-   * AsyncIterable: the handler reads `message.data` with `for await`. No timeout unless one is given.
+   * Sends a request and yields a stream of replies. Leaving the loop early cancels the handler. If `data` is an
+   * `AsyncIterable`, it is streamed too, and the handler reads `message.data` with `for await`. There is no default
+   * timeout.
    *
    * @example
    * for await (const part of planner.stream('worker', query, { type: 'plan.watch', signal })) use(part.data)
@@ -230,10 +251,12 @@ export class Agent {
   }
 
   /**
-   * Publishes to whoever subscribes to a pattern that the topic matches. With `waitFor` it resolves once so many
-   * subscriptions were reached; the evidence says which. With `durable` it resolves once the message is on this node's disk
-   * too, for durable subscriptions and those that begin in the past. Rejects with `ERR_TIMEOUT` (`details.evidence`),
-   * `ERR_INVALID_TOPIC`, `ERR_INVALID_MESSAGE`, `ERR_CONFIG`, `ERR_NO_DATA_DIR`, `ERR_STORAGE`.
+   * Publishes a message to every subscription whose pattern matches `topic`. With `waitFor`, resolves once that many
+   * subscriptions have been reached; the result lists them. With `durable`, also waits until the message is on this
+   * node's disk, where durable and replaying subscriptions can read it.
+   *
+   * Rejects with `ERR_TIMEOUT` (the partial result is in `details.evidence`), `ERR_INVALID_TOPIC`,
+   * `ERR_INVALID_MESSAGE`, `ERR_CONFIG`, `ERR_NO_DATA_DIR` or `ERR_STORAGE`.
    *
    * @example
    * const evidence = await planner.publish('orders.eu.created', order, { waitFor: { subscribers: 2 }, timeout: 1_000 })
@@ -246,11 +269,14 @@ export class Agent {
   }
 
   /**
-   * Subscribes to topics: `*` stands for one token, a trailing `>` for one or more. Await `ready` before relying on it.
-   * With `delivery: 'at-least-once'` asking for the next message acknowledges the last, publishers wait for whoever is slow,
-   * and a loop fails with `ERR_GAP` where messages of a publisher are missing; see `Subscription`. A `durable` one resumes
-   * where it stopped, and `from` begins in the past. `signal` closes it. Throws `ERR_CONFIG`, `ERR_INVALID_TOPIC`, `ERR_LIMIT`, `ERR_NO_DATA_DIR`,
-   * `ERR_ALREADY_REGISTERED`.
+   * Subscribes to a topic pattern, in which `*` matches one token and a trailing `>` matches one or more. Await
+   * `subscription.ready` before relying on it. Aborting `signal` closes it.
+   *
+   * With `delivery: 'at-least-once'`, reading the next message acknowledges the previous one, publishers wait for slow
+   * subscribers, and the loop throws `ERR_GAP` if messages are missing. A `durable` subscription resumes where it
+   * stopped, and `from` replays earlier messages. See `Subscription`.
+   *
+   * Throws `ERR_CONFIG`, `ERR_INVALID_TOPIC`, `ERR_LIMIT`, `ERR_NO_DATA_DIR` or `ERR_ALREADY_REGISTERED`.
    *
    * @example
    * await using orders = planner.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 })
@@ -274,9 +300,11 @@ export class Agent {
   }
 
   /**
-   * Lets an agent on another host, or this one, do some of what this agent may, for some time: it shows what this returns as `delegation`
-   * with what it sends. That is signed by this host and worth nothing to anybody else. With `delegation`, one that this agent was
-   * given is given on: whatever is written here, it allows no more than that. Throws `ERR_CONFIG` naming the key, `ERR_MALFORMED`.
+   * Grants another agent some of this agent's permissions for a limited time. Returns a token that the holder passes as
+   * the `delegation` option when it sends. This node signs the token, and only the holder can use it.
+   *
+   * To pass on a token that this agent received, set `options.delegation`. The new token never allows more than that
+   * one. Throws `ERR_CONFIG` or `ERR_MALFORMED`.
    *
    * @example
    * const delegation = planner.delegate({ name: 'helper', peer }, { to: 'ledger', type: 'balance.read', ttl: 60_000 })
@@ -324,7 +352,11 @@ export class Agent {
   }
 
   #assertOpen(): void {
-    if (this.#closed && !this.#inbox.finishing) throw new MeshError('ERR_STOPPED', `the agent ${this.name} is closed`)
+    if (this.#closed && !this.#inbox.finishing)
+      throw new MeshError(
+        'ERR_STOPPED',
+        `Agent "${this.name}" is closed. Register a new instance with \`node.agent()\`.`
+      )
   }
 
   #callOptions(template: Template, options: RequestOptions, fallback: number | undefined): AgentCallOptions {
@@ -336,7 +368,7 @@ export class Agent {
 }
 
 function emptyType(): MeshError {
-  return new MeshError('ERR_CONFIG', 'a type is a text that is not empty', { details: { key: 'type' } })
+  return new MeshError('ERR_CONFIG', 'type must be a non-empty string', { details: { key: 'type' } })
 }
 
 const NO_OPTIONS: Record<string, never> = Object.freeze({})

@@ -1,3 +1,5 @@
+/** Public types of the agent API. */
+
 import type {
   Consistency,
   Delivery,
@@ -10,120 +12,146 @@ import type {
   TraceContext
 } from '../../protocols/envelope/message.ts'
 
-/** Bounds the caller's wait only; `ttl` bounds a message's life. */
+/** Limits how long the caller waits. To limit the lifetime of a message, use `ttl`. */
 export interface WaitOptions {
+  /** Aborting it rejects the call with `ERR_ABORTED`. */
   signal?: AbortSignal | undefined
-  /** ms, at most 2 ** 40 (34 years); `Infinity` is no bound. */
+  /** Rejects the call with `ERR_TIMEOUT` after this many ms. At most 2 ** 40 (34 years), or `Infinity`. */
   timeout?: number | undefined
 }
 
+/** Options of `agent.close()`. */
 export interface CloseOptions extends WaitOptions {
   /** Waits for running handlers, for `timeout` or by default 25 s. Default true. */
   drain?: boolean | undefined
 }
 
-/** Whom a message is for: an agent's name, or one host or instance of that name. */
+/** The recipient of a message: an agent name, optionally narrowed to one node (`peer`) or one `instance`. */
 export type Target = string | { name: string; peer?: { toString(): string } | undefined; instance?: string | undefined }
 
-/** What a handler knows beside the message. */
+/** The second argument of a handler: details of this delivery, acknowledgement and access to the agent's state. */
 export interface Context {
-  /** Aborted when nobody waits for the result any longer: cancelled, timed out, the sender gone, or this node stopped. */
+  /**
+   * Aborted when the result is no longer wanted: the call was cancelled or timed out, the sender is gone, or this node
+   * stopped.
+   */
   readonly signal: AbortSignal
-  /** 1 for the first transmission. */
+  /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number
+  /** The peer ID of the sending node and the name of the sending agent. */
   readonly sender: { readonly peer: string; readonly agent: string }
-  /** Wall-clock ms after which nobody waits; undefined: no deadline. */
+  /** When the sender stops waiting, in ms since the Unix epoch. Undefined if there is no deadline. */
   readonly deadline: number | undefined
-  /** The message is processed, whatever the handler does afterwards. Only for `receive`. */
+  /** Acknowledges the message now, regardless of what the handler does afterwards. Only for `receive`. */
   ack(): void
-  /** Asks for redelivery after `delay` ms (at most a day: `ERR_CONFIG`), or as the sender's retry strategy says. Only for `receive`. */
+  /**
+   * Requests redelivery after `delay` ms, or by default according to the sender's retry strategy. Throws `ERR_CONFIG`
+   * if `delay` exceeds one day. Only for `receive`.
+   */
   nak(delay?: number): void
-  /** Gives the message up: its sender fails with `ERR_TERMINATED` and does not try again. Only for `receive`. */
+  /** Rejects the message permanently. The send fails with `ERR_TERMINATED` and is not retried. Only for `receive`. */
   term(reason?: string): void
   /** Restarts `maxDuration` and an explicit attempt timeout. Only for `receive`. */
   working(): void
-  /** The agent's state. What is read of it here is checked at `commit`. */
+  /** The agent's state. `commit()` checks that the values read here have not changed. */
   readonly state: AgentState
   /**
-   * Changes the state, all of it or nothing; of a message received, the fact that it was handled is in the same write, and
-   * nothing that the handler does afterwards takes it back. Resolves once that is on disk (where there is a `dataDir`).
-   * For `handle` it changes the state alone, as often as it is called.
+   * Applies state changes atomically, and resolves when they are on disk (if the node has a `dataDir`). In a `receive`
+   * handler, the same write marks the message as handled, and nothing the handler does later can undo it. In a request
+   * handler, it only changes the state and may be called repeatedly.
    *
-   * Rejects with `ERR_CONFLICT` where what was read has changed since (it may be read and committed again);
-   * `ERR_SETTLED` where the message has met its end: committed, acknowledged, refused, or its time is up;
-   * `ERR_STORAGE` if the disk refuses the write, which is retried for up to 30 s for a message: then nothing was
-   * stored, and the message comes again once the disk works. `ERR_CONFIG`, `ERR_UNREPRESENTABLE`.
+   * Rejects with:
+   * - `ERR_CONFLICT` if a value changed after it was read. Read it and commit again.
+   * - `ERR_SETTLED` if the message was already committed, acknowledged or rejected, or has timed out.
+   * - `ERR_STORAGE` if the disk refuses the write, which is retried for up to 30 s for a message. Nothing was stored,
+   *   and the message is redelivered once the disk works.
+   * - `ERR_CONFIG` or `ERR_UNREPRESENTABLE` if a change is invalid.
    */
   commit(changes?: readonly StateChange[]): Promise<void>
 }
 
-/** What an agent remembers on a host: by key, whatever a message can carry. Kept in the `dataDir`, else in memory. */
+/**
+ * Read access to an agent's key-value state. A value is anything that a message can carry. The state is stored in
+ * `dataDir`, or in memory if there is none.
+ */
 export interface AgentState {
   /**
-   * Undefined where there is none. Never what a crash could take back, but for a handler of `receive`, whose own commit and
-   * acknowledgement go down with it. `ERR_STORAGE`, `ERR_CORRUPT`, `ERR_CONFIG` (no key).
+   * Reads a value, or undefined if the key is not set. Only returns values that would survive a crash. The exception is
+   * a `receive` handler, which may see unsynced writes because its own commit and acknowledgement would be lost with
+   * them. Rejects with `ERR_STORAGE`, `ERR_CORRUPT` or, for an invalid key, `ERR_CONFIG`.
    */
   get(key: string): Promise<Payload | undefined>
-  /** All of it, in the order of the keys. */
+  /** Yields all entries in key order. */
   entries(): AsyncIterable<readonly [key: string, value: Payload]>
 }
 
+/** One write in a call to `ctx.commit()`. */
 export type StateChange =
   | { readonly type: 'put'; readonly key: string; readonly value: unknown }
   | { readonly type: 'delete'; readonly key: string }
 
-/** Returning acknowledges, throwing asks for redelivery. */
+/** Handles a message. Returning acknowledges it, and throwing requests redelivery. */
 export type Receiver = (message: Message<Payload>, ctx: Context) => unknown
 
-/** Returns the reply's data, or a promise of it; a generator, `async` or not, answers with a stream. */
+/** Handles a request and returns the reply data or a promise of it. A sync or async generator replies with a stream. */
 export type RequestHandler = (message: Message<Payload>, ctx: Context) => unknown
 
-/** What becomes of a message that finds no room in a handler's mailbox. */
+/** What happens to a message when a handler's mailbox is full. See `MailboxOptions.overflow`. */
 export type MailboxOverflow = 'reject' | 'drop-oldest' | 'drop-newest' | 'spill-to-disk' | 'redirect'
 
+/** Limits on the queue of messages waiting for a `receive` handler. */
 export interface MailboxOptions {
   /**
-   * Default `'reject'`: senders are slowed from the high watermark on, what is under way then keeps its sender's credit and
-   * waits, and what no credit bounds is refused with `ERR_QUEUE_FULL`. With any other strategy senders are not slowed, as
-   * long as there is a way out:
+   * What to do when the mailbox is full. Default `'reject'`.
    *
-   * - `'drop-oldest'`, `'drop-newest'`: the message is dropped. To drop one that is acknowledged is to refuse it: its sender
-   *   tries again, and hears of it in the end.
-   * - `'spill-to-disk'`: it waits on disk, behind those that do already, and so does all that comes until they are read;
-   *   needs a `dataDir` (`ERR_NO_DATA_DIR`). It is acknowledged once it was handled. An at-most-once message that waits when
-   *   the node ends is handled after its next start, once an agent of that name receives that type in this way; one that is
-   *   acknowledged is its sender's, which sends it again.
-   * - `'redirect'`: it is sent on, to another member of the group or as `redirect` says, and acknowledged once it was
-   *   handled there, in the order of arrival. What has a `key`, names this instance, or was sent exactly-once, stays; so does what was sent on
-   *   8 times. Then, and where nobody else can take it, senders are slowed.
+   * - `'reject'`: slows senders from the high watermark on. Messages already in flight wait and keep their sender's
+   *   flow-control credit. Messages that credit does not limit are rejected with `ERR_QUEUE_FULL`.
+   * - `'drop-oldest'`, `'drop-newest'`: drops a message. If it needs an acknowledgement, it is rejected instead, so its
+   *   sender retries and eventually gets an error.
+   * - `'spill-to-disk'`: queues messages on disk, in order, and acknowledges them once handled. Needs a `dataDir`
+   *   (`ERR_NO_DATA_DIR`). After a restart, spilled at-most-once messages are handled once an agent with the same name,
+   *   type and strategy registers. Other messages are resent by their senders.
+   * - `'redirect'`: forwards the message to another instance, or to `redirect`, and acknowledges it in arrival order
+   *   once it is handled there. A message stays here if it has a `key`, names this instance, is exactly-once or has
+   *   been forwarded 8 times.
    *
-   * Each tells by the event `overflow` and counts in `node.counters()`.
+   * Strategies other than `'reject'` slow senders only when they cannot dispose of a message. All emit `overflow`
+   * events and are counted in `node.counters()`.
    */
   overflow?: MailboxOverflow | undefined
-  /** Messages waiting from which senders are slowed. Default `limits.mailbox.highWatermark`, at most `maxQueue.messages`. */
+  /**
+   * The queue length at which senders are slowed. Default `limits.mailbox.highWatermark`, capped at
+   * `maxQueue.messages`.
+   */
   highWatermark?: number | undefined
-  /** Messages waiting at which they may go on. Default `limits.mailbox.lowWatermark`, at most a quarter of `highWatermark`. */
+  /**
+   * The queue length at which senders resume. Default `limits.mailbox.lowWatermark`, capped at a quarter of
+   * `highWatermark`.
+   */
   lowWatermark?: number | undefined
-  /** What waits in memory at most. Defaults `limits.mailbox.messages` and `limits.mailbox.bytes`. */
+  /** The capacity of the in-memory queue. Defaults to `limits.mailbox.messages` and `limits.mailbox.bytes`. */
   maxQueue?: { messages?: number | undefined; bytes?: number | undefined } | undefined
-  /** Who takes what finds no room, with `overflow: 'redirect'`. Default: another member of this agent's group. */
+  /** Where `overflow: 'redirect'` forwards messages. Default: another instance of this agent. */
   redirect?: Target | undefined
 }
 
-/** The mailbox is for `receive` only. */
+/** Options of `receive()` and `handle()`. The mailbox options apply only to `receive()`. */
 export interface HandlerOptions extends MailboxOptions {
   /**
-   * The effect of a handler is what it gives `ctx.commit`, and it happens once. A handler whose commit meets
-   * `ERR_CONFLICT` runs again by itself, in its place in the order; once it has committed, the next message may be begun
-   * (of another key, where it has one), whatever it goes on with. Only for `receive`.
+   * Applies the changes that the handler passes to `ctx.commit()` exactly once. If the commit fails with
+   * `ERR_CONFLICT`, the handler is run again automatically and keeps its position in the order. Once it has committed,
+   * the next message (with a different key, if it has one) may start while the handler continues. Only for `receive`.
    *
-   * How often a message comes is its sender's choice, and the weaker of the two holds: of one sent exactly-once the effect
-   * happens once; of one sent at-least-once without `duplicateDetection` or `durable` each copy that comes has it; one
-   * sent at-most-once may be lost. A handler without this option gets each message sent exactly-once until it has returned
-   * once, so a crash in the middle repeats whatever it does by other means than `ctx.commit`.
+   * The weaker of the sender's and the handler's guarantees applies. An at-least-once message without
+   * `duplicateDetection` or `durable` takes effect once per copy received, and an at-most-once message may be lost.
+   *
+   * Without this option, an exactly-once message is redelivered until the handler has returned once. In both cases, a
+   * crash during the handler repeats side effects made outside `ctx.commit()`.
    */
   delivery?: 'exactly-once' | undefined
-  /** Messages handled at once. Default 1 for `receive` (they are handled in order), 256 for `handle` (a guess). */
+  /**
+   * How many messages are handled at once. Default 1 for `receive`, which keeps them in order, and 256 for `handle`.
+   */
   concurrency?: number | undefined
   /**
    * How long one run may take, in ms, or `Infinity`. After that `ctx.signal` is aborted and the attempt fails with
@@ -133,122 +161,159 @@ export interface HandlerOptions extends MailboxOptions {
 }
 
 /**
- * The handlers that an agent starts with; more may be added by `receive` and `handle`. What is said of the mailbox holds for
- * every handler of `receive` that does not say otherwise. A handler with options is the pair of them.
+ * The initial handlers and options of `node.agent()`. Add more handlers later with `receive()` and `handle()`. The
+ * mailbox options are defaults for every `receive` handler. `signal` and `timeout` limit the wait until the mesh can
+ * find the agent.
  *
  * @example
  * await node.agent('worker', { receive: { 'order.placed': [store, { concurrency: 4 }] }, overflow: 'spill-to-disk' })
  */
-/** `signal` and `timeout` bound the wait until the mesh can find it. */
 export interface AgentHandlers extends MailboxOptions, WaitOptions {
   /**
-   * The coordinated exactly-once mode: the hosts of this name share its state, and a log of what was delivered, through a
-   * group that agrees; every host of the name is to say the same. A message sent exactly-once may then go on to another of them when
-   * the one that had it is gone, and its effect still happens once: the handlers of `receive` are all exactly-once ones, their effect
-   * is what they commit. `true`: by the control plane (`ERR_NO_CONSENSUS` where there is none), `{ group }`: by a group that
-   * `node.consensus` gave. Handlers and `agent.state` meet `ERR_COORDINATION_TIMEOUT` (retryable) while the group has no majority; a
-   * commit may have 1 MiB. Default false: a message sent exactly-once stays with one host.
+   * Enables exactly-once delivery with failover. The nodes that host this agent replicate its state and delivery log
+   * through a consensus group, so an exactly-once message can move to another node and still take effect once. Every
+   * `receive` handler becomes exactly-once. Use the same value on every node that hosts the agent.
+   *
+   * `true` uses the control plane (`ERR_NO_CONSENSUS` if there is none), and `{ group }` a group from
+   * `node.consensus()`. Without a quorum, handlers and `agent.state` fail with the retryable
+   * `ERR_COORDINATION_TIMEOUT`. A commit is limited to 1 MiB.
+   *
+   * Default false: an exactly-once message stays with one node.
    *
    * @example
    * await node.agent('ledger', { receive: book, coordinated: true })
    */
   coordinated?: Grouped | undefined
   /**
-   * The agent is active only at the host that `node.placement` says, of all that register it so: there it is found, and takes what
-   * comes. Elsewhere it waits to be moved or placed there; it may send. Implies `coordinated` with the same group, so that its state
-   * goes with it. No mailbox of it can be `'spill-to-disk'`. Resolves once it is known where it is placed, nowhere included. A second
-   * one of that name on one node is `ERR_ALREADY_REGISTERED`. Default false.
+   * Makes the agent active only on the node that `node.placement` selects. Instances on other nodes are standbys, which
+   * can send but not receive. Implies `coordinated` with the same group, so the state follows the agent. Default false.
+   *
+   * Registration resolves once the placement is known, even if the agent is not placed yet. A node can have one
+   * instance (`ERR_ALREADY_REGISTERED`), and its mailboxes cannot use `'spill-to-disk'`.
    *
    * @example
    * await node.agent('ledger', { receive: book, placed: true })
    * await node.placement.place('ledger', node.peerId)
    */
   placed?: Grouped | undefined
+  /** One handler for all messages, or handlers by message type. See `Agent.receive`. */
   receive?: WithOptions<Receiver> | Record<string, WithOptions<Receiver>> | undefined
+  /** Request handlers by message type. See `Agent.handle`. */
   handle?: Record<string, WithOptions<RequestHandler>> | undefined
 }
 
-/** By a group of hosts that agree, one that `node.consensus` gave; `true` is the control plane. */
+/** Selects a consensus group: one returned by `node.consensus()`, or the control plane for `true`. */
 export type Grouped = boolean | { readonly group: { readonly name: string } }
 
+/** A handler, or a `[handler, options]` pair. */
 export type WithOptions<Handler> = Handler | readonly [handler: Handler, options: HandlerOptions]
 
-/** What all sends have in common. What is left out, the message's type decides. */
+/** Options common to sends, requests and publications. Omitted options take the defaults of the message type. */
 export interface MessageOptions extends WaitOptions {
   /**
-   * The agent's key signs the message, so that its receiver can prove to others who said it (`message.security.proof`). What the
-   * node's policy (`security.policy`) demands is done besides. Default false.
+   * Signs the message with the agent's key, so the receiver can prove its origin to others (`message.security.proof`).
+   * The node's `security.policy` applies in addition. Default false.
    */
   sign?: boolean | undefined
-  /** The receiver knows that the agent has sent it and that nobody has altered it (HMAC). Implied by `sign` and `encrypt`. Default false. */
+  /**
+   * Lets the receiver verify, by HMAC, that this agent sent the message and that it is unaltered. Implied by `sign` and
+   * `encrypt`. Default false.
+   */
   authenticate?: boolean | undefined
-  /** Nobody reads it but the host of the receiving agent, whoever passes it on. Default false. */
+  /** Encrypts the message end to end, so only the receiving agent's node can read it. Default false. */
   encrypt?: boolean | undefined
-  /** Default `'phoenix.agent.message.send'`. */
+  /** The message type, which selects the handler. Default `'phoenix.agent.message.send'`. */
   type?: string | undefined
   /**
-   * The CloudEvents id. Default: one made here, sortable by time. With an acknowledged `send` an id of the caller's own makes
-   * it idempotent: the same id from the same agent to the same name is the same message, remembered for
-   * `limits.idRetention`, on disk where there is a `dataDir`; with other data or another type it is `ERR_ID_REUSED`.
+   * The CloudEvents id. Default: a generated id that sorts by time.
+   *
+   * Passing an id makes an acknowledged `send()` idempotent: the same id from the same agent to the same name is the
+   * same message. The id is remembered for `limits.idRetention`, on disk if there is a `dataDir`. Reusing it with
+   * different data or a different type fails with `ERR_ID_REUSED`.
    */
   id?: string | undefined
+  /** The CloudEvents subject: what the message is about, such as an order number. */
   subject?: string | undefined
-  /** When what the message tells of happened (RFC 3339). Default: now. */
+  /** When the event occurred, as an RFC 3339 timestamp. Default: now. */
   time?: string | undefined
+  /** The media type of `data`. */
   datacontenttype?: string | undefined
+  /** The URI of the schema that `data` follows. */
   dataschema?: string | undefined
-  /** CloudEvents attributes of other systems, passed on as they are: names in `[a-z0-9]`; texts, 32-bit integers, booleans. */
+  /**
+   * CloudEvents extension attributes, passed on unchanged. Names use `[a-z0-9]`. Values are strings, 32-bit integers or
+   * booleans.
+   */
   extensions?: Message['extensions']
   /**
-   * What the message follows from: it goes on with that trace, as a span of its own. A message's own `trace` will do, and so will the object
-   * that a tracer's propagation has written to (OpenTelemetry's `propagation.inject`); one without `traceparent` names nothing.
-   * Default: the message being handled; outside of handlers the message begins a trace.
+   * The parent trace context. The message continues that trace in a new span. Pass another message's `trace`, or a
+   * carrier filled by OpenTelemetry's `propagation.inject`. An object without `traceparent` is ignored.
+   *
+   * Default: the trace of the message being handled, or a new trace outside handlers.
    *
    * @example
    * for await (const order of orders) await clerk.send('billing', order.data, { trace: order.trace })
    */
   trace?: Partial<TraceContext> | undefined
-  /** `'critical'` and `'high'` go before all else that waits for the agent, unless they have an order to keep. Default: as the type implies. */
+  /**
+   * `'critical'` and `'high'` messages overtake the receiver's other queued messages, unless they must keep an order.
+   * Default: set by the message type.
+   */
   priority?: Priority | undefined
-  /** Told to the receiver, and keeps what is `'strong'` off datagrams. What order a message has `ordering` says. Default: as the type implies. */
+  /**
+   * A hint passed to the receiver. `'strong'` messages are never sent as datagrams. To control order, use `ordering`.
+   * Default: set by the message type.
+   */
   consistency?: Consistency | undefined
   /**
-   * `'total'`: of a sequence every receiver gets the same messages in the same order, each numbered (`extensions.sequence`) without a
-   * gap. A sequence is all that is published under one `key` (default: to one topic), or sent to one name under one `key`
-   * (default: all that has none). A group of hosts gives the numbers: `group`, else the control plane's; `ERR_NO_CONSENSUS`
-   * where there is none, `ERR_NO_QUORUM` while too few of its hosts can be reached.
+   * The order in which receivers get messages. Default: set by the message type.
+   *
+   * With `'total'`, every receiver of a sequence gets the same messages in the same order, numbered without gaps in
+   * `extensions.sequence`. Publications form one sequence per `key`, or per topic if they have none. Sends form one per
+   * agent name and `key`. The consensus `group`, by default the control plane, assigns the numbers. Fails with
+   * `ERR_NO_CONSENSUS` if there is no group, and with `ERR_NO_QUORUM` while it has no quorum.
    */
   ordering?: Ordering | undefined
   /**
-   * How soon it is wanted. `'realtime'`: where both hosts have datagrams (`transports.datagram`), a small message or request goes by one, past
-   * whatever is repeated on the streams: of messages those sent at-most-once. Such a message waits for nothing, and has no
-   * order unless it is asked for: then one that comes behind what follows it is dropped. What does not fit, or finds no way, goes over a
-   * stream. The other two are told to the receiver and change nothing. Default: none is said.
+   * `'realtime'` sends small requests and at-most-once messages as datagrams if both nodes have `transports.datagram`,
+   * so retransmissions on streams cannot delay them. They are unordered unless `ordering` is set, in which case late
+   * messages are dropped. A stream is used if the message is too large or datagrams do not get through.
+   *
+   * The other values are only hints to the receiver. Default: unset.
    */
   latency?: Latency | undefined
-  /** The group that gives the total order, as `node.consensus` opened it on this node. Default: the control plane's. */
+  /**
+   * The consensus group for `ordering: 'total'`, opened on this node by `node.consensus()`. Default: the control plane.
+   */
   group?: { readonly name: string } | undefined
-  /** ms after which the message is worthless: it is neither tried again nor handled. At most 2 ** 40 (34 years). */
+  /** Time to live in ms, at most 2 ** 40 (34 years). An expired message is neither retried nor handled. */
   ttl?: number | undefined
-  /** Shows the receiver that another agent has let this one do so, as that one's `delegate` gave it. Default: none. */
+  /** A token from another agent's `delegate()` that authorizes this message. */
   delegation?: string | undefined
 }
 
+/** Options of `agent.send()`. */
 export interface SendOptions extends MessageOptions {
+  /** The delivery guarantee. Default: set by the message type. */
   delivery?: Delivery | undefined
-  /** Messages with one key go to one member, in order. */
+  /** Messages with the same key go to the same instance, in order. */
   key?: string | undefined
   /**
-   * The message is on disk when this resolves, and until it is settled: it outlives this process. Resolves with `'stored'`,
-   * or `'delivered'` where that came first; `receipt.settled` is the end. At-least-once it leaves while it is being stored: what
-   * is refused with `ERR_STORAGE` may have been delivered. It waits for an agent of that name, and for its
-   * host, until its `ttl`, or else for `limits.durableTtl`. Needs `dataDir`: `ERR_NO_DATA_DIR`. Default false.
+   * Keeps the message on disk until it is settled, so it survives restarts. Needs a `dataDir` (`ERR_NO_DATA_DIR`).
+   * Default false.
+   *
+   * `send()` resolves with the status `'stored'`, or `'delivered'` if that happens first. `receipt.settled` gives the
+   * outcome. The message waits for its receiver until its `ttl` expires, by default `limits.durableTtl`. An
+   * at-least-once message is transmitted while it is being stored, so it may have been delivered even if the send fails
+   * with `ERR_STORAGE`.
    */
   durable?: boolean | undefined
   /**
-   * `'all'` reaches each member of the group that this node knows at the moment of sending, with a receipt for each. Of
-   * hosts beyond its view, which the directory named, one instance each. Settles once each member's end is known: where some did
-   * not take it, rejects as the first of them, with `details.receipts` of those that did and `details.refused`.
+   * `'all'` sends to every instance that this node currently knows and returns a receipt for each. Nodes known only
+   * through the directory get one copy each. Default `'one'`.
+   *
+   * The call settles when every outcome is known. If any instance failed, it rejects with the first error, which lists
+   * the successes in `details.receipts` and the failures in `details.refused`.
    */
   to?: 'one' | 'all' | undefined
   /**
@@ -259,22 +324,22 @@ export interface SendOptions extends MessageOptions {
   delay?: number | undefined
   /** Like `delay`, but sends at this time on the sender's clock. A time in the past means now. */
   at?: Date | undefined
-  /** Attempts after the first. Default 3 (the specification's). */
+  /** How many times to retry after the first attempt. Default `limits.maxRetries`, which is 3. */
   maxRetries?: number | undefined
-  /** Default `'exponential'`, with full jitter. */
+  /** How the delay between retries grows. Default `'exponential'`, with full jitter. */
   retryStrategy?: RetryStrategy | undefined
-  /** False: the message ends, as `'sent'`, when a link has taken it, and is tried again until then. Default true (the specification's). */
+  /** If false, the message is retried only until a link accepts it, and then settles as `'sent'`. Default true. */
   acknowledgmentRequired?: boolean | undefined
   /**
-   * The receiver recognises a second copy of the message, which it may get when an acknowledgement was lost, and does not
-   * handle it. Always so with `durable` and exactly-once. Default false (the specification's).
+   * Makes the receiver discard duplicates, which occur when an acknowledgement is lost. Always on for durable and
+   * exactly-once messages. Default false.
    */
   duplicateDetection?: boolean | undefined
-  /** The specification's struct, for whoever keeps its members together. What stands beside it goes first. */
+  /** The retry options as one object. Top-level options of the same name take precedence. */
   guarantee?: GuaranteeOptions | undefined
 }
 
-/** The specification's `Guarantee`: delivery and ordering are options of their own. */
+/** Retry and acknowledgement options, described in `SendOptions`. */
 export interface GuaranteeOptions {
   /** How long one attempt may take, handler included, in ms. By default only a silent receiver times out. */
   timeout?: number | undefined
@@ -284,27 +349,42 @@ export interface GuaranteeOptions {
   duplicateDetection?: boolean | undefined
 }
 
+/** Options of `agent.request()` and `agent.stream()`. */
 export interface RequestOptions extends MessageOptions {
+  /** Requests with the same key go to the same instance. */
   key?: string | undefined
-  /** The request may be tried on another member although it was transmitted to one. */
+  /** Allows a retry on another instance even if the request may have reached the first. Default false. */
   idempotent?: boolean | undefined
 }
 
-/** What became of a message. */
+/** The result of `agent.send()`. */
 export interface Receipt {
+  /** The message id. Pass it to `agent.cancel()` to withdraw the message. */
   readonly id: string
+  /**
+   * How far the message has got:
+   * - `'sent'`: a link accepted it, and no acknowledgement is expected.
+   * - `'scheduled'`: it waits in memory for its due time.
+   * - `'stored'`: it is on the sender's disk.
+   * - `'delivered'`: the receiver acknowledged it.
+   * - `'duplicate'`: it was recognised as a repeat of an earlier message.
+   */
   readonly status: 'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'
+  /** The number of delivery attempts so far. */
   readonly attempts: number
-  /** What carried it: `'tcp'`, `'quic'`, `'datagram'`, `'relay'`, `'http2'`, `'erlang'`, `'local'`, `'memory'` (the simulated mesh). `node.explain` says why. */
+  /**
+   * The transport used: `'tcp'`, `'quic'`, `'datagram'`, `'relay'`, `'http2'`, `'erlang'`, `'local'` or, in a simulated
+   * mesh, `'memory'`. `node.explain()` gives the reason.
+   */
   readonly transport: string
   /** `'local'`, `'direct'` or `'relayed'`. */
   readonly route: string
-  /** The host reached; of a `'stored'` message the one it is meant for, or `''` where nobody is known yet. */
+  /** The peer ID of the receiving node. For a `'stored'` message, the intended node, or `''` if none is known yet. */
   readonly peer: string
   /**
-   * The end of it: this receipt for a message whose fate is known, else the later one. Rejects with `ERR_MAX_RETRIES`,
-   * `ERR_TTL`, `ERR_TERMINATED` (it is a dead letter then), and with `ERR_STOPPED` where this node stopped before: what is
-   * stored goes on at its next start.
+   * Resolves with the final receipt, which is this one if the outcome is already known. Rejects with `ERR_MAX_RETRIES`,
+   * `ERR_TTL` or `ERR_TERMINATED` if the message became a dead letter. Rejects with `ERR_STOPPED` if this node stops
+   * first; a stored message then resumes at the next start.
    */
   readonly settled: Promise<Receipt>
 }

@@ -5,7 +5,7 @@ import type { Node } from './node.ts'
 import { Services } from './services.ts'
 import type { World } from './world.ts'
 
-/** A node over whatever world it is given; started where the configuration says so. */
+/** Builds a node on a real or simulated platform, and starts it unless `config.start` is false. */
 export async function assemble(config: NodeConfig, world: World, libp2p?: Libp2p): Promise<Node> {
   const node = new MeshNode(config, new Services(config, world), libp2p)
   if (config.start) await node.start()

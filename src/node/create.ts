@@ -18,8 +18,10 @@ import { openTracer } from './tracing/open.ts'
 import type { World } from './world.ts'
 
 /**
- * Starts a node: one agent host of the mesh. Rejects with `ERR_CONFIG` naming the key (`dataDir`
- * where another process runs on the folder), `ERR_IDENTITY`, `ERR_STORAGE`, `ERR_CORRUPT`, `ERR_LISTEN`.
+ * Creates and starts a node, which hosts agents and connects them to the mesh.
+ *
+ * Rejects with `ERR_CONFIG` if an option is invalid or another process is using `dataDir`. Can also reject with
+ * `ERR_IDENTITY`, `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_LISTEN`.
  *
  * @example
  * await using node = await createNode({ name: 'edge-7', bootstrap: ['/ip4/192.0.2.5/tcp/4001/p2p/12D3KooW…'] })
@@ -31,14 +33,14 @@ export function createNode(options: NodeOptions = {}): Promise<Node> {
   return createNodeOn(options, (disk) => disk)
 }
 
-/** The same over a disk of the caller's, made of that of `dataDir`: how tests drop what was not synced. */
+/** Like `createNode`, but wraps the disk. Tests use this to discard unsynced writes. */
 export async function createNodeOn(options: NodeOptions, through: (disk: Disk) => Disk): Promise<Node> {
   const given = resolveConfig(options)
   const { passphrase, ...security } = given.security
   const { authority } = given
   const rules = typeof authority === 'string' ? await openRules(authority) : undefined
   const identity = await loadIdentity(given.dataDir, passphrase)
-  // Nobody needs it from here on, and the configuration is there for everybody to read.
+  // `node.config` is public, and the passphrase is no longer needed.
   const config = { ...given, security: { ...security, passphrase: undefined } }
   const logging = withDefaultLogger(config, config.name ?? identity.peer.slice(-8))
   const network = await createLibp2pNetwork({

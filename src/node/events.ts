@@ -20,25 +20,25 @@ import type { SequenceResetEvent } from './delivery/numbers.ts'
 import type { SchedulerEvent } from './delivery/scheduled-handoff.ts'
 import type { PipelineEvent } from './pipeline/port.ts'
 
-/** What `node.events()` tells. `at` is wall-clock ms. */
+/** An event from `node.events()`, distinguished by `kind`. `at` is its time in ms since the Unix epoch. */
 export type NodeEvent = { at: number } & NodeEventBody
 
 export type NodeEventBody =
   | { kind: 'peer-joined'; peer: string; name: string }
   | { kind: 'peer-left'; peer: string; name: string; reason: string }
   | { kind: 'peer-suspect'; peer: string; name: string }
-  /** With `nat`: peers have tried to dial this node, and could at these addresses, or nowhere: then it is reached through relays. */
+  /** With `nat`: the addresses at which peers could dial this node. If there are none, it is reached through relays. */
   | ({ kind: 'reachability' } & Reachability)
   /** No bootstrap address could be reached; the node keeps trying. */
   | { kind: 'bootstrap-failed'; code: string; message: string }
   | AgentChange
-  /** An agent's queue here passed its high watermark: its senders were asked to wait. */
+  /** A local agent's queue passed its high watermark, so its senders are being slowed. */
   | { kind: 'slow-consumer'; agent: string; queued: number }
-  /** Messages that nobody acknowledges and that were lost here: what, whose and why. */
+  /** At-most-once messages were lost on this node. `code` and `message` give the reason. */
   | { kind: 'dropped'; agent: string; peer: string; code: string; message: string; count: number }
   /**
-   * A mailbox was full: `count` messages were dealt with as its strategy says, or refused where it had no way out. At most
-   * one a second for each agent, strategy and peer, the first at once.
+   * A mailbox was full. Its overflow strategy was applied to `count` messages, or they were rejected if that was
+   * impossible. Emitted immediately, then at most once a second per agent, strategy and peer.
    */
   | {
       kind: 'overflow'
@@ -49,19 +49,24 @@ export type NodeEventBody =
       peer: string
       owner?: undefined
     }
-  /** Messages and requests that were not taken because this node, or the handler asked, was overloaded. Summed up as `overflow`. */
+  /**
+   * Messages or requests were rejected because this node or their handler was overloaded. Rate-limited like `overflow`.
+   */
   | { kind: 'shed'; agent: string; priority: Priority; count: number; peer: string }
-  /** Messages and requests that were refused: they must be signed, authenticated or encrypted, and were not. Summed up as `overflow`. */
+  /**
+   * Messages or requests were rejected for lacking required signing, authentication or encryption. Rate-limited like
+   * `overflow`.
+   */
   | { kind: 'unprotected'; peer: string; agent: string; type: string; lacks: string; count: number }
-  /** Messages that were spilled to disk in a former life of this node are handled now. */
+  /** Messages spilled to disk before the last restart are now being handled. */
   | { kind: 'reclaimed'; agent: string; messages: number }
-  /** A message that was accepted was given up. `kept`: it lies in `node.deadLetters`, as `id`. */
+  /** An accepted message failed permanently. If `kept`, it is in `node.deadLetters` under `id`. */
   | { kind: 'dead-letter'; id: string; agent: string; code: string; message: string; attempts: number; kept: boolean }
-  /** A dead letter had to make room for a newer one. */
+  /** The oldest dead letter was evicted because `limits.deadLetters` was reached. */
   | { kind: 'dead-letter-dropped'; id: string; agent: string; reason: 'full' }
-  /** Ids of senders' own were forgotten before their time: there were more than `limits.sentIds`. */
+  /** Caller-supplied ids were evicted early because `limits.sentIds` was reached. */
   | { kind: 'ids-forgotten'; count: number }
-  /** A stored message cannot be read, and is left where it is. */
+  /** A stored message cannot be decoded. It remains in the store. */
   | { kind: 'record-unreadable'; record: string; code: string; message: string }
   /** A handler on this node threw or rejected. `error` is the original value, which need not be an `Error`. */
   | { kind: 'handler-failed'; agent: string; type: string; id: string; attempt: number; error: unknown }
@@ -74,7 +79,7 @@ export type NodeEventBody =
   | WriteFailedEvent
   | LinkEvent
   | OverlayEvent
-  /** Something went on without what it follows, of which nobody could say in time what became of it. */
+  /** A message was delivered without a causal dependency that did not arrive in time. */
   | CausalEvent
   | SequencerEvent
   | SchedulerEvent
@@ -89,19 +94,20 @@ export type NodeEventBody =
   | AuthorityEvent
   | KeyEvent
 
+/** An agent instance registered, went away or moved to another node. */
 export type AgentChange =
   | { kind: 'agent-up' | 'agent-down'; name: string; instance: string; peer: string }
-  /** Follows the `agent-up` of a name that nobody had since it went down on the host `from`. */
+  /** Follows `agent-up` if the name has had no instance since it went down on the node `from`. */
   | { kind: 'agent-moved'; name: string; instance: string; peer: string; from: string }
 
 export function isAgentChange(event: NodeEvent): event is AgentChange & { at: number } {
   return event.kind === 'agent-up' || event.kind === 'agent-down' || event.kind === 'agent-moved'
 }
 
-/** Events kept for one reader that lags; the oldest go first. A guess. */
+/** Maximum events buffered per reader. The oldest are dropped first. */
 const KEPT = 1024
 
-/** A source of events that any number of readers follow, each from the moment it began. */
+/** Broadcasts events to any number of async iterators. Each sees the events emitted after it was created. */
 export class EventHub<T> {
   readonly #readers = new Set<{ push(event: T): void; close(): void }>()
   readonly #backlog: T[] = []
@@ -122,7 +128,7 @@ export class EventHub<T> {
     for (const reader of this.#readers) reader.push(event)
   }
 
-  /** Reads the events wanted until the hub closes, the loop is left, or the signal aborts. */
+  /** Yields matching events until the hub closes, the loop is left or the signal aborts. */
   read<S extends T = T>(signal?: AbortSignal, wanted?: (event: T) => event is S): AsyncIterableIterator<S> {
     const abort = (): void => reader.close()
     const reader = new EventReader<S>(() => {
@@ -156,7 +162,7 @@ export class EventHub<T> {
 class EventReader<T> implements AsyncIterableIterator<T> {
   readonly #left: () => void
   readonly #events: T[] = []
-  /** Whoever asked for the next event while there was none, in their order. */
+  /** Pending `next()` calls, oldest first. */
   readonly #waiting: ((result: IteratorResult<T>) => void)[] = []
   #closed = false
 

@@ -3,13 +3,13 @@ import type { Gatekeeper } from '../runtime/ports.ts'
 import { resolveConfig } from './config/config.ts'
 import type { ConnectionOptions } from './config/connections.ts'
 
-/** Who may connect with this node. */
+/** `node.gate`: reads and changes the connection filter at run time. */
 export interface Gate {
-  /** As they are now: PeerIds, IP addresses and subnets. */
+  /** The current lists of peer IDs, IP addresses and subnets. */
   readonly rules: GateRules
   /**
-   * Other rules from now on, in place of those of `security.connections`; what is left out has its default. Connections that they do not
-   * allow are closed. Throws `ERR_CONFIG` naming the key, `ERR_STOPPED`.
+   * Replaces the lists from `security.connections` and closes connections that are no longer allowed. Omitted lists
+   * revert to their defaults. Throws `ERR_CONFIG` or `ERR_STOPPED`.
    *
    * @example
    * node.gate.use({ ...node.gate.rules, deny: [...node.gate.rules.deny, '203.0.113.0/24'] })

@@ -1,6 +1,6 @@
 /**
- * Reads what `start` yields, and can be left at any time: a generator alone only between two elements, and the next one
- * may never come. `start` is given a signal that aborts then, and when `signal` does.
+ * Wraps an async generator so that `return()` interrupts a pending `next()`. A plain generator can only return between
+ * elements, and the next one may never come. The signal passed to `start` aborts on `return()` or with `signal`.
  */
 export function leavable<T>(
   signal: AbortSignal | undefined,

@@ -1,3 +1,5 @@
+/** Starts, drains and stops a node's services in dependency order. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { bounded } from './calls/waiting.ts'
 import { CONTROL_PLANE } from './consensus/groups.ts'
@@ -10,7 +12,6 @@ import type { Services } from './services.ts'
 const WITHDRAW_TIMEOUT_MS = 1_000
 const IDLE_POLL_MS = 5
 
-/** How a node's parts begin, come to rest and end, each after those that it needs. */
 export class Lifecycle {
   readonly #parts: Services
   #closing = false
@@ -29,12 +30,12 @@ export class Lifecycle {
     await parts.host.start()
     parts.overlay.start()
     if (!this.#closing) await parts.membership.start()
-    if (this.#closing) throw new MeshError('ERR_STOPPED', 'the node was stopped while it started')
+    if (this.#closing) throw new MeshError('ERR_STOPPED', 'The node was stopped during start-up.')
     const { voters } = parts.config.controlPlane
     if (voters.length > 0) await parts.consensus.open(CONTROL_PLANE, { voters })
     await this.#openGateways()
     parts.load?.start()
-    // A simulation's event loop is never late: its time stands still meanwhile.
+    // A simulated node has no event-loop lag, because virtual time stands still while it works.
     if (parts.world.busy !== undefined) parts.shedder.start(parts.world.busy)
     parts.events.endBacklog()
   }
@@ -89,12 +90,12 @@ export class Lifecycle {
     while (!this.#closing && busy()) await new Promise<void>((resolve) => clock.after(IDLE_POLL_MS, resolve))
   }
 
-  /** Says farewell and lets go of everything; each step is bounded by its own. */
+  /** Leaves the mesh and releases all resources. Each step enforces its own timeout. */
   async close(): Promise<void> {
     const parts = this.#parts
     this.#closing = true
     parts.authority.stop()
-    const stopped = new MeshError('ERR_STOPPED', 'the node is stopped')
+    const stopped = new MeshError('ERR_STOPPED', 'The node is stopped.')
     parts.handling.stop(stopped)
     parts.sequencer.stop()
     await Promise.allSettled((parts.world.gateways ?? []).map((gateway) => gateway.stop()))
@@ -104,7 +105,7 @@ export class Lifecycle {
     parts.rates.stop()
     parts.sealing.stop()
     parts.keys.stop()
-    // Others need not wait until what this node holds has run out.
+    // Release locks and leadership so that peers need not wait for the leases to expire.
     await parts.consensus.letGo()
     parts.consensus.stop()
     parts.directory.stop()
@@ -128,7 +129,7 @@ export class Lifecycle {
     await parts.links.stop()
     await parts.datagrams?.stop()
     parts.handling.end(stopped)
-    // What was handled is recorded, though nobody hears of it in this life any longer.
+    // Record the handled messages, even though their acknowledgements can no longer be sent.
     await parts.receiver.quiet()
     await parts.host.stop()
     await parts.persistence.close()

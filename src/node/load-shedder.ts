@@ -1,3 +1,5 @@
+/** Load shedding based on event-loop lag. */
+
 import type { Priority } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Counters } from '../core/flow/counters.ts'
@@ -15,15 +17,15 @@ export interface LoadShedderParts {
   emit: (event: NodeEventBody) => void
 }
 
-/** ms between two looks at how late the event loop is: ten in an interval. */
-const PERIOD = 100
+/** Gives ten lag samples per interval of the overload detector. */
+const SAMPLE_PERIOD_MS = 100
 
-/** Refuses what matters least while the event loop cannot keep up with what comes. */
+/** Rejects the lowest-priority work while the event loop cannot keep up. */
 export class LoadShedder {
   readonly #parts: LoadShedderParts
   readonly #overload = new Overload(OVERLOAD)
   #timer: Timer | undefined
-  /** ms that the event loop was late when it was last looked at. */
+  /** The most recent event-loop lag, in ms. */
   late = 0
 
   constructor(parts: LoadShedderParts) {
@@ -35,17 +37,17 @@ export class LoadShedder {
     return this.#overload.level
   }
 
-  /** `busy`: ms that the process has worked, all told. */
+  /** `busy` returns the process's cumulative busy time in ms. */
   start(busy: () => number): void {
     const { clock, failureTimeout, emit } = this.#parts
-    const due = clock.monotonic() + PERIOD
+    const due = clock.monotonic() + SAMPLE_PERIOD_MS
     const before = busy()
-    this.#timer = clock.after(PERIOD, () => {
+    this.#timer = clock.after(SAMPLE_PERIOD_MS, () => {
       const now = clock.monotonic()
       this.late = Math.max(0, now - due)
       if (this.late > failureTimeout)
         emit({ kind: 'event-loop-blocked', blockedMs: Math.round(this.late), failureTimeout })
-      // Late with little to do is the machine's doing: to take less would help nobody.
+      // Lag while the process is idle comes from the machine, and shedding would not reduce it.
       this.#overload.observe(Math.min(this.late, Math.max(0, busy() - before)), now)
       this.start(busy)
     })
@@ -55,19 +57,22 @@ export class LoadShedder {
     this.#timer?.cancel()
   }
 
-  /** Why something for an agent is not taken now; undefined where it is. */
+  /** Returns an error if work of this priority must be shed now. */
   refuses(agent: string, peer: string, priority: Priority | undefined): MeshError | undefined {
     if (!this.#overload.sheds(priority)) return undefined
     return this.shed(agent, peer, priority, 'the node')
   }
 
-  /** Notes that something is not taken; returns the error to tell. */
+  /** Counts and reports a shed message, and returns the error for its sender. */
   shed(agent: string, peer: string, priority: Priority = 'normal', what = agent): MeshError {
     const { counters, coalescer, emit } = this.#parts
     counters.shed++
     coalescer.note(`shed ${priority} ${peer} ${agent}`, 0, (count) =>
       emit({ kind: 'shed', agent, priority, count, peer })
     )
-    return new MeshError('ERR_OVERLOADED', `${what} is overloaded and takes nothing of ${priority} priority now`)
+    return new MeshError(
+      'ERR_OVERLOADED',
+      `${what} is overloaded and is rejecting ${priority}-priority work. Retry later.`
+    )
   }
 }

@@ -1,3 +1,5 @@
+/** The implementation of the public `Node` interface. */
+
 import type { Libp2p, PeerId } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
@@ -35,12 +37,12 @@ import { rateLimits } from './rate-limits.ts'
 import type { AgentLocation } from './routing/atlas.ts'
 import type { Services } from './services.ts'
 
-/** A guess: one delivery timeout. */
-const STOP_TIMEOUT = 5_000
-/** ms that `stop` keeps back for leaving and closing, or half of its time where that is less, whatever draining takes. */
-const LEAVE_TIME = 1_000
+/** Equal to the default delivery timeout. */
+const STOP_TIMEOUT_MS = 5_000
+/** Time that `stop` reserves for leaving and closing after the drain, but at most half of its timeout. */
+const LEAVE_RESERVE_MS = 1_000
 
-/** The node that people hold: what it can do is in `Services`, what it may do now in its state. */
+/** Checks the lifecycle state and arguments, then delegates to the node's services. */
 export class MeshNode implements Node {
   readonly config: NodeConfig
   readonly name: string
@@ -74,9 +76,9 @@ export class MeshNode implements Node {
     this.pipelines = { get: (id) => services.pipelines.get(id) }
     this.deadLetters = this.#deadLetters(services.delivery.letters)
     this.authority = rulesInForce(services.authority, (...given) => services.agents.delegate(...given))
-    this.rateLimits = rateLimits(services.rates, () => this.#running())
+    this.rateLimits = rateLimits(services.rates, () => this.#assertRunning())
     const hosts = (agent: string): boolean => services.registry.has(agent)
-    this.keys = agentKeys(services.keys, hosts, () => this.#running())
+    this.keys = agentKeys(services.keys, hosts, () => this.#assertRunning())
     this.gossip = gossipOf({
       ...{ driver: services.gossip, composer: services.composer, clock: services.clock, peer },
       ...{
@@ -86,24 +88,24 @@ export class MeshNode implements Node {
         readers: services.readers,
         authority: services.authority
       },
-      running: () => this.#running()
+      running: () => this.#assertRunning()
     })
     this.explain = explainer(services)
-    this.overlay = overlay(services.overlay, () => this.#running())
+    this.overlay = overlay(services.overlay, () => this.#assertRunning())
     this.placement = new Placements({
       clock: services.clock,
       named: (group) => {
-        this.#running()
+        this.#assertRunning()
         return services.consensus.named(group)
       },
       mayHave: (agent, at) => services.agents.mayHave(agent, at),
       isUp: (agent, at) => services.agents.isUp(agent, at)
     })
     const open: OpenConsensusLoosely = async (group, options) => {
-      this.#running()
+      this.#assertRunning()
       return services.consensus.open(group, options)
     }
-    // What a group holds, and so what it is, follows from the machine in its options.
+    // The overloads derive the group's type from the state machine in its options.
     this.consensus = open as OpenConsensus
   }
 
@@ -124,19 +126,23 @@ export class MeshNode implements Node {
   }
 
   get libp2p(): Libp2p {
-    if (this.#libp2p === undefined) throw new MeshError('ERR_UNSUPPORTED', 'a simulated node has no libp2p underneath')
+    if (this.#libp2p === undefined)
+      throw new MeshError('ERR_UNSUPPORTED', '`node.libp2p` is not available in a simulated mesh.')
     return this.#libp2p
   }
 
   get gate(): Gate {
     const { keeper } = this.#services
-    if (keeper === undefined) throw new MeshError('ERR_UNSUPPORTED', 'a simulated node has no gate')
-    return gate(keeper, () => this.#running())
+    if (keeper === undefined)
+      throw new MeshError('ERR_UNSUPPORTED', '`node.gate` is not available in a simulated mesh.')
+    return gate(keeper, () => this.#assertRunning())
   }
 
   start(): Promise<void> {
     if (this.#stopping !== undefined)
-      return Promise.reject(new MeshError('ERR_STOPPED', 'a stopped node does not start again'))
+      return Promise.reject(
+        new MeshError('ERR_STOPPED', 'A stopped node cannot be restarted. Create a new one with `createNode()`.')
+      )
     this.#starting ??= this.#start()
     return this.#starting
   }
@@ -155,12 +161,12 @@ export class MeshNode implements Node {
 
   ready(options: WaitOptions & { peers?: number } = {}): Promise<void> {
     try {
-      this.#running()
+      this.#assertRunning()
       const { peers = 1 } = options
       checkWait(options)
       checkWaitKeys(options, 'peers')
       if (!Number.isSafeInteger(peers) || peers < 0) {
-        throw new MeshError('ERR_CONFIG', 'peers must be a whole number, not negative', { details: { key: 'peers' } })
+        throw new MeshError('ERR_CONFIG', 'peers must be a non-negative integer', { details: { key: 'peers' } })
       }
       const waiting = new AbortController()
       const joined = this.#services.membership.joined(peers, { signal: waiting.signal })
@@ -171,7 +177,7 @@ export class MeshNode implements Node {
   }
 
   async agent(name: string, handlers: AgentHandlers = {}, options: WaitOptions = {}): Promise<Agent> {
-    this.#running()
+    this.#assertRunning()
     return this.#services.agents.register(name, handlers, options)
   }
 
@@ -218,7 +224,7 @@ export class MeshNode implements Node {
   }
 
   async pipeline(id: string, options: PipelineOptions, wait: WaitOptions = {}): Promise<Pipeline> {
-    this.#running()
+    this.#assertRunning()
     checkWait(wait)
     checkWaitKeys(wait)
     return this.#services.pipelines.create(id, options, wait)
@@ -231,16 +237,16 @@ export class MeshNode implements Node {
   #deadLetters(letters: DeadLetters): DeadLetters {
     return {
       list: (options) => {
-        this.#running()
+        this.#assertRunning()
         if (options !== undefined) checkWaitKeys(options, 'agent')
         return letters.list(options)
       },
       replay: async (id) => {
-        this.#running()
+        this.#assertRunning()
         return letters.replay(id)
       },
       drop: async (id) => {
-        this.#running()
+        this.#assertRunning()
         return letters.drop(id)
       }
     }
@@ -262,21 +268,21 @@ export class MeshNode implements Node {
   }
 
   async #stop({ drain = true, timeout: given }: StopOptions): Promise<void> {
-    const timeout = given ?? (drain && this.#lifecycle.hasRunningHandlers ? DRAIN_TIMEOUT_MS : STOP_TIMEOUT)
+    const timeout = given ?? (drain && this.#lifecycle.hasRunningHandlers ? DRAIN_TIMEOUT_MS : STOP_TIMEOUT_MS)
     const started = this.#state === 'started'
     this.#state = 'stopping'
     const { clock } = this.#services
-    const late = (): MeshError => new MeshError('ERR_TIMEOUT', `not stopped within ${timeout} ms`)
+    const late = (): MeshError => new MeshError('ERR_TIMEOUT', `\`stop()\` timed out after ${timeout} ms.`)
     const end = clock.monotonic() + timeout
     if (started && drain) {
-      const forDraining = Math.max(timeout / 2, timeout - LEAVE_TIME)
+      const forDraining = Math.max(timeout / 2, timeout - LEAVE_RESERVE_MS)
       await bounded(this.#lifecycle.drained(), clock, { timeout: forDraining }).catch(() => {})
     }
-    // A start that is under way has yet to hear of it, and to let go of what it holds.
+    // A start in progress must also notice the stop and release its resources.
     await bounded(
       Promise.all([this.#lifecycle.close(), this.#starting?.catch(() => {})]),
       clock,
-      { timeout: Math.max(LEAVE_TIME, end - clock.monotonic()) },
+      { timeout: Math.max(LEAVE_RESERVE_MS, end - clock.monotonic()) },
       late
     ).catch(() => {})
     this.#state = 'stopped'
@@ -286,9 +292,9 @@ export class MeshNode implements Node {
     await this.stop({ drain: true })
   }
 
-  #running(): void {
-    if (this.#stopping !== undefined) throw new MeshError('ERR_STOPPED', 'the node is stopped')
-    if (this.#state !== 'started') throw new MeshError('ERR_STOPPED', 'the node was not started: call start()')
+  #assertRunning(): void {
+    if (this.#stopping !== undefined) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
+    if (this.#state !== 'started') throw new MeshError('ERR_STOPPED', 'The node has not started. Call `start()` first.')
   }
 }
 

@@ -1,3 +1,5 @@
+/** The public `Node` interface. */
+
 import type { Libp2p, PeerId } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { Message } from '../../protocols/envelope/message.ts'
@@ -24,20 +26,21 @@ import type { Pipeline } from './pipeline/pipeline.ts'
 import type { Placement } from './placement/types.ts'
 import type { AgentLocation } from './routing/atlas.ts'
 
-/** Another host of the mesh, as this node sees it. */
+/** Another node of the mesh, as listed by `node.peers()`. */
 export interface Peer {
   peerId: string
   name: string
   region: string | undefined
   zone: string | undefined
-  /** The least of the last round trips, ms; undefined until one was measured. */
+  /** The lowest recent round-trip time in ms. Undefined until one is measured. */
   rtt: number | undefined
-  /** Names of the agents that live there. */
+  /** The names of the agents on that node. */
   agents: string[]
-  /** `'tcp'`, `'relay'`, `'memory'`; undefined where there is no connection. */
+  /** The connection's transport, such as `'tcp'`, `'relay'` or `'memory'`. Undefined if not connected. */
   transport: string | undefined
 }
 
+/** Options of `node.stop()`. */
 export interface StopOptions {
   /** Withdraws the agents, returns unstarted jobs, and waits for running handlers and open sends. Default true. */
   drain?: boolean | undefined
@@ -45,68 +48,75 @@ export interface StopOptions {
   timeout?: number | undefined
 }
 
-/**
- * One agent host of the mesh. Made by `createNode`, or by `createMesh` in a simulation.
- */
+/** A member of the mesh that hosts agents. Create one with `createNode()`, or with `createMesh()` in tests. */
 export interface Node extends AsyncDisposable {
-  /** The label given, or the end of the PeerId. */
+  /** The configured display name, or the last eight characters of the peer ID. */
   readonly name: string
+  /** The node's identity. It survives restarts if the node has a `dataDir`. */
   readonly peerId: PeerId
-  /** What another node puts into `bootstrap`: each ends in /p2p/<PeerId>. */
+  /** The addresses to use in another node's `bootstrap`. Each ends in `/p2p/<PeerId>`. */
   readonly multiaddrs: Multiaddr[]
-  /** With `nat`: whether peers could dial this node when they last tried, and where. Undefined where nobody has. */
+  /** With `nat`: whether and where peers could last dial this node. Undefined until a peer has tried. */
   readonly reachability: Reachability | undefined
-  /** Where those reach this node that are no nodes of the mesh: `['https://127.0.0.1:8443', 'http://127.0.0.1:9464/metrics']`. */
+  /** The addresses of the node's gateways, such as `['https://127.0.0.1:8443', 'http://127.0.0.1:9464/metrics']`. */
   readonly endpoints: string[]
-  /** The libp2p host underneath; undefined in a simulated mesh. */
+  /** The underlying libp2p node. Throws `ERR_UNSUPPORTED` in a simulated mesh. */
   readonly libp2p: Libp2p
+  /** The validated options, with defaults filled in. */
   readonly config: NodeConfig
   readonly state: 'stopped' | 'starting' | 'started' | 'stopping'
 
-  /** Listens and joins. Throws `ERR_LISTEN`, `ERR_STOPPED` (a node that was stopped does not start again). */
+  /**
+   * Starts listening and joins the mesh. Needed only with `start: false`. Rejects with `ERR_LISTEN`, or with
+   * `ERR_STOPPED` after `stop()`, because a node cannot be restarted.
+   */
   start(): Promise<void>
   /**
-   * Resolves once membership and directory were exchanged both ways with `peers` others, default 1: messages to their agents can be
-   * routed. `timeout` in ms, default none. Rejects with `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_CONFIG`, `ERR_STOPPED`.
+   * Resolves once this node has exchanged membership and agent lists with `peers` other nodes (default 1), so messages
+   * to their agents can be routed. There is no default timeout. Rejects with `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_CONFIG`
+   * or `ERR_STOPPED`.
    *
    * @example
    * await node.ready({ peers: 2, timeout: 10_000 })
    */
   ready(options?: WaitOptions & { peers?: number }): Promise<void>
   /**
-   * Registers an instance of an agent; resolves once the mesh can find it. Rejects with `ERR_CONFIG` naming the key, `ERR_LIMIT`
-   * (`limits.agents`), `ERR_TIMEOUT`, `ERR_ABORTED`: then nothing is registered.
+   * Registers an agent instance and resolves once the mesh can find it. Instances with the same name share its
+   * messages.
+   *
+   * Rejects with `ERR_CONFIG`, `ERR_LIMIT` (`limits.agents`), `ERR_TIMEOUT` or `ERR_ABORTED`, in which case nothing is
+   * registered.
    *
    * @example
    * const planner = await node.agent('planner', { receive: ({ data }) => plan(data), handle: { 'plan.make': ({ data }) => make(data) } })
    */
   agent(name: string, handlers?: AgentHandlers, options?: WaitOptions): Promise<Agent>
   /**
-   * The others in the mesh, as this node sees them now; none before it has joined.
+   * Lists the other nodes in this node's membership view. The list is empty until the node has joined.
    *
    * @example
    * for (const { name, rtt } of node.peers()) console.log(name, rtt) // ms
    */
   peers(): Peer[]
   /**
-   * Where agents, of that name or of any, live as this node knows it now, its own included. Of a mesh with more than
-   * `limits.members` hosts it knows those in its view.
+   * Lists known local and remote agent instances, optionally only those called `name`. In a mesh larger than
+   * `limits.members`, it covers only the nodes in the membership view.
    *
    * @example
    * const hosts = node.agents('worker').map(({ host }) => host)
    */
   agents(name?: string): AgentLocation[]
   /**
-   * What happens to the agents of a name from now on: `agent-up`, `agent-down`, `agent-moved`; `at` in wall-clock ms. Ends with the node, the loop or
-   * `signal`.
+   * Yields future `agent-up`, `agent-down` and `agent-moved` events for one agent name. Ends when the node stops, the
+   * loop is left or `signal` aborts.
    *
    * @example
    * for await (const { kind, peer } of node.monitor('worker')) console.log(kind, peer)
    */
   monitor(name: string, options?: { signal?: AbortSignal }): AsyncIterableIterator<AgentChange & { at: number }>
   /**
-   * How a message would travel now, and why; sends nothing. Throws `ERR_CONFIG` for what is no target, `ERR_UNREPRESENTABLE` and
-   * `ERR_MESSAGE_TOO_LARGE` as sending would.
+   * Explains how a message would be routed and encoded, without sending it. Throws `ERR_CONFIG` for an invalid target,
+   * and `ERR_UNREPRESENTABLE` or `ERR_MESSAGE_TOO_LARGE` if a send would.
    *
    * @example
    * const { member, transport } = node.explain({ type: 'job.run', data: { job: 7 } }, 'worker')
@@ -114,8 +124,9 @@ export interface Node extends AsyncDisposable {
    */
   explain(message: Partial<Message> & { data: unknown }, target: Target): Explanation
   /**
-   * How a publication would travel now, and why: over links, by a broadcast, or in a group's log; sends nothing. `publication` has who wants
-   * it, as far as this node knows, and the other ways. Throws `ERR_INVALID_TOPIC`, `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE`.
+   * Explains whether a publication would use direct links, a broadcast or a consensus log, without sending it. The
+   * result's `publication` describes the known subscribers and the alternatives. Throws `ERR_INVALID_TOPIC`,
+   * `ERR_UNREPRESENTABLE` or `ERR_MESSAGE_TOO_LARGE`.
    *
    * @example
    * const { route, publication } = node.explain({ data: { total: 120 } }, { topic: 'orders.new' })
@@ -123,9 +134,9 @@ export interface Node extends AsyncDisposable {
    */
   explain(message: Partial<Message> & { data: unknown }, to: { topic: string }): Explanation
   /**
-   * How a message has travelled, and why: `sent` is its receipt, or has the id of one of the last 1,024 messages, requests and publications
-   * that this node has sent. What `publish` resolves with has it, and a reply has that of its request in `routing.correlation`. Throws
-   * `ERR_NO_SUCH_MESSAGE`.
+   * Explains how a message was sent. Pass its receipt, or an object with the id of one of this node's last 1,024
+   * messages, requests and publications. The result of `publish()` has the id, and a reply has its request's id in
+   * `routing.correlation`. Throws `ERR_NO_SUCH_MESSAGE`.
    *
    * @example
    * const receipt = await planner.send('worker', { job: 7 })
@@ -134,40 +145,40 @@ export interface Node extends AsyncDisposable {
    */
   explain(sent: Pick<Receipt, 'id'>): Explanation
   /**
-   * What happens on this node from now on, `at` in wall-clock ms; see `NodeEvent`. Ends with the node, the loop or `signal`. A reader that is slow
-   * loses the oldest: 1,024 wait for it. The first reader also gets the events that were raised during start-up.
+   * Yields the node's events until it stops, the loop is left or `signal` aborts. The first reader also gets the events
+   * from start-up. A reader that falls more than 1,024 events behind loses the oldest.
    *
    * @example
    * for await (const event of node.events()) if (event.kind === 'dead-letter') console.warn(event.agent, event.code)
    */
   events(options?: { signal?: AbortSignal }): AsyncIterableIterator<NodeEvent>
   /**
-   * How many messages did not go their plain way since the node started: dropped, refused, spilled, redirected, shed. By name;
-   * see `Counters`.
+   * Counts the messages dropped, rejected, spilled, redirected or shed since the node started.
    *
    * @example
    * const { dropped, shed } = node.counters()
    */
   counters(): Counters
   /**
-   * All that this node measures, as [Prometheus reads it](docs/metrics.md) where `observability.listen` is set. Without that, durations are taken
-   * from the first call on, and for five minutes after the last.
+   * Returns the node's [metrics](docs/metrics.md), the same ones that `observability.listen` serves to Prometheus.
+   * Without that option, durations are measured only from the first call until five minutes after the latest call.
    *
    * @example
    * const pending = node.metrics().find(({ name }) => name === 'phoenix_agent_pending')
    */
   metrics(): Metric[]
   /**
-   * Gives every batch to its link now, as far as that has credit, instead of at the end of the turn. Waits for nobody: that a
-   * message has come is for its receipt to say.
+   * Writes pending batches now, as far as flow control allows, instead of at the end of the event-loop iteration. It
+   * does not wait for delivery; use receipts for that.
    *
    * @example
    * await node.flush()
    */
   flush(): Promise<void>
   /**
-   * Makes this node the coordinator of a pipeline; resolves once the mesh can find it. Rejects with `ERR_CONFIG` naming
-   * the key, `ERR_ALREADY_REGISTERED` (the mesh has one of that id), `ERR_LIMIT`, `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED`.
+   * Creates a pipeline coordinated by this node, and resolves once the mesh can find it. Rejects with
+   * `ERR_ALREADY_REGISTERED` if the id is in use in the mesh, or with `ERR_CONFIG`, `ERR_LIMIT`, `ERR_TIMEOUT`,
+   * `ERR_ABORTED` or `ERR_STOPPED`.
    *
    * @example
    * const pipeline = await node.pipeline('ingest', { stages: [{ name: 'parse', agent: 'parser', concurrency: 8 }] })
@@ -175,37 +186,39 @@ export interface Node extends AsyncDisposable {
    */
   pipeline(id: string, options: PipelineOptions, wait?: WaitOptions): Promise<Pipeline>
   /**
-   * Pipelines by their id, wherever they are coordinated.
+   * Sends items to a pipeline on any node, by its id.
    *
    * @example
    * await node.pipelines.get('ingest').send(item)
    */
   readonly pipelines: { get(id: string): PipelineFeed }
   /**
-   * Rumours that every node is to hear, and maps and sets that nodes share without anybody who coordinates them.
+   * Mesh-wide rumours, and eventually consistent maps and sets that need no coordinator.
    *
    * @example
    * await node.gossip.spread('config.changed', { limit: 40 })
    * node.gossip.map('flags').set('dark-mode', true)
    */
   readonly gossip: Gossip
-  /** Keys of this node's agents, and what was revoked. */
+  /** Lists, rotates and revokes agent keys. */
   readonly keys: AgentKeys
-  /** What was accepted and given up. */
+  /** Lists, replays and drops messages that this node accepted but could not deliver. */
   readonly deadLetters: DeadLetters
-  /** Who may do what here. */
+  /** The node's access rules. */
   readonly authority: RulesInForce
-  /** Token buckets, this node's own and those that it shares. */
+  /** Token-bucket rate limits, either local or shared between nodes. */
   readonly rateLimits: RateLimits
-  /** Who may connect with this node; undefined in a simulated mesh. */
+  /** The connection filter. Throws `ERR_UNSUPPORTED` in a simulated mesh. */
   readonly gate: Gate
-  /** Which connections this node keeps, and how broadcasts spread. */
+  /** The overlay topology, which determines the connections kept and how broadcasts spread. */
   readonly overlay: Overlay
   /**
-   * Takes part in a group of hosts that agree (Raft): as a member where `voters` or `learners` name this node, else as a client. Each
-   * host makes the same call; the same name again gives the same group. `voters` counts at the first start only. Rejects with
-   * `ERR_CONFIG` naming the key, `ERR_VOTERS_MISMATCH` (the list is neither the first one nor what `changeVoters` made of it), `ERR_CORRUPT`
-   * (something is missing on the disk that the others rely on), `ERR_STORAGE`, `ERR_STOPPED`.
+   * Opens a Raft group. This node is a member if it is in `voters` or `learners`, and otherwise a client. Make the same
+   * call on every node. Opening a name again returns the same group. `voters` only sets the initial membership.
+   *
+   * Rejects with `ERR_VOTERS_MISMATCH` if `voters` is neither the initial list nor the result of `changeVoters()`, and
+   * with `ERR_CORRUPT` if the disk lacks data that other members rely on. Can also reject with `ERR_CONFIG`,
+   * `ERR_STORAGE` or `ERR_STOPPED`.
    *
    * @example
    * const config = await node.consensus('config', { voters: [a, b, c] })
@@ -213,9 +226,9 @@ export interface Node extends AsyncDisposable {
    * await config.read('limits.max') // 40, on whichever host
    */
   readonly consensus: OpenConsensus
-  /** The groups that this node has opened, by their names. */
+  /** Lists the consensus groups that this node has opened. */
   consensusGroups(): ConsensusGroup[]
-  /** At which host agents are that registered with `placed`, and how they move. */
+  /** Assigns agents registered with `placed` to nodes, and moves them. */
   readonly placement: Placement
   /**
    * Writes a consistent, checksummed archive of the data folder, for `phoenix data restore`. It holds every write that
@@ -227,7 +240,8 @@ export interface Node extends AsyncDisposable {
    */
   backup(path: string, options?: DataOptions): Promise<BackupResult>
   /**
-   * Leaves the mesh. Bounded by `timeout` in any state; never ends the process. Safe to call twice. Rejects with `ERR_CONFIG`.
+   * Drains the node, leaves the mesh and releases its resources. `timeout` applies in every state. It never exits the
+   * process and is safe to call twice. Rejects with `ERR_CONFIG` if an option is invalid.
    *
    * @example
    * await node.stop({ drain: true, timeout: 5_000 })

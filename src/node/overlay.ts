@@ -2,14 +2,14 @@ import type { OverlayOptions, OverlayType } from '../core/overlay/options.ts'
 import type { Overlay as OverlayDriver } from '../runtime/overlay/overlay.ts'
 import { resolveConfig } from './config/config.ts'
 
-/** Which connections this node keeps, and how broadcasts spread over them. */
+/** `node.overlay`: reads and changes the overlay topology at run time. */
 export interface Overlay {
   readonly type: OverlayType
-  /** PeerIds of those that broadcasts go through. */
+  /** The peer IDs of the neighbours that carry broadcasts. */
   readonly neighbours: readonly string[]
   /**
-   * Changes it while the node runs, as `createNode`'s option of the same name would at the start. Neighbours, and connections in
-   * use, stay until the next overlay has its own; call it on every node. Throws `ERR_CONFIG` naming the key, `ERR_STOPPED`.
+   * Switches topology, taking the same values as the `overlay` option. Call it on every node. Current neighbours and
+   * connections in use are kept until the new overlay has formed. Throws `ERR_CONFIG` or `ERR_STOPPED`.
    *
    * @example
    * for (const node of nodes) node.overlay.use({ type: 'hyparview', activeView: 8 })

@@ -9,7 +9,10 @@ import type { BackupResult, DataOptions, Store } from '../runtime/storage/types.
 import type { NodeEventBody } from './events.ts'
 import type { World } from './world.ts'
 
-/** What a node remembers: on disk from `open` on where the world has one, else in memory. Nothing may hold it before that. */
+/**
+ * Owns the node's store and spill folders. `open()` replaces the in-memory store if there is a disk, so do not keep a
+ * reference to the store before then.
+ */
 export class Persistence {
   readonly #world: World
   readonly #spillBytes: number
@@ -18,7 +21,7 @@ export class Persistence {
   #store: Store = createMemoryStore()
   #reserve: Reserve | undefined
   #spills: SpillFolders | undefined
-  /** From the first agent on. */
+  /** Created when the first agent registers. */
   #state: HostState | undefined
 
   constructor(world: World, spillBytes: number, emit: (event: NodeEventBody) => void) {
@@ -31,18 +34,18 @@ export class Persistence {
     return this.#store
   }
 
-  /** Where queues spill to; undefined without a disk. */
+  /** Undefined without a disk. */
   get spills(): SpillFolders | undefined {
     return this.#spills
   }
 
-  /** Where the state is of agents that share it with no other host. */
+  /** The state backend of agents that are not coordinated. */
   get state(): HostState {
     this.#state ??= new HostState(this.#store, this.#world.clock)
     return this.#state
   }
 
-  /** Rejects with `ERR_CONFIG` where another process has the folder, `ERR_STORAGE`. */
+  /** Rejects with `ERR_CONFIG` if another process is using the folder, or with `ERR_STORAGE`. */
   async open(): Promise<void> {
     const { disk, claim, clock } = this.#world
     this.#claimed = await claim?.()

@@ -62,7 +62,7 @@ import { Readers } from './sealed/readers.ts'
 import { Unsealing } from './sealed/unsealing.ts'
 import type { World } from './world.ts'
 
-/** The parts of a node, wired: who knows whom is said here and nowhere else. */
+/** The composition root: constructs all of a node's services and connects them to each other. */
 export class Services {
   readonly name: string
   readonly host: Host
@@ -111,7 +111,7 @@ export class Services {
   readonly shedder: LoadShedder
   readonly load: LoadReport | undefined
   readonly work: Work
-  /** How often each kind of event was told. */
+  /** Event counts by kind. */
   readonly told = new Map<string, number>()
   readonly refusals: Refusals
 
@@ -265,7 +265,7 @@ export class Services {
     this.#connect()
   }
 
-  /** What the parts hear of connections, and the counters of spans. */
+  /** Installs the callbacks of the host, connection gate and tracer. */
   #connect(): void {
     const { host, keeper, links, membership, keys, counters } = this
     const { tracer } = this.world

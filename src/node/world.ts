@@ -7,30 +7,30 @@ import type { LogConfig } from './event-log.ts'
 import type { NodeEvent } from './events.ts'
 import type { Gateway } from './gateway/gateway.ts'
 
-/** What a node runs on. */
+/** The injected platform of a node: network, clock, randomness and disk, either real or simulated. */
 export interface World {
   network: Network
-  /** The host's identity, by which it vouches for its agents' keys. */
+  /** The node's identity key, which certifies its agents' keys. */
   identity: HostKey
-  /** Left out where there are none. */
+  /** Omitted if the platform has no UDP. */
   datagrams?: Datagrams | undefined
   clock: Clock
   dice: Dice
-  /** Where the node keeps what outlives it; left out where nothing does. */
+  /** Persistent storage. Omitted for an in-memory node. */
   disk?: Disk | undefined
-  /** Beside the disk, for what tells that the disk was lost or is an older copy. */
+  /** Separate storage for markers that reveal a lost or rolled-back `disk`. */
   marks?: Disk | undefined
-  /** Makes the disk this process's alone, from the start to the stop of the node. `ERR_CONFIG` where another has it. */
+  /** Locks the data folder while the node runs. Rejects with `ERR_CONFIG` if another process holds the lock. */
   claim?: (() => Promise<AsyncDisposable>) | undefined
   /** Archives the data folder. A simulated disk has no backups. */
   backup?: ((path: string, options: DataOptions) => Promise<BackupResult>) | undefined
-  /** ms that the process has worked, all told; left out where that means nothing. */
+  /** The process's cumulative busy time in ms. Omitted in simulations. */
   busy?: (() => number) | undefined
-  /** The rules, where they stand in a file. */
+  /** The watched access rules file, if one is configured. */
   rules?: FollowedFile | undefined
-  /** Ways out of the mesh. */
+  /** Gateways to systems outside the mesh. */
   gateways?: readonly Gateway[] | undefined
-  /** Puts on record what is done with messages, where somebody wants that. */
+  /** Present if tracing is configured. */
   tracer?: Tracer | undefined
   /** Where events are logged. A simulated node has none, and logs only to a configured logger. */
   logging?: LogConfig | undefined

@@ -1,3 +1,5 @@
+/** The options of `createNode()`, and their validation into a complete configuration. */
+
 import type { PeerId } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
@@ -20,106 +22,115 @@ import { keysAt } from './shape.ts'
 
 export type { LimitOptions, Limits } from './limits.ts'
 
-/** What `createNode` takes. Everything may be left out. */
+/** Options of `createNode()`. All are optional. */
 export interface NodeOptions {
-  /** A label for people, 1 to 128 characters; the identity is the PeerId. Default: the last eight characters of that. */
+  /**
+   * A display name of 1 to 128 characters. Nodes are identified by peer ID. Default: the last eight characters of the
+   * peer ID.
+   */
   name?: string | undefined
   /**
-   * The folder that keeps the identity and whatever the node must not forget; one node has it at a time (`ERR_CONFIG`).
-   * Left out: everything is in memory, and the next start has another identity.
+   * The folder for the node's identity and persistent data. Only one node can use it at a time (`ERR_CONFIG`). Without
+   * it, everything is kept in memory and each start creates a new identity.
    */
   dataDir?: string | undefined
   /**
-   * Multiaddrs to listen on. Default `['/ip4/127.0.0.1/tcp/0']`, loopback and a port that the system chooses: until
-   * authority rules exist a mesh serves whoever can connect, so a node is reachable from elsewhere only when it is told
-   * to be (`'/ip4/0.0.0.0/tcp/4001'`, `'/ip4/0.0.0.0/udp/4001/quic-v1'`). An empty list is a node that only dials.
+   * Multiaddrs to listen on, such as `'/ip4/0.0.0.0/tcp/4001'` or `'/ip4/0.0.0.0/udp/4001/quic-v1'`. With an empty
+   * list, the node only dials.
+   *
+   * Default `['/ip4/127.0.0.1/tcp/0']`, a free port on loopback, because a node without `authority` rules serves every
+   * peer that can connect.
    */
   listen?: readonly (string | Multiaddr)[] | undefined
   /**
-   * Where to join: multiaddrs, or the path of a file with one multiaddr a line (`#` begins a comment), read again at
-   * each attempt. End them in `/p2p/<PeerId>`: without it whoever answers there is believed. Default none: the first node.
+   * The nodes to join through: multiaddrs, or the path of a file with one per line. The file may have `#` comments and
+   * is reread on each attempt. End each address in `/p2p/<PeerId>`, or any node at that address is trusted. Omit this
+   * option on the first node.
    */
   bootstrap?: string | readonly (string | Multiaddr)[] | undefined
-  /** Where the node stands, for routing by topology: 1 to 128 characters. A zone is inside a region. Default none. */
+  /** The node's region, 1 to 128 characters. Routing prefers nearby instances. */
   region?: string | undefined
+  /** The node's zone within its region, 1 to 128 characters. */
   zone?: string | undefined
-  /** False returns a stopped node. Default true. */
+  /** If false, the node does not start until `node.start()` is called. Default true. */
   start?: boolean | undefined
+  /** The transports and gateways to enable. Default: TCP. */
   transports?:
     | {
-        /** TCP, Noise and Yamux. Default true; false neither listens nor dials by it. */
+        /** TCP with Noise and Yamux, for both listening and dialling. Default true. */
         tcp?: boolean | undefined
         /**
-         * QUIC (RFC 9000), beside TCP or, with `tcp: false`, alone; peers that speak both are talked to over TCP unless another is
-         * asked for. Default: whether `listen` has an address of it (`'/ip4/0.0.0.0/udp/4001/quic-v1'`).
+         * QUIC (RFC 9000), alongside TCP or instead of it. Peers that support both use TCP unless QUIC is selected.
+         * Default: true if `listen` has a QUIC address.
          */
         quic?: boolean | undefined
         /**
-         * UDP for small messages that are worth most now (`latency: 'realtime'`): `listen` is an IP address and a port, `'127.0.0.1:4002'`,
-         * `'[::]:4002'`, with port 0 for one that the system chooses. Default none: these go over streams, as all others do. Nodes find
-         * out by themselves whether datagrams get through.
+         * UDP for small messages sent with `latency: 'realtime'`. `listen` is an IP address and port, such as
+         * `'127.0.0.1:4002'` or `'[::]:4002'`; port 0 picks a free port. Nodes detect whether datagrams get through,
+         * and otherwise use streams. Default: off.
          */
         datagram?: { listen: string } | undefined
-        /** Agents of any language call in over HTTP/2, and agents beyond it are reached; see `Http2Options`. Default: neither. */
+        /** The HTTP/2 gateway, for clients in any language and for calling agents outside the mesh. Default: off. */
         http2?: Http2Options | undefined
-        /** Makes this node one among Erlang nodes, whose processes and agents reach each other; see `ErlangOptions`. Default: none. */
+        /** Joins a Distributed Erlang cluster, so agents and Erlang processes can exchange messages. Default: off. */
         erlang?: ErlangOptions | undefined
       }
     | undefined
-  /** Whether and for whom this node passes on bytes between hosts that cannot reach each other (circuit relay v2). */
+  /** Relaying for peers that cannot connect to each other directly (circuit relay v2). */
   relay?:
     | {
-        /** Default true: hosts of one mesh relay for each other. False takes no others' bytes; the node is relayed for all the same. */
+        /** Whether this node relays for others. It can use other relays either way. Default true. */
         server?: boolean | undefined
-        /** Who may keep a place here, and so be reached through this node. Default: whoever can connect. */
+        /** The peers that may hold a reservation and so be reached through this node. Default: all. */
         peers?: readonly (string | PeerId)[] | undefined
-        /** Places. Default 1,024 (a guess). */
+        /** The maximum number of reservations. Default 1,024. */
         reservations?: number | undefined
-        /** Bytes, both ways together, after which a relayed connection is cut. Default: no bound. */
+        /** Closes a relayed connection after this many bytes, counting both directions. Default: unlimited. */
         connectionBytes?: number | undefined
-        /** ms after which a relayed connection is cut. Default: no bound. */
+        /** Closes a relayed connection after this many ms. Default: unlimited. */
         connectionTime?: number | undefined
       }
     | undefined
   /**
-   * For nodes behind address translation: asks peers whether they can dial this node (AutoNAT v2; the event `reachability`), and
-   * makes relayed connections direct by hole punching (DCUtR). A node that can be dialled answers the others’ questions with it, so set
-   * it on relays too. Default false.
+   * Enables NAT traversal. The node asks peers whether they can dial it (AutoNAT v2, reported by `reachability` events)
+   * and upgrades relayed connections by hole punching (DCUtR). Enable it on relays too, so that they answer these
+   * probes. Default false.
    */
   nat?: boolean | undefined
   /**
-   * The formats of `data` that this node speaks, the preferred first: it is what a peer gets that knows it, unless `formatFor`
-   * says otherwise. Default `['messagepack', 'protobuf', 'json', 'erlang-term']` (the API).
+   * The supported encodings of `data`, in order of preference. A peer gets the first one it supports, unless
+   * `formatFor` applies. Default `['messagepack', 'protobuf', 'json', 'erlang-term']`.
    */
   formats?: readonly LinkFormat[] | undefined
   /**
-   * The format for each of the specification's cases, where both ends know it; undefined: the first of `formats`. The message
-   * and the operator are asked before the peer: a case further up wins.
+   * Overrides `formats` in specific cases, provided both nodes support the format. If several cases apply, the first
+   * one listed here wins.
    */
   formatFor?:
     | {
-        /** In debug mode. Default `'json'`: a capture can be read. */
+        /** Used when `debug` is on. Default `'json'`, which is readable in captures. */
         debugging?: LinkFormat | undefined
-        /** Where the message has a `dataschema`, by which its data may change. Default `'protobuf'` (the specification). */
+        /** Used for messages with a `dataschema`. Default `'protobuf'`. */
         schemaEvolution?: LinkFormat | undefined
-        /** To a node in the same language. Default undefined. */
+        /** Used for peers written in the same language. Default: unset. */
         sameRuntime?: LinkFormat | undefined
-        /** To any other. Default undefined. */
+        /** Used for peers written in another language. Default: unset. */
         otherLanguage?: LinkFormat | undefined
       }
     | undefined
-  /** Whether data is compressed where that saves time, by its size, its kind and the distance; see `node.explain`. Default true. */
+  /**
+   * Compresses data when that should save time, judging by its size, its kind and the distance to the peer.
+   * `node.explain()` shows the decision. Default true.
+   */
   compression?: boolean | undefined
   /**
-   * Which connections the node keeps, and how broadcasts spread: see `OverlayOptions` for each overlay's parameters. Default `'auto'`: a
-   * full mesh up to `limits.fullMesh` nodes, HyParView with Plumtree above. Every node should have the same; where they differ
-   * `overlay-mixed` says so, and broadcasts go both ways.
+   * The overlay topology, which determines the connections kept and how broadcasts spread. Default `'auto'`: a full
+   * mesh up to `limits.fullMesh` nodes, and HyParView with Plumtree beyond that.
+   *
+   * Use the same value on every node. If nodes differ, they emit `overlay-mixed` and broadcast over both overlays.
    */
   overlay?: 'auto' | OverlayOptions | undefined
-  /**
-   * Logs the node's events to standard error, and writes data as JSON where the peer reads it, so that a capture can be
-   * read (the specification's debug mode). Default false.
-   */
+  /** Logs all events to standard error, and encodes data as JSON for peers that support it. Default false. */
   debug?: boolean | undefined
   /**
    * A pino-compatible logger that receives the node's events, rate-limited. `false` turns logging off.
@@ -129,40 +140,42 @@ export interface NodeOptions {
   /** The lowest level logged. Default: `'debug'` with `logger` or `debug`, otherwise `PHOENIX_LOG_LEVEL` or `'warn'`. */
   logLevel?: LogLevel | undefined
   /**
-   * The group of hosts that agree (Raft) on what the mesh as a whole must know: where agents are placed, what was delivered
-   * in the coordinated mode, who joined and left. Every node is given the same list: it opens the group `'control-plane'` when it starts, as
-   * a voter where the list names it, else as a client. `voters` are PeerIds, an odd number of hosts is best; they count at the group's
-   * first start only, as with `node.consensus`. Default none: what needs a group and names none is refused with `ERR_NO_CONSENSUS`.
+   * The Raft group that records agent placement, coordinated deliveries and membership changes. Give every node the
+   * same `voters`, preferably an odd number of peer IDs. At start-up each node opens the group `'control-plane'`, as a
+   * voter if listed and otherwise as a client. The list only sets the group's initial membership.
+   *
+   * Without a control plane, features that need a group and name none fail with `ERR_NO_CONSENSUS`.
    */
   controlPlane?: { voters?: readonly (string | PeerId)[] | undefined } | undefined
   /**
-  /**
-   * Who may do what here: rules, or the path of a file of them in YAML or JSON, which is read again when it has changed. Once any rule
-   * exists, what no rule allows is refused (`ERR_FORBIDDEN`); docs/security.md says how they read. Default none: open inside the mesh.
+   * Access rules, or the path of a YAML or JSON rules file, which is reloaded when it changes. Once any rule exists,
+   * everything that no rule allows fails with `ERR_FORBIDDEN`. See docs/security.md. Default: everything is allowed
+   * within the mesh.
    */
   authority?: string | readonly RuleOptions[] | undefined
   /**
-   * The pre-shared key of a private libp2p network, as text or by the name of its file (`phoenix keys swarm` makes one): nobody without it
-   * gets a word in over TCP. `ERR_CONFIG` together with QUIC, whose package would ignore it. HTTP/2 and Erlang are not inside.
+   * The pre-shared key of a private libp2p network, or the path of its file. Create one with `phoenix keys swarm`.
+   * Peers without the key cannot connect over TCP. The key does not protect the HTTP/2 and Erlang gateways. It cannot
+   * be combined with QUIC (`ERR_CONFIG`), which would ignore it.
    */
   privateNetwork?: string | undefined
-  /** Keys, what protects messages, and who may connect; see `SecurityOptions`. */
+  /** Key management, required message protection and connection filtering. */
   security?: SecurityOptions | undefined
-  /** What others see of the node; see `ObservabilityOptions`. Default: nobody sees anything. */
+  /** The Prometheus endpoint and OpenTelemetry tracing. Default: both off. */
   observability?: ObservabilityOptions | undefined
-  /** Bounds; see `Limits` for each default and its source. */
+  /** Size limits and timeouts. See `Limits` for the defaults. */
   limits?: LimitOptions | undefined
 }
 
-/** A rule as a program may write it: a PeerId as an object too. */
+/** An access rule whose `from` and `to` may also be `PeerId` objects. */
 export type RuleOptions = Omit<Rule, 'from' | 'to'> & { from: string | PeerId; to: string | PeerId }
-/** The options as the node uses them: checked, addresses as texts, every default filled in. */
+/** Validated `NodeOptions`, with defaults filled in and addresses as strings. */
 export interface NodeConfig {
   readonly name: string | undefined
   readonly dataDir: string | undefined
   readonly listen: readonly string[]
   readonly bootstrap: readonly string[]
-  /** Read, again at each attempt to join, beside `bootstrap`. */
+  /** A file of bootstrap addresses, reread on each attempt to join. */
   readonly bootstrapFile: string | undefined
   readonly region: string | undefined
   readonly zone: string | undefined
@@ -193,10 +206,10 @@ export interface NodeConfig {
 }
 
 /**
- * Checks options and fills in the defaults.
+ * Validates options and fills in the defaults.
  *
- * Throws `ERR_CONFIG` naming the first wrong key in `details.key` (`'limits.messageBytes'`, `'listen[1]'`); the message
- * has all of them, a line for each, and the errors of `cause` each with its key.
+ * Throws `ERR_CONFIG` with the first invalid key in `details.key`, such as `'listen[1]'`. The message has one line per
+ * problem, and `cause` aggregates one error per problem.
  */
 export function resolveConfig(options: NodeOptions = {}): NodeConfig {
   if (Array.isArray(options)) {
@@ -214,22 +227,22 @@ export function resolveConfig(options: NodeOptions = {}): NodeConfig {
   })
 }
 
-/** One thing wrong with a configuration: `message` names the key already. */
+/** One configuration error. `message` includes the key. */
 export interface ConfigProblem {
   readonly key: string
   readonly message: string
 }
 
-/** All that `resolveConfig` found wrong, each with its own key, in what it threw. */
+/** Extracts the individual problems from an error thrown by `resolveConfig`. */
 export function configProblems(error: MeshError): readonly ConfigProblem[] {
   const errors: MeshError[] = error.cause instanceof AggregateError ? error.cause.errors : [error]
   return errors.map(({ details, message }) => ({ key: String(details?.key ?? ''), message }))
 }
 
-/** Keys that are given as they are, and not by the name of a file, and addresses with a password. */
+/** Matches inline private keys and URLs with credentials. */
 const SECRET_TEXT = /^\/key\/swarm\/|-----BEGIN [A-Z ]*PRIVATE KEY|^\w+:\/\/[^/]*@/
 
-/** Whether nobody is to read that value in a log. */
+/** Whether the value must be kept out of logs and error messages. */
 export function isSecret(key: string, value: unknown): boolean {
   return /\b(passphrase|tokens?|cookie)\b/.test(key) || (typeof value === 'string' && SECRET_TEXT.test(value))
 }
@@ -243,7 +256,7 @@ function describe(issue: v.BaseIssue<unknown>): ConfigProblem {
   return { key, message: `${subject} ${issue.message}${isSecret(key, issue.input) ? '' : shown(issue.input)}` }
 }
 
-/** `limits.messageBytes`, `listen[1]`; '' for the whole. */
+/** Formats an issue's path, such as `limits.messageBytes` or `listen[1]`. The root is `''`. */
 export function keyOf(issue: v.BaseIssue<unknown>): string {
   let key = ''
   for (const { key: step } of issue.path ?? []) {

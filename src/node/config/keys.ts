@@ -1,11 +1,11 @@
-/** What is wrong with a key that the schema does not have, given those that it has beside it. */
+/** Builds the error message for an unknown configuration key, suggesting a similar known key. */
 export function refusedKey(key: string, known: readonly string[]): string {
   const parent = key.slice(0, key.lastIndexOf('.') + 1)
   const near = nearest(key.slice(parent.length), known)
   return `${key} is not a configuration key${near === undefined ? '' : `; did you mean ${parent}${near}?`}`
 }
 
-/** The candidate that differs least, where it differs by no more than a third of its letters. */
+/** The closest candidate, if it differs in at most a third of its characters. */
 function nearest(word: string, candidates: readonly string[]): string | undefined {
   let best: string | undefined
   let least = Number.POSITIVE_INFINITY
@@ -19,7 +19,7 @@ function nearest(word: string, candidates: readonly string[]): string | undefine
   return best
 }
 
-/** Levenshtein's: insertions, deletions and substitutions. */
+/** Levenshtein edit distance. */
 function distance(a: string, b: string): number {
   if (Math.abs(a.length - b.length) > 16) return Number.POSITIVE_INFINITY
   let row = Array.from({ length: b.length + 1 }, (_, i) => i)

@@ -1,76 +1,86 @@
+/** The `limits` option: types, defaults and validation. */
+
 import * as v from 'valibot'
 
-/**
- * What may wait for one handler of an agent before its senders are paused. A subscription has bounds of its own, which are
- * options of `subscribe`.
- */
+/** Default limits on each handler's queue. Subscriptions set their own limits in `subscribe()`. */
 export interface MailboxLimits {
   /**
-   * Messages waiting at most. What is under way then keeps its sender's credit and waits; requests, and what no credit
-   * bounds, are `ERR_QUEUE_FULL`. Default 2,000 (the API's example).
+   * Maximum queued messages. Beyond it, messages in flight wait and keep their sender's credit. Requests, and messages
+   * that credit does not limit, fail with `ERR_QUEUE_FULL`. Default 2,000.
    */
   messages: number
-  /** Messages waiting at which the sender is slowed. Default half of `messages`: 1,000. */
+  /** The queue length at which senders are slowed. Default: half of `messages`. */
   highWatermark: number
-  /** Messages waiting at which the sender may go on. Default a quarter of `highWatermark`: 250. */
+  /** The queue length at which senders resume. Default: a quarter of `highWatermark`. */
   lowWatermark: number
-  /** Bytes waiting at most, whatever their number. Default 2^24, 16 MiB (the API's example). */
+  /** Maximum queued bytes. Default 16 MiB. */
   bytes: number
 }
 
 /**
- * What a node with a data folder keeps of what it publishes, for durable subscriptions and those that begin in the past. The
- * oldest go first, in steps of a 64th. Without a data folder it is the last 16,384 messages and 8 MiB, in memory.
+ * How much of its publication log a node keeps for durable and replaying subscriptions. The oldest messages are deleted
+ * first, 1/64 of the log at a time. A node without a `dataDir` keeps at most 16,384 messages and 8 MiB in memory.
  */
 export interface RetentionLimits {
-  /** Default 10,000,000 (a guess: more than the bytes let in). */
+  /** Maximum messages. Default 10,000,000. */
   messages: number
-  /** Bytes on disk; up to an eighth more. Default 64 MiB (a guess). */
+  /** Maximum bytes on disk, which may be exceeded by an eighth. Default 64 MiB. */
   bytes: number
-  /** ms. Default 604,800,000: a week (a guess). */
+  /** Maximum age in ms. Default 604,800,000 (7 days). */
   age: number
 }
 
 /**
- * Every bound of a node. Sizes are bytes and times are ms, whole numbers both.
+ * A node's limits and timeouts. Sizes are in bytes and times in ms, both as integers.
  *
- * Batches have none: one leaves when it fills a Noise message or when the turn of the event loop ends, whichever comes
- * first, so the specification's 100 messages or 10 ms would only cut batches short, or delay what could leave now.
+ * Batching needs no settings: a batch is sent when it fills a Noise message or the event-loop iteration ends.
  */
 export interface Limits {
   /**
-   * Bytes of one message's data as it is written (`ERR_MESSAGE_TOO_LARGE`); larger data goes as a stream. Between agents of
-   * one node the data of requests, replies and at-most-once messages is copied and never written, so there only a
-   * `Uint8Array` is measured; what is acknowledged is written, and measured, wherever it goes. Default 16 MiB (the API).
+   * Maximum encoded size of a message's data (`ERR_MESSAGE_TOO_LARGE`). Use a stream for larger data. Local requests,
+   * replies and at-most-once messages are copied without encoding, so for them only `Uint8Array` data is checked.
+   * Default 16 MiB.
    */
   messageBytes: number
-  /** Bytes that wait for one link before `ERR_QUEUE_FULL`; a single message passes an empty queue. Default 8 MiB (the API). */
+  /** Maximum bytes queued for one link (`ERR_QUEUE_FULL`). An empty queue always accepts one message. Default 8 MiB. */
   linkQueueBytes: number
-  /** Counted frames in flight on one link before its receiver gives credit back; below 1,024, what every link begins with, it has no effect. Default 4,096 (a guess). */
+  /**
+   * The flow-control window of a link, in frames. Values below the initial window of 1,024 have no effect. Default
+   * 4,096.
+   */
   creditMessages: number
-  /** Bytes in flight on one link before its receiver gives credit back; below 256 KiB it has no effect. Default 4 MiB: 16 full Yamux windows (a guess). */
+  /**
+   * The flow-control window of a link, in bytes. Values below 256 KiB have no effect. Default 4 MiB, or 16 Yamux
+   * windows.
+   */
   creditBytes: number
-  /** Streams that one peer may have open towards us, all protocols and lanes. Default 64 (a guess: a peer needs about 12). */
+  /** Maximum inbound streams per peer, across all protocols and lanes. A peer needs about 12. Default 64. */
   streamsPerPeer: number
-  /** ms to open a stream and agree on its protocol and options. Default 10,000 (libp2p's own dial and upgrade bound). */
+  /** Time allowed to open a stream and negotiate its protocol and options. Default 10,000 ms, as in libp2p. */
   handshakeTimeout: number
-  /** ms that a begun frame may take to arrive whole. Default 30,000 (the specification's HTTP/2 timeout). */
+  /** Time allowed for the rest of a partly received frame to arrive. Default 30,000 ms. */
   readTimeout: number
-  /** ms without a frame after which a link is closed. Default 300,000 (a guess). */
+  /** A link is closed after this long without a frame. Default 300,000 ms. */
   idleTimeout: number
-  /** ms within which a dead peer, or a half-open connection, is noticed. Default 5,000 (the specification's delivery timeout). */
+  /** The time within which a dead peer or half-open connection is detected. Default 5,000 ms. */
   failureTimeout: number
-  /** Other members kept in the view; past it the directory answers for the rest. Default and highest 512 (a guess: about 1 MB). */
+  /**
+   * Maximum peers in the membership view. Agents on other peers are found through the directory. The default and
+   * maximum is 512, which takes about 1 MB.
+   */
   members: number
-  /** Members up to which each node keeps a connection to every other. Default 50 (the specification's bound for Distributed Erlang, a full mesh too; 1,225 connections). */
+  /** The largest mesh in which every node connects to every other. Default 50, which makes 1,225 connections. */
   fullMesh: number
-  /** Agents registered on this node, all names. Default 30,000: the others take 32,768 entries of a node, one for each agent and each subscription's pattern. */
+  /**
+   * Maximum agent instances on this node. Default 30,000. Peers accept 32,768 entries per node, counting agents and
+   * subscription patterns.
+   */
   agents: number
-  /** Subscriptions open on this node. Default 10,000 (a guess: ten times what is measured flat). */
+  /** Maximum open subscriptions on this node. Default 10,000. */
   subscriptions: number
-  /** Peers up to which a publish goes to each over its link and not by gossip. Default 32 (measured: links won at 5 and at 20 peers). */
+  /** A publication for up to this many peers is sent to each directly. For more, it is broadcast. Default 32. */
   directFanout: number
-  /** ms that a request may take where the caller says nothing. Default 5,000 (the specification). */
+  /** The default `timeout` of a request. Default 5,000 ms. */
   requestTimeout: number
   /** How long a sender waits without hearing from the receiver before it retries a message, in ms. Default 5,000. */
   deliveryTimeout: number
@@ -81,44 +91,49 @@ export interface Limits {
   deliveryLease: boolean
   /** How many workers may die while they handle one message before it becomes a dead letter. Default 3. */
   maxCrashes: number
-  /** ms that an at-most-once send may wait for room on its link. Default 1,000 (the specification). */
+  /** How long an at-most-once send may wait for capacity on its link. Default 1,000 ms. */
   atMostOnceTimeout: number
-  /** ms that finding a name may take while the view is partial. Default 2,000 (the API). */
+  /** Time allowed to look up an agent name when the membership view is partial. Default 2,000 ms. */
   resolveTimeout: number
-  /** Attempts after the first. Default 3 (the specification). */
+  /** The default number of retries after the first attempt. Default 3. */
   maxRetries: number
-  /** Bytes on disk of what one mailbox or subscription spilled. Default 4 GiB (a guess: an hour at 1.2 MB/s). */
+  /** Maximum bytes that one mailbox or subscription may spill to disk. Default 4 GiB. */
   spillBytes: number
-  /** Outstanding messages that are durable, numbered, have a key or an id of their own; past it `ERR_QUEUE_FULL`. Default 1,000,000 (a guess; 100,000 that wait on disk took 46 MB). */
+  /**
+   * Maximum unsettled messages that are durable, deduplicated, keyed or have a caller-supplied id (`ERR_QUEUE_FULL`).
+   * Default 1,000,000. 100,000 stored messages take about 46 MB.
+   */
   outboxMessages: number
-  /** ms for which a durable message without a `ttl` is tried. Default 604,800,000, seven days (a guess: how long Kafka keeps). */
+  /** How long a durable message without a `ttl` is retried. Default 604,800,000 ms (7 days). */
   durableTtl: number
-  /** ms for which an id of a sender's own is remembered once its message has ended. Default 86,400,000, 24 h (the API). */
+  /** How long a caller-supplied id is remembered after its message settles. Default 86,400,000 ms (24 hours). */
   idRetention: number
-  /** Ids of senders' own remembered; the oldest go first. Default 1,000,000 (a guess: some 32 MB). */
+  /** Maximum caller-supplied ids remembered. The oldest are evicted first. Default 1,000,000, about 32 MB. */
   sentIds: number
-  /** Dead letters kept; the oldest go first. Default 10,000 (a guess). */
+  /** Maximum dead letters kept. The oldest are evicted first. Default 10,000. */
   deadLetters: number
   /**
-   * ms for which a message in causal order waits for one before it of which nobody can say where it is; six times as long
-   * while its sender says that it is on its way. Then it goes on, and the event `causal-gap` tells. Default 5,000 (the
-   * specification's delivery timeout).
+   * How long a causally ordered message waits for a missing dependency. It waits six times as long while the
+   * dependency's sender reports it in flight. It is then delivered with a `causal-gap` event. Default 5,000 ms.
    */
   causalGapTimeout: number
-  /** Messages that wait here for what they follow; beyond it the oldest gap is passed over. Default 8,192 (a guess: two windows of credit). */
+  /**
+   * Maximum messages held back for causal order. Beyond it, the oldest gap is skipped. Default 8,192, or two credit
+   * windows.
+   */
   causalWaiting: number
-  /** Their bytes. Default 2^24, 16 MiB (as the mailbox). */
+  /** Maximum bytes held back for causal order. Default 16 MiB. */
   causalWaitingBytes: number
   /**
-   * ms for which a message in total order waits at its receiver for a number before it. Then that number is void (the event
-   * `sequence-voided`), and what comes of it later is sent under another. Default 10,000 (a guess: two delivery timeouts).
+   * How long a totally ordered message waits for an earlier sequence number. That number is then voided
+   * (`sequence-voided`), and its message is resent under a new number if it arrives later. Default 10,000 ms.
    */
   totalGapTimeout: number
   mailbox: MailboxLimits
   retention: RetentionLimits
 }
 
-/** What a caller may give: any of the limits, and any of the mailbox's and of retention's. */
+/** `Limits` with every field optional, including those of `mailbox` and `retention`. */
 export type LimitOptions = { [K in Exclude<keyof Limits, 'mailbox' | 'retention'>]?: Limits[K] | undefined } & {
   mailbox?: { [K in keyof MailboxLimits]?: number | undefined } | undefined
   retention?: { [K in keyof RetentionLimits]?: number | undefined } | undefined
@@ -169,7 +184,7 @@ const retention = v.strictObject(
   'must be an object'
 )
 
-/** The defaults are written once, here; `Limits` says where each comes from. */
+/** Keep these defaults in step with the doc comments of `Limits`. */
 const members = v.strictObject(
   {
     messageBytes: bytes(16 * 2 ** 20, 1_024),

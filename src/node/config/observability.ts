@@ -2,18 +2,18 @@ import * as v from 'valibot'
 import { hostAndPort, isLoopback, token } from './door.ts'
 import { type TracingOptions, tracing } from './tracing.ts'
 
-/** What others see of a node. */
+/** The `observability` option: metrics and tracing. */
 export interface ObservabilityOptions {
   /**
-   * `host:port` on which `/metrics` tells Prometheus what `node.metrics()` does; port 0 lets the system choose (`node.endpoints`). Anything
-   * but loopback needs a token. Default none: nobody is told.
+   * Serves `node.metrics()` to Prometheus at `/metrics` on this `host:port`. Port 0 picks a free port, shown in
+   * `node.endpoints`. Addresses other than loopback need a token. Default: off.
    */
   listen?: string | undefined
-  /** What whoever asks has to send (`authorization: Bearer …`), 16 characters or more. Default none: whoever gets there may ask. */
+  /** The bearer token that scrapers must send, at least 16 characters. Default: no authentication. */
   token?: string | undefined
-  /** The file that has it, read when the node starts. */
+  /** A file that contains the token, read at start-up. */
   tokenFile?: string | undefined
-  /** Messages as traces of OpenTelemetry; see `TracingOptions`. Default none: nothing is on record. */
+  /** Exports OpenTelemetry traces of messages. Default: off. */
   tracing?: TracingOptions | undefined
 }
 
@@ -40,11 +40,11 @@ export const observability = v.pipe(
     v.check(
       ({ listen, token, tokenFile }) =>
         listen === undefined || isLoopback(listen.host) || token !== undefined || tokenFile !== undefined,
-      'reaches the network, where whoever connects could read what this node does: give observability.token, or listen on 127.0.0.1'
+      'would expose metrics to the network without authentication: set observability.token, or listen on 127.0.0.1'
     ),
     ['listen']
   )
 )
 
-/** The options as they are used. */
+/** Validated `ObservabilityOptions`. */
 export type ObservabilityConfig = v.InferOutput<typeof observability>

@@ -3,7 +3,7 @@ import * as v from 'valibot'
 
 const PEER = 'must be a PeerId such as 12D3KooW…'
 
-/** A PeerId, given as text or object, as its text. */
+/** Schema that accepts a peer ID as a string or object and returns the string. */
 export const peer = v.pipe(
   v.custom<string | { toString(): string }>(
     (input) => typeof input === 'string' || (typeof input === 'object' && input !== null && 'toMultihash' in input),

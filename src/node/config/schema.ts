@@ -1,3 +1,5 @@
+/** The validation schema of `NodeOptions`. */
+
 import { isMultiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
@@ -17,7 +19,7 @@ const FORMATS = ['messagepack', 'protobuf', 'json', 'erlang-term'] as const
 
 const flag = v.boolean('must be true or false')
 
-const LABEL = 'must be a text of 1 to 128 characters on one line'
+const LABEL = 'must be a string of 1 to 128 characters on one line'
 const label = v.optional(
   v.pipe(v.string(LABEL), v.minLength(1, LABEL), v.maxLength(128, LABEL), v.regex(/^\P{Cc}*$/u, LABEL))
 )
@@ -25,7 +27,7 @@ const label = v.optional(
 const PATH = 'must be the path of a folder'
 const path = v.optional(v.pipe(v.string(PATH), v.minLength(1, PATH), v.regex(/^[^\0]*$/, PATH)))
 
-/** A multiaddr, given as text or object, as its text. */
+/** Accepts a multiaddr as a string or object and returns the string. */
 const address = v.pipe(
   v.custom<string | { toString(): string }>((input) => typeof input === 'string' || isMultiaddr(input), ADDRESS),
   v.transform(String),
@@ -36,14 +38,14 @@ const listenAddress = v.pipe(
   address,
   v.check(
     (text) => !parses(text) || listenable(text) !== undefined,
-    'must be an address of TCP or QUIC, such as /ip4/0.0.0.0/tcp/4001 or /ip4/0.0.0.0/udp/4001/quic-v1'
+    'must be a TCP or QUIC address, such as /ip4/0.0.0.0/tcp/4001 or /ip4/0.0.0.0/udp/4001/quic-v1'
   )
 )
 
-/** How an address begins: a slip in the rest of it makes no path of a file. */
+/** Recognises a mistyped multiaddr, so that it is not treated as a file path. */
 const ADDRESS_LIKE = /^\/(ip4|ip6|dns|dns4|dns6|dnsaddr)\//
 
-/** One text is the address it reads as, or else the path of a file of addresses. */
+/** A single string is an address if it looks like one, and otherwise the path of an address file. */
 const bootstrap = v.lazy((given) => {
   if (typeof given !== 'string') return v.array(address, BOOTSTRAP)
   if (parses(given) || ADDRESS_LIKE.test(given))
@@ -129,7 +131,7 @@ const options = v.strictObject(
   'must be an object'
 )
 
-/** The whole: across keys, and into the shape that the node uses. */
+/** The root schema. Adds the checks that span several keys and produces a `NodeConfig`. */
 export const node = v.pipe(
   options,
   v.forward(
@@ -154,7 +156,7 @@ export const node = v.pipe(
   v.forward(
     v.check(
       ({ privateNetwork: key, transports }) => key === undefined || !transports.quic,
-      'must not be given together with QUIC, which would let in whoever has no key'
+      'cannot be combined with QUIC, which would admit peers without the key'
     ),
     ['privateNetwork']
   ),

@@ -5,31 +5,31 @@ import type { PolicyRule } from '../../core/security/policy.ts'
 import { protectionOf } from '../../core/security/protection.ts'
 import { type ConnectionConfig, type ConnectionOptions, connections } from './connections.ts'
 
-/** Keys of the node and its agents. Times are ms. */
+/** The `security` option: keys, required message protection and connection filtering. Times are in ms. */
 export interface SecurityOptions {
   /**
-   * Opens the node's identity in `dataDir`, and encrypts one that is not yet; 8 characters or more. The command takes it from the variable
-   * `PHOENIX_PASSPHRASE`. Default none: the file is kept for its owner alone.
+   * Decrypts the identity file in `dataDir`, and encrypts it if it is not yet encrypted. At least 8 characters. The CLI
+   * reads it from `PHOENIX_PASSPHRASE`. Without it, only file permissions protect the identity.
    */
   passphrase?: string | undefined
-  /** What agents sign with: Ed25519, or ECDSA with P-256 and SHA-256. Default `'ed25519'`. */
+  /** The agents' signature algorithm: Ed25519, or ECDSA with P-256 and SHA-256. Default `'ed25519'`. */
   algorithm?: SigningAlgorithm | undefined
-  /** For how long an agent uses one key. Default 604,800,000: a week, as Signal renews its signed prekeys (X3DH, §3.2). */
+  /** How often agent keys are rotated. Default 604,800,000 (7 days), as for signed prekeys in X3DH, §3.2. */
   rotateAfter?: number | undefined
   /**
-   * For how long a key is good beside its successor: what is under way or stored for longer is lost with it. Default 86,400,000: a
-   * day, as long as the ids of senders are remembered (`limits.idRetention`).
+   * How long a key stays valid after rotation. Messages protected by it are lost if they remain in flight or stored for
+   * longer. Default 86,400,000 (24 hours), the same as `limits.idRetention`.
    */
   overlap?: number | undefined
-  /** By how much the clocks of two hosts may differ; beyond it `clock-skew` tells. Default 60,000 (a guess: NTP keeps them within a second). */
+  /** The tolerated difference between node clocks. A larger one emits `clock-skew`. Default 60,000. */
   clockSkew?: number | undefined
   /**
-   * What must be protected, and how: `{ type: 'order.>', to: 'bank', sign: true, encrypt: true }`. `type` and `to` (an agent's name, or a
-   * topic) are patterns as subscriptions have them, and match all where left out; all rules that match count together. This node's
-   * agents send accordingly, and what comes for them without is refused. Default none.
+   * Required message protection, such as `{ type: 'order.>', to: 'bank', sign: true, encrypt: true }`. `type` and `to`
+   * (an agent name or topic) use subscription patterns and match everything if omitted. All matching rules apply. The
+   * node protects outgoing messages accordingly and rejects incoming messages that lack the protection.
    */
   policy?: readonly PolicyRule[] | undefined
-  /** Who may connect with this node, and how many. */
+  /** Connection filters and limits. */
   connections?: ConnectionOptions | undefined
 }
 
@@ -43,7 +43,7 @@ export interface SecurityConfig {
   readonly connections: ConnectionConfig
 }
 
-const PASSPHRASE = 'must be a text of 8 characters or more'
+const PASSPHRASE = 'must be a string of at least 8 characters'
 
 const ms = (least: number) => {
   const message = `must be a whole number of milliseconds, ${least} at least`
@@ -59,7 +59,7 @@ const rule = v.pipe(
     { type: pattern, to: pattern, sign: protection, authenticate: protection, encrypt: protection },
     'must be an object with type, to, sign, authenticate, encrypt'
   ),
-  v.check((given) => protectionOf(given) !== 0, 'must demand one of sign, authenticate and encrypt')
+  v.check((given) => protectionOf(given) !== 0, 'must require at least one of sign, authenticate and encrypt')
 )
 
 export const security = v.pipe(

@@ -1,4 +1,6 @@
-/** What the schemas of the configuration keep others under: objects, lists, records, what may be left out, what depends on its value. */
+/** Walks the configuration schema to list its keys. */
+
+/** The properties under which Valibot nests the schemas of objects, arrays, records, optionals and lazy values. */
 export interface Shape {
   readonly type?: string
   readonly entries?: Readonly<Record<string, Shape>>
@@ -13,25 +15,25 @@ interface Step {
   readonly value: unknown
 }
 
-/** The keys that an object has at the end of a path; none where there is no object. */
+/** The keys of the object schema at `path`, or none if it is not an object. */
 export function keysAt(root: Shape, path: readonly Step[]): string[] {
   const end = path.reduce<Shape | undefined>((schema, { key, value }) => {
-    const { entries, item, value: each } = bare(schema)
+    const { entries, item, value: each } = unwrap(schema)
     const inner = entries?.[String(key)] ?? item ?? each
     return inner?.getter?.(value) ?? inner
   }, root)
-  return Object.keys(bare(end).entries ?? {})
+  return Object.keys(unwrap(end).entries ?? {})
 }
 
-/** Every key that has no others below it, such as `limits.messageBytes`, with what it takes. */
+/** Yields every leaf key, such as `limits.messageBytes`, with its schema. */
 export function* settingsIn(root: Shape, prefix = ''): Generator<[key: string, shape: Shape]> {
-  for (const [name, schema] of Object.entries(bare(root).entries ?? {})) {
-    const shape = bare(schema)
+  for (const [name, schema] of Object.entries(unwrap(root).entries ?? {})) {
+    const shape = unwrap(schema)
     if (shape.entries === undefined) yield [prefix + name, shape]
     else yield* settingsIn(shape, `${prefix}${name}.`)
   }
 }
 
-function bare(schema: Shape | undefined): Shape {
-  return schema?.wrapped === undefined ? (schema ?? {}) : bare(schema.wrapped)
+function unwrap(schema: Shape | undefined): Shape {
+  return schema?.wrapped === undefined ? (schema ?? {}) : unwrap(schema.wrapped)
 }

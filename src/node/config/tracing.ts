@@ -1,21 +1,21 @@
 import type { SpanExporter } from '@opentelemetry/sdk-trace'
 import * as v from 'valibot'
 
-/** What is done with messages, as traces of OpenTelemetry. */
+/** The `observability.tracing` option: OpenTelemetry traces of messages. */
 export interface TracingOptions {
   /**
-   * The share of traces, from 0 to 1, that are put on record, of those that begin at this node. Whoever goes on with one does as was
-   * decided where it began. Default 0.01 (the API's example; Istio has the same).
+   * The fraction of traces started on this node that are sampled, from 0 to 1. Traces started elsewhere keep their
+   * sampling decision. Default 0.01.
    */
   sample?: number | undefined
   /**
-   * Who takes the spans: an object with OpenTelemetry's interface `SpanExporter`, which its owner shuts down, or the address of a
-   * collector that speaks OTLP over HTTP. Default `'http://localhost:4318'` (OTLP's own).
+   * The URL of an OTLP/HTTP collector, or an OpenTelemetry `SpanExporter`, which the caller must shut down. Default
+   * `'http://localhost:4318'`.
    */
   exporter?: string | SpanExporter | undefined
 }
 
-const SHARE = 'must be a share from 0 to 1'
+const SHARE = 'must be a number from 0 to 1'
 const EXPORTER =
   'must be the address of a collector, such as http://localhost:4318, without a password, or a SpanExporter'
 

@@ -1,3 +1,5 @@
+/** Validation and defaults of the `transports`, `relay` and `listen` options. */
+
 import { multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
 import { erlang } from '../erlang/config.ts'
@@ -19,7 +21,7 @@ const ENDPOINT = 'must be an IP address and a port such as 127.0.0.1:4002 or [::
 
 const ip = v.pipe(v.string(), v.ip())
 
-/** An IP address and a port, given as text. */
+/** Parses `address:port`. */
 const endpoint = v.pipe(
   v.string(ENDPOINT),
   v.regex(/^(\d[\d.]*|\[[\da-fA-F:.]+\]):\d{1,5}$/, ENDPOINT),
@@ -40,7 +42,6 @@ export const transports = v.strictObject(
   OBJECT
 )
 
-/** For whom a node passes on bytes between others, and how many. */
 export const relay = v.strictObject(
   {
     server: v.optional(flag, true),
@@ -52,7 +53,7 @@ export const relay = v.strictObject(
   OBJECT
 )
 
-/** By which transport an address can be listened on; undefined for any other. */
+/** The transport that can listen on the address, if any. */
 export function listenable(address: string): 'tcp' | 'quic' | undefined {
   const names = multiaddr(address)
     .getComponents()
@@ -62,12 +63,12 @@ export function listenable(address: string): 'tcp' | 'quic' | undefined {
   return /^ip[46] udp quic-v1$/.test(names.join(' ')) ? 'quic' : undefined
 }
 
-/** Where QUIC is not spoken of, it is on for those who listen by it. */
+/** Unless set explicitly, QUIC is enabled when `listen` has a QUIC address. */
 export function speaksQuic(asked: boolean | undefined, listen: readonly string[] | undefined): boolean {
   return asked ?? listen?.some((address) => listenable(address) === 'quic') ?? false
 }
 
-/** Where a node listens that was not told: on loopback, by each of its transports. */
+/** One loopback address for each enabled transport. */
 export function defaultListen({ tcp, quic }: { tcp: boolean; quic: boolean }): string[] {
   return [...(tcp ? [TCP] : []), ...(quic ? [QUIC] : [])]
 }

@@ -1,3 +1,5 @@
+/** Wires the agent registry, agent keys and agent manager. */
+
 import type { ReceiveContext } from '../../agent/context.ts'
 import type { Handling } from '../../agent/handling.ts'
 import { HandlerRecorder } from '../../agent/recorder.ts'
@@ -47,7 +49,7 @@ interface RegistryParts extends LossParts {
   keys: () => KeysDriver
 }
 
-/** The agents of this node, and who is let in to them. */
+/** Creates the registry of local agents with its protection and authorization checks. */
 export function createRegistry({ config, world }: Ground, parts: RegistryParts): AgentRegistry {
   const { shedder, authority, policy, keys, offers, ...telling } = parts
   const { peer } = world.network.host
@@ -61,7 +63,7 @@ export function createRegistry({ config, world }: Ground, parts: RegistryParts):
     config.limits.agents,
     shedder,
     (inbound, error) => lost(telling, inbound.target, inbound, error),
-    // What is proven is known before anybody is asked who may do what.
+    // Check protection first, so authorization knows which claims are verified.
     {
       refusal: (action, arriving) => protection.refusal(arriving) ?? gate.refusal(action, arriving),
       permits: (action, arriving, type) => gate.permits(action, arriving, type)
@@ -80,7 +82,7 @@ interface KeysParts {
   authority: NodeAuthority
 }
 
-/** Keys by which agents prove who they are, and by which others seal what is for them. */
+/** Creates the service that manages the agents' signing and encryption keys. */
 export function createKeys({ config, world, emit }: Ground, { registry, authority, ...parts }: KeysParts): KeysDriver {
   const { network, identity: host, clock, dice } = world
   return new KeysDriver({

@@ -4,14 +4,14 @@ import type { World } from '../world.ts'
 
 export const COMPRESSIONS = ['zstd', 'brotli', 'gzip'] as const
 
-/** What every part of a node stands on. */
+/** The configuration, platform and event emitter that every wiring function receives. */
 export interface Ground {
   config: NodeConfig
   world: World
   emit: (event: NodeEventBody) => void
 }
 
-/** Bytes that a frame may have here: a message, and what is said of it. */
+/** The maximum frame size in bytes: the largest payload plus an allowance for headers. */
 export function maxFrameOf({ limits }: NodeConfig): number {
   return limits.messageBytes + 65_536
 }

@@ -1,3 +1,5 @@
+/** Wires consensus groups to links, storage, authorization and agents. */
+
 import type { LinkTable } from '../../runtime/links/table.ts'
 import type { MembershipDriver } from '../../runtime/membership/types.ts'
 import type { Agents } from '../agents/agents.ts'

@@ -1,3 +1,5 @@
+/** Wires links, transport selection and datagrams. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import { sourceOf } from '../../agent/source.ts'
 import type { Counters } from '../../core/flow/counters.ts'
@@ -56,7 +58,7 @@ export function createLinks({ config, world, emit }: Ground, parts: LinksParts):
   })
 }
 
-/** Between nodes that have more than one transport in common. */
+/** Creates the transport selector for peers that share more than one transport with this node. */
 export function createPaths(
   { config, world, emit }: Ground,
   links: LinkTable,
@@ -68,7 +70,7 @@ export function createPaths(
   return new Paths({ host: network.host, links, clock, own, distance, changed: emit })
 }
 
-/** How far away peers are. */
+/** Returns a function that classifies a peer's distance by region, zone and round-trip time. */
 export function createDistances({ config, world }: Ground, membership: MembershipDriver): (peer: string) => Distance {
   const { region, zone } = config
   const self = { peer: world.network.host.peer, region, zone }
@@ -90,7 +92,7 @@ interface DatagramsParts {
   orphaned: (reason: MeshError) => void
 }
 
-/** Undefined where none are configured, or the world has none. */
+/** Returns undefined if datagrams are not configured or the platform lacks them. */
 export function createDatagrams({ config, world }: Ground, parts: DatagramsParts): DatagramDriver | undefined {
   const { datagram } = config.transports
   const { network, clock, dice, datagrams } = world

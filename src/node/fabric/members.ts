@@ -1,3 +1,5 @@
+/** Wires membership and the overlay. */
+
 import type { LinkTable } from '../../runtime/links/table.ts'
 import { bootstrapFile } from '../../runtime/membership/bootstrap.ts'
 import { createMembership } from '../../runtime/membership/create.ts'
@@ -5,7 +7,7 @@ import type { MembershipDriver } from '../../runtime/membership/types.ts'
 import { Overlay } from '../../runtime/overlay/overlay.ts'
 import type { Ground } from './ground.ts'
 
-/** The view of the mesh; `name`: what the others call this node. */
+/** Creates the membership service. `name` is this node's display name. */
 export function createView({ config, world, emit }: Ground, links: LinkTable, name: string): MembershipDriver {
   const { limits, bootstrap, bootstrapFile: file, region, zone } = config
   const { network, clock, dice } = world

@@ -1,3 +1,5 @@
+/** Wires message encoding, causal ordering and name resolution. */
+
 import { IdSource } from '../../../protocols/envelope/id.ts'
 import { RUNTIME } from '../../../protocols/framing/constants.ts'
 import type { Counters } from '../../core/flow/counters.ts'
@@ -15,7 +17,6 @@ import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import { Resolver } from '../routing/resolver.ts'
 import { COMPRESSIONS, type Ground } from './ground.ts'
 
-/** Fills in what messages have of their own, and writes their data as their readers take it. */
 export function createComposer(
   { config, world }: Ground,
   { turn }: LinkTable,

@@ -22,7 +22,7 @@ interface Parts {
   sent: Pick<SentLog, 'transportTo'>
 }
 
-/** Pipelines, whose stages are agents, and whose lost items are dead letters. */
+/** Wires pipelines: stages are called as agents, and failed items become dead letters. */
 export function createPipelines({ config: { limits }, world, emit }: Ground, parts: Parts): Pipelines {
   const { network, clock, dice, tracer } = world
   const { composer, router, agents, caller, delivery, policy, sent } = parts

@@ -28,7 +28,10 @@ interface Parts extends Omit<SendingParts, 'self' | 'clock' | 'bus' | 'deliver' 
   feed: DeliveryParts['feed']
 }
 
-/** What brings messages and requests to agents, here and elsewhere. `parts.feed` gives an item to a pipeline. */
+/**
+ * Wires the services that send messages and requests to local and remote agents. `feed` replays an item into a
+ * pipeline.
+ */
 export function createSending({ config: { limits }, world, emit }: Ground, parts: Parts) {
   const { registry, receiver, groups, policy, store, feed, requests, asked, ...shared } = parts
   const { network, clock, dice, tracer } = world

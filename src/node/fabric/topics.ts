@@ -1,3 +1,5 @@
+/** Wires publish-subscribe, gossip and the protection of their messages. */
+
 import type { Counters } from '../../core/flow/counters.ts'
 import type { Router } from '../../core/routing/router.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
@@ -77,7 +79,7 @@ interface SealingParts {
   authority: NodeAuthority
 }
 
-/** What protects publications and rumours. */
+/** Creates the service that signs and encrypts publications and rumours. */
 export function createSealing({ world }: Ground, { readers, authority, ...parts }: SealingParts): Sealing {
   const { identity, clock, dice } = world
   const sealing = new Sealing({
@@ -99,7 +101,7 @@ interface GossipParts {
   authority: NodeAuthority
 }
 
-/** After publish-subscribe, with which it shares the broadcast. */
+/** Must be called after publish-subscribe is created, because they share the broadcast. */
 export function createGossip({ config, world, emit }: Ground, { counters, authority, ...parts }: GossipParts): Gossip {
   const { network, clock, dice } = world
   const { host } = network
