@@ -1,8 +1,6 @@
 /**
- * The one error dialect of the mesh: nobody branches on a message's text, everybody on `code`.
- *
- * The table below is the whole list. A code is stable for ever; its class says who is at fault, and `retryable`
- * whether the same call, made again later, can succeed.
+ * Every error code of the mesh, with its error class and whether a retry can succeed. Codes are stable: branch on
+ * `code`, never on the message.
  */
 const CODES = {
   ERR_CONFIG: ['ConfigError', false],
@@ -62,7 +60,7 @@ const CODES = {
   ERR_NO_SUCH_MESSAGE: ['StateError', false]
 } as const satisfies Record<string, readonly [name: string, retryable: boolean]>
 
-/** Every code that the mesh itself raises. A remote handler's own codes pass through untouched, so `code` is a string. */
+/** The codes raised by the mesh. Handlers' own codes pass through unchanged, so `MeshError.code` is any string. */
 export type ErrorCode = keyof typeof CODES
 
 export function isErrorCode(code: string): code is ErrorCode {
@@ -70,14 +68,14 @@ export function isErrorCode(code: string): code is ErrorCode {
 }
 
 export interface MeshErrorOptions {
-  /** What lay beneath. */
+  /** The underlying error. */
   cause?: unknown
-  /** Facts for a program, for example `{ key: 'limits.messageBytes' }` or `{ path: '$.items[3]' }`. */
+  /** Machine-readable context, for example `{ key: 'limits.messageBytes' }` or `{ path: '$.items[3]' }`. */
   details?: Record<string, unknown>
 }
 
 /**
- * What every call of the mesh throws.
+ * The error type thrown by all mesh operations.
  *
  * @example
  * try { await agent.request('worker', data) } catch (error) {
@@ -105,22 +103,22 @@ export class MeshError extends Error {
   }
 }
 
-/** An error as it crosses a link: class, code and message, never a stack. */
+/** The wire form of an error. It never includes a stack. */
 export interface RemoteErrorShape {
   name: string
   code: string
   message: string
   retryable: boolean
-  /** A handler threw it, so what was asked of it was begun; else the host refused what it was given. */
+  /** True if the handler started and threw. Otherwise the host rejected the message. */
   thrown?: boolean | undefined
 }
 
-/** An error that a remote handler threw, rebuilt here with the class, code and message it had there. */
+/** An error from a remote node, with its original class, code and message. */
 export class RemoteError extends MeshError {
   override readonly name: string
   override readonly code: string
   override readonly retryable: boolean
-  /** A handler threw it: whatever its code is, it speaks of what the handler met, not of the way to it. */
+  /** True if a handler threw it. The code then describes the handler's failure, not a delivery failure. */
   readonly thrown: boolean
 
   constructor(shape: RemoteErrorShape) {
@@ -132,7 +130,7 @@ export class RemoteError extends MeshError {
   }
 }
 
-/** An error of which only code and text are known: of the mesh's own class where the code is the mesh's. */
+/** Rebuilds an error from its code and message. Unknown codes produce a `RemoteError`. */
 export function meshErrorOf(code: string, message: string): MeshError {
   if (Object.hasOwn(CODES, code)) return new MeshError(code as ErrorCode, message)
   return new RemoteError({ name: 'HandlerError', code, message, retryable: false })

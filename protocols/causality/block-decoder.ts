@@ -5,7 +5,7 @@ import { DestinationKind, MAX_CHANGES, MAX_SLOTS } from './constants.ts'
 import { type Heard, readDependency } from './dependency.ts'
 import type { HeardDependency, IncomingStamp, Keeper } from './messages.ts'
 
-/** The reading end of one direction of one stream, and the stamp that it read last. Every defect throws `ERR_MALFORMED`. */
+/** Decodes the causal stamps of one stream direction and holds the latest one. Invalid input throws `ERR_MALFORMED`. */
 export class BlockDecoder implements IncomingStamp {
   epoch = 0
   number = 0
@@ -13,20 +13,21 @@ export class BlockDecoder implements IncomingStamp {
   count = 0
   source: unknown
   repeats = false
-  /** 0 also where that one spelled something out for once: nobody repeats it. */
+  /** Size of the last non-empty stamp. 0 if it had a slotless dependency, because such a stamp cannot be repeated. */
   told = 0
   elsewhere = false
   keeper: Keeper | undefined
   readonly #changes: Heard[] = []
-  /** The number of the last message that told anything, and how much the numbers told have grown since they were raised. */
-  #toldAt = 0
-  #owed = 0
+  /** The message number of the last non-empty stamp, and the increment not yet applied to its dependencies. */
+  #lastStampAt = 0
+  #pendingIncrement = 0
   readonly #slots: (Heard | undefined)[] = []
 
   read(cursor: Cursor): void {
     const head = cursor.varint()
     this.count = (head - (head % HEAD_SHIFT)) / HEAD_SHIFT
-    if (this.count > MAX_CHANGES) throw new MeshError('ERR_MALFORMED', `${this.count} dependencies`)
+    if (this.count > MAX_CHANGES)
+      throw new MeshError('ERR_MALFORMED', `causal stamp has too many dependencies: ${this.count}`)
     if ((head & Head.epoch) !== 0) {
       this.epoch = cursor.varint()
       this.source = undefined
@@ -40,32 +41,34 @@ export class BlockDecoder implements IncomingStamp {
       const back = cursor.varint()
       this.previous = back === 0 ? 0 : this.number - back
     }
-    if (this.number < 1 || this.previous < 0 || this.epoch === 0) throw new MeshError('ERR_MALFORMED', 'a stamp')
+    if (this.number < 1 || this.previous < 0 || this.epoch === 0)
+      throw new MeshError('ERR_MALFORMED', 'causal stamp has an invalid epoch or sequence number')
     this.repeats = (head & Head.repeat) !== 0
     if (this.repeats) this.#repeat()
-    else if (this.count > 0) this.#tell(cursor)
+    else if (this.count > 0) this.#readChanges(cursor)
   }
 
   #repeat(): void {
-    if (this.count > 0 || this.told === 0) throw new MeshError('ERR_MALFORMED', 'nothing to repeat')
-    this.#owed += this.number - this.#toldAt
+    if (this.count > 0 || this.told === 0)
+      throw new MeshError('ERR_MALFORMED', 'causal stamp repeats a stamp that cannot be repeated')
+    this.#pendingIncrement += this.number - this.#lastStampAt
     this.count = this.told
-    this.#toldAt = this.number
+    this.#lastStampAt = this.number
   }
 
-  #tell(cursor: Cursor): void {
+  #readChanges(cursor: Cursor): void {
     this.keeper?.settle()
     const { changes } = this
     this.elsewhere = false
     this.told = this.count
-    this.#toldAt = this.number
+    this.#lastStampAt = this.number
     for (let i = 0; i < this.count; i++) changes[i] = this.#change(cursor)
   }
 
   get changes(): HeardDependency[] {
-    if (this.#owed !== 0) {
-      for (let i = 0; i < this.told; i++) this.#changes[i]!.number += this.#owed
-      this.#owed = 0
+    if (this.#pendingIncrement !== 0) {
+      for (let i = 0; i < this.told; i++) this.#changes[i]!.number += this.#pendingIncrement
+      this.#pendingIncrement = 0
     }
     return this.#changes
   }
@@ -76,14 +79,15 @@ export class BlockDecoder implements IncomingStamp {
       this.told = 0
       return readDependency(cursor)
     }
-    // Before any bit operation: those see 32 bits, and a slot below 0 would be one without a bound.
-    if (code < 2 || code > 2 * MAX_SLOTS + 1) throw new MeshError('ERR_MALFORMED', `a change ${code} is out of bounds`)
+    // Check before shifting: bit operations truncate to 32 bits, and negative slots would bypass the table limit.
+    if (code < 2 || code > 2 * MAX_SLOTS + 1)
+      throw new MeshError('ERR_MALFORMED', `causal stamp has an invalid change code: ${code}`)
     const slot = (code >> 1) - 1
     if (code % 2 === 1) return (this.#slots[slot] = readDependency(cursor))
-    const heard = this.#slots[slot]
-    if (heard === undefined) throw new MeshError('ERR_MALFORMED', `slot ${slot} holds no dependency`)
-    heard.number += cursor.signed()
-    return heard
+    const dependency = this.#slots[slot]
+    if (dependency === undefined) throw new MeshError('ERR_MALFORMED', `slot ${slot} holds no dependency`)
+    dependency.number += cursor.signed()
+    return dependency
   }
 }
 
@@ -91,7 +95,7 @@ export class BlockDecoder implements IncomingStamp {
 export function decodeStamp(block: Uint8Array): { kind: DestinationKind; stamp: IncomingStamp } {
   const cursor = new Cursor().open(block)
   const kind = cursor.varint()
-  if (kind > DestinationKind.wideBoth) throw new MeshError('ERR_MALFORMED', `a destination of kind ${kind}`)
+  if (kind > DestinationKind.wideBoth) throw new MeshError('ERR_MALFORMED', `unknown destination kind ${kind}`)
   const stamp = new BlockDecoder()
   stamp.read(cursor)
   return { kind: kind as DestinationKind, stamp }

@@ -1,13 +1,10 @@
 /**
- * A stamp on a stream. See README.md, "Block".
+ * Flags of an encoded causal stamp: `head [epoch] [number previous] change…`. See README.md, "Block".
  *
- *     head [epoch] [number previous] change…
- *
- * Both ends keep a table of dependencies, so that a message tells only what is new since the one before it on the same
- * stream: whoever follows it in the order follows what that one told as well. The next message of a conversation between
- * two hosts, in which nobody else is, costs one byte; one of a host that sends to many in turn costs three, however many
- * they are, since what it tells is what the last one told with all numbers raised alike.
+ * Both ends keep a dependency table, so a stamp carries only the changes since the previous one on its stream. This is
+ * safe because a message also follows the dependencies of its predecessor. A stamp takes one byte between two isolated
+ * hosts. It takes three for a round-robin sender, whose dependencies all advance by the same amount.
  */
 export const Head = { epoch: 0x01, numbers: 0x02, repeat: 0x04 } as const
-/** Changes are counted above three flags. */
+/** Multiplier of the change count, which is stored above the three flag bits. */
 export const HEAD_SHIFT = 8

@@ -1,3 +1,5 @@
+/** Encodes and decodes the control frames of the causality protocol. */
+
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_CHANGES, MAX_NUMBERS, Way } from './constants.ts'
@@ -53,7 +55,7 @@ function encodeNumbers(numbers: readonly number[]): Uint8Array {
 
 function readWay(cursor: Cursor): Way {
   const way = cursor.varint()
-  if (way > Way.wide) throw new MeshError('ERR_MALFORMED', `no way ${way}`)
+  if (way > Way.wide) throw new MeshError('ERR_MALFORMED', `unknown delivery path ${way}`)
   return way as Way
 }
 

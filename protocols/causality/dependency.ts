@@ -1,3 +1,5 @@
+/** Encodes and decodes a single causal dependency. */
+
 import { type Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { DestinationKind, MAX_NAME_BYTES } from './constants.ts'
@@ -22,12 +24,12 @@ export class Heard implements HeardDependency {
   }
 }
 
-/** Bytes of a change that spells it out, at most. */
+/** Upper bound on the size of a change that contains the full dependency. */
 export function boundOf({ destination, producer }: Dependency): number {
   return 6 * MAX_VARINT + 3 * (destination.length + producer.length)
 }
 
-/** Spelled out: kind, destination, producer, epoch, number. */
+/** Writes kind, destination, producer, epoch and number. */
 export function writeDependency(out: Buffer, start: number, dependency: Dependency): number {
   let at = writeVarint(out, start, dependency.kind)
   at = writeName(out, at, dependency.destination)
@@ -38,7 +40,7 @@ export function writeDependency(out: Buffer, start: number, dependency: Dependen
 
 export function readDependency(cursor: Cursor): Heard {
   const kind = cursor.varint()
-  if (kind > DestinationKind.wideBoth) throw new MeshError('ERR_MALFORMED', `a destination of kind ${kind}`)
+  if (kind > DestinationKind.wideBoth) throw new MeshError('ERR_MALFORMED', `unknown destination kind ${kind}`)
   const destination = readName(cursor)
   const producer = readName(cursor)
   return new Heard(kind as DestinationKind, destination, producer, cursor.varint(), cursor.varint())
@@ -52,6 +54,7 @@ export function writeName(out: Buffer, start: number, name: string): number {
 
 export function readName(cursor: Cursor): string {
   const length = cursor.varint()
-  if (length === 0 || length > MAX_NAME_BYTES) throw new MeshError('ERR_MALFORMED', `a name of ${length} bytes`)
+  if (length === 0 || length > MAX_NAME_BYTES)
+    throw new MeshError('ERR_MALFORMED', `dependency name has an invalid length: ${length} bytes`)
   return Buffer.from(cursor.take(length)).toString('utf8')
 }

@@ -1,29 +1,31 @@
+/** Types of causal stamps and of the causality protocol's frames. */
+
 import type { DestinationKind, Way } from './constants.ts'
 
-/** Message `number` of a producer's life went to the destination, and is in the past of whatever carries this. */
+/** A causal predecessor: message `number`, which the producer sent to the destination. */
 export interface Dependency {
   readonly kind: DestinationKind
   /** A PeerId, or a topic. */
   readonly destination: string
   /** A PeerId. */
   readonly producer: string
-  /** The producer's life: a later one is higher. */
+  /** The producer's incarnation. Increases with each restart. */
   readonly epoch: number
   readonly number: number
 }
 
-/** A dependency as its holder keeps it: one object for as long as it lasts, of which only the number changes. */
+/** A dependency in a sender's history. The object is reused as its number advances. */
 export interface HeldDependency extends Dependency {
-  /** Its place in the table of each stream. Distinct among what is held, and below 256; -1 once it is not held. */
+  /** Index in every stream's table: unique among held dependencies and below 256. -1 after release. */
   readonly slot: number
-  /** Where the holder's log has its last change; -1 once it is not held. */
+  /** Log position of the last change. -1 after release. */
   readonly changed: number
 }
 
 /**
- * The last changes of what a host holds: change `i` of all its `count` stands at `i` modulo 128. The last `steady` of them
- * each came `period` changes after the one before to the same dependency, and raised its number by `growth`: so it is where
- * a host sends to others in turn.
+ * Ring buffer of recent dependency changes; change `i` is at `i % 128`. Each of the last `steady` changes came `period`
+ * changes after the previous one to the same dependency and raised it by `growth`. Round-robin sending produces this
+ * pattern.
  */
 export interface ChangeLog {
   readonly count: number
@@ -33,51 +35,51 @@ export interface ChangeLog {
   readonly growth: number
 }
 
-/** What a message says of its place in the order. */
+/** A message's position in causal order. */
 export interface Stamp {
-  /** Of the life in which the sender numbers its messages. */
+  /** The sender's incarnation. */
   readonly epoch: number
-  /** From 1, one count for all that the sender sends in causal order. */
+  /** Starts at 1. One sequence covers all of the sender's causal messages. */
   readonly number: number
-  /** The number of the sender's message to the same host before this one; 0: none, or (where it goes to many) not said. */
+  /** Number of the sender's previous message to the same host. 0 if there is none, and for publications. */
   readonly previous: number
 }
 
 /** A stamp to be written. */
 export interface OutgoingStamp extends Stamp {
-  /** What is in the message's past. */
+  /** The message's causal predecessors. */
   readonly dependencies: readonly HeldDependency[]
-  /** Where these are all that is held: how they changed. Undefined for a selection, each of which is looked at. */
+  /** The change log, if `dependencies` is the whole history. Undefined for a subset, which must be scanned. */
   readonly log: ChangeLog | undefined
-  /** One of them that `previous` says already. */
+  /** The dependency that `previous` already implies. */
   readonly own: HeldDependency | undefined
-  /** What it carried when it was sent first, of its receiver: told again in full, whatever the stream knows. */
+  /** For a retransmission: the original dependencies on the receiver. Always written in full. */
   readonly again: readonly Dependency[]
 }
 
-/** A dependency as it was read. The object stays the same for a slot until the slot is defined anew. */
+/** A decoded dependency. The object is reused until its slot is redefined. */
 export interface HeardDependency extends Dependency {
   readonly number: number
-  /** Whatever the reader wants to remember with the slot, so that it looks nothing up for each message. */
+  /** Per-slot cache for the reader, which avoids a lookup for each message. */
   role: number
   entry: unknown
   source: unknown
 }
 
-/** A stamp as it was read: overwritten by the next one of its stream. */
+/** A decoded stamp. The next stamp on the stream overwrites it. */
 export interface IncomingStamp extends Stamp {
-  /** What is new since the stamp before, in the first `count` places. */
+  /** The first `count` elements are the changes since the previous stamp. */
   readonly changes: readonly HeardDependency[]
   readonly count: number
-  /** It tells just what the last one told that told anything, with greater numbers. */
+  /** True if it repeats the last non-empty stamp with higher numbers. */
   readonly repeats: boolean
-  /** How many of `changes` that one had. */
+  /** Number of changes in the last non-empty stamp. */
   readonly told: number
-  /** Whatever the reader wants to remember with the stream's sender. */
+  /** The reader's cached state for the sender. */
   source: unknown
-  /** Set by the reader where it needs to look at a repetition only later, in `keeper`; false again with the next change of another form. */
+  /** Set by the reader if repeats can be processed lazily by `keeper`. Cleared by the next explicit change. */
   elsewhere: boolean
-  /** Whoever has not looked at some repetitions: told before anything else takes their place. */
+  /** Processes deferred repeats. Called before the changes are overwritten. */
   keeper: Keeper | undefined
 }
 
@@ -92,7 +94,7 @@ export interface Statement {
   readonly number: number
 }
 
-/** What of a producer's does not come, by one way: everything up to `passed` has. */
+/** A gap on one path: everything up to `passed` has arrived, and `number` is awaited. */
 export interface Missing {
   readonly epoch: number
   readonly way: Way
@@ -100,7 +102,9 @@ export interface Missing {
   readonly number: number
 }
 
-/** Nothing after `previous` and up to `number` will come. What it would have waited for its place must wait for. */
+/**
+ * Declares that the numbers in (`previous`, `number`] will not arrive. The range keeps those messages' dependencies.
+ */
 export interface Fill {
   readonly epoch: number
   readonly way: Way

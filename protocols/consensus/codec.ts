@@ -1,3 +1,5 @@
+/** Encodes and decodes client calls to a consensus group, and their answers. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
@@ -33,7 +35,7 @@ function argumentsOf(call: CallBody): unknown[] {
   }
 }
 
-/** `ERR_MALFORMED` for what breaks a limit or a type, `ERR_PROTOCOL` for an unknown operation. Bytes in it are views of `body`. */
+/** Returned bytes are views of `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown operation. */
 export function decodeCalls(body: Uint8Array): Calls {
   return decodeUsualCalls(body) ?? decodeAnyCalls(body)
 }
@@ -96,7 +98,7 @@ function bodyOf(op: unknown, args: readonly unknown[]): CallBody {
       fields.tuple(args, 0)
       return { op: 'snapshot' }
     default:
-      throw new MeshError('ERR_PROTOCOL', 'consensus: a call of an unknown operation')
+      throw new MeshError('ERR_PROTOCOL', 'consensus: unknown operation in a call')
   }
 }
 
@@ -114,7 +116,7 @@ function encodeAnyAnswers(answers: readonly Answer[]): Uint8Array {
   )
 }
 
-/** `ERR_MALFORMED`. Bytes in it are views of `body`. */
+/** Returned bytes are views of `body`. Throws `ERR_MALFORMED`. */
 export function decodeAnswers(body: Uint8Array): Answer[] {
   return decodeUsualAnswers(body) ?? decodeAnyAnswers(body)
 }

@@ -1,32 +1,32 @@
-/** Clients and replicas of a group that agrees. Lane `bulk` for what follows the log, `normal` for all else. */
+/** Protocol id for clients of a consensus group. `follow` uses the `bulk` lane, all other calls `normal`. */
 export const CONSENSUS = '/phoenix/consensus/1.0.0'
 
-/** Bytes of the name of a part of a group's state. */
+/** Maximum size of the name of a part (one state machine of a group). */
 export const MAX_PART_BYTES = 64
-/** Bytes of an error's text: what a machine threw is told in full, but for novels. */
+/** Maximum size of an error message. */
 export const MAX_MESSAGE_BYTES = 4_096
-/** Calls or answers in one frame: as many as a session may have under way. */
+/** Maximum calls or answers per frame. Equals a session's in-flight window. */
 export const MAX_BATCH = 1_024
-/** Bytes of calls or answers after which their frame leaves; one call may be larger alone, one answer goes in parts. Every link takes it. */
+/** Flush threshold, which fits every link. A single call may exceed it; a larger answer is split. */
 export const FRAME_BYTES = 49_152
-/** Bytes of entries in one answer to `follow`, but for the last of them. A guess: some frames' worth. */
+/** Size limit for the entries in one `follow` answer. The last entry may exceed it. */
 export const FOLLOW_BYTES = 262_144
-/** ms after which a call that waits for a change is answered though there was none, so that a silent peer is found out. A guess. */
+/** Long-poll timeout in ms. Answering without a change lets the client detect a silent peer. */
 export const POLL = 10_000
-/** Calls of one peer that wait for their answers: eight sessions' worth. More are refused with `ERR_QUEUE_FULL`. */
+/** Maximum pending calls per peer (eight full sessions). Further calls fail with `ERR_QUEUE_FULL`. */
 export const MAX_WAITING = 8_192
 
-/** Frame kinds; framing keeps those below 0x10 for itself. Calls and answers cost credit. */
+/** Frame kinds. Calls and answers consume credit. */
 export const Kind = {
-  /** What a client asks of a replica: any number of calls. */
+  /** A batch of client calls. */
   call: 0x10,
   /** Answers to any number of calls, in any order. */
   answer: 0x11,
-  /** The answers to some calls are not waited for any longer. */
+  /** Cancels pending calls. */
   cancel: 0x12
 } as const
 
-/** What is asked. */
+/** Operation codes. */
 export const Op = {
   propose: 0,
   index: 1,

@@ -1,16 +1,18 @@
-/** Bytes of a text whose length is in its first byte. */
+/** A minimal MessagePack reader and writer for the consensus fast path. */
+
+/** Maximum length of a fixstr. */
 const SHORT_TEXT = 31
 
 const DOUBLE = new DataView(new ArrayBuffer(8))
 
-/** Of ASCII, and so short that its length is in its first byte. */
+/** Whether the string is ASCII and fits a fixstr. */
 export function isShort(text: string): boolean {
   if (text.length > SHORT_TEXT) return false
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0x80) return false
   return true
 }
 
-/** Writes MessagePack into bytes that are long enough: who makes it has reckoned from above. */
+/** Writes into a fixed buffer. The caller supplies an upper bound on the size. */
 export class Writer {
   readonly #bytes: Buffer
   #at = 0
@@ -32,7 +34,7 @@ export class Writer {
     this.#at = this.#bytes.writeUInt16BE(length, this.#at)
   }
 
-  /** Not negative. */
+  /** Writes a non-negative integer. */
   whole(value: number): void {
     if (value < 0x80) {
       this.byte(value)
@@ -51,7 +53,7 @@ export class Writer {
     }
   }
 
-  /** A short one. */
+  /** Requires `isShort(text)`. */
   text(text: string): void {
     this.byte(0xa0 | text.length)
     for (let i = 0; i < text.length; i++) this.byte(text.charCodeAt(i))
@@ -79,7 +81,10 @@ export class Writer {
   }
 }
 
-/** Reads MessagePack without building anything but what is asked for. Of what is not there, or of another kind, numbers are negative or NaN, lists endless, and all else is undefined. */
+/**
+ * Pull reader that never throws. For a missing or mistyped value, numbers are negative or NaN, array lengths are
+ * infinite, and other reads return undefined.
+ */
 export class Reader {
   readonly #bytes: Uint8Array
   #at = 0
@@ -126,7 +131,7 @@ export class Reader {
     return true
   }
 
-  /** A view. */
+  /** Returns a view of the input. */
   bytes(): Uint8Array | undefined {
     const token = this.byte()
     const length = token === 0xc4 ? this.#number(1) : token === 0xc5 ? this.#number(2) : -1
@@ -137,7 +142,7 @@ export class Reader {
     return new Uint8Array(buffer, byteOffset + from, length)
   }
 
-  /** A short one of ASCII. */
+  /** Reads an ASCII fixstr. Returns `known` without allocating if it matches. */
   text(known: string): string | undefined {
     const token = this.byte() ?? 0
     const length = token & 0x1f

@@ -1,21 +1,21 @@
-/** What clients and replicas of a group say to each other, as plain types. Values of the group's state are MessagePack. */
+/** A client's call to a consensus replica. State values are encoded as MessagePack. */
 
 export type CallBody =
-  /** A command as the log has it: its session and number make it apply once, however often it is asked. The leader alone. */
+  /** Appends a command. Its session and number make retries idempotent. Leader only. */
   | { readonly op: 'propose'; readonly command: Uint8Array }
-  /** An index such that whoever has applied it reads all that was committed before. The leader alone. */
+  /** Returns a read index that covers everything committed so far. Leader only. */
   | { readonly op: 'index' }
-  /** Reads what the state has, at `least` or later; without it as of now, which is the leader's alone to say. */
+  /** Queries the state at index `least` or later. Without `least` the read is linearizable and leader only. */
   | { readonly op: 'read'; readonly least: number | undefined; readonly part: string; readonly question: Uint8Array }
-  /** Answered once a question's answer is another than `known`, byte for byte, or after `POLL`. The leader alone. */
+  /** Long poll: returns when the result's bytes differ from `known`, or after `POLL`. Leader only. */
   | { readonly op: 'await'; readonly part: string; readonly question: Uint8Array; readonly known: Uint8Array }
-  /** What a part was told, from that index on: answered once there is any, or after `POLL`. */
+  /** Long poll: returns a part's commands from index `from`, or nothing after `POLL`. */
   | { readonly op: 'follow'; readonly from: number; readonly bytes: number; readonly part: string }
   | { readonly op: 'change'; readonly voters: readonly string[]; readonly learners: readonly string[] }
   | { readonly op: 'transfer'; readonly to: string | undefined }
   | { readonly op: 'snapshot' }
 
-/** `id` is its sender's, and comes back. */
+/** The client chooses `id`, and the answer echoes it. */
 export type Call = { readonly id: number } & CallBody
 
 export interface Calls {
@@ -23,18 +23,18 @@ export interface Calls {
   readonly calls: readonly Call[]
 }
 
-/** `index` and `term` say where in the log: 0 where that means nothing. */
+/** A successful answer. `index` and `term` are its log position, or 0 if it has none. */
 export interface Done {
   readonly id: number
   readonly index: number
   readonly term: number
-  /** MessagePack; of a large one a part. */
+  /** MessagePack, or one chunk of a large value. */
   readonly value: Uint8Array
   /** Bytes of the value that follow in later answers, in order. */
   readonly rest: number
 }
 
-/** Whoever is no leader names it, where known, and the members that it knows: whom to ask next. */
+/** An error answer. A non-leader includes the leader and the members, if known, to redirect the client. */
 export interface Failed {
   readonly id: number
   readonly code: string
@@ -45,11 +45,11 @@ export interface Failed {
 
 export type Answer = Done | Failed
 
-/** What a command led to; the value of an answer to `propose`. */
+/** The result of `propose`. */
 export type ProposeValue = readonly [ok: true, value: unknown] | readonly [ok: false, code: string, message: string]
 
 /** A command that changed the state. `record` is MessagePack of `[body, result]`. */
 export type FollowedEntry = readonly [index: number, term: number, record: Uint8Array]
 
-/** The value of an answer to `follow`, whose `index` is where to go on. A state stands for all that came before it. */
+/** The result of `follow`. Resume from the answer's `index`. A snapshot replaces all earlier entries. */
 export type FollowValue = readonly [snapshot: readonly [index: number, state: unknown] | null, ...FollowedEntry[]]

@@ -1,18 +1,16 @@
 /**
- * The frames that are nearly all of the traffic, proposals, reads and their results, written and read as MessagePack without
- * a list and an object for each call in between. Measured: a fifth of the time, a half for decoding answers. What is not of this kind, or not surely
- * well-formed, is for `codec.ts` to write, read or refuse; the bytes mean the same.
+ * Fast codec for proposals, reads and their results, which avoids intermediate arrays and objects. Other frames and
+ * possibly malformed input fall back to `codec.ts`. Both use the same wire format.
  */
 
 import { MAX_BATCH, Op } from './constants.ts'
 import { isShort, Reader, Writer } from './messagepack.ts'
 import type { Answer, Call, Calls, Done } from './messages.ts'
 
-/** Bytes of a call or an answer beside its texts and bytes, at most. */
+/** Upper bound on the size of a call or answer, excluding its payload. */
 const OVERHEAD = 48
-// ---- writing -------------------------------------------------------------------------------------------------------
 
-/** Undefined where a call is of another kind. */
+/** Returns undefined if a call needs the general codec. */
 export function encodeUsualCalls({ group, calls }: Calls): Uint8Array | undefined {
   let bound = OVERHEAD
   for (const call of calls) {
@@ -52,7 +50,7 @@ function writeCall(writer: Writer, call: Call): void {
   }
 }
 
-/** Undefined where one of them is a refusal. */
+/** Returns undefined if any answer is an error. */
 export function encodeUsualAnswers(answers: readonly Answer[]): Uint8Array | undefined {
   let bound = OVERHEAD
   for (const answer of answers) {
@@ -72,9 +70,7 @@ export function encodeUsualAnswers(answers: readonly Answer[]): Uint8Array | und
   return writer.finish()
 }
 
-// ---- reading -------------------------------------------------------------------------------------------------------
-
-/** Undefined where a call is of another kind, or anything is wrong. */
+/** Returns undefined for other operations and for invalid input. */
 export function decodeUsualCalls(body: Uint8Array): Calls | undefined {
   const reader = new Reader(body)
   if (reader.byte() !== 0x92) return undefined
@@ -92,7 +88,7 @@ export function decodeUsualCalls(body: Uint8Array): Calls | undefined {
   return reader.ended ? { group, calls } : undefined
 }
 
-/** `known` is likely to be its part. */
+/** `known` is the previous call's part name, which is reused if it matches. */
 function readCall(reader: Reader, known: string): Call | undefined {
   const token = reader.byte()
   const id = reader.whole()
@@ -111,7 +107,7 @@ function readCall(reader: Reader, known: string): Call | undefined {
   return { op: 'read', least, part, question, id }
 }
 
-/** Undefined where one of them is a refusal, or anything is wrong. */
+/** Returns undefined for error answers and for invalid input. */
 export function decodeUsualAnswers(body: Uint8Array): Answer[] | undefined {
   const reader = new Reader(body)
   const count = reader.list()

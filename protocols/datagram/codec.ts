@@ -1,3 +1,5 @@
+/** Encodes and decodes the datagram key exchange, headers and acknowledgements. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { type Cursor, writeVarint } from '../envelope/varint.ts'
@@ -5,8 +7,8 @@ import { HEADER_BYTES, KEY_BYTES, MAX_ADDRESSES } from './constants.ts'
 import type { Acknowledgement, Answer, Endpoint, Offer } from './messages.ts'
 
 const fields = new Fields('datagram')
-const MOST_SESSION = 0xffff_ffff
-/** Characters of an address: a name of DNS. */
+const MAX_SESSION = 0xffff_ffff
+/** Fits the longest DNS name. */
 const MAX_ADDRESS = 253
 
 export function encodeOffer({ session, key }: Offer): Uint8Array {
@@ -35,7 +37,7 @@ export function decodeAnswer(body: Uint8Array): Answer {
 }
 
 function sessionOf(value: unknown): number {
-  return fields.count(value, 'a session', MOST_SESSION)
+  return fields.count(value, 'a session', MAX_SESSION)
 }
 
 function keyOf(value: unknown): Uint8Array {
@@ -50,24 +52,24 @@ function endpointOf(value: unknown): Endpoint {
   return { address: fields.text(address, MAX_ADDRESS), port: fields.count(port, 'a port', 0xffff) }
 }
 
-/** What stands in clear before a datagram. `out` has `HEADER_BYTES` at least. */
+/** Writes the cleartext header. `out` must hold at least `HEADER_BYTES`. */
 export function writeHeader(out: Buffer, session: number, number: number): void {
   out.writeUInt32BE(session, 0)
   out.writeUIntBE(number, 4, 6)
 }
 
-/** Undefined for what is too short to be a datagram. */
+/** Returns undefined if the datagram is too short. */
 export function readHeader(datagram: Buffer): { session: number; number: number } | undefined {
   if (datagram.length <= HEADER_BYTES) return undefined
   return { session: datagram.readUInt32BE(0), number: datagram.readUIntBE(4, 6) }
 }
 
-/** µs in one unit of a delay as it is written, as QUIC has it by default (RFC 9000 §18.2). */
-const DELAY_UNIT = 8
+/** Unit of the encoded ack delay in µs. This is QUIC's default (RFC 9000 §18.2). */
+const DELAY_UNIT_US = 8
 
 export function writeAcknowledgement(out: Buffer, start: number, ack: Acknowledgement): number {
   let at = writeVarint(out, start, ack.largest)
-  at = writeVarint(out, at, Math.round((ack.delay * 1_000) / DELAY_UNIT))
+  at = writeVarint(out, at, Math.round((ack.delay * 1_000) / DELAY_UNIT_US))
   at = out.writeUInt32BE(ack.recent, at)
   return out.writeUInt32BE(ack.earlier, at)
 }
@@ -75,7 +77,7 @@ export function writeAcknowledgement(out: Buffer, start: number, ack: Acknowledg
 /** Throws `ERR_MALFORMED`. */
 export function readAcknowledgement(cursor: Cursor): Acknowledgement {
   const largest = cursor.varint()
-  const delay = (cursor.varint() * DELAY_UNIT) / 1_000
+  const delay = (cursor.varint() * DELAY_UNIT_US) / 1_000
   return { largest, delay, recent: word(cursor), earlier: word(cursor) }
 }
 

@@ -1,12 +1,14 @@
-/** Where datagrams go and come from: an IP address, and a port. */
+/** Types of the datagram key exchange and acknowledgements. */
+
+/** An IP address and a UDP port. */
 export interface Endpoint {
   readonly address: string
   readonly port: number
 }
 
-/** What a node that wants to exchange datagrams says. */
+/** The first message of the key exchange. */
 export interface Offer {
-  /** Names the keys to whoever sends here; of the sender's choice, and new for each. */
+  /** Identifies the keys in incoming datagrams. The sender picks a new value for each exchange. */
   readonly session: number
   /** X25519, new for each offer. */
   readonly key: Uint8Array
@@ -15,16 +17,16 @@ export interface Offer {
 export interface Answer extends Offer {
   /** The session that was offered. */
   readonly offered: number
-  /** Where the answering node takes datagrams. */
+  /** The answering node's UDP endpoints. */
   readonly addresses: readonly Endpoint[]
 }
 
-/** Which datagrams have come. */
+/** A selective acknowledgement. */
 export interface Acknowledgement {
   readonly largest: number
-  /** ms between its coming and this. */
+  /** Time since `largest` arrived, in ms. */
   readonly delay: number
-  /** Of the 32 numbers before `largest`, and of the 32 before those: the highest bit is the highest number. */
+  /** Bitmaps of the 32 numbers before `largest` and the 32 before those. The highest bit is the highest number. */
   readonly recent: number
   readonly earlier: number
 }

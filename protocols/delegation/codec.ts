@@ -1,3 +1,5 @@
+/** Writes and parses delegation tokens: chains of signed grants. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { DELEGATION_DOMAIN, MAX_DELEGATION_LENGTH, MAX_LINKS, MAX_NAME_BYTES } from './constants.ts'
@@ -5,7 +7,7 @@ import type { Delegation, Grant, Holder } from './messages.ts'
 
 /** One grant as it was signed. */
 export interface SignedGrant {
-  /** PeerId of whoever has to have signed it: the host of the holder before. */
+  /** PeerId of the required signer: the previous holder's host. */
   readonly signer: string
   readonly input: Uint8Array
   readonly signature: Uint8Array
@@ -20,7 +22,7 @@ const ACTIONS: readonly Grant['action'][] = ['request', 'send', 'publish', 'pipe
 const fields = new Fields('a delegation')
 const domain = new TextEncoder().encode(DELEGATION_DOMAIN)
 
-/** A right of one's own, or, with `held`, one that one was given, for whoever the grant names. `ERR_MALFORMED`. */
+/** Delegates a permission of `from`, or extends the token `held`. Throws `ERR_MALFORMED`. */
 export function writeDelegation(
   from: Holder,
   held: string | undefined,
@@ -28,14 +30,14 @@ export function writeDelegation(
   sign: (input: Uint8Array) => Uint8Array
 ): string {
   const before = held === undefined ? [from.peer, from.agent] : partsOf(held)
-  const said = [...before, pack([peer, agent, ACTIONS.indexOf(action), to, type ?? null, until])]
-  const text = Buffer.from(pack([...said, sign(inputOf(said))])).toString('base64url')
-  // What nobody would take is not given either.
+  const chain = [...before, pack([peer, agent, ACTIONS.indexOf(action), to, type ?? null, until])]
+  const text = Buffer.from(pack([...chain, sign(inputOf(chain))])).toString('base64url')
+  // Never issue a token that receivers cannot parse.
   readDelegation(text)
   return text
 }
 
-/** Throws `ERR_MALFORMED`. Says nothing about who signed. */
+/** Parses without verifying signatures. Throws `ERR_MALFORMED`. */
 export function readDelegation(text: string): OpenedDelegation {
   const parts = partsOf(text)
   const from = { peer: name(parts[0], 'a PeerId'), agent: name(parts[1], 'an agent') }
@@ -66,7 +68,7 @@ function grantOf(bytes: Uint8Array): Grant {
     peer: name(peer, 'a PeerId'),
     agent: name(agent, 'an agent'),
     action: ACTIONS[fields.count(action, 'an action', ACTIONS.length - 1)]!,
-    to: name(to, 'whom it is for'),
+    to: name(to, 'a target'),
     type: type === null ? undefined : name(type, 'a type'),
     until: fields.count(until)
   }
@@ -78,7 +80,7 @@ function name(value: unknown, what: string): string {
   return text
 }
 
-/** All that was said before is signed again: no grant can be taken out of its chain. */
-function inputOf(said: readonly unknown[]): Uint8Array {
-  return Buffer.concat([domain, pack(said)])
+/** Each signature covers the whole preceding chain, so a grant cannot be moved to another one. */
+function inputOf(chain: readonly unknown[]): Uint8Array {
+  return Buffer.concat([domain, pack(chain)])
 }

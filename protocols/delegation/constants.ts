@@ -1,9 +1,11 @@
-/** Put before the bytes that a host signs, so that a signature is good for nothing else. */
+/** Signature domain and limits of delegation tokens. */
+
+/** Domain separation prefix for signatures. */
 export const DELEGATION_DOMAIN = 'phoenix-delegation:1:'
 
-/** Times that a right is given on at most. A guess: an agent, its helper, and theirs. */
+/** Maximum grants in a chain. */
 export const MAX_LINKS = 4
-/** Characters of a delegation: four links with names of usual length fit. With the other attributes of a message it has to fit 16 KiB. */
+/** Maximum token length in characters. Fits four typical grants, within the 16 KiB limit on a message's attributes. */
 export const MAX_DELEGATION_LENGTH = 4_096
 /** Bytes of a name, a topic or a type. */
 export const MAX_NAME_BYTES = 512

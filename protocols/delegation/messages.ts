@@ -1,3 +1,5 @@
+/** Types of delegation tokens. */
+
 /** An agent on a host. */
 export interface Holder {
   /** PeerId. */
@@ -5,18 +7,18 @@ export interface Holder {
   readonly agent: string
 }
 
-/** What may be done by whom, and until when. */
+/** A time-limited permission for one holder. */
 export interface Grant extends Holder {
   readonly action: 'request' | 'send' | 'publish' | 'pipeline'
-  /** An agent's name, or a topic; as in a rule `*` and `>` stand for others. */
+  /** An agent name or a topic. `*` and `>` are wildcards, as in access rules. */
   readonly to: string
-  /** Of the message; undefined: any. */
+  /** The message type. Undefined allows any type. */
   readonly type: string | undefined
   /** Wall-clock ms. */
   readonly until: number
 }
 
-/** A right that `from` has, given on by each holder to the next. What all the grants allow is what the last holder may do. */
+/** A permission of `from`, passed along a chain. The last holder gets the intersection of all grants. */
 export interface Delegation {
   readonly from: Holder
   readonly grants: readonly Grant[]

@@ -1,15 +1,15 @@
-/** A libp2p stream of its own: what it carries is a connection, on which links are opened in turn. */
+/** Protocol id for multi-hop relaying. Uses a raw libp2p stream, which carries a whole connection. */
 export const DETOUR = '/phoenix/detour/1.0.0'
 
-/** Peers that a way may lead over. */
+/** Maximum relays on a path. */
 export const MAX_RELAYS = 3
 /** Bytes of a PeerId as text. */
 export const MAX_PEER_BYTES = 128
-/** Bytes of a request: the target and the way so far, with room to spare. */
+/** Fits the target and the longest path. */
 export const MAX_REQUEST_BYTES = 1_024
 
-/** Ways that a node looks for on behalf of one peer: a burst, and as many each second. Each costs up to a dial. A guess. */
+/** Rate limit on path searches per peer. Each may cost a dial. */
 export const SOUGHT = { burst: 64, perSecond: 4 } as const
 
-/** The one byte of an answer. After `through` the stream is the target's. */
+/** The one-byte answer. After `through`, the stream is connected to the target. */
 export const ANSWER = { through: 0, none: 1 } as const

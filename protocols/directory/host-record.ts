@@ -5,8 +5,8 @@ import { MAX_HOST_RECORD_LIFETIME } from './constants.ts'
 import { hostKey } from './keys.ts'
 
 /**
- * What a table may believe under `/phoenix-host/<peer>`: a record of that very peer, signed by it, good now and not for
- * ever. `now` is wall-clock ms. Throws `ERR_MALFORMED` (also where it is oversized) or `ERR_UNTRUSTED`.
+ * Validates the DHT value under `/phoenix-host/<peer>`. It must be that peer's record, signed by it, unexpired and of
+ * bounded lifetime. `now` is wall-clock ms. Throws `ERR_MALFORMED` or `ERR_UNTRUSTED`.
  */
 export async function readHostRecord(
   key: string,
@@ -15,15 +15,15 @@ export async function readHostRecord(
   verify: Verify
 ): Promise<OverlayRecord> {
   const { record } = decodeSignedRecord(blob)
-  // Cheap refusals first: a forger must not make us verify signatures for nothing.
+  // Run the cheap checks before verifying the signature.
   if (key !== hostKey(record.peer)) throw refused(key, `it is the record of ${record.peer}`)
   if (record.expires <= now) throw refused(key, 'it has expired')
-  if (record.expires > now + MAX_HOST_RECORD_LIFETIME) throw refused(key, 'it would live too long')
+  if (record.expires > now + MAX_HOST_RECORD_LIFETIME) throw refused(key, 'its expiry is too far in the future')
   await verifySignedRecord(blob, verify)
   return record
 }
 
-/** The index of the newest: of two lives the later, of one life the record that expires later. Unreadable ones lose. */
+/** Returns the index of the newest record, by incarnation and then expiry. Skips unreadable records. */
 export function newestHostRecord(blobs: readonly Uint8Array[]): number {
   let best = 0
   let newest: OverlayRecord | undefined

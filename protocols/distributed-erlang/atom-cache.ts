@@ -3,29 +3,26 @@ import { malformed, type TermInput } from '../envelope/erlang-term/input.ts'
 import { recentText } from '../envelope/recent-texts.ts'
 import { CACHE_PLACES } from './constants.ts'
 
-/**
- * The atoms that a node has told of on this connection: at most 2,048, each at a place that it chooses. Every header has to be
- * read, in order.
- */
+/** The atom cache of one Erlang connection: 2,048 slots assigned by the peer. Headers must be read in order. */
 export class AtomCache {
-  readonly #places: (string | undefined)[] = new Array(CACHE_PLACES).fill(undefined)
+  readonly #slots: (string | undefined)[] = new Array(CACHE_PLACES).fill(undefined)
 
-  /** Reads what a header says of atoms. The result has the name of each by its number in the message behind it. */
+  /** Reads a header's atom references. Returns the names, indexed as the following message refers to them. */
   read(input: TermInput): readonly string[] {
     const count = input.byte()
     const names: string[] = []
     if (count === 0) return names
     const { bytes } = input
     const flags = input.skip((count >> 1) + 1)
-    // Half a byte for each atom, and one more that says whether lengths have two bytes.
+    // One nibble per atom, plus one that selects two-byte lengths.
     const half = (i: number): number => (bytes[flags + (i >> 1)]! >> ((i & 1) << 2)) & 0x0f
     const long = (half(count) & 1) === 1
     for (let i = 0; i < count; i++) {
       const flag = half(i)
-      const place = ((flag & 7) << 8) | input.byte()
-      if (flag & 8) this.#places[place] = readName(input, long ? input.short() : input.byte())
-      const name = this.#places[place]
-      if (name === undefined) throw malformed('an atom at a place where there is none')
+      const slot = ((flag & 7) << 8) | input.byte()
+      if (flag & 8) this.#slots[slot] = readName(input, long ? input.short() : input.byte())
+      const name = this.#slots[slot]
+      if (name === undefined) throw malformed('reference to an empty atom cache slot')
       names.push(name)
     }
     return names
@@ -37,6 +34,6 @@ function readName(input: TermInput, length: number): string {
   const known = recentText(input.bytes, from, from + length)
   if (known !== undefined) return known
   const text = input.bytes.subarray(from, from + length)
-  if (!isUtf8(text)) throw malformed('an atom that is no UTF-8')
+  if (!isUtf8(text)) throw malformed('atom is not valid UTF-8')
   return Buffer.prototype.utf8Slice.call(text, 0, length)
 }

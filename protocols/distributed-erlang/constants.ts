@@ -1,3 +1,5 @@
+/** Flags, operation codes and limits of the Erlang distribution protocol. */
+
 /** Capabilities, named as in OTP's `erl_dist_protocol`. Those beyond 32 bits came with handshake version 6. */
 export const Flag = {
   published: 0x1n,
@@ -27,15 +29,15 @@ export const Flag = {
 } as const
 
 /**
- * What this node can do: all but to be published (`README.md` says why it is hidden), to spawn, and to name others. A peer
- * asked to spawn here therefore answers `notsup` by itself.
+ * This node's capabilities. It is hidden (see README.md) and cannot spawn or assign names, so a peer answers spawn
+ * requests with `notsup` locally.
  */
 export const OURS: bigint = Object.entries(Flag).reduce(
   (all, [name, flag]) => (name === 'published' ? all : all | flag),
   0n
 )
 
-/** What a peer must be able to do: all that OTP 23 and later can, and that is used without being asked about. */
+/** Capabilities required of a peer. OTP 23 and later have all of them. */
 export const NEEDED =
   Flag.handshake23 | Flag.utf8Atoms | Flag.bigCreation | Flag.mapTag | Flag.newFloats | Flag.bitBinaries
 
@@ -67,20 +69,20 @@ export const Operation = {
   unlinkIdAck: 36
 } as const
 
-/** The byte that a distribution message begins with where no header was agreed on. */
+/** First byte of a message if distribution headers were not negotiated. */
 export const PASS_THROUGH = 112
-/** Behind the version: a header, the first fragment, any later one. */
+/** The tag that follows the version byte. */
 export const Header = { normal: 68, firstFragment: 69, fragment: 70 } as const
-/** An atom cache has 8 segments of 256 places. */
+/** An atom cache has 8 segments of 256 slots. */
 export const CACHE_PLACES = 2_048
 
 export const EPMD_PORT = 4369
-/** Of a node that others do not count among `nodes()`. */
+/** The type of a node that `nodes()` does not list. */
 export const HIDDEN_NODE = 72
 /** The only version of the distribution protocol that OTP 25 and later speak. */
 export const DISTRIBUTION_VERSION = 6
 
-/** Bytes of a handshake message: names have 255 characters at most. */
+/** Maximum bytes of a handshake message. Names have at most 255 characters. */
 export const MAX_HANDSHAKE = 2_048
-/** Messages that arrive in fragments at one time, each from a process of its own. A guess. */
+/** Maximum fragmented messages being reassembled at once. */
 export const MAX_SEQUENCES = 256

@@ -1,8 +1,8 @@
+/** Codec for the Erlang port mapper (EPMD). `name` is the part of a node name before the `@`. */
+
 import { MeshError } from '../errors.ts'
 import { DISTRIBUTION_VERSION, HIDDEN_NODE } from './constants.ts'
 import type { Registration } from './messages.ts'
-
-/** What a node and the port mapper of a host (EPMD) say to each other. `name` is what stands before the `@`. */
 
 const Request = { names: 110, alive: 120, port: 122 } as const
 const Reply = { aliveExtended: 118, port: 119, alive: 121 } as const
@@ -37,31 +37,32 @@ function sized(body: Buffer): Uint8Array {
   return Buffer.concat([head, body])
 }
 
-/** The creation that the node is to use; undefined while the reply is not complete. `ERR_LISTEN` where the name is taken. */
+/** Returns the assigned creation, or undefined for an incomplete reply. Throws `ERR_LISTEN` if the name is taken. */
 export function decodeAlive(reply: Buffer): number | undefined {
   const extended = reply[0] === Reply.aliveExtended
-  if (reply.length > 0 && !extended && reply[0] !== Reply.alive) throw strange()
+  if (reply.length > 0 && !extended && reply[0] !== Reply.alive) throw invalidReply()
   if (reply.length < (extended ? 6 : 4)) return undefined
-  if (reply[1] !== 0) throw new MeshError('ERR_LISTEN', 'the port mapper has a node of that name already')
+  if (reply[1] !== 0)
+    throw new MeshError('ERR_LISTEN', 'The node name is already registered with the port mapper. Choose another name.')
   return extended ? reply.readUInt32BE(2) : reply.readUInt16BE(2)
 }
 
-/** Of a whole reply. Undefined where there is no such node, or one that speaks no version that this node speaks. */
+/** Requires a complete reply. Returns undefined if the node is unknown or has no compatible version. */
 export function decodePort(reply: Buffer): number | undefined {
-  if (reply[0] !== Reply.port) throw strange()
+  if (reply[0] !== Reply.port) throw invalidReply()
   if (reply[1] !== 0) return undefined
-  if (reply.length < 10) throw strange()
+  if (reply.length < 10) throw invalidReply()
   const [highest, lowest] = [reply.readUInt16BE(6), reply.readUInt16BE(8)]
   return lowest <= DISTRIBUTION_VERSION && DISTRIBUTION_VERSION <= highest ? reply.readUInt16BE(2) : undefined
 }
 
-/** Of a whole reply, which begins with the mapper's own port. */
+/** Requires a complete reply, which starts with the port mapper's own port. */
 export function decodeNames(reply: Buffer): Registration[] {
-  if (reply.length < 4) throw strange()
+  if (reply.length < 4) throw invalidReply()
   const lines = reply.toString('utf8', 4).matchAll(/^name (.+) at port (\d+)$/gm)
   return Array.from(lines, ([, name, port]) => ({ name: name!, port: Number(port) }))
 }
 
-function strange(): MeshError {
-  return new MeshError('ERR_PROTOCOL', 'what answers there is no port mapper')
+function invalidReply(): MeshError {
+  return new MeshError('ERR_PROTOCOL', 'The reply is not from an Erlang port mapper. Check the EPMD port.')
 }

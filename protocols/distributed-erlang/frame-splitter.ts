@@ -1,24 +1,26 @@
+/** Splits an Erlang connection's byte stream into frames. */
+
 import { MeshError } from '../errors.ts'
 
-/** Takes one frame, `bytes[from, to)`, and may say `false`: what follows is for somebody else. */
+/** Receives the frame `bytes[from, to)`. Returning `false` stops splitting. */
 export type FrameSink = (bytes: Buffer, from: number, to: number) => unknown
 
-/** Cuts a stream of bytes into frames, each behind its length: of 16 bits in the handshake, of 32 bits after it. */
+/** The length prefix has 16 bits in a TCP handshake, and 32 bits otherwise. */
 export class FrameSplitter {
-  readonly #most: number
+  readonly #maxBytes: number
   readonly #lengthBytes: 2 | 4
   #held: Buffer[] = []
   #size = 0
-  /** Bytes without which there is no next frame. */
+  /** Bytes needed before the next frame can be read. */
   #wanted: number
 
-  constructor(lengthBytes: 2 | 4, most: number) {
+  constructor(lengthBytes: 2 | 4, maxBytes: number) {
     this.#lengthBytes = lengthBytes
     this.#wanted = lengthBytes
-    this.#most = most
+    this.#maxBytes = maxBytes
   }
 
-  /** Hands out all frames that are complete. Throws `ERR_PROTOCOL` for one that is too long, and whatever `sink` throws. */
+  /** Passes each complete frame to `sink`. Throws `ERR_PROTOCOL` for an oversized frame and propagates sink errors. */
   push(chunk: Buffer, sink: FrameSink): void {
     this.#size += chunk.length
     if (this.#held.length > 0 || this.#size < this.#wanted) this.#held.push(chunk)
@@ -34,7 +36,7 @@ export class FrameSplitter {
     this.#held = this.#size > 0 ? [bytes.subarray(at)] : []
   }
 
-  /** What came behind the last frame. */
+  /** The bytes after the last frame. */
   rest(): Buffer {
     return Buffer.concat(this.#held)
   }
@@ -44,8 +46,8 @@ export class FrameSplitter {
     this.#wanted = this.#lengthBytes
     if (left < this.#wanted) return false
     const length = this.#lengthBytes === 2 ? bytes.readUInt16BE(at) : bytes.readUInt32BE(at)
-    if (length > this.#most)
-      throw new MeshError('ERR_PROTOCOL', `a frame of ${length} bytes, where ${this.#most} are allowed`)
+    if (length > this.#maxBytes)
+      throw new MeshError('ERR_PROTOCOL', `a frame of ${length} bytes exceeds the limit of ${this.#maxBytes}`)
     this.#wanted += length
     return left >= this.#wanted
   }

@@ -3,7 +3,7 @@ import type { HandshakeMessage, Identity } from './messages.ts'
 
 const Tag = { name: 0x4e, status: 0x73, reply: 0x72, acknowledgement: 0x61 } as const
 
-/** One message of the handshake, behind its length: in 16 bits over TCP, in 32 over TLS. */
+/** Encodes an Erlang handshake message with its length prefix: 16 bits over TCP, 32 over TLS. */
 export function encodeHandshake(message: HandshakeMessage, lengthBytes: 2 | 4): Uint8Array {
   const body = bodyOf(message)
   const head = Buffer.alloc(lengthBytes)
@@ -47,7 +47,9 @@ function named({ node }: Identity): Buffer {
   return Buffer.concat([head, text])
 }
 
-/** One message without its length. `challenged`: the peer was told a name, so that its own comes with a challenge. */
+/**
+ * Decodes a message without its prefix. `challenged` means that we dialled, so the peer's name includes a challenge.
+ */
 export function decodeHandshake(body: Buffer, challenged: boolean): HandshakeMessage {
   switch (body[0]) {
     case Tag.name:
@@ -61,11 +63,14 @@ export function decodeHandshake(body: Buffer, challenged: boolean): HandshakeMes
     case Tag.acknowledgement:
       return { kind: 'acknowledgement', digest: body.subarray(expect(body, 17, 1), 17) }
     default:
-      throw new MeshError('ERR_PROTOCOL', 'no message of handshake version 6, which OTP 23 and later speak')
+      throw new MeshError(
+        'ERR_PROTOCOL',
+        'Unknown handshake message. The peer must use handshake version 6 (OTP 23 or later).'
+      )
   }
 }
 
-/** What follows the name is for later versions. */
+/** Ignores bytes after the name, which are reserved for later versions. */
 function identity(body: Buffer, creation: number): Identity {
   const name = expect(body, creation + 6, creation + 6)
   const length = body.readUInt16BE(name - 2)
@@ -77,8 +82,8 @@ function identity(body: Buffer, creation: number): Identity {
   }
 }
 
-/** `at`, where the message is as long as it must be. */
+/** Checks the minimum length and returns `at`. */
 function expect(body: Buffer, length: number, at: number): number {
-  if (body.length < length) throw new MeshError('ERR_PROTOCOL', 'a message of the handshake ends too early')
+  if (body.length < length) throw new MeshError('ERR_PROTOCOL', 'truncated handshake message')
   return at
 }

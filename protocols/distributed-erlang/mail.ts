@@ -1,3 +1,5 @@
+/** Reads and writes Erlang process messages, including `gen_server` calls, casts and replies. */
+
 import { Tag } from '../envelope/erlang-term/constants.ts'
 import { readData } from '../envelope/erlang-term/data-reader.ts'
 import { writeData } from '../envelope/erlang-term/data-writer.ts'
@@ -9,21 +11,21 @@ import { Atom, ImproperList, Pid, Reference, type Term, Tuple } from '../envelop
 import type { Addressee } from './messages.ts'
 
 /**
- * What is asked or told: `{Type, Data}` or a lone atom says its type, anything else is data alone. Of a term that no data can
- * be, such as one that is too deep, `data` is the error that says so: it concerns nobody but whom the message is for.
+ * The payload of a call or cast. `{Type, Data}` or a lone atom sets the type; any other term is untyped data. If the
+ * term cannot be converted, `data` is the error, so that only this message fails.
  */
 export interface Said {
   readonly type: string | undefined
   readonly data: unknown
 }
 
-/** Who waits for an answer, and what it recognises it by. */
+/** The calling process and the tag that identifies its reply. */
 export interface Client {
   readonly pid: Pid
   readonly tag: Term
 }
 
-/** What a process finds in its mailbox, as `gen_server` sorts it. */
+/** A mailbox message, classified as `gen_server` does. */
 export type Mail =
   /** `Process ! Data` */
   | { readonly kind: 'message'; readonly data: unknown }
@@ -31,10 +33,10 @@ export type Mail =
   | ({ readonly kind: 'cast' } & Said)
   /** `gen_server:call(Process, Said)` */
   | ({ readonly kind: 'call'; readonly client: Client } & Said)
-  /** What a server answers to a call that had this reference for a tag. */
+  /** The reply to the call tagged with this reference. */
   | { readonly kind: 'reply'; readonly reference: Reference; readonly data: unknown }
 
-/** `asker`: the node whose references tell an answer from a message that looks like one. Throws `ERR_MALFORMED`. */
+/** Only references created by the node `asker` mark a reply. Throws `ERR_MALFORMED`. */
 export function readMail(input: TermInput, asker?: string): Mail {
   const start = input.position
   if (input.byte() === Tag.smallTuple) {
@@ -47,8 +49,8 @@ export function readMail(input: TermInput, asker?: string): Mail {
       input.position = start + 3
     }
     const name = input.atom(tag)
-    if (name === '$gen_call' && arity === 3) return { kind: 'call', client: readClient(input), ...readSaid(input) }
-    if (name === '$gen_cast' && arity === 2) return { kind: 'cast', ...readSaid(input) }
+    if (name === '$gen_call' && arity === 3) return { kind: 'call', client: readClient(input), ...readPayload(input) }
+    if (name === '$gen_cast' && arity === 2) return { kind: 'cast', ...readPayload(input) }
   }
   input.position = start
   return { kind: 'message', data: readOrFault(input) }
@@ -65,11 +67,11 @@ function readOrFault(input: TermInput): unknown {
 function readClient(input: TermInput): Client {
   const from = readTerm(input)
   const [pid, tag] = from instanceof Tuple ? from.elements : []
-  if (!(pid instanceof Pid) || tag === undefined) throw malformed('a call of nobody')
+  if (!(pid instanceof Pid) || tag === undefined) throw malformed('call without a valid caller')
   return { pid, tag }
 }
 
-function readSaid(input: TermInput): Said {
+function readPayload(input: TermInput): Said {
   const start = input.position
   const pair = input.byte() === Tag.smallTuple && input.byte() === 2
   if (!pair) input.position = start
@@ -83,7 +85,7 @@ function readSaid(input: TermInput): Said {
 }
 
 /** `{Type, Data}`, or the data alone. */
-function writeSaid(out: TermOutput, { type, data }: Said): void {
+function writePayload(out: TermOutput, { type, data }: Said): void {
   if (type !== undefined) {
     writeTupleHead(out, 2)
     writeAtom(out, type)
@@ -95,7 +97,7 @@ function writeSaid(out: TermOutput, { type, data }: Said): void {
 export function writeCast(out: TermOutput, said: Said): void {
   writeTupleHead(out, 2)
   out.atom('$gen_cast')
-  writeSaid(out, said)
+  writePayload(out, said)
 }
 
 /** `{'$gen_call', {Pid, Reference}, Said}` */
@@ -103,7 +105,7 @@ export function writeCall(out: TermOutput, { pid, tag }: Client, said: Said): vo
   writeTupleHead(out, 3)
   out.atom('$gen_call')
   writeTerm(out, new Tuple([pid, tag]))
-  writeSaid(out, said)
+  writePayload(out, said)
 }
 
 /** `{Tag, Data}`: what `gen_server:call` returns as `Data`. */
@@ -113,7 +115,7 @@ export function writeReply(out: TermOutput, { tag }: Client, data: unknown): voi
   writeData(out, data)
 }
 
-/** Where the answer goes: to the alias in the tag, where the client made one, so that it never comes too late. */
+/** Replies go to the alias in the tag if there is one, so that Erlang drops late replies. */
 export function replyTo({ pid, tag }: Client): Addressee {
   const alias = Array.isArray(tag) ? tag[0] : tag
   const made = alias instanceof ImproperList && alias.items[0] instanceof Atom && alias.items[0].name === 'alias'

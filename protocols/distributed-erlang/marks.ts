@@ -7,8 +7,8 @@ import { writeAtom, writePid, writeTerm, writeTupleHead } from '../envelope/erla
 import { Pid } from '../envelope/erlang-term/terms.ts'
 
 /**
- * Terms that data has no kind for, as data: what is sent to an Erlang node may hold them anywhere. `pid` and `$term` are
- * what comes from there, so that it can be sent back.
+ * Markers for Erlang terms with no JavaScript equivalent. They may appear anywhere in data sent to Erlang. `$pid` and
+ * `$term` are received from Erlang and can be sent back.
  */
 export type Marked =
   | { readonly $atom: string }
@@ -31,7 +31,7 @@ export function tuple(...elements: readonly unknown[]): { readonly $tuple: reado
   return { $tuple: elements }
 }
 
-/** Writes a marked object as its term, and a Map as an Erlang map where its keys stay apart there. */
+/** Writes a marker as its term, and a Map as an Erlang map if its keys remain distinct in Erlang. */
 export function writeMarked(out: TermOutput, value: object, level: number): boolean {
   if (value instanceof Map) return writeMap(out, value, level)
   const mark = markOf(value)
@@ -45,7 +45,7 @@ export function writeMarked(out: TermOutput, value: object, level: number): bool
   return true
 }
 
-/** The only key, where it begins as a mark does. */
+/** Returns the object's only key if it starts with `$`. */
 function markOf(value: object): string | undefined {
   let mark: string | undefined
   for (const key in value) {
@@ -76,7 +76,7 @@ function writeMap(out: TermOutput, map: ReadonlyMap<unknown, unknown>, level: nu
   return true
 }
 
-/** What tells a key from others in Erlang too; undefined for those that are not simple. */
+/** Returns a key's identity under Erlang equality, or undefined for a complex key. */
 function distinct(key: unknown): unknown {
   if (typeof key === 'string') return `"${key}`
   if (typeof key === 'number') return key
@@ -85,7 +85,7 @@ function distinct(key: unknown): unknown {
   return typeof name === 'string' || typeof name === 'boolean' ? `'${name}` : undefined
 }
 
-/** The process that a `$pid` names; undefined for any other text. */
+/** Parses a `$pid` string. Returns undefined if it is invalid. */
 export function parsePid(text: string): Pid | undefined {
   const parts = /^<([^@]+@.+)\.(\d{1,10})\.(\d{1,10})\.(\d{1,10})>$/.exec(text)
   if (parts === null) return undefined

@@ -1,11 +1,13 @@
+/** Types of Erlang handshake messages and signals. */
+
 import type { Pid, Reference } from '../envelope/erlang-term/terms.ts'
 
-/** Who a node is, as it says in the handshake. */
+/** A node's identity in the handshake. */
 export interface Identity {
   /** `name@host` */
   readonly node: string
   readonly flags: bigint
-  /** Tells this life of the node from others of the same name. */
+  /** Distinguishes incarnations of one node name. */
   readonly creation: number
 }
 
@@ -17,10 +19,10 @@ export type HandshakeMessage =
   | { readonly kind: 'reply'; readonly challenge: number; readonly digest: Uint8Array }
   | { readonly kind: 'acknowledgement'; readonly digest: Uint8Array }
 
-/** Whom a signal is for: a process, a registered name, an alias. */
+/** A signal's target: a pid, a registered name or an alias. */
 export type Addressee = Pid | string | Reference
 
-/** What one process does to another, on another node. */
+/** A signal between processes on different nodes. */
 export type Signal =
   /** The message follows. */
   | { readonly kind: 'send'; readonly from: Pid | undefined; readonly to: Addressee }
@@ -33,12 +35,12 @@ export type Signal =
       readonly to: Pid | string
       readonly reference: Reference
     }
-  /** The process monitored is gone, or was never there. */
+  /** The monitored process has exited or never existed. */
   | { readonly kind: 'down'; readonly reference: Reference; readonly reason: unknown }
-  /** Nothing that concerns this node. */
+  /** A signal that this node ignores. */
   | { readonly kind: 'other' }
 
-/** A node as its host's port mapper knows it. */
+/** A port mapper entry. */
 export interface Registration {
   readonly name: string
   readonly port: number

@@ -7,12 +7,12 @@ import { Operation } from './constants.ts'
 import type { Signal } from './messages.ts'
 
 /**
- * Reads a control message; what it announces to follow is next in `input`. `headed`: a distribution header stands in front, so
- * that terms have no version of their own. Throws `ERR_MALFORMED`.
+ * Reads an Erlang control message and leaves `input` at its payload. `headed` means that a distribution header came
+ * first, so terms have no version byte. Throws `ERR_MALFORMED`.
  */
 export function readSignal(input: TermInput, headed: boolean): Signal {
   readVersion(input, headed)
-  if (input.byte() !== Tag.smallTuple) throw malformed('no tuple where a control message should be')
+  if (input.byte() !== Tag.smallTuple) throw malformed('expected a control message tuple')
   const rest = input.byte() - 2
   const operation = readSmall(input)
   switch (operation) {
@@ -36,7 +36,7 @@ export function readSignal(input: TermInput, headed: boolean): Signal {
   }
 }
 
-/** `left`: elements of the control message, such as a trace's token, that nobody here wants. */
+/** Skips `left` unused elements, such as a trace token. */
 function sent(input: TermInput, headed: boolean, signal: Signal, left: number): Signal {
   for (; left > 0; left--) readTerm(input)
   readVersion(input, headed)
@@ -63,7 +63,7 @@ function readOther(input: TermInput, headed: boolean, operation: number, rest: n
     case Operation.unlinkId:
     case Operation.unlinkIdAck: {
       const id = readTerm(input)
-      if (typeof id !== 'number' && typeof id !== 'bigint') throw malformed('no number where one should be')
+      if (typeof id !== 'number' && typeof id !== 'bigint') throw malformed('expected a number')
       const kind = operation === Operation.unlinkId ? 'unlink' : 'unlinked'
       return { kind, id, from: readPid(input), to: readPid(input) }
     }
@@ -73,38 +73,38 @@ function readOther(input: TermInput, headed: boolean, operation: number, rest: n
     case Operation.payloadExitTraced:
       return { kind: 'exit', from: readPid(input), to: readPid(input) }
     default:
-      // of operations that a later OTP adds, only what was agreed on is sent
-      if (rest < 0) throw malformed('a control message of nothing')
+      // Safe to ignore: newer OTP versions send only operations that were negotiated.
+      if (rest < 0) throw malformed('incomplete control message')
       return { kind: 'other' }
   }
 }
 
 function readVersion(input: TermInput, headed: boolean): void {
-  if (!headed && input.byte() !== VERSION) throw malformed('another version than 131')
+  if (!headed && input.byte() !== VERSION) throw malformed('expected version 131')
 }
 
 function readPid(input: TermInput): Pid {
   const pid = readIdentifier(input, input.byte())
   if (pid instanceof Pid) return pid
-  throw malformed('no pid where one should be')
+  throw malformed('expected a pid')
 }
 
 function readReference(input: TermInput): Reference {
   const reference = readIdentifier(input, input.byte())
   if (reference instanceof Reference) return reference
-  throw malformed('no reference where one should be')
+  throw malformed('expected a reference')
 }
 
 /** A pid or an alias. */
 function readProcess(input: TermInput): Pid | Reference {
   const process = readIdentifier(input, input.byte())
   if (process instanceof Pid || process instanceof Reference) return process
-  throw malformed('nobody where somebody should be')
+  throw malformed('expected a pid or an alias')
 }
 
 function readName(input: TermInput): string {
   const name = input.atom(input.byte())
-  if (name === undefined) throw malformed('no name where one should be')
+  if (name === undefined) throw malformed('expected a registered name')
   return name
 }
 

@@ -5,10 +5,7 @@ import { Atom, type Pid, Reference, type Term } from '../envelope/erlang-term/te
 import { Flag, Header, Operation, PASS_THROUGH } from './constants.ts'
 import type { Addressee } from './messages.ts'
 
-/**
- * Writes what processes of this node do to those of one other, each as a frame behind its length, with what both nodes can do
- * by their `flags`.
- */
+/** Writes signals to one Erlang node as length-prefixed frames, using the negotiated `flags`. */
 export class SignalWriter {
   readonly #out: TermOutput
   readonly #flags: bigint
@@ -57,7 +54,7 @@ export class SignalWriter {
   }
 }
 
-/** What stands in front of each message from one process to another: the same bytes each time. */
+/** Writes the control message of a send. It is constant for a pair of processes. */
 export function writeSendHead(out: TermOutput, flags: bigint, from: Pid, to: Addressee): void {
   const unused = new Atom('')
   if (typeof to === 'string') writeControl(out, flags, Operation.regSend, [from, unused, new Atom(to)])
@@ -77,7 +74,7 @@ function writeControl(out: TermOutput, flags: bigint, operation: number, element
 const NO_ATOMS = Uint8Array.of(VERSION, Header.normal, 0)
 const WITHOUT_HEADER = Uint8Array.of(PASS_THROUGH, VERSION)
 
-/** A header speaks for all terms behind it. */
+/** A distribution header replaces the version byte of each term. */
 function writeVersion(out: TermOutput, flags: bigint): void {
   if (!(flags & Flag.distHdrAtomCache)) out.byte(VERSION)
 }

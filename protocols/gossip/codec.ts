@@ -7,7 +7,7 @@ import { decodeMapMessage, encodeMapMessage } from './map-codec.ts'
 import type { GossipMessage, LifeDigest } from './messages.ts'
 import { openPacket } from './packet.ts'
 
-/** The kind of frame, and its body. */
+/** Encodes a gossip message as a frame kind and body. */
 export function encodeGossip(message: GossipMessage): { kind: number; body: Uint8Array } {
   switch (message.kind) {
     case 'compare':
@@ -26,7 +26,7 @@ export function encodeGossip(message: GossipMessage): { kind: number; body: Uint
   }
 }
 
-/** Throws `ERR_MALFORMED` for what breaks a limit or a type, `ERR_PROTOCOL` for an unknown kind. Keeps nothing of `body`. */
+/** Does not retain `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown kind. */
 export function decodeGossip(kind: number, body: Uint8Array): GossipMessage {
   switch (kind) {
     case FRAME.compare: {
@@ -56,7 +56,7 @@ function lifeOf(value: unknown): LifeDigest {
   const [origin, life, heard] = fields.tuple(value, 3)
   return {
     origin: fields.text(origin, MAX_PEER_BYTES),
-    life: fields.count(life, 'a life', LIVES),
+    life: fields.count(life, 'an incarnation', LIVES),
     heard: fields.ranges(heard, MAX_RANGES)
   }
 }

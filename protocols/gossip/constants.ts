@@ -1,61 +1,61 @@
-/** The links' protocol, on the lane `bulk`, and the name of the one channel of the broadcast. */
+/** Gossip protocol id, on the `bulk` lane. Also the name of its broadcast channel. */
 export const GOSSIP = '/phoenix/gossip/1.0.0'
 
-/** Bytes of one rumour with its message's attributes: what all have to keep is no place for data. */
+/** Maximum rumour size, including attributes. Small, because every node stores each rumour. */
 export const MAX_RUMOUR_BYTES = 65_536
-/** Bytes of a batch before compression: a full rumour with its topic, or many that leave together. */
+/** Maximum uncompressed batch size. Fits the largest rumour and its topic. */
 export const MAX_BATCH_BYTES = MAX_RUMOUR_BYTES + 4_096
-/** Batches that are shorter are sent as they are: compressing one rumour took longer than sending it (measured). */
+/** Smaller batches take longer to compress than to send. */
 export const MIN_COMPRESSED_BYTES = 1_024
-/** ms: a day. What is to live longer belongs into a map. */
+/** One day, in ms. Use a map for longer-lived data. */
 export const MAX_TTL = 86_400_000
 export const MAX_FANOUT = 64
 
-/** A PeerId as text: 52 characters for Ed25519, 46 for RSA; room for others. */
+/** A PeerId string has 52 characters for Ed25519 and 46 for RSA. */
 export const MAX_PEER_BYTES = 128
 export const MAX_SIGNATURE_BYTES = 1_024
 /** Separates these signatures from every other use of the host's key. */
 export const SIGNATURE_DOMAIN = 'phoenix-gossip-1:'
-/** Lives draw their number below this: 48 bits. */
+/** Exclusive upper bound of the random incarnation id. */
 export const LIVES = 2 ** 48
 
-/** Lives in one digest: those of which something still lives, or died a moment ago. */
+/** Maximum incarnations in a digest. It lists those with live or recently expired packets. */
 export const MAX_LIVES = 4_096
-/** Ranges of numbers heard, of one life; beyond it the oldest gap is given up. A guess: what a lossy second leaves out. */
+/** Maximum received ranges per incarnation. Beyond it, the oldest gap is abandoned. */
 export const MAX_RANGES = 1_024
 
-/** A topic that begins so is no rumour's but a map's, whose name follows: no topic can have this token. */
+/** Topic prefix for map changes, followed by the map's name. No user topic can contain it. */
 export const MAP_TOPIC = '>'
-/** Parts that a map compares one by one; a guess: 250 keys in each of a map of 65,536. */
+/** Hash buckets that replicas of a map compare separately. */
 export const BUCKETS = 256
 export const MAX_MAP_NAME_BYTES = 256
-/** Before the name of a map, where members announce that they have it open. */
+/** Prefix of the membership entry that announces an open map. */
 export const ENTRY_PREFIX = 'gossip-map/'
-/** Bytes of a key of a map, and of a value in MessagePack: a write fits into a rumour. */
+/** Key and encoded value limits, chosen so that one write fits a rumour. */
 export const MAX_KEY_BYTES = 1_024
 export const MAX_VALUE_BYTES = 60 * 1_024
-/** Keys of a map, and bytes of its keys and values: all of it is at every host that has opened it. */
+/** Limits of one map. Every host that opens it holds a full copy. */
 export const MAX_KEYS = 65_536
 export const MAX_MAP_BYTES = 64 * 2 ** 20
-/** Writes that may stand for one key, none of which has seen another. A guess: more nodes than write to one at the same moment. */
+/** Maximum concurrent writes kept for one key. */
 export const MAX_SIBLINGS = 256
-/** Lives that have written to a map and are remembered. */
+/** Maximum writer incarnations tracked per map. */
 export const MAX_WRITERS = 4_096
-/** Ranges of one writer's numbers: as many as there can be keys. */
+/** Maximum sequence ranges per writer. Equals the key limit. */
 export const MAX_GAPS = 65_536
 
-/** Frame kinds; framing keeps those below 0x10 for itself. Counted frames keep their order, the others may overtake them. */
+/** Frame kinds. Counted frames stay in order; others may overtake them. */
 export const FRAME = {
-  /** A fingerprint of what is known of rumours. */
+  /** A fingerprint of the known rumours. */
   compare: 0x10,
   digest: 0x11,
   /** A signed packet. Counted. */
   packet: 0x12,
-  /** A fingerprint of what a map holds. */
+  /** A fingerprint of a map. */
   mapCompare: 0x13,
   mapDigest: 0x14,
   /** Part of a map. Counted. */
   mapChanges: 0x15,
-  /** All that parts of a map hold. Counted: it must not overtake the changes. */
+  /** All live dots of some buckets. Counted, so that it cannot overtake the changes. */
   mapCensus: 0x16
 } as const

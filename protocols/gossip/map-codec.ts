@@ -1,3 +1,5 @@
+/** Encodes and decodes the changes and anti-entropy frames of gossip maps. */
+
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import {
@@ -14,10 +16,10 @@ import {
 import { fields } from './fields.ts'
 import type { Dot, MapCensus, MapChange, MapMessage, Seen } from './messages.ts'
 
-/** A life that writes: `<PeerId>/<life>`. */
+/** A writer id is `<PeerId>/<incarnation>`. */
 const MAX_WRITER_BYTES = MAX_PEER_BYTES + 16
 
-/** Writers are named once a frame; a dot is the place of its writer there, and its number. */
+/** Interns writer ids within a frame. A dot is encoded as a writer index and a sequence number. */
 class Writers {
   readonly names: string[] = []
   readonly #places = new Map<string, number>()
@@ -36,7 +38,7 @@ class Writers {
   }
 }
 
-/** Changes as bytes that stand alone: a frame's and a rumour's. */
+/** Encodes a self-contained list of changes for a frame or a rumour. */
 export function encodeChanges(changes: readonly MapChange[]): Uint8Array {
   const writers = new Writers()
   const rows = changes.map(({ key, cell, over }) => {
@@ -46,7 +48,7 @@ export function encodeChanges(changes: readonly MapChange[]): Uint8Array {
   return pack([writers.names, rows])
 }
 
-/** Keeps nothing of `bytes`. `ERR_MALFORMED`. */
+/** Does not retain `bytes`. Throws `ERR_MALFORMED`. */
 export function decodeChanges(bytes: Uint8Array): MapChange[] {
   const [names, rows] = fields.tuple(unpack(bytes), 2)
   const writers = writersOf(names)
@@ -57,7 +59,7 @@ export function decodeChanges(bytes: Uint8Array): MapChange[] {
   })
 }
 
-/** What was seen, as a replica keeps it. */
+/** Encodes a replica's causal context for storage. */
 export function encodeSeen(seen: Seen): Uint8Array {
   return pack(seen)
 }
@@ -84,7 +86,7 @@ export function encodeMapMessage(message: MapMessage): { kind: number; body: Uin
   }
 }
 
-/** Keeps nothing of `body`. `ERR_MALFORMED`, `ERR_PROTOCOL`. */
+/** Does not retain `body`. Throws `ERR_MALFORMED` or `ERR_PROTOCOL`. */
 export function decodeMapMessage(kind: number, body: Uint8Array): MapMessage {
   const value = unpack(body)
   switch (kind) {
@@ -120,8 +122,8 @@ function censusOf(value: unknown): MapCensus {
     buckets: fields.list(buckets, BUCKETS, 'buckets').map((row) => {
       const [number, dots] = fields.tuple(row, 2)
       const bucket = fields.count(number, 'a bucket', BUCKETS - 1)
-      // Each costs a look at all that stands there.
-      if (bucket <= last) throw fields.malformed('rising buckets')
+      // Reject repeated buckets, because each one costs a full scan.
+      if (bucket <= last) throw fields.malformed('ascending buckets')
       last = bucket
       return { bucket, dots: dotsOf(dots, writers) }
     })
@@ -138,27 +140,27 @@ function writersOf(value: unknown): string[] {
 
 function writerAt(writers: readonly string[], place: unknown): string {
   const writer = writers[fields.count(place)]
-  if (writer === undefined) throw fields.malformed('a writer of the frame')
+  if (writer === undefined) throw fields.malformed('a valid writer index')
   return writer
 }
 
 function numberOf(value: unknown): number {
   const number = fields.count(value)
-  if (number === 0) throw fields.malformed('a number from 1 on')
+  if (number === 0) throw fields.malformed('a positive integer')
   return number
 }
 
 function cellOf(key: string, written: unknown, writers: readonly string[]): MapChange['cell'] {
   const [place, number, time, bytes] = fields.tuple(written, 4)
   const writer = writerAt(writers, place)
-  // A copy: it is kept for long, and must not keep the whole frame.
+  // Copy, so that a long-lived value does not retain the frame.
   const value = fields.bytes(bytes, MAX_VALUE_BYTES).slice()
   return { key, writer, number: numberOf(number), time: fields.count(time), value }
 }
 
 function dotsOf(value: unknown, writers: readonly string[]): Dot[] {
   const flat = fields.list(value, 2 * MAX_GAPS, 'writes')
-  if (flat.length % 2 === 1) throw fields.malformed('whole writes')
+  if (flat.length % 2 === 1) throw fields.malformed('pairs of writer and number')
   const dots: Dot[] = []
   for (let i = 0; i < flat.length; i += 2) {
     dots.push({ writer: writerAt(writers, flat[i]), number: numberOf(flat[i + 1]) })

@@ -1,29 +1,29 @@
-/** What gossiping nodes say to each other, as plain types. */
+/** Message types of the gossip protocol. */
 
-/** What one node has spread in one turn: signed as one. */
+/** The rumours that a node spread in one event-loop iteration, under one signature. */
 export interface Packet {
-  /** PeerId of who spread and signed it. */
+  /** PeerId of the signer. */
   origin: string
-  /** Which life of that node: drawn by lot. */
+  /** Random id of the origin's incarnation. */
   life: number
-  /** From 1, contiguous in each life. */
+  /** Starts at 1 and is contiguous within an incarnation. */
   number: number
-  /** The lowest number of this life that still lives: what is missing below it need not be looked for. */
+  /** The lowest unexpired number. Gaps below it need no repair. */
   oldest: number
   /** Wall-clock ms of the origin when it was signed. */
   time: number
-  /** ms that it lives from then on. */
+  /** Lifetime in ms, counted from `time`. */
   ttl: number
-  /** How many others each node that hears of it compares itself with in its next round. */
+  /** How many peers each receiver contacts in its next anti-entropy round. */
   fanout: number
 }
 
-/** As it is handed on: all but the signature is signed. */
+/** A packet with its signed encoding, which is forwarded unchanged. */
 export interface SealedPacket extends Packet {
   readonly bytes: Uint8Array
 }
 
-/** Which packets of one life a node has heard of, whether they still live or not. */
+/** The packets received from one incarnation, including expired ones. */
 export interface LifeDigest {
   origin: string
   life: number
@@ -31,13 +31,13 @@ export interface LifeDigest {
   heard: readonly number[]
 }
 
-/** "We know the same if we have the same fingerprint": the cheap form of a digest. */
+/** A fingerprint that avoids sending a digest when both nodes agree. */
 export interface Compare {
   kind: 'compare'
   sum: number
 }
 
-/** "This is what I have heard of": asks for whatever still lives beyond. */
+/** Lists received packets and requests all other unexpired ones. */
 export interface Digest {
   kind: 'digest'
   /** Asks for the receiver's digest as well. */
@@ -45,19 +45,19 @@ export interface Digest {
   lives: LifeDigest[]
 }
 
-/** A packet from who keeps it. What stands outside the signature is its word alone. */
+/** A forwarded packet. `hops` and `age` are not signed. */
 export interface Relayed {
   kind: 'packet'
   packet: SealedPacket
-  /** Connections that it came over until it reached the receiver. */
+  /** Connections crossed to reach the receiver. */
   hops: number
-  /** ms of its life that are over. */
+  /** Elapsed lifetime in ms. */
   age: number
 }
 
 export type RumourMessage = Compare | Digest | Relayed
 
-/** One write to a map: the life that made it (PeerId and number), and its number there, from 1 and contiguous. */
+/** Identifies a write: the writer's incarnation and a contiguous sequence number from 1. */
 export interface Dot {
   readonly writer: string
   readonly number: number
@@ -66,21 +66,21 @@ export interface Dot {
 /** A value with the write that put it there. */
 export interface Cell extends Dot {
   readonly key: string
-  /** Wall-clock ms of the writer: decides between writes that did not know of each other. */
+  /** The writer's wall-clock ms. Resolves concurrent writes. */
   readonly time: number
   readonly value: Uint8Array
 }
 
-/** What a write did to a key. True on its own: changes may come in any order and any number of times. */
+/** A change to one key. Changes are commutative and idempotent. */
 export interface MapChange {
   readonly key: string
-  /** Undefined where the key was deleted. */
+  /** Undefined for a deletion. */
   readonly cell: Cell | undefined
-  /** The writes that this one had seen: they are over. */
+  /** The writes that this one supersedes. */
   readonly over: readonly Dot[]
 }
 
-/** Which writes a replica has seen, whether they still stand or not: by writer, as ranges. */
+/** The causal context: all writes seen by a replica, including superseded ones, as ranges per writer. */
 export type Seen = readonly (readonly [writer: string, ranges: readonly number[]])[]
 
 export interface MapCompare {
@@ -104,13 +104,13 @@ export interface MapChanges {
   changes: readonly MapChange[]
 }
 
-/** "In these buckets I have these writes and no others: whatever else I have seen is over." Ends the answer to a digest. */
+/** Ends the answer to a digest. Lists the live writes in these buckets; other seen writes there are superseded. */
 export interface MapCensus {
   kind: 'map-census'
   map: string
   seen: Seen
   buckets: readonly { readonly bucket: number; readonly dots: readonly Dot[] }[]
-  /** All buckets that differed are told of, here and before. Else there is more to ask for. */
+  /** True if all differing buckets were covered. Otherwise the receiver must ask again. */
   whole: boolean
 }
 

@@ -1,3 +1,5 @@
+/** Encodes and decodes signed, optionally compressed packets of rumours. */
+
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { compress, inflate, inflatedLength } from '../envelope/compression.ts'
 import { MeshError } from '../errors.ts'
@@ -14,14 +16,14 @@ import {
 } from './constants.ts'
 import type { Packet, SealedPacket } from './messages.ts'
 
-/** Rumours that leave as one: each a topic and a message, as publish-subscribe has them. */
+/** Rumours use the batch format of publish-subscribe. */
 export { BatchWriter, sealPacket }
 
 /** Set in the byte before the batch. */
 const COMPRESSED = 1
 const domain = new TextEncoder().encode(SIGNATURE_DOMAIN)
 
-/** What the origin signs behind the protocol's prefix; `sealPacket` puts the signature behind it. */
+/** Encodes the signed part of a packet. `sealPacket` appends the signature. */
 export function packetToSign(packet: Packet, batch: Uint8Array): Uint8Array {
   const { origin, life, number, oldest, time, ttl, fanout } = packet
   const compressed = smaller(batch)
@@ -47,7 +49,7 @@ export interface OpenedPacket extends SealedPacket {
   readonly signature: Uint8Array
 }
 
-/** `ERR_MALFORMED`. The batch is left closed: only who has verified the signature opens it. */
+/** Parses the header only. Verify the signature before reading the batch. Throws `ERR_MALFORMED`. */
 export function openPacket(bytes: Uint8Array): OpenedPacket {
   const reader = new ByteReader(bytes)
   const origin = reader.text(MAX_PEER_BYTES)
@@ -59,7 +61,7 @@ export function openPacket(bytes: Uint8Array): OpenedPacket {
   const signature = reader.rest()
   const isWrong = number === 0 || oldest === 0 || oldest > number
   if (isWrong || signature.length === 0 || signature.length > MAX_SIGNATURE_BYTES) {
-    throw new MeshError('ERR_MALFORMED', 'gossip: a packet without number or signature')
+    throw new MeshError('ERR_MALFORMED', 'gossip: packet has an invalid number or signature length')
   }
   return { origin, life, number, oldest, time, ttl, fanout, bytes, signed, signature }
 }
@@ -74,7 +76,7 @@ export function readRumours({ bytes }: SealedPacket, visit: (topic: string, mess
   readBatch(isCompressed ? opened(body) : body, visit)
 }
 
-/** Undefined where it saves less than an eighth. */
+/** Compresses the batch. Returns undefined if that saves less than an eighth. */
 function smaller(batch: Uint8Array): Uint8Array | undefined {
   if (batch.length < MIN_COMPRESSED_BYTES) return undefined
   const compressed = compress(batch, 'zstd')
@@ -82,6 +84,7 @@ function smaller(batch: Uint8Array): Uint8Array | undefined {
 }
 
 function opened(body: Uint8Array): Uint8Array {
-  if (inflatedLength(body) > MAX_BATCH_BYTES) throw new MeshError('ERR_MALFORMED', 'gossip: a batch that is too long')
+  if (inflatedLength(body) > MAX_BATCH_BYTES)
+    throw new MeshError('ERR_MALFORMED', 'gossip: decompressed batch is too large')
   return inflate(body, 'zstd')
 }

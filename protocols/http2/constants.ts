@@ -1,7 +1,9 @@
-/** What TLS agrees on (ALPN), the preferred first. Both are HTTP/2: the first says that a Phoenix node speaks it. */
+/** TLS settings, media types and limits of the HTTP/2 gateway. */
+
+/** ALPN ids in order of preference. Both mean HTTP/2; the first identifies a Phoenix node. */
 export const PROTOCOLS = ['phoenix-agent/1.0', 'h2'] as const
 
-/** The specification's suites, in its order, which is the server's: TLS 1.3 first, then what TLS 1.2 is allowed. */
+/** Cipher suites in the server's order of preference: TLS 1.3, then TLS 1.2. */
 export const CIPHER_SUITES = [
   'TLS_AES_256_GCM_SHA384',
   'TLS_CHACHA20_POLY1305_SHA256',
@@ -17,33 +19,32 @@ export const Media = {
   batch: 'application/cloudevents-batch+json',
   json: 'application/json',
   bytes: 'application/octet-stream',
-  /** RFC 9457: how every failure is told. */
+  /** RFC 9457 problem details, used for all errors. */
   problem: 'application/problem+json',
   /** Server-sent events. */
   events: 'text/event-stream',
-  /** One JSON value a line. */
+  /** One JSON value per line. */
   lines: 'application/x-ndjson',
   /** Values of every kind that a message can carry: see `parts.ts`. */
   parts: 'application/vnd.phoenix.parts'
 } as const
 
-/** Of the settings that a server announces (RFC 9113 §6.5.2): the specification's. */
+/** HTTP/2 settings announced by the server (RFC 9113 §6.5.2). */
 export const MAX_FRAME_BYTES = 16_384
 export const MAX_STREAMS = 100
 
-/** Events of one batch. A guess: the specification's batches have 100 messages. */
 export const MAX_BATCH_EVENTS = 1_000
-/** Bytes of all headers of a request, and characters of an event's attributes in JSON. The same as Node.js allows HTTP/1. */
+/** Limit on request headers in bytes, and on JSON event attributes in characters. Matches Node.js for HTTP/1. */
 export const MAX_HEADER_BYTES = 16_384
-/** Publishers whose place one id of a server-sent event tells: some 5 KB, which fit a header. */
+/** Maximum publisher offsets in a server-sent event id. They take about 5 KB, which fits a header. */
 export const MAX_PLACES = 64
 
-/** What every request of a node says (the specification). */
+/** Sent with every outgoing request. */
 export const USER_AGENT = 'Phoenix-Agent/1.0'
 
 /** Headers beside those of CloudEvents and W3C Trace Context. */
 export const Header = {
-  /** The specification's two, for whoever reads a log or routes by headers; what counts stands in the event. */
+  /** For logs and proxies only. The event's attributes are authoritative. */
   id: 'x-phoenix-message-id',
   type: 'x-phoenix-message-type'
 } as const

@@ -4,12 +4,12 @@ import { isBytes } from '../envelope/kinds.ts'
 import { MeshError } from '../errors.ts'
 import { Media } from './constants.ts'
 
-/** Data as the body of a request or a response: JSON, text or bytes, as its media type says. */
+/** Message data as an HTTP body: JSON, text or bytes, depending on the media type. */
 export interface Content {
-  /** Undefined where there is no body. */
+  /** Undefined if there is no body. */
   readonly type: string | undefined
   readonly body: Uint8Array | string
-  /** JSON in which tagged forms stand for what JSON has none for. */
+  /** True if the JSON contains tagged forms for non-JSON values. */
   readonly tagged: boolean
 }
 
@@ -18,12 +18,12 @@ const JSON_TYPES = /^(?:application|text)\/(?:json|[^;\s]+\+json)\s*(?:;|$)/i
 const TEXT_TYPE = /^text\/|^application\/(?:xml|[^;\s]+\+xml)\s*(?:;|$)/i
 const CHARSET = /;\s*charset="?([^";\s]+)/i
 
-/** Most types are the one that needs no look. */
+/** Checks the common type first to avoid the regular expression. */
 function isJson(type: string): boolean {
   return type === Media.json || JSON_TYPES.test(type)
 }
 
-/** Whether a body of that type is one value, whatever it is sent to: JSON and events are, and nothing is. */
+/** Whether a body of this type is a single value rather than a stream. */
 export function isWhole(type: string | undefined): boolean {
   return type === undefined || isJson(type)
 }
@@ -51,6 +51,6 @@ function textOf(body: Uint8Array, charset: string): string {
   try {
     return new TextDecoder(charset, { fatal: true }).decode(body)
   } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', `the body is no text in ${charset}`, { cause })
+    throw new MeshError('ERR_MALFORMED', `the body is not valid ${charset} text`, { cause })
   }
 }

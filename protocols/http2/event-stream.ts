@@ -1,9 +1,9 @@
 /** Server-sent events (WHATWG HTML §9.2). */
 
-/** Says nothing, and keeps whatever is between the two from thinking that nobody is there. */
+/** An empty comment that keeps proxies from closing an idle stream. */
 export const HEARTBEAT = ':\n\n'
 
-/** `data` is JSON, which has no line ends in it. `event`: left out for a message. */
+/** `data` must be single-line JSON. Omit `event` for a message. */
 export function serverSentEvent(id: string, data: string, event?: string): string {
   return event === undefined ? `id:${id}\ndata:${data}\n\n` : `event:${event}\nid:${id}\ndata:${data}\n\n`
 }

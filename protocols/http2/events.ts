@@ -8,12 +8,12 @@ import { MAX_BATCH_EVENTS, MAX_HEADER_BYTES, Media } from './constants.ts'
 import { fromContent, toContent } from './content.ts'
 import { fromHeaderValue, toHeaderValue } from './header-values.ts'
 
-/** Messages as HTTP carries them: the CloudEvents HTTP binding, version 1.0. */
+/** Converts messages to and from the CloudEvents HTTP binding, version 1.0. */
 
 /** Names in lower case. */
 export type Headers = Readonly<Record<string, string | string[] | undefined>>
 
-/** In headers and body, or as JSON, alone or in an array. */
+/** The CloudEvents content mode. */
 export type Mode = 'binary' | 'structured' | 'batch'
 
 export interface EventContent {
@@ -28,9 +28,9 @@ export function modeOf(headers: Headers): Mode {
 }
 
 /**
- * The messages that a body and its headers are. Their data shares its bytes with `body`. Throws `ERR_INVALID_MESSAGE` and
- * `ERR_MALFORMED` for what is no CloudEvent, `ERR_UNSUPPORTED` for another format of events than JSON, `ERR_LIMIT` for a
- * batch of more than 1,000, `ERR_MESSAGE_TOO_LARGE` for attributes of more than 16,384 characters.
+ * Parses the messages in an HTTP body and its headers. Their data shares memory with `body`. Throws
+ * `ERR_INVALID_MESSAGE` or `ERR_MALFORMED` for an invalid event, `ERR_UNSUPPORTED` for a non-JSON event format,
+ * `ERR_LIMIT` above 1,000 events, and `ERR_MESSAGE_TOO_LARGE` above 16,384 characters of attributes.
  *
  * @param now wall-clock ms, for events without a time
  */
@@ -39,17 +39,20 @@ export function fromHttp(headers: Headers, body: Uint8Array, now: number): Messa
   if (mode === 'binary') return [fromBinary(headers, body, now)]
   const type = headers['content-type'] as string
   if (!/^[^;]+\+json\s*(?:;|$)/i.test(type))
-    throw new MeshError('ERR_UNSUPPORTED', `events as ${type} are not read here`)
+    throw new MeshError(
+      'ERR_UNSUPPORTED',
+      `The event format ${type} is not supported. Use application/cloudevents+json.`
+    )
   const value = parsePlain(body)
   if (mode === 'structured') return [fromJson(value, now)]
-  if (!Array.isArray(value)) throw new MeshError('ERR_MALFORMED', 'a batch is an array of events')
+  if (!Array.isArray(value)) throw new MeshError('ERR_MALFORMED', 'a batch must be an array of events')
   if (value.length > MAX_BATCH_EVENTS) {
-    throw new MeshError('ERR_LIMIT', `${value.length} events in one batch: at most ${MAX_BATCH_EVENTS} are taken`)
+    throw new MeshError('ERR_LIMIT', `a batch of ${value.length} events exceeds the limit of ${MAX_BATCH_EVENTS}`)
   }
   return value.map((event) => fromJson(event, now))
 }
 
-/** Attributes are remembered by whoever deals with them, as data is not: in JSON they may be as long as in headers. */
+/** Attributes are cached downstream, so they have the same size limit in JSON as in headers. */
 function fromJson(event: unknown, now: number): Message {
   const message = fromCloudEvent(event as object, now)
   let length = 0
@@ -57,10 +60,13 @@ function fromJson(event: unknown, now: number): Message {
     if (typeof value === 'string' && name !== 'data' && name !== 'data_base64') length += name.length + value.length
   }
   if (length <= MAX_HEADER_BYTES) return message
-  throw new MeshError('ERR_MESSAGE_TOO_LARGE', `an event whose attributes have ${length} characters`)
+  throw new MeshError(
+    'ERR_MESSAGE_TOO_LARGE',
+    `event attributes have ${length} characters; the limit is ${MAX_HEADER_BYTES}`
+  )
 }
 
-/** The message of the binary mode, whatever its media type. */
+/** Parses a binary-mode event of any media type. */
 export function fromBinary(headers: Headers, body: Uint8Array, now: number): Message {
   const type = headers['content-type'] as string | undefined
   const plain = plainEvent(headers, type, now)
@@ -73,7 +79,7 @@ export function fromBinary(headers: Headers, body: Uint8Array, now: number): Mes
     const value = headers[name]
     if (name.startsWith('ce-') && typeof value === 'string') event[name.slice(3)] = fromHeaderValue(value)
   }
-  // What intermediaries keep up to date goes before what the event began with.
+  // Trace headers take precedence over the event's attributes, because proxies update them.
   for (const name of ['traceparent', 'tracestate']) event[name] = headers[name] ?? event[name]
   event['datacontenttype'] = type
   const tagged = event['phoenixdata'] === 'tagged'
@@ -85,13 +91,10 @@ export function fromBinary(headers: Headers, body: Uint8Array, now: number): Mes
 
 /** `specversion`, `id`, `source` and `type`. */
 const REQUIRED = 4
-/** Of the event before: a source and a media type that were checked need no second look. */
+/** The last validated source and media type, cached to skip repeated validation. */
 let checked = { source: '', type: undefined as string | undefined }
 
-/**
- * The event that most are: with no attribute but those that all must have, none of them encoded. Undefined for any other, and
- * for one that breaks a rule. A fifth of the time of the way through `fromCloudEvent`.
- */
+/** Fast path for events that have only the required attributes, without escapes. Returns undefined for other events. */
 function plainEvent(headers: Headers, datacontenttype: string | undefined, now: number): Message | undefined {
   const { 'ce-specversion': specversion, 'ce-id': id, 'ce-source': source, 'ce-type': type } = headers
   if (specversion !== '1.0' || !isPlain(id) || !isPlain(source) || !isPlain(type)) return undefined
@@ -129,8 +132,8 @@ export function toHttp(message: Message, mode: 'binary' | 'structured'): EventCo
 }
 
 /**
- * A reply as the body of a response. It says who answers; of the way that it took its reader knows all. `traced`: the request
- * had a trace, which the reply's goes on with. Throws `ERR_UNREPRESENTABLE`.
+ * Encodes a reply as an HTTP response, without routing attributes. Set `traced` to continue the request's trace. Throws
+ * `ERR_UNREPRESENTABLE`.
  */
 export function replyToHttp(reply: Message, traced: boolean): EventContent {
   const { subject, datacontenttype, dataschema, extensions } = reply

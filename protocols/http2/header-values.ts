@@ -9,7 +9,7 @@ export function toHeaderValue(text: string): string {
   return PLAIN.test(text) ? text : text.toWellFormed().replace(OTHERS, encodeURIComponent)
 }
 
-/** What cannot be decoded stands for itself: other systems write a plain `%`. */
+/** Returns undecodable values unchanged, because some senders do not escape `%`. */
 export function fromHeaderValue(value: string): string {
   const text = value[0] === '"' && value.length > 1 && value.endsWith('"') ? unquoted(value) : value
   if (!text.includes('%')) return text
@@ -20,7 +20,7 @@ export function fromHeaderValue(value: string): string {
   }
 }
 
-/** Senders of the binding's first version quoted texts with spaces. */
+/** The first version of the binding quoted strings that contain spaces. */
 function unquoted(value: string): string {
   return value.slice(1, -1).replace(/\\(.)/g, '$1')
 }

@@ -8,29 +8,29 @@ import { FrameReader, joinCrumbs } from '../framing/frame-reader.ts'
 import { Media } from './constants.ts'
 import { errorOf, type Problem } from './problem.ts'
 
-/** A stream of values as a body: each as a frame, as a line of JSON, or as the bytes that it is. */
+/** Encodes and decodes streamed HTTP bodies as frames, JSON lines or raw bytes. */
 
-/** Takes values. */
+/** Turns values into body chunks. */
 export interface PartWriter {
   readonly type: string
-  /** The chunks that a value is. Throws `ERR_UNREPRESENTABLE`. */
+  /** Throws `ERR_UNREPRESENTABLE`. */
   write(value: unknown): Uint8Array[]
-  /** What tells that the stream broke; undefined where the medium has no words for that, so that it must be reset. */
+  /** Encodes an error. Returns undefined if the format cannot, in which case the stream must be reset. */
   fail(problem: Problem): Uint8Array | undefined
 }
 
-/** Takes chunks. */
+/** Turns body chunks into values. */
 export interface PartReader {
-  /** The values that are complete now. Throws `ERR_MALFORMED`, `ERR_MESSAGE_TOO_LARGE`, and what broke the stream. */
+  /** Returns the completed values. Throws `ERR_MALFORMED`, `ERR_MESSAGE_TOO_LARGE` or the error sent by the peer. */
   push(chunk: Uint8Array): unknown[]
-  /** The body has ended. Throws `ERR_MALFORMED` where that was in the middle of a value. */
+  /** Ends the body. Throws `ERR_MALFORMED` if a value is incomplete. */
   end(): unknown[]
 }
 
 const PROBLEM = 0x10
 const FORMATS: Readonly<Record<number, DataFormat>> = { 0: 'none', 1: 'bytes', 2: 'messagepack', 3: 'json' }
 
-/** The medium in which a stream is read: anything that is neither frames nor lines is bytes. */
+/** Selects a reader by media type. Unknown types are read as bytes. */
 export function readerFor(type: string | undefined, maxBytes: number): PartReader {
   const medium = /^[^;\s]*/.exec(type ?? '')?.[0].toLowerCase()
   if (medium === Media.parts) return new FramedReader(maxBytes)
@@ -40,7 +40,7 @@ export function readerFor(type: string | undefined, maxBytes: number): PartReade
 /** Each chunk is an element. */
 export const BYTES: PartReader = { push: (chunk) => [decodeData(chunk, 'bytes')], end: () => [] }
 
-/** The medium in which a stream is written that begins with `first`, for a reader that accepts `accept`. */
+/** Selects a writer from the `accept` header and the stream's first value. */
 export function writerFor(accept: string | undefined, first: unknown): PartWriter {
   if (accept?.includes(Media.parts)) return FRAMES
   return typeof first === 'object' && first !== null && isBytes(first) ? RAW : LINES
@@ -66,7 +66,7 @@ const RAW: PartWriter = {
   type: Media.bytes,
   write(value) {
     if (typeof value === 'object' && value !== null && isBytes(value)) return [value]
-    throw new MeshError('ERR_UNREPRESENTABLE', 'a stream that began with bytes has nothing else in it')
+    throw new MeshError('ERR_UNREPRESENTABLE', 'a stream that starts with bytes must contain only bytes')
   },
   fail: () => undefined
 }
@@ -89,7 +89,7 @@ class FramedReader implements PartReader {
   #take(kind: number, body: Uint8Array): void {
     if (kind === PROBLEM) throw errorOf(502, body)
     const format = FORMATS[kind]
-    if (format === undefined) throw new MeshError('ERR_PROTOCOL', `a part of the unknown kind ${kind}`)
+    if (format === undefined) throw new MeshError('ERR_PROTOCOL', `unknown stream part kind ${kind}`)
     this.#values.push(decodeData(body, format))
   }
 
@@ -110,7 +110,7 @@ const LINE_FEED = 0x0a
 
 class LineReader implements PartReader {
   readonly #maxBytes: number
-  /** Of the line that has not ended. */
+  /** Chunks of the incomplete line. */
   #pieces: Uint8Array[] = []
   #held = 0
 
@@ -130,7 +130,7 @@ class LineReader implements PartReader {
     return values
   }
 
-  /** The last line needs no end. */
+  /** The final newline is optional. */
   end(): unknown[] {
     const values: unknown[] = []
     this.#line(values)
@@ -140,7 +140,7 @@ class LineReader implements PartReader {
   #hold(piece: Uint8Array): void {
     this.#held += piece.length
     if (this.#held > this.#maxBytes) {
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `a line of more than ${this.#maxBytes} bytes`)
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `a line exceeds the limit of ${this.#maxBytes} bytes`)
     }
     this.#pieces.push(piece)
     joinCrumbs(this.#pieces)

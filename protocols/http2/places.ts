@@ -1,16 +1,18 @@
+/** Formats and parses server-sent event ids, which let a subscriber resume. */
+
 import { MeshError } from '../errors.ts'
 import { MAX_PLACES } from './constants.ts'
 
-/** How far a reader is in what one publisher has published. */
+/** A reader's offset in one publisher's log. */
 export interface Place {
   readonly publisher: string
   readonly epoch: number
   readonly sequence: number
 }
 
-/** How far a reader of server-sent events is, with every publisher that it had something of. */
+/** A reader's offsets for all publishers that it has received from. */
 export interface Progress {
-  /** Wall-clock ms at which it began: those of whom nothing is said are read from then on. */
+  /** Subscription start in wall-clock ms. Unlisted publishers are read from this time. */
   readonly since: number
   readonly places: readonly Place[]
 }
@@ -26,7 +28,7 @@ export function formatProgress({ since, places }: Progress): string {
   return text
 }
 
-/** Throws `ERR_MALFORMED` for what is no such id. */
+/** Throws `ERR_MALFORMED` for an invalid id. */
 export function parseProgress(id: string): Progress {
   const [since = '', ...rest] = id.split(',')
   const places = rest.map((text) => {
@@ -44,5 +46,5 @@ function numberOf(text = ''): number {
 }
 
 function noId(): MeshError {
-  return new MeshError('ERR_MALFORMED', 'the last event id is none of this mesh')
+  return new MeshError('ERR_MALFORMED', 'Invalid last event id. Pass the id of an event received from this mesh.')
 }

@@ -1,7 +1,7 @@
 import { isErrorCode, MeshError, meshErrorOf, RemoteError, type RemoteErrorShape, toRemoteShape } from '../errors.ts'
 import { HANDLER_STATUS, STATUS } from './status.ts'
 
-/** A failure as a body: problem details (RFC 9457). `title` is the error's class, `detail` its message. */
+/** An HTTP error body (RFC 9457 problem details). `title` is the error's class, `detail` its message. */
 export interface Problem extends Pick<RemoteErrorShape, 'code' | 'retryable' | 'thrown'> {
   status: number
   title: string
@@ -17,8 +17,8 @@ export function problemOf(error: unknown): Problem {
 }
 
 /**
- * The error that a response of that status is: what the problem in its body says, else `ERR_HTTP` with `details.status`,
- * for who answers without one is no node but something on the way.
+ * Rebuilds the error in a response. A body without problem details comes from an intermediary and yields `ERR_HTTP`
+ * with `details.status`.
  */
 export function errorOf(status: number, body: Uint8Array): MeshError {
   const problem = problemIn(body)

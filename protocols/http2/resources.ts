@@ -1,4 +1,4 @@
-/** What a path names. */
+/** A route of the HTTP/2 gateway. */
 export type Resource =
   | { readonly kind: 'messages' | 'requests' | 'streams'; readonly agent: string }
   | { readonly kind: 'topic'; readonly topic: string }
@@ -6,7 +6,7 @@ export type Resource =
 
 const OF_AGENTS = new Set(['messages', 'requests', 'streams'])
 
-/** Undefined for a path that names nothing. A query says nothing here. */
+/** Returns undefined for an unknown path. Ignores the query string. */
 export function resourceOf(pathAndQuery: string): Resource | undefined {
   const path = pathAndQuery.split('?', 1)[0]!
   if (path === '/healthz') return { kind: 'health' }

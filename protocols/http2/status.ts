@@ -59,5 +59,5 @@ export const STATUS = {
   ERR_TTL: 504
 } as const satisfies Record<ErrorCode, number>
 
-/** A handler threw: whatever its code says, the agent was there and had the message. */
+/** The status for any error thrown by a handler, regardless of its code. */
 export const HANDLER_STATUS = 500

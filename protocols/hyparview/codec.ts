@@ -1,3 +1,5 @@
+/** Encodes and decodes HyParView frames, including the addresses of the peers that they name. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
@@ -13,9 +15,9 @@ import {
 } from './constants.ts'
 import type { HyParViewMessage } from './messages.ts'
 
-/** Where a peer listens, as far as is known: whoever is named can be dialled. */
+/** Returns a peer's known listen addresses. */
 export type AddressesOf = (peer: string) => readonly string[]
-/** Told of each peer named with addresses, before the message is returned. */
+/** Called during decoding for each peer and its addresses. */
 export type Learn = (peer: string, addresses: readonly string[]) => void
 
 const fields = new Fields('hyparview')
@@ -48,7 +50,7 @@ function fieldsOf(message: HyParViewMessage, self: string, named: (peer: string)
   }
 }
 
-/** Throws `ERR_MALFORMED` for what breaks a limit or a type, `ERR_PROTOCOL` for an unknown kind. Keeps nothing of `body`. */
+/** Does not retain `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown kind. */
 export function decodeHyParView(kind: number, body: Uint8Array, learn: Learn): HyParViewMessage {
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed('a shorter frame')
   const named = (value: unknown): string => {
@@ -87,7 +89,7 @@ export function decodeHyParView(kind: number, body: Uint8Array, learn: Learn): H
       return { kind: 'shuffle-reply', path: pathOf(path), alone: fields.flag(alone), peers: all(peers) }
     }
     default:
-      throw new MeshError('ERR_PROTOCOL', `hyparview: no frame of kind ${kind}`)
+      throw new MeshError('ERR_PROTOCOL', `hyparview: unknown frame kind ${kind}`)
   }
 }
 

@@ -1,14 +1,11 @@
-/**
- * What nodes say to each other about who is whose neighbour. Types only; `codec.ts` turns them into bytes and back, with the
- * addresses of the peers that they name.
- */
+/** Message types of HyParView. The codec adds the addresses of the peers that they name. */
 
-/** "Take me in as your neighbour, and tell others of me." Never refused. */
+/** Asks the receiver to add the sender as a neighbour and announce it. Always accepted. */
 export interface Join {
   kind: 'join'
 }
 
-/** A newcomer on its random walk. */
+/** Announces a new node along a random walk. */
 export interface ForwardJoin {
   kind: 'forward-join'
   peer: string
@@ -16,47 +13,47 @@ export interface ForwardJoin {
   ttl: number
 }
 
-/** "Let us be neighbours." */
+/** Asks to become neighbours. */
 export interface NeighbourRequest {
   kind: 'neighbour'
-  /** Neighbours that the sender could take besides those it has. The more, the higher its priority: with two it is never refused. */
+  /** The sender's free neighbour slots. A request with two or more is always accepted. */
   room: number
-  /** The receiver was named as the heir of a neighbour that the sender has lost for it: never refused either. */
+  /** True if a disconnect named the receiver as the replacement neighbour. Always accepted. */
   inherited: boolean
 }
 
 export interface NeighbourReply {
   kind: 'neighbour-reply'
   accepted: boolean
-  /** The sender was full: a neighbour that it lets go will ask the receiver, as its heir. */
+  /** True if the sender was full. The neighbour that it drops will contact the receiver. */
   full: boolean
 }
 
-/** "We are neighbours no longer." Also said to who believes that we are. */
+/** Ends a neighbour relation, including a one-sided one. */
 export interface Disconnect {
   kind: 'disconnect'
   /** False: the sender leaves the mesh. */
   alive: boolean
-  /** Whom the receiver is to take in the sender's place, so that what the link held together stays together. */
+  /** The replacement neighbour, which keeps the overlay connected. */
   heir: string | undefined
 }
 
 /** A sample of the origin's views on its random walk, in exchange for another. */
 export interface Shuffle {
   kind: 'shuffle'
-  /** Where it came by, the origin first. */
+  /** The peers visited, origin first. */
   path: readonly string[]
   /** Steps that are left. */
   ttl: number
   peers: readonly string[]
 }
 
-/** Goes back the way that the shuffle came. */
+/** Returns along the shuffle's path. */
 export interface ShuffleReply {
   kind: 'shuffle-reply'
-  /** What is left of the way, the origin first. */
+  /** The remaining path, origin first. */
   path: readonly string[]
-  /** At the end of the walk all neighbours were on it already: it may have been through an island. */
+  /** True if the last node had no unvisited neighbour, which suggests an isolated cluster. */
   alone: boolean
   peers: readonly string[]
 }

@@ -1,3 +1,5 @@
+/** Feature negotiation and slot reservations of the jobs extension. */
+
 import { MeshError } from '../errors.ts'
 import type { Hello } from '../framing/messages.ts'
 

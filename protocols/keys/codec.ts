@@ -1,3 +1,5 @@
+/** Encodes and decodes the frames that exchange agent certificates and revocations. */
+
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import { Kind, MAX_FRAME_BYTES, MAX_REVOCATIONS, MAX_SIGNED_BYTES } from './constants.ts'
@@ -23,7 +25,7 @@ function fieldsOf(message: KeysMessage): unknown[] {
   }
 }
 
-/** Throws `ERR_MALFORMED` for what breaks a limit or a type, `ERR_PROTOCOL` for an unknown kind. Keeps nothing of `body`. */
+/** Does not retain `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown kind. */
 export function decodeKeysMessage(kind: number, body: Uint8Array): KeysMessage {
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed('a shorter frame')
   switch (kind) {

@@ -1,10 +1,10 @@
-/** Keys of agents, and what takes them back; the lane is always `control`. */
+/** Protocol id for agent certificates and revocations. Uses the `control` lane. */
 export const KEYS = '/phoenix/keys/1.0.0'
 
-/** Begins the key of the entry by which a host announces, in the membership view, an agent's newest certificate. */
+/** Prefix of the membership entry that holds an agent's newest certificate. */
 export const ENTRY_PREFIX = 'key/'
 
-/** Put before the bytes that a host signs, so that a signature is good for nothing else. */
+/** Domain separation prefixes for signatures. */
 export const CERTIFICATE_DOMAIN = 'phoenix-agent-key:1:'
 export const REVOCATION_DOMAIN = 'phoenix-revocation:1:'
 
@@ -22,20 +22,20 @@ export const ID_LENGTH = 22
 export const SIGNATURE_BYTES = 64
 /** Bytes of a certificate or a revocation with its signature: every field at its limit. */
 export const MAX_SIGNED_BYTES = 1_024
-/** Revocations in one frame: at their limit they fill a batch of a link, 64 KiB. */
+/** Maximum revocations per frame, so that they fit one 64 KiB batch. */
 export const MAX_REVOCATIONS = 60
 /** Bytes of a frame. */
 export const MAX_FRAME_BYTES = 64 * 1_024
 
-/** Frame kinds; framing keeps those below 0x10 for itself. None is counted. */
+/** Frame kinds. None consumes credit. */
 export const Kind = {
   /** Asks for an agent's certificate. */
   ask: 0x10,
   /** The answer. */
   certificate: 0x11,
-  /** "These revocations I know, and this is my time." */
+  /** The sender's time and the fingerprint of its revocations. */
   compare: 0x12,
-  /** The answer: the same of the other side. */
+  /** Answers `compare` with the receiver's time and fingerprint. */
   compared: 0x13,
   revocations: 0x14
 } as const

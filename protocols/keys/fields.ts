@@ -1,3 +1,5 @@
+/** Field validators for the keys protocol. */
+
 import { Fields } from '../envelope/fields.ts'
 import { ID_LENGTH, MAX_AGENT_BYTES, MAX_PEER_BYTES } from './constants.ts'
 
@@ -20,7 +22,7 @@ class KeysFields extends Fields {
     return id
   }
 
-  /** Bytes of their own, which outlive the frame. */
+  /** Checks the exact length and returns a copy. */
   exactly(value: unknown, length: number, what: string): Uint8Array {
     const bytes = this.bytes(value, length, what)
     if (bytes.length !== length) throw this.malformed(what)

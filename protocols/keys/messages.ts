@@ -1,6 +1,8 @@
+/** Types of agent certificates, revocations and their frames. */
+
 export type SigningAlgorithm = 'ed25519' | 'p256'
 
-/** What a host says of the keys of one of its agents; signed by it. Times are wall-clock ms. */
+/** An agent's public keys, signed by its host. Times are wall-clock ms. */
 export interface Certificate {
   /** PeerId of the host. */
   peer: string
@@ -11,38 +13,38 @@ export interface Certificate {
   /** X25519. */
   agreement: Uint8Array
   from: number
-  /** When the host takes another into use. */
+  /** When the host switches to the next key. */
   renewal: number
   until: number
 }
 
-/** What takes back a key, or all that a host vouches for; signed by its issuer. */
+/** Revokes one key or a whole host. Signed by the issuer. */
 export interface Revocation {
-  /** PeerId of who says so. */
+  /** The signer's PeerId. */
   issuer: string
   /** PeerId of the host whose key it is. */
   peer: string
   /** The key's id; undefined: the host itself, and with it all keys of its agents. */
   key: string | undefined
-  /** Wall-clock ms when it was said. */
+  /** Issue time in wall-clock ms. */
   at: number
-  /** Wall-clock ms from which on nobody needs it: the key is over. */
+  /** When the key expires and the revocation can be dropped, in wall-clock ms. */
   until: number
 }
 
 export interface Ask {
   kind: 'ask'
-  /** Names the ask in its answer. */
+  /** Request id, echoed in the answer. */
   ask: number
   agent: string
-  /** The id of one of its keys that is good still; undefined: the one that it uses. */
+  /** The id of an unexpired key, or undefined for the current one. */
   key: string | undefined
 }
 
 export interface Answer {
   kind: 'certificate'
   ask: number
-  /** Undefined: the agent is not there, or has no such key. */
+  /** Undefined if the agent or the key is unknown. */
   blob: Uint8Array | undefined
 }
 
@@ -50,7 +52,7 @@ export interface Compare {
   kind: 'compare'
   /** Wall-clock ms of its sender. */
   time: number
-  /** Of the set of revocations that it knows. */
+  /** Fingerprint of the sender's revocations. */
   fingerprint: number
 }
 

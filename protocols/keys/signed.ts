@@ -10,12 +10,12 @@ import {
 import { fields } from './fields.ts'
 import type { Certificate, Revocation, SigningAlgorithm } from './messages.ts'
 
-/** Statements as they travel: `[the statement's bytes, signature]`. What was signed is kept byte for byte. */
+/** Signs and parses certificates and revocations. The form `[bytes, signature]` preserves the exact signed bytes. */
 
-/** Signs at once: the key is at hand. */
+/** Signs synchronously. */
 export type Sign = (input: Uint8Array) => Uint8Array
 
-/** Who signed has to be asked of `signer`, over `input`. */
+/** An unverified statement. The caller must check `signature` over `input` against `signer`. */
 export interface Statement<T> {
   readonly said: T
   readonly signer: string
@@ -31,7 +31,7 @@ export function signCertificate(certificate: Certificate, sign: Sign): Uint8Arra
   return signed(CERTIFICATE_DOMAIN, said, sign)
 }
 
-/** Throws `ERR_MALFORMED`. Says nothing about who signed. */
+/** Parses without verifying the signature. Throws `ERR_MALFORMED`. */
 export function readCertificate(blob: Uint8Array): Statement<Certificate> {
   const { said, ...proof } = opened(CERTIFICATE_DOMAIN, blob)
   const [peer, agent, algorithm, verification, agreement, from, renewal, until] = fields.tuple(said, 8)
@@ -45,7 +45,7 @@ export function readCertificate(blob: Uint8Array): Statement<Certificate> {
     renewal: fields.count(renewal),
     until: fields.count(until)
   }
-  if (certificate.until <= certificate.from) throw fields.malformed('an end after the beginning')
+  if (certificate.until <= certificate.from) throw fields.malformed('an expiry after the start time')
   return { said: certificate, signer: certificate.peer, ...proof }
 }
 
@@ -53,7 +53,7 @@ export function signRevocation({ issuer, peer, key, at, until }: Revocation, sig
   return signed(REVOCATION_DOMAIN, [issuer, peer, key ?? null, at, until], sign)
 }
 
-/** Throws `ERR_MALFORMED`. Says nothing about who signed. */
+/** Parses without verifying the signature. Throws `ERR_MALFORMED`. */
 export function readRevocation(blob: Uint8Array): Statement<Revocation> {
   const { said, ...proof } = opened(REVOCATION_DOMAIN, blob)
   const [issuer, peer, key, at, until] = fields.tuple(said, 5)

@@ -2,9 +2,9 @@ import { MeshError } from '../errors.ts'
 import { MAX_DEPTH } from './constants.ts'
 
 /**
- * Walks a MessagePack text without building anything. A decoder makes an array as long as a header claims before it
- * has seen one element; after this walk, what a header claims is known to be there.
- * Throws `ERR_MALFORMED` for a truncated text, a trailing byte, nesting past `MAX_DEPTH`, or any extension but a timestamp.
+ * Validates MessagePack structure without allocating. Run it before decoding, because the decoder allocates arrays from
+ * untrusted lengths. Throws `ERR_MALFORMED` for truncation, trailing bytes, nesting beyond `MAX_DEPTH` and any
+ * extension except timestamps.
  */
 export function checkBounds(bytes: Uint8Array): void {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
@@ -53,8 +53,8 @@ function skipSized(view: DataView, at: number, width: number, extension: 0 | 1):
 
 function skipExtension(view: DataView, at: number, length: number): number {
   within(view, at + 1)
-  if (view.getInt8(at) !== TIMESTAMP) throw malformed('an extension')
-  if (length !== 4 && length !== 8 && length !== 12) throw malformed('a timestamp of another size')
+  if (view.getInt8(at) !== TIMESTAMP) throw malformed('unsupported extension')
+  if (length !== 4 && length !== 8 && length !== 12) throw malformed('invalid timestamp size')
   return within(view, at + 1 + length)
 }
 

@@ -1,3 +1,5 @@
+/** Encodes and decodes membership frames. */
+
 import { MeshError } from '../errors.ts'
 import {
   KIND,
@@ -19,19 +21,16 @@ export interface Frame {
   body: Uint8Array
 }
 
-/** Throws `ERR_MESSAGE_TOO_LARGE` past `MAX_FRAME_BYTES`: senders chunk before. */
+/** Throws `ERR_MESSAGE_TOO_LARGE` above `MAX_FRAME_BYTES`. The caller must split large deltas. */
 export function encodeMessage(message: OverlayMessage): Frame {
   const body = pack(toFields(message))
   if (body.byteLength > MAX_FRAME_BYTES) {
-    throw new MeshError('ERR_MESSAGE_TOO_LARGE', `overlay ${message.kind} of ${body.byteLength} bytes`)
+    throw new MeshError('ERR_MESSAGE_TOO_LARGE', `overlay ${message.kind} is too large: ${body.byteLength} bytes`)
   }
   return { kind: KIND[message.kind], body }
 }
 
-/**
- * Throws `ERR_MALFORMED` for what breaks a limit or a type, `ERR_PROTOCOL` for an unknown kind. Records in a delta are
- * decoded, not verified. Keeps nothing of `body`.
- */
+/** Does not verify signatures or retain `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown kind. */
 export function decodeMessage(kind: number, body: Uint8Array): OverlayMessage {
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed(`a frame of at most ${MAX_FRAME_BYTES} bytes`)
   const decode = DECODERS[kind]
@@ -172,7 +171,7 @@ function toRecord(value: unknown, peer: string, incarnation: number): DeltaItem[
   const blob = fields.bytes(value, MAX_RECORD_BYTES + MAX_SIGNATURE_BYTES, 'a signed record')
   const { record } = decodeSignedRecord(blob)
   if (record.peer !== peer || record.incarnation !== incarnation) {
-    throw new MeshError('ERR_PROTOCOL', `overlay delta: a record of another member or life than ${peer}`)
+    throw new MeshError('ERR_PROTOCOL', `overlay delta: the record for ${peer} has a different peer or incarnation`)
   }
   return { record, blob }
 }
@@ -186,8 +185,8 @@ function toEntry(value: unknown): DeltaEntry {
 function checkVersions(from: number, to: number, entries: readonly DeltaEntry[]): void {
   let before = from
   for (const { version } of entries) {
-    if (version <= before) throw new MeshError('ERR_PROTOCOL', 'overlay delta: versions do not rise')
+    if (version <= before) throw new MeshError('ERR_PROTOCOL', 'overlay delta: versions are not ascending')
     before = version
   }
-  if (before > to) throw new MeshError('ERR_PROTOCOL', 'overlay delta: a version past its end')
+  if (before > to) throw new MeshError('ERR_PROTOCOL', 'overlay delta: a version is outside the declared range')
 }

@@ -1,3 +1,5 @@
+/** Field validators for membership frames. */
+
 import { Fields } from '../envelope/fields.ts'
 import { MAX_PEER_BYTES, MAX_REFUTATION } from './constants.ts'
 import type { Standing } from './messages.ts'

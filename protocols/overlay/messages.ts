@@ -1,33 +1,30 @@
-/**
- * What two members say to each other. Types only; `codec.ts` turns them into bytes and back, and lets nothing pass
- * that breaks the limits of `constants.ts`.
- */
+/** Message types of the membership protocol. The codec enforces the limits in `constants.ts`. */
 
 export type Standing = 'alive' | 'suspect' | 'dead' | 'left'
 
-/** What a member says of itself for one life; signed by it. */
+/** A member's self-signed description for one incarnation. */
 export interface OverlayRecord {
   peer: string
   name: string
   region: string | undefined
   zone: string | undefined
   addresses: readonly string[]
-  /** Wall-clock ms of the owner when this life began, or one more than the life before if that is higher. */
+  /** The start time in wall-clock ms, or the previous incarnation plus one if that is higher. */
   incarnation: number
-  /** Wall-clock ms of the owner after which a store may drop the record. Of two records of one incarnation the later counts. */
+  /** When a store may drop the record, in the owner's wall-clock ms. Within an incarnation, the later expiry wins. */
   expires: number
 }
 
-/** A record as it is handed on: the blob is what its owner signed, byte for byte. */
+/** A record with its signed encoding, which is forwarded unchanged. */
 export interface SignedRecord {
   readonly record: OverlayRecord
   readonly blob: Uint8Array
 }
 
-/** What is believed of a member. Ordered by incarnation, then refutation, then alive < suspect < dead < left. */
+/** A member's liveness. Ordered by incarnation, then refutation, then alive < suspect < dead < left. */
 export interface Claim {
   incarnation: number
-  /** Raised by the accused alone, to say "I am alive" louder than the accusation. */
+  /** Incremented only by the member itself, to override a suspicion. */
   refutation: number
   state: Standing
 }
@@ -39,19 +36,19 @@ export interface DigestItem extends Claim {
   version: number
 }
 
-/** "This is what I know": asks for whatever the receiver knows beyond. */
+/** Lists the sender's versions and requests anything newer. */
 export interface Digest {
   kind: 'digest'
   /** Asks for the receiver's digest as well. */
   reply: boolean
-  /** True: what is not listed is not known. False: the sender asks about the listed members only. */
+  /** True if the list is the sender's whole view. Otherwise only the listed members are requested. */
   complete: boolean
-  /** True: the sender's view is full, it takes in no member that is not listed. */
+  /** True if the sender's view is full and accepts no unlisted members. */
   closed: boolean
   items: DigestItem[]
 }
 
-/** "We agree if our views have the same hash": the cheap form of a digest. */
+/** A hash of the view, which avoids sending a digest when both views agree. */
 export interface Summary {
   kind: 'summary'
   hash: number
@@ -66,19 +63,19 @@ export interface DeltaEntry {
 
 export interface DeltaItem extends Claim {
   peer: string
-  /** Who suspects, where `state` is `'suspect'`. */
+  /** The suspecting peer, if `state` is `'suspect'`. */
   accuser: string | undefined
   record: SignedRecord | undefined
-  /** With `entries`, every change after version `from` up to and with `to`. */
+  /** `entries` contains every change in (`from`, `to`]. */
   from: number
   to: number
-  /** The chunk that reaches the version its sender holds. */
+  /** True for the chunk that reaches the sender's latest version. */
   done: boolean
-  /** The receiver knew less than `floor`: what no chunk of this transfer, from 0 to `done`, names is gone. */
+  /** A full transfer, for a receiver behind `floor`. Entries absent from all chunks were deleted. */
   full: boolean
   /** The sender has forgotten tombstones up to this version. */
   floor: number
-  /** Versions rise. */
+  /** In ascending version order. */
   entries: DeltaEntry[]
 }
 
@@ -89,12 +86,12 @@ export interface Delta {
   items: DeltaItem[]
 }
 
-/** How far the sender of this knows the receiver's own changes. */
+/** Acknowledges the receiver's own changes up to a version. */
 export interface Ack {
   kind: 'ack'
   incarnation: number
   version: number
-  /** False: the receiver has no place in the sender's view; its changes are of no use here. */
+  /** False if the sender's view has no space for the receiver, which should stop sending changes. */
   held: boolean
   /** Answers a delta with `last`. */
   last: boolean
@@ -110,7 +107,7 @@ export interface Pong {
   seq: number
 }
 
-/** "Is `target` alive, as you see it?" Unanswered where it is not. */
+/** An indirect probe. Answered only if `target` is alive. */
 export interface PingRequest {
   kind: 'pingRequest'
   seq: number

@@ -2,7 +2,7 @@ import { Packr } from 'msgpackr'
 import { MeshError } from '../errors.ts'
 import { checkBounds } from './bounds.ts'
 
-/** Plain MessagePack: no extension of msgpackr's own, so that any other implementation reads it. */
+/** Standard MessagePack for membership frames. msgpackr's own extensions are disabled for interoperability. */
 const packr = new Packr({
   useRecords: false,
   encodeUndefinedAsNil: true,
@@ -10,7 +10,7 @@ const packr = new Packr({
   int64AsType: 'auto'
 } as object)
 
-/** Bytes of the caller's own: msgpackr's output is a view of a pool. */
+/** Returns a copy, because msgpackr's output is a view of a shared pool. */
 export function pack(value: unknown): Uint8Array {
   return Uint8Array.from(packr.pack(value))
 }
@@ -19,7 +19,7 @@ export function pack(value: unknown): Uint8Array {
 export function unpack(bytes: Uint8Array): unknown {
   checkBounds(bytes)
   try {
-    // msgpackr leaves a property on the array it reads: on a view of ours, not on the caller's array.
+    // msgpackr adds a property to its input, so pass it a new view.
     return packr.unpack(bytes.subarray())
   } catch (cause) {
     throw new MeshError('ERR_MALFORMED', 'overlay frame: not MessagePack', { cause })

@@ -1,3 +1,5 @@
+/** Encodes, signs and verifies member records. */
+
 import { MeshError } from '../errors.ts'
 import {
   MAX_ADDRESS_BYTES,
@@ -49,12 +51,12 @@ export function signingInput(recordBytes: Uint8Array): Uint8Array {
   return input
 }
 
-/** The blob that members hand on and that a directory may store: `[record bytes, signature]`. */
+/** Encodes `[record bytes, signature]`, the form used in deltas and in the directory. */
 export function encodeSignedRecord(recordBytes: Uint8Array, signature: Uint8Array): Uint8Array {
   return pack([recordBytes, signature])
 }
 
-/** Throws `ERR_MALFORMED`. Says nothing about who signed: see `verifySignedRecord`. */
+/** Does not check the signature; see `verifySignedRecord`. Throws `ERR_MALFORMED`. */
 export function decodeSignedRecord(blob: Uint8Array): SealedRecord {
   if (blob.byteLength > MAX_RECORD_BYTES + MAX_SIGNATURE_BYTES) throw new MeshError('ERR_MALFORMED', 'record too large')
   const given = fields.tuple(unpack(blob), 2, 'a signed record')
@@ -80,11 +82,11 @@ export async function signRecord(record: OverlayRecord, sign: Sign): Promise<Sig
   return { record, blob: encodeSignedRecord(recordBytes, await sign(signingInput(recordBytes))) }
 }
 
-/** Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` where the record's own PeerId did not sign it. */
+/** Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` if the record's peer did not sign it. */
 export async function verifySignedRecord(blob: Uint8Array, verify: Verify): Promise<SignedRecord> {
   const sealed = decodeSignedRecord(blob)
   if (!(await verify(sealed.record.peer, signingInput(sealed.bytes), sealed.signature))) {
-    throw new MeshError('ERR_UNTRUSTED', `record of ${sealed.record.peer} is not signed by it`)
+    throw new MeshError('ERR_UNTRUSTED', `the record of ${sealed.record.peer} has an invalid signature`)
   }
   return { record: sealed.record, blob }
 }

@@ -1,3 +1,5 @@
+/** Schemas of a pipeline coordinator's replies. */
+
 import * as v from 'valibot'
 import { MeshError } from '../errors.ts'
 import { MAX_NAME_BYTES } from '../point-to-point/constants.ts'
@@ -17,7 +19,7 @@ const remoteError = v.object({
 
 const done = v.object({ status: v.literal('done'), sequence: count, result: v.optional(v.unknown()) })
 
-/** The item will have no result; `reason` says what its stage's error policy made of it. */
+/** A failed item. `reason` is the outcome of the stage's error policy. */
 const lost = v.object({
   status: v.literal('lost'),
   sequence: count,
@@ -54,21 +56,21 @@ const stats = v.object({
   stages: v.pipe(v.array(stage), v.maxLength(MAX_STAGES))
 })
 
-/** What answers `phoenix.pipeline.process`. */
+/** The reply to `phoenix.pipeline.process`. */
 export type ProcessReply = v.InferOutput<typeof reply>
 
-/** ms, of the attempts that succeeded. */
+/** Durations of successful attempts, in ms. */
 export type StageLatency = v.InferOutput<typeof latency>
 export type StageStats = v.InferOutput<typeof stage>
-/** What answers `phoenix.pipeline.stats`, and `pipeline.stats()`. */
+/** The reply to `phoenix.pipeline.stats`, and the result of `pipeline.stats()`. */
 export type PipelineStats = v.InferOutput<typeof stats>
 
-/** Throws `ERR_MALFORMED` with the path of what is wrong. */
+/** Throws `ERR_MALFORMED` with the path of the invalid field. */
 export function parseProcessReply(data: unknown): ProcessReply {
   return check(reply, data, 'reply of a pipeline')
 }
 
-/** Throws `ERR_MALFORMED` with the path of what is wrong. */
+/** Throws `ERR_MALFORMED` with the path of the invalid field. */
 export function parsePipelineStats(data: unknown): PipelineStats {
   return check(stats, data, 'statistics of a pipeline')
 }

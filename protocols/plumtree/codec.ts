@@ -1,3 +1,5 @@
+/** Encodes and decodes Plumtree broadcast frames. */
+
 import { hash } from 'node:crypto'
 import { MeshError } from '../errors.ts'
 import { ID_BYTES, MAX_ANNOUNCEMENTS, MAX_CHANNEL_BYTES, MAX_HOPS, MAX_PAYLOAD_BYTES } from './constants.ts'
@@ -5,11 +7,11 @@ import type { Announcement } from './messages.ts'
 
 const ENTRY_BYTES = ID_BYTES + 1
 
-/** A gossip frame's body: one for all whom the payload is pushed to. */
+/** The body can be shared by all eager neighbours. */
 export function encodeGossip(channel: string, payload: Uint8Array, hops: number): Uint8Array {
   const length = Buffer.byteLength(channel)
   if (length > MAX_CHANNEL_BYTES)
-    throw new MeshError('ERR_LIMIT', `a channel's name of more than ${MAX_CHANNEL_BYTES} bytes`)
+    throw new MeshError('ERR_LIMIT', `the channel name exceeds ${MAX_CHANNEL_BYTES} bytes`)
   const body = Buffer.allocUnsafeSlow(2 + length + payload.length)
   body[0] = hops
   body[1] = length
@@ -18,7 +20,7 @@ export function encodeGossip(channel: string, payload: Uint8Array, hops: number)
   return body
 }
 
-/** A payload on its way; `body` is the frame's, whose first byte counts the hops. */
+/** A view of a gossip frame's body. The first byte is the hop count. */
 export class Gossip {
   readonly body: Uint8Array
 
@@ -46,10 +48,7 @@ export class Gossip {
   }
 }
 
-/**
- * The id of a payload: a character for each of the first 16 bytes of its SHA-256. Whoever passes one on cannot put another in
- * its place: that has another id.
- */
+/** Returns the first 16 bytes of the payload's SHA-256 as latin1. A relay cannot substitute a payload under that id. */
 export function idOf(payload: Uint8Array): string {
   return hash('sha256', payload, 'binary').slice(0, ID_BYTES)
 }

@@ -1,9 +1,9 @@
-/** What neighbours in the overlay say to each other about broadcasts. */
+/** Message types of Plumtree. */
 
-/** "I have the payload", to who is not pushed it. */
+/** Announces a payload to a lazy neighbour. */
 export interface Announcement {
-  /** Of the payload, a character for each byte: `idOf`. */
+  /** The payload id; see `idOf`. */
   id: string
-  /** From the origin to the sender of this. */
+  /** Hops from the origin to the announcing node. */
   hops: number
 }

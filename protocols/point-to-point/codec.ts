@@ -1,3 +1,5 @@
+/** Encodes and decodes point-to-point acknowledgements, producer sequences, flows and errors. */
+
 import { isUtf8 } from 'node:buffer'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
@@ -19,8 +21,8 @@ export function encodeAck(ranges: readonly number[]): Uint8Array {
 }
 
 /**
- * Calls `settle` for each range acknowledged, both ends included. `next` is the first number that was not sent; below it a
- * range may be as long as its sender likes, so `settle` must look at what waits and not at every number.
+ * Calls `settle` for each inclusive range. `next` is the first unsent number. The peer controls range lengths, so
+ * `settle` must iterate over pending messages rather than over the range.
  */
 export function decodeAck(body: Uint8Array, next: number, settle: (first: number, last: number) => void): void {
   const cursor = new Cursor().open(body)
@@ -28,7 +30,8 @@ export function decodeAck(body: Uint8Array, next: number, settle: (first: number
   for (let ranges = 0; cursor.position < body.length; ranges++) {
     const first = previous + cursor.varint()
     const last = first + cursor.varint()
-    if (last >= next || ranges >= MAX_RANGES) throw new MeshError('ERR_PROTOCOL', 'acknowledges what was never sent')
+    if (last >= next || ranges >= MAX_RANGES)
+      throw new MeshError('ERR_PROTOCOL', 'acknowledgement has too many ranges or covers a message that was never sent')
     settle(first, last)
     previous = last
   }
@@ -47,7 +50,7 @@ export function encodeNak({ sequence, error, delay }: Nak): Uint8Array {
 
 export function decodeNak(body: Uint8Array): Nak {
   const [sequence, name, code, message, retryable, thrown, delay] = unpackArray(body, 7)
-  if (!Number.isSafeInteger(sequence)) throw new MeshError('ERR_MALFORMED', 'a refusal without a number')
+  if (!Number.isSafeInteger(sequence)) throw new MeshError('ERR_MALFORMED', 'nak has no valid sequence number')
   return {
     sequence: sequence as number,
     error: arrayToShape([name, code, message, retryable, thrown]),
@@ -55,19 +58,19 @@ export function decodeNak(body: Uint8Array): Nak {
   }
 }
 
-/**
- * The place of a message among all that its sender's host numbers for this receiver's host: what it is recognised by when
- * it comes twice. Invariant: 1 <= floor <= number.
- */
+/** A message's deduplication number within one pair of hosts. Invariant: 1 <= floor <= number. */
 export interface Place {
-  /** Names the sender's numbering: ms since the epoch at which its store was made. A higher one replaces a lower one. */
+  /**
+   * Identifies the sequence: initially the creation time of the sender's store, in ms. A higher epoch fences lower
+   * ones.
+   */
   epoch: number
   number: number
   /** Every number below is settled at the sender, and never sent again. */
   floor: number
 }
 
-/** Bytes that a place can take. */
+/** Maximum encoded size of a producer sequence. */
 export const MAX_PLACE_BYTES = 3 * MAX_VARINT
 
 export function writePlace(out: Uint8Array, position: number, { epoch, number, floor }: Place): number {
@@ -76,12 +79,12 @@ export function writePlace(out: Uint8Array, position: number, { epoch, number, f
   return writeVarint(out, position, number - floor)
 }
 
-/** `ERR_MALFORMED` for what is no place. */
+/** Throws `ERR_MALFORMED`. */
 export function readPlace(cursor: Cursor): Place {
   const epoch = cursor.varint()
   const number = cursor.varint()
   const floor = number - cursor.varint()
-  if (floor < 1) throw new MeshError('ERR_MALFORMED', 'a message with no number')
+  if (floor < 1) throw new MeshError('ERR_MALFORMED', 'numbered message has a floor below 1')
   return { epoch, number, floor }
 }
 
@@ -94,7 +97,7 @@ export function decodeNumber(body: Uint8Array): number {
   return new Cursor().open(body).varint()
 }
 
-/** The messages of one type and urgency to one agent: what a pause holds back. An agent's name has no control characters. */
+/** Returns the key of a flow, the unit of pausing. NUL is a safe separator, because agent names cannot contain it. */
 export function flowOf(name: string, type: string, urgency?: Urgency): string {
   return urgency === undefined ? `${name}\0${type}` : `${name}\0${type}\0${urgency}`
 }
@@ -106,11 +109,11 @@ export function encodeFlow(flow: string): Uint8Array {
 export function decodeFlow(body: Uint8Array): string {
   const name = body.indexOf(0)
   if (name < 1 || name > MAX_NAME_BYTES || name + 1 === body.length || body.length > MAX_FLOW_BYTES || !isUtf8(body))
-    throw new MeshError('ERR_MALFORMED', `a flow of ${body.length} bytes that are no name and type`)
+    throw new MeshError('ERR_MALFORMED', `a flow of ${body.length} bytes does not contain a valid agent name and type`)
   return Buffer.from(body).toString('utf8')
 }
 
-// ---- errors as they cross a link: an array of name, code, message, retryable, thrown -----------------------------------
+// Errors are encoded as [name, code, message, retryable, thrown].
 
 export function shapeToArray(error: RemoteErrorShape): [string, string, string, boolean, boolean] {
   return [clip(error.name), clip(error.code), clip(error.message), error.retryable, error.thrown === true]
@@ -118,7 +121,7 @@ export function shapeToArray(error: RemoteErrorShape): [string, string, string, 
 
 export function arrayToShape([name, code, message, retryable, thrown]: unknown[]): RemoteErrorShape {
   if (typeof name !== 'string' || typeof code !== 'string' || typeof message !== 'string') {
-    throw new MeshError('ERR_MALFORMED', 'an error without its texts')
+    throw new MeshError('ERR_MALFORMED', "a remote error's name, code and message must be strings")
   }
   return {
     name: clip(name),
@@ -132,11 +135,11 @@ export function arrayToShape([name, code, message, retryable, thrown]: unknown[]
 export function unpackArray(body: Uint8Array, length: number): unknown[] {
   const value = unpack(body)
   if (!Array.isArray(value) || value.length !== length)
-    throw new MeshError('ERR_MALFORMED', 'a frame has not its fields')
+    throw new MeshError('ERR_MALFORMED', `frame body must be an array of ${length} fields`)
   return value
 }
 
 function clip(text: string): string {
-  // Half a surrogate pair, cut off here or written so, has no encoding: an error's text must never be an error.
+  // Replace lone surrogates, which truncation can create. Encoding an error must never fail.
   return (text.length > MAX_ERROR_TEXT ? `${text.slice(0, MAX_ERROR_TEXT - 1)}…` : text).toWellFormed()
 }

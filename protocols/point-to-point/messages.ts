@@ -1,9 +1,9 @@
 import type { Message, Priority } from '../envelope/message.ts'
 
-/** The priority of what goes before all else that waits. */
+/** The priorities that let a message overtake queued messages. */
 export type Urgency = Extract<Priority, 'high' | 'critical'>
 
-/** Undefined for what waits its turn: it has no such priority, or an order to keep. */
+/** Returns undefined for lower priorities and for ordered messages. */
 export function urgencyOf({ routing, guarantee }: Pick<Message, 'routing' | 'guarantee'>): Urgency | undefined {
   const priority = routing?.priority
   if (priority !== 'high' && priority !== 'critical') return undefined

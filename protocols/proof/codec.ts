@@ -13,14 +13,14 @@ import {
 import { leafOf, type Statement } from './leaf.ts'
 import { rootAbove } from './tree.ts'
 
-/** What proves one message to whoever was not there when it came. */
+/** A proof of one signed message that a third party can verify. */
 export interface Proof {
-  /** Of the key that signed, as its host vouches for it. */
+  /** The certificate of the signing key. */
   readonly certificate: Uint8Array
-  /** What else was signed: where and when the messages were said. */
+  /** Signed context: where and when the messages were sent. */
   readonly context: Uint8Array
   readonly signature: Uint8Array
-  /** Messages under that signature, and which of them this is. */
+  /** The number of messages under the signature, and this message's index. */
   readonly size: number
   readonly index: number
   readonly branch: Uint8Array
@@ -29,28 +29,28 @@ export interface Proof {
 
 const fields = new Fields('proof')
 const DOMAIN = Buffer.from(SIGNATURE_DOMAIN)
-/** Of the largest tree: four levels. */
+/** The largest tree has four levels. */
 const MAX_BRANCH_BYTES = 4 * (ARITY - 1) * HASH_BYTES
 
-/** What is signed of a tree of messages. */
+/** Returns the bytes to sign for a Merkle root. */
 export function signingInput(root: Uint8Array, context: Uint8Array): Uint8Array {
   return Buffer.concat([DOMAIN, root, context])
 }
 
-/** What the proof's signature has to be of; undefined where its message is none of that tree. */
+/** Returns the bytes that the signature must cover, or undefined if the branch does not fit the tree. */
 export function signedBy({ statement, index, size, branch, context }: Proof): Uint8Array | undefined {
   const root = rootAbove(leafOf(statement), index, size, branch)
   return root && signingInput(root, context)
 }
 
-/** `bare`: without the data, which travels beside it. */
+/** Set `bare` to omit data that is sent separately. */
 export function encodeProof(proof: Proof, bare = false): Uint8Array {
   const { certificate, context, signature, size, index, branch, statement } = proof
   const { shared, own, code, data } = statement
   return pack([certificate, context, signature, size, index, branch, shared, own, code, bare ? null : data])
 }
 
-/** `data`: as it came beside a bare proof. Throws `ERR_MALFORMED`; says nothing about who signed. */
+/** Pass `data` for a bare proof. Does not verify the signature. Throws `ERR_MALFORMED`. */
 export function decodeProof(blob: Uint8Array, data?: Uint8Array): Proof {
   const given = fields.tuple(unpack(blob), 10)
   return {

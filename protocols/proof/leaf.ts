@@ -1,3 +1,5 @@
+/** Hashes messages into Merkle leaves for signing. */
+
 import { createHash, hash } from 'node:crypto'
 import canonicalize from 'canonicalize'
 import type { AttributeSet } from '../envelope/attributes.ts'
@@ -5,13 +7,13 @@ import { isoTime } from '../envelope/iso-time.ts'
 import type { Outgoing } from '../envelope/outgoing.ts'
 import { HASH_BYTES } from './constants.ts'
 
-/** What a message says, in one form wherever it is: that of RFC 8785, and its data as written. */
+/** The canonical form of a message: RFC 8785 JSON for its attributes, and its encoded data. */
 export interface Statement {
-  /** What it has in common with others of its conversation. */
+  /** The attribute set. */
   readonly shared: string
-  /** What it has of its own. */
+  /** The per-message attributes. */
   readonly own: string
-  /** A `DataCode`, and perhaps a `CompressionCode`. */
+  /** A `DataCode`, optionally combined with a `CompressionCode`. */
   readonly code: number
   readonly data: Uint8Array
 }
@@ -19,34 +21,34 @@ export interface Statement {
 type Stated = Pick<Outgoing, 'attributes' | 'id' | 'ms' | 'counter' | 'time' | 'extra' | 'code' | 'data'>
 
 const PREFIX = 0
-/** Data up to here is copied beside the rest and hashed in one call: two calls cost more. */
-const COPIED = 8_192
-/** Bytes of the prefix, a hash, the data's code and the length of what is the message's own. */
-const FIXED = 1 + HASH_BYTES + 1 + 4
-/** Most messages have two numbers of their own. */
-const USUAL_OWN = 96
-/** Of a counter that is written digit by digit. */
-const MOST_DIGITS = 2 ** 32
+/** Up to this size, copying the data and hashing once is faster than incremental hashing. */
+const MAX_COPIED_BYTES = 8_192
+/** Size of the prefix, the attribute hash, the data code and the length of `own`. */
+const HEAD_BYTES = 1 + HASH_BYTES + 1 + 4
+/** Space reserved for `own`, which is usually two numbers. */
+const OWN_BYTES = 96
+/** The largest counter that the fast path formats. */
+const MAX_FAST_COUNTER = 2 ** 32
 /** `0` and `]`. */
 const ZERO = 0x30
 const CLOSE = 0x5d
-const scratch = Buffer.allocUnsafe(FIXED + USUAL_OWN + COPIED)
-/** What stands in `scratch` already: `[ms,` of this ms, up to there. */
+const scratch = Buffer.allocUnsafe(HEAD_BYTES + OWN_BYTES + MAX_COPIED_BYTES)
+/** The timestamp whose `[ms,` prefix is cached in `scratch`, and the prefix's end offset. */
 let prefixed = Number.NaN
 let prefix = 0
 
 const known = new WeakMap<AttributeSet, string>()
 let last: AttributeSet | undefined
 
-/** The SHA-256 of what the message says, as latin1 text, which costs less to join than bytes. About 0.8 µs for a small one. */
+/** Returns the leaf hash as latin1, which is cheaper to concatenate than bytes. */
 export function leafText(message: Stated): string {
   const { attributes, id, time, extra, ms, counter, code, data } = message
   if (attributes !== last) {
     scratch.write(hashOfSet(attributes), 1, HASH_BYTES, 'latin1')
     last = attributes
   }
-  const isUsual = id === undefined && time === undefined && extra === undefined && counter <= MOST_DIGITS
-  if (!isUsual || data.length > COPIED) return hashWith(ownOf(message), code, data)
+  const isUsual = id === undefined && time === undefined && extra === undefined && counter <= MAX_FAST_COUNTER
+  if (!isUsual || data.length > MAX_COPIED_BYTES) return hashWith(ownOf(message), code, data)
   return hashScratch(writeNumbers(ms, counter), code, data)
 }
 
@@ -54,7 +56,7 @@ export function leafOfMessage(message: Stated): Buffer {
   return Buffer.from(leafText(message), 'latin1')
 }
 
-/** The same of a statement that came with a proof. */
+/** Returns the leaf hash of a proof's statement. */
 export function leafOf({ shared, own, code, data }: Statement): Buffer {
   scratch.write(hash('sha256', shared, 'binary'), 1, HASH_BYTES, 'latin1')
   last = undefined
@@ -66,17 +68,17 @@ export function statementOf(message: Stated): Statement {
 }
 
 function hashWith(own: string, code: number, data: Uint8Array): string {
-  if (own.length < USUAL_OWN / 3 && data.length <= COPIED) {
+  if (own.length < OWN_BYTES / 3 && data.length <= MAX_COPIED_BYTES) {
     prefixed = Number.NaN
-    return hashScratch(FIXED + scratch.write(own, FIXED), code, data)
+    return hashScratch(HEAD_BYTES + scratch.write(own, HEAD_BYTES), code, data)
   }
   writeHead(Buffer.byteLength(own), code)
-  return createHash('sha256').update(scratch.subarray(0, FIXED)).update(own).update(data).digest('binary')
+  return createHash('sha256').update(scratch.subarray(0, HEAD_BYTES)).update(own).update(data).digest('binary')
 }
 
-/** The hash of the shared part stands in `scratch`, and up to `end` what is the message's own. */
+/** Requires `scratch` to contain the attribute hash, and `own` up to `end`. */
 function hashScratch(end: number, code: number, data: Uint8Array): string {
-  writeHead(end - FIXED, code)
+  writeHead(end - HEAD_BYTES, code)
   scratch.set(data, end)
   return hash('sha256', scratch.subarray(0, end + data.length), 'binary')
 }
@@ -84,13 +86,13 @@ function hashScratch(end: number, code: number, data: Uint8Array): string {
 function writeHead(length: number, code: number): void {
   scratch[0] = PREFIX
   scratch[1 + HASH_BYTES] = code
-  scratch.writeUInt32BE(length, FIXED - 4)
+  scratch.writeUInt32BE(length, HEAD_BYTES - 4)
 }
 
-/** `[ms,counter]`, as most messages have it; returns where it ends. Most have their ms in common with the one before. */
+/** Writes `[ms,counter]`, reusing the cached prefix, and returns the end offset. */
 function writeNumbers(ms: number, counter: number): number {
   if (ms !== prefixed) {
-    prefix = FIXED + scratch.write(`[${ms},`, FIXED)
+    prefix = HEAD_BYTES + scratch.write(`[${ms},`, HEAD_BYTES)
     prefixed = ms
   }
   let end = prefix + 1
@@ -107,12 +109,12 @@ function hashOfSet(set: AttributeSet): string {
   return digest
 }
 
-/** What is proven of a message is no part of what it says. */
+/** Excludes `security`, which describes the protection itself. */
 function sharedOf({ security: _, ...said }: AttributeSet): string {
   return canonicalize(said) ?? ''
 }
 
-/** What hosts on the way may change is left out: the trace, the hops, what is settled of a sequence. */
+/** Excludes fields that relays may change: the trace, `hops` and `settled`. */
 function ownOf({ id, ms, counter, time, extra }: Stated): string {
   if (id === undefined && time === undefined && extra === undefined) return `[${ms},${counter}]`
   const { correlation, key, deadline, sequence, series, extensions } = extra ?? {}

@@ -1,13 +1,15 @@
+/** The 16-ary Merkle tree that lets one signature cover many messages. */
+
 import { hash } from 'node:crypto'
 import { ARITY, HASH_BYTES, MAX_LEAVES } from './constants.ts'
 
 const GROUP_BYTES = ARITY * HASH_BYTES
-/** A node as it is hashed: a byte 1 and its children. */
+/** Scratch buffer for an inner node: the byte 1, then its children. */
 const node = Buffer.alloc(1 + GROUP_BYTES, 1)
 
 /**
- * A hash tree whose nodes have up to 16 children: each is the SHA-256 of a byte 1 and its children, leaves begin with a byte 0,
- * so that neither passes for the other (as RFC 9162 §2.1.1 has it). `leaves`: 32 bytes each, one behind the other, at least one.
+ * Computes the root of one or more concatenated 32-byte leaves. Inner nodes hash with prefix 1 and leaves with prefix
+ * 0, so they cannot be confused (RFC 9162 §2.1.1).
  */
 export function rootOf(leaves: Uint8Array): Uint8Array {
   let level = leaves
@@ -15,12 +17,12 @@ export function rootOf(leaves: Uint8Array): Uint8Array {
   return level
 }
 
-/** What has to be known beside one leaf to find the root: its neighbours at each level. */
+/** Returns a leaf's inclusion proof: its siblings at each level. */
 export function branchOf(leaves: Uint8Array, index: number): Uint8Array {
   return branchIn(levelsOf(leaves), index)
 }
 
-/** All levels of the tree, the leaves first and the root last: for whoever wants many of its branches. */
+/** Returns all levels, leaves first. Use it to compute many branches of one tree. */
 export function levelsOf(leaves: Uint8Array): readonly Uint8Array[] {
   const levels = [leaves]
   while (levels.at(-1)!.length > HASH_BYTES) levels.push(above(levels.at(-1)!))
@@ -40,7 +42,7 @@ export function branchIn(levels: readonly Uint8Array[], index: number): Uint8Arr
   return Buffer.concat(branch)
 }
 
-/** The root of a tree of `size` leaves which has `leaf` at `index`; undefined where the branch is none of such a tree. */
+/** Computes the root from a leaf and its branch. Returns undefined if the branch does not fit `index` and `size`. */
 export function rootAbove(leaf: Uint8Array, index: number, size: number, branch: Uint8Array): Uint8Array | undefined {
   if (size > MAX_LEAVES || index >= size) return undefined
   const own = Buffer.from(leaf)

@@ -1,3 +1,5 @@
+/** Encodes and decodes publication batches, signed packets, and acknowledgement and repair frames. */
+
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
 import {
@@ -36,7 +38,7 @@ export class BatchWriter {
     return this.#writer.length
   }
 
-  /** `stamp`: its place in the causal order, as bytes that stand alone. */
+  /** `stamp` is a standalone causal stamp. */
   add(topic: string, bytes: Uint8Array, stamp: Uint8Array = NO_STAMP): void {
     if (topic === this.#topic) this.#writer.number(0)
     else this.#writer.text(topic)
@@ -50,7 +52,7 @@ export class BatchWriter {
   }
 }
 
-/** What is called for each message of a batch: `stamp` is empty where it has no place in the causal order. Both are views. */
+/** Receives views of each message in a batch. `stamp` is empty for a message without causal order. */
 export type Visit = (topic: string, bytes: Uint8Array, stamp: Uint8Array) => void
 
 /** `ERR_MALFORMED`, possibly after some visits. */
@@ -72,7 +74,7 @@ export function messagesOf(batch: Uint8Array): BatchMessage[] {
   return messages
 }
 
-/** What the publisher signs; `sealPacket` completes it. */
+/** Encodes the signed part of a packet. `sealPacket` appends the signature. */
 export function packetToSign(packet: Packet): Uint8Array {
   const writer = new ByteWriter(packet.batch.length + 160)
   writer.text(packet.publisher).number(packet.epoch).number(packet.time).number(packet.channel).number(packet.number)
@@ -84,7 +86,7 @@ export function packetToSign(packet: Packet): Uint8Array {
   return writer.bytes(packet.batch).finish()
 }
 
-/** The bytes under the signature: the packet's, behind a prefix that no other protocol signs. */
+/** Prepends the signature domain. */
 export function signatureInput(signed: Uint8Array): Uint8Array {
   const input = new Uint8Array(domain.length + signed.length)
   input.set(domain)
@@ -115,7 +117,7 @@ export function openPacket(bytes: Uint8Array): SignedPacket {
   const signed = bytes.subarray(0, reader.position)
   const signature = reader.rest()
   if (number === 0 || signature.length === 0 || signature.length > MAX_SIGNATURE_BYTES) {
-    throw new MeshError('ERR_MALFORMED', 'publish-subscribe: a packet without number or signature')
+    throw new MeshError('ERR_MALFORMED', 'publish-subscribe: packet has an invalid number or signature length')
   }
   return {
     publisher,
@@ -214,7 +216,7 @@ export function encodeNumbered(numbered: NumberedBatch): Uint8Array {
 export function decodeNumbered(body: Uint8Array): NumberedBatch {
   const reader = new ByteReader(body)
   const [epoch, stream, lowest] = [reader.number(), reader.number(), reader.number()]
-  if (lowest === 0) throw new MeshError('ERR_MALFORMED', 'publish-subscribe: numbers are from 1')
+  if (lowest === 0) throw new MeshError('ERR_MALFORMED', 'publish-subscribe: batch numbers must start at 1')
   const [number, token] = [reader.number(), reader.number()]
   const [log, began, before] = [reader.number(), reader.number(), reader.number()]
   const last = before + reader.number()

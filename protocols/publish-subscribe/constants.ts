@@ -1,45 +1,47 @@
-/** The direct path's stream; the lane is always `normal`. */
+/** Publish-subscribe protocol id for direct links. Uses the `normal` lane. */
 export const PUBLISH_SUBSCRIBE = '/phoenix/publish-subscribe/1.0.0'
 
-/** A gossipsub topic costs every joined node its heartbeat and 1 MiB holds about 1,000 names: 64 shard well and stay cheap. */
+/**
+ * Number of broadcast channels. Topics are sharded, because gossipsub pays a heartbeat per topic and fits only about
+ * 1,000.
+ */
 export const CHANNELS = 64
 
-/** The gossipsub topic of a wide channel. */
+/** The gossipsub topic of a broadcast channel. */
 export function channelName(channel: number): string {
   return `${PUBLISH_SUBSCRIBE}/${channel}`
 }
 
 /**
- * What a peer may say on gossipsub, in short RPCs: a longer one counts 1 more for each message in it, and for each 256 bytes of the rest. For each message that is
- * heard an honest peer brings it (2) and says that it has it (1), announcements are a fifth. Beside that it says some 10 a second, and up to 400 at once when it joins
- * or leaves all channels.
+ * Rate limits on gossipsub traffic. An RPC costs 1, plus 1 per message and 1 per 256 other bytes. An honest peer spends
+ * about 3.2 per message, 10 per second on upkeep, and up to 400 to join or leave all channels.
  */
 export const GOSSIP_LIMITS = {
   own: { burst: 4_096, perSecond: 256 },
-  /** A hundred nodes that join all channels at once behind one address say some 30,000. */
+  /** Per address. Allows 100 nodes to join all channels at once. */
   shared: { burst: 32_768, perSecond: 1_024 },
   perMessage: 4,
-  /** A guess: 8 s of a channel with a thousand packets a second. */
+  /** Maximum saved allowance: 8 s at 1,000 packets per second. */
   behind: 32_768
 } as const
 
-/** Enough for `company.region.site.device.metric.kind` many times over; bounds the walk of a pattern trie. */
+/** Bounds the depth of the pattern trie. */
 export const MAX_TOPIC_TOKENS = 16
 /** Characters (UTF-16 units) of a topic or pattern. A topic travels beside each message. */
 export const MAX_TOPIC_LENGTH = 256
 /** In UTF-8 a UTF-16 unit takes at most three bytes. */
 export const MAX_TOPIC_BYTES = 3 * MAX_TOPIC_LENGTH
 
-/** What a link writes at once, nearly: larger batches gained nothing over TCP + Noise + Yamux (measured) and hold up others. */
+/** About one link write. Larger batches add latency without improving throughput. */
 export const MAX_BATCH_BYTES = 65_536
-/** As many as a link's batch has counted frames: a guess that only bounds what a reader makes of one. A message longer than a batch goes alone. */
+/** Bounds the reader's work per batch. */
 export const MAX_BATCH_MESSAGES = 1_024
-/** A message's place in the causal order: 64 dependencies, each with a topic and a PeerId, and room. */
+/** Fits a causal stamp with 64 dependencies. */
 export const MAX_STAMP_BYTES = 65_536
-/** What is longer is never gossiped, only sent over links: redundancy would multiply it. */
+/** Larger packets use links only, because gossip would duplicate them. */
 export const MAX_GOSSIP_BYTES = 262_144
 
-/** A PeerId as text: 52 characters for Ed25519, 46 for RSA; room for others. */
+/** A PeerId string has 52 characters for Ed25519 and 46 for RSA. */
 export const MAX_PEER_BYTES = 128
 export const MAX_SIGNATURE_BYTES = 1_024
 /** Peers that one packet may ask for an acknowledgement. */
@@ -55,17 +57,17 @@ export const ANY_PUBLISHER = '*'
 /** Logs in one `departed` frame. */
 export const MAX_DEPARTED = 1_024
 
-/** Frame kinds; framing keeps those below 0x10 for itself. Counted frames keep their order, the others may overtake them. */
+/** Frame kinds. Counted frames stay in order; others may overtake them. */
 export const FRAME = {
   /** A batch. Counted. */
   messages: 0x10,
-  /** A token, then a batch of which an acknowledgement is asked. Counted. */
+  /** A token and a batch that must be acknowledged. Counted. */
   asked: 0x11,
-  /** A signed packet, as on a wide channel: for who cannot hear the channel, and as a repair. Counted. */
+  /** A signed broadcast packet, sent as a repair or to a node outside the channel. Counted. */
   packet: 0x12,
-  /** Counted: it must not overtake what it follows. */
+  /** A delivery barrier. Counted, so that it cannot overtake earlier frames. */
   sync: 0x13,
-  /** Counted, likewise. */
+  /** Ends a repair. Counted for the same reason. */
   skip: 0x14,
   acknowledgement: 0x15,
   repair: 0x16,

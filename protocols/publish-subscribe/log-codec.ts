@@ -1,9 +1,11 @@
+/** Encodes and decodes publication log records and the frames that read them. */
+
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_DEPARTED, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
 import type { Beginning, DepartedLogs, Entries, Fetch, LogEntry, LogMark } from './messages.ts'
 
-/** On the wire a beginning is its index. */
+/** A start position is encoded as its index. */
 const BEGINNINGS: readonly Beginning[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
 
 export function encodeFetch(fetch: Fetch): Uint8Array {
@@ -33,7 +35,7 @@ export function decodeFetch(body: Uint8Array): Fetch {
   return fetch
 }
 
-/** Entries being put together; what else their frame says is known once they are. */
+/** Builds an `entries` frame. The header is added last, because it depends on the entries. */
 export class EntriesWriter {
   readonly #writer = new ByteWriter(512)
   readonly #after: number
@@ -67,7 +69,7 @@ export class EntriesWriter {
   }
 }
 
-/** The entries' bytes are copies: they outlive the frame. `ERR_MALFORMED`, also where numbers do not rise. */
+/** Copies the entries out of `body`. Throws `ERR_MALFORMED`, including for non-ascending numbers. */
 export function decodeEntries(body: Uint8Array): Entries {
   const from = new ByteReader(body)
   const [reader, turn, epoch] = [from.number(), from.number(), from.number()]
@@ -83,7 +85,7 @@ export function decodeEntries(body: Uint8Array): Entries {
     const named = from.text(MAX_TOPIC_BYTES)
     if (named !== '') topic = named
     if (step === 0 || topic === '' || sequence > to) {
-      throw new MeshError('ERR_MALFORMED', 'publish-subscribe: an entry without its number or topic')
+      throw new MeshError('ERR_MALFORMED', 'publish-subscribe: log entry has an invalid number or no topic')
     }
     entries.push({ sequence, time, topic, bytes: from.bytes(body.length).slice() })
   }
@@ -127,7 +129,7 @@ export function decodeDeparted(body: Uint8Array): DepartedLogs {
   return { reader, logs }
 }
 
-/** A log's record on disk: it has its number from its place. */
+/** Encodes a record for disk. Its position in the log implies its sequence number. */
 export function encodeRecord({ time, topic, bytes }: Omit<LogEntry, 'sequence'>): Uint8Array {
   return new ByteWriter(bytes.length + 64).number(time).text(topic).raw(bytes).view()
 }

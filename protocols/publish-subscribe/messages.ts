@@ -1,17 +1,17 @@
-/** What publishers and subscribers say to each other, as plain types. */
+/** Message types of the publish-subscribe protocol. */
 
-/** One message of a batch: its topic stands outside, so that whoever does not want it never decodes it. */
+/** A message in a batch. The topic is separate, so receivers can filter without decoding. */
 export interface BatchMessage {
   topic: string
-  /** In the mesh's message encoding, without its topic. */
+  /** The encoded message. */
   bytes: Uint8Array
 }
 
-/** What goes over a wide channel. Everything but the signature is signed. */
+/** A signed batch on a broadcast channel. */
 export interface Packet {
-  /** PeerId of who published and signed it. */
+  /** The signer's PeerId. */
   publisher: string
-  /** The publisher's incarnation: a later life has a higher one. */
+  /** The publisher's incarnation. Increases with each restart. */
   epoch: number
   /** Wall-clock ms of the publisher when it was signed. */
   time: number
@@ -19,11 +19,11 @@ export interface Packet {
   /** Contiguous from 1 for each publisher, epoch and channel. */
   number: number
   ask: Ask | undefined
-  /** A batch; empty where the packet only tells the last number. */
+  /** Empty in a heartbeat, which only announces the latest number. */
   batch: Uint8Array
 }
 
-/** Asks for an acknowledgement: of `peers`, or where there are none, of everybody who has a subscription to it. */
+/** Requests an acknowledgement from `peers`, or from every subscriber if the list is empty. */
 export interface Ask {
   token: number
   peers: readonly string[]
@@ -41,14 +41,14 @@ export interface Acknowledgement {
   subscribers: number
 }
 
-/** "Answer once you have delivered everything that I sent before, up to packet `number` of the channel." */
+/** A barrier: acknowledged once all earlier frames and the channel's packets up to `number` are delivered. */
 export interface Sync {
   token: number
   channel: number
   number: number
 }
 
-/** "I miss these": numbers `from` to `to`, both included. */
+/** Requests the missing packets `from` to `to`, inclusive. */
 export interface Repair {
   epoch: number
   channel: number
@@ -56,13 +56,13 @@ export interface Repair {
   to: number
 }
 
-/** Ends the answer to a repair: what did not come before it will not come. */
+/** Ends the answer to a repair. Packets that are still missing will not be sent. */
 export interface Skip extends Repair {
-  /** How many of them may have concerned the asker and are no longer held. */
+  /** How many possibly relevant packets the publisher no longer has. */
   lost: number
 }
 
-/** One publisher's batches for one receiver's at-least-once subscriptions: kept until taken, sent again until received. */
+/** A batch on an at-least-once stream. It is retransmitted until received and retained until taken. */
 export interface NumberedBatch {
   /** The publisher's incarnation. */
   epoch: number
@@ -70,70 +70,70 @@ export interface NumberedBatch {
   stream: number
   /** The lowest number that is still kept. */
   lowest: number
-  /** From 1, contiguous. Below `lowest` it only asks how far the receiver is. */
+  /** Contiguous from 1. A number below `lowest` only requests an acknowledgement. */
   number: number
-  /** 0: no acknowledgement is asked. */
+  /** 0 if no publish acknowledgement is requested. */
   token: number
   /** Epoch of the publisher's log. */
   log: number
-  /** The last number in that log before this life of the publisher. */
+  /** The last log sequence number before this incarnation. */
   began: number
-  /** What the receiver wants of the log up to here is in the batches before this one. */
+  /** Earlier batches cover the matching log entries up to this number. */
   before: number
-  /** And with this one up to here. */
+  /** This batch extends that coverage up to this number. */
   last: number
-  /** The highest number of what the receiver has announced that the publisher knew when it made this. */
+  /** Identifies the receiver's newest subscription known when the batch was built. */
   interest: number
-  /** The log's number of each message of the batch, each less the one before (the first: less `before`), as LEB128. */
+  /** The messages' log sequence numbers as LEB128 deltas, starting from `before`. */
   numbers: Uint8Array
   batch: Uint8Array
 }
 
-/** How far the receiver of numbered batches is. */
+/** A cumulative acknowledgement of numbered batches. */
 export interface Taken {
   epoch: number
   stream: number
-  /** Everything up to here has come. */
+  /** All batches up to this number have arrived. */
   received: number
-  /** Everything up to here has found room; what has not slows the publisher. */
+  /** All batches up to this number were accepted by the queues. The rest apply back-pressure. */
   taken: number
 }
 
 /** Where a reader of a log begins. */
 export type Beginning =
-  /** Behind `value` of `epoch`: it was there before. In another epoch it begins at its start. */
+  /** After `value` in `epoch`, or at the start if the epoch differs. */
   | 'position'
-  /** At the oldest that is kept. */
+  /** At the oldest retained entry. */
   | 'start'
-  /** Behind the newest. */
+  /** After the newest entry. */
   | 'now'
-  /** At the first that was published at `value` (wall-clock ms of the publisher) or later. */
+  /** At the first entry published at or after `value`, in the publisher's wall-clock ms. */
   | 'time'
   /** At the number `value`. */
   | 'sequence'
-  /** Where it is: it is open, has received all up to `value`, and is given more room. */
+  /** Grants more credit to an open reader that has received everything up to `value`. */
   | 'more'
-  /** Nowhere: it only asks what there is. */
+  /** Requests the available range without opening a reader. */
   | 'digest'
 
-/** A subscriber reads a publisher's log: opens a reader there, or gives one that is open more room. */
+/** Opens a log reader or grants it more credit. */
 export interface Fetch {
-  /** The subscriber's name for the reader. */
+  /** Reader id, chosen by the subscriber. */
   reader: number
-  /** Raised each time that the reader is opened anew; 0 closes it. */
+  /** Incremented whenever the reader is reopened. 0 closes it. */
   turn: number
-  /** Whose log: empty for the log of whoever is asked, else what that one has received of it. */
+  /** Empty for the peer's own log. Otherwise selects its replica of that publisher's log. */
   publisher: string
   pattern: string
   beginning: Beginning
   epoch: number
   value: number
-  /** Messages, and bytes of messages, that may be sent since the turn began. */
+  /** Cumulative credit for this turn, in messages and bytes. */
   messages: number
   bytes: number
 }
 
-/** A message of a log: its number, when it was published (wall-clock ms), its topic and itself as it was published. */
+/** A publication in a log. `time` is wall-clock ms. */
 export interface LogEntry {
   readonly sequence: number
   readonly time: number
@@ -144,15 +144,15 @@ export interface LogEntry {
 /** Identifies an entry across restores of its log: a reused sequence number comes with another time. */
 export type LogMark = Pick<LogEntry, 'sequence' | 'time'>
 
-/** Part of a log: every message in it that the pattern matches, from behind `after` up to `to`. */
+/** All matching log entries in (`after`, `to`]. */
 export interface Entries {
   reader: number
   /** 0: no such reader is open here. */
   turn: number
   epoch: number
-  /** The oldest number that is kept; one above `last` where nothing is. */
+  /** The oldest retained number, or `last + 1` if the log is empty. */
   first: number
-  /** The newest number that there is. */
+  /** The newest number in the log. */
   last: number
   after: number
   to: number

@@ -1,3 +1,5 @@
+/** Encodes and decodes queue group assignments and reports. */
+
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MAX_TOPIC_BYTES } from './constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueOutcome, QueueReport } from './messages.ts'

@@ -6,13 +6,13 @@ export function malformed(expected: string): MeshError {
   return new MeshError('ERR_MALFORMED', `raft: ${expected} expected`)
 }
 
-/** With the bounds of raft: numbers of which the sum is whole too, and texts of at least one byte. */
+/** A byte reader with Raft's default bounds: numbers that can be added exactly, and non-empty strings. */
 export class Reader extends ByteReader {
-  override number(most = MAX_NUMBER, least = 0): number {
-    return super.number(most, least)
+  override number(max = MAX_NUMBER, min = 0): number {
+    return super.number(max, min)
   }
 
-  override text(most: number, least = 1): string {
-    return super.text(most, least)
+  override text(max: number, min = 1): string {
+    return super.text(max, min)
   }
 }

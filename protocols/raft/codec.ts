@@ -1,3 +1,5 @@
+/** Encodes and decodes Raft frames. */
+
 import { ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { malformed, Reader } from './bytes.ts'
@@ -21,12 +23,12 @@ export interface Frame {
   readonly body: Uint8Array
 }
 
-/** Bytes of a group's id and the numbers of any message. */
+/** Upper bound on the size of a message's numeric fields. */
 const HEAD_BYTES = 96
 
 const head = (group: string): number => HEAD_BYTES + 3 * group.length
 
-/** A frame of one message. Those that are shared by groups are `encodeHeartbeats` and `encodeHeartbeatReplies`. */
+/** Encodes one message. Heartbeats are batched by `encodeHeartbeats` and `encodeHeartbeatReplies`. */
 export function encodeMessage(message: Single): Frame {
   const { group, term } = message
   switch (message.kind) {
@@ -94,10 +96,7 @@ function writerOf(messages: readonly GroupMessage[]): ByteWriter {
   return new ByteWriter(bound).number(messages.length)
 }
 
-/**
- * The messages of a frame. Data of commands and of a snapshot are views of `body`. Throws `ERR_MALFORMED` for what
- * breaks a bound or contradicts itself, `ERR_PROTOCOL` for an unknown kind.
- */
+/** Command and snapshot data are views of `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown kind. */
 export function decodeMessages(kind: number, body: Uint8Array): GroupMessage[] {
   const reader = new Reader(body)
   const messages = readMessages(kind, reader)
@@ -139,7 +138,7 @@ function readMessages(kind: number, reader: Reader): GroupMessage[] {
   }
 }
 
-/** Who leads or stands has a term; who only answers may be of none yet. */
+/** Leaders and candidates have a term of at least 1. A voter may still be in term 0. */
 function readHead(reader: Reader, leastTerm = 1): { group: string; term: number } {
   return { group: reader.text(MAX_GROUP_BYTES), term: reader.number(MAX_NUMBER, leastTerm) }
 }
@@ -163,7 +162,7 @@ function readAppend(reader: Reader): GroupMessage {
   const from = readHead(reader)
   const prevIndex = reader.number()
   const prevTerm = reader.number(from.term)
-  if ((prevIndex === 0) !== (prevTerm === 0)) throw malformed('an entry before with a term')
+  if ((prevIndex === 0) !== (prevTerm === 0)) throw malformed('prevIndex and prevTerm both zero or both positive')
   const commit = reader.number()
   const entries = readEntries(reader, prevIndex, prevTerm, from.term)
   if (prevIndex + entries.length > MAX_NUMBER) throw malformed('fewer entries')
@@ -192,7 +191,7 @@ function readSnapshot(reader: Reader): GroupMessage {
   const total = reader.number(MAX_SNAPSHOT_BYTES)
   const offset = reader.number(total)
   const data = reader.bytes(total - offset)
-  if (data.length === 0 && total > 0) throw malformed('a part with data')
+  if (data.length === 0 && total > 0) throw malformed('a non-empty snapshot chunk')
   return { ...from, kind: 'snapshot', meta, offset, total, data }
 }
 

@@ -1,24 +1,24 @@
-/** What the replicas of a Raft group say to each other. README.md is the wire specification. */
+/** Protocol id for Raft replicas. README.md specifies the wire format. */
 export const RAFT = '/phoenix/raft/1.0.0'
 
 /** Bytes of a group's id. */
 export const MAX_GROUP_BYTES = 255
 /** Bytes of a PeerId, as in the overlay. */
 export const MAX_PEER_BYTES = 128
-/** Members of one part of a configuration: voters, those that are left, learners. A guess: a majority of more is no faster. */
+/** Maximum length of each list in a configuration: voters, outgoing voters and learners. */
 export const MAX_MEMBERS = 64
-/** Terms, indices and rounds: what is added to one stays a safe integer. */
+/** Maximum term, index or round. Leaves headroom for exact addition. */
 export const MAX_NUMBER = 2 ** 52
-/** Bytes of one command. A guess: larger data is not for a log that every replica writes twice. */
+/** Commands are kept small because every replica writes them to disk. */
 export const MAX_COMMAND_BYTES = 1_048_576
-/** Bytes of a snapshot, which both ends hold in memory. A guess. */
+/** Both ends hold a snapshot in memory. */
 export const MAX_SNAPSHOT_BYTES = 268_435_456
-/** Heartbeats, or their replies, in one frame: with the longest ids it fits the least frame that a node may be told to take. */
+/** Maximum heartbeats or replies per frame. They fit the smallest configurable frame, even with the longest ids. */
 export const MAX_BEATS = 128
 
-/** Frame kinds; framing keeps those below 0x10 for itself. */
+/** Frame kinds. */
 export const Kind = {
-  /** The leaders of some groups are there, and ask whether they still are. */
+  /** Heartbeats of several groups. */
   heartbeats: 0x10,
   heartbeatReplies: 0x11,
   /** Entries of one group's log. Counted. */
@@ -26,7 +26,7 @@ export const Kind = {
   appendReply: 0x13,
   vote: 0x14,
   voteReply: 0x15,
-  /** The leader hands over: the receiver stands for election at once. */
+  /** Leadership transfer: the receiver campaigns immediately. */
   timeoutNow: 0x16,
   /** A part of a snapshot. Counted. */
   snapshot: 0x17,

@@ -3,18 +3,18 @@ import { malformed, type Reader } from './bytes.ts'
 import { MAX_COMMAND_BYTES, MAX_MEMBERS, MAX_NUMBER, MAX_PEER_BYTES } from './constants.ts'
 import type { Configuration, Entry, EntryContent } from './messages.ts'
 
-/** Entries and configurations as bytes, the same on the wire and on a replica's disk. */
+/** Encoding of Raft log entries and configurations, shared by the wire and the disk. */
 
 const Content = { command: 0, empty: 1, configuration: 2 } as const
 
-/** Bytes of a configuration, from above. */
+/** Upper bound on the encoded size. */
 export function boundOfConfiguration({ voters, outgoing, learners }: Configuration): number {
   let bound = 6
   for (const ids of [voters, outgoing, learners]) for (const id of ids) bound += 2 + 3 * id.length
   return bound
 }
 
-/** Bytes of entries, from above. */
+/** Upper bound on the encoded size. */
 export function boundOfEntries(entries: readonly Entry[]): number {
   let bound = 8
   for (const entry of entries) {
@@ -32,12 +32,12 @@ export function writeConfiguration(writer: ByteWriter, { voters, outgoing, learn
   }
 }
 
-/** `least`: voters that there must be. Nobody stands twice in one list, nor is a learner who votes for good. */
+/** Requires `least` voters. Rejects duplicates within a list, and learners that are also voters. */
 export function readConfiguration(reader: Reader, least = 1): Configuration {
   const voters = readIds(reader, least)
   const outgoing = readIds(reader, 0)
   const learners = readIds(reader, 0)
-  if (learners.some((id) => voters.includes(id))) throw malformed('learners that do not vote')
+  if (learners.some((id) => voters.includes(id))) throw malformed('disjoint voters and learners')
   return { voters, outgoing, learners }
 }
 
@@ -45,11 +45,11 @@ function readIds(reader: Reader, least: number): string[] {
   const count = reader.number(MAX_MEMBERS, least)
   const ids: string[] = []
   for (let i = 0; i < count; i++) ids.push(reader.text(MAX_PEER_BYTES))
-  if (new Set(ids).size !== count) throw malformed('members that differ')
+  if (new Set(ids).size !== count) throw malformed('distinct members')
   return ids
 }
 
-/** Each entry's term is written as a difference to the one before, its index not at all: they follow each other. */
+/** Terms are delta-encoded. Indexes are consecutive and therefore omitted. */
 export function writeEntries(writer: ByteWriter, entries: readonly Entry[], prevTerm: number): void {
   writer.number(entries.length)
   let before = prevTerm
@@ -61,7 +61,7 @@ export function writeEntries(writer: ByteWriter, entries: readonly Entry[], prev
   }
 }
 
-/** Data of commands are views. Terms never fall, nor pass `term`. */
+/** Command data are views of the input. Terms must not decrease or exceed `term`. */
 export function readEntries(reader: Reader, prevIndex: number, prevTerm: number, term = MAX_NUMBER): Entry[] {
   // Each takes two bytes at least.
   const count = reader.number(Math.floor(reader.left / 2))
@@ -69,7 +69,7 @@ export function readEntries(reader: Reader, prevIndex: number, prevTerm: number,
   let before = prevTerm
   for (let i = 1; i <= count; i++) {
     before += reader.number()
-    if (before < 1 || before > term) throw malformed('terms that do not fall')
+    if (before < 1 || before > term) throw malformed("entry terms between 1 and the message's term")
     entries.push({ ...readContent(reader), index: prevIndex + i, term: before })
   }
   return entries

@@ -1,15 +1,15 @@
-/** What the replicas of a Raft group say to each other, as plain types. Who says it is known by the link. */
+/** Raft message types. The link identifies the sender. "Thesis" is Ongaro's dissertation (2014). */
 
-/** Who votes and who listens. Joint while `outgoing` is not empty (thesis 4.3): then both sets must agree. */
+/** Group membership. While `outgoing` is non-empty, both voter sets need a majority (joint consensus, thesis 4.3). */
 export interface Configuration {
   readonly voters: readonly string[]
-  /** The voters of the configuration that is being left; empty otherwise. */
+  /** The previous voters during a membership change. */
   readonly outgoing: readonly string[]
-  /** Follow the log and count for nothing. One that is still in `outgoing` is a voter until the change has ended. */
+  /** Non-voting replicas. A learner listed in `outgoing` still votes until the change completes. */
   readonly learners: readonly string[]
 }
 
-/** `empty`: what a leader begins its term with (thesis 6.4). `configuration` counts from the moment it is appended. */
+/** A leader starts its term with an `empty` entry (thesis 6.4). A `configuration` takes effect when appended. */
 export type EntryContent =
   | { readonly kind: 'command'; readonly data: Uint8Array }
   | { readonly kind: 'empty' }
@@ -18,14 +18,14 @@ export type EntryContent =
 export type Entry = EntryContent & { readonly index: number; readonly term: number }
 
 export interface SnapshotMeta {
-  /** The last entry that the snapshot stands for. */
+  /** The last entry included in the snapshot. */
   readonly index: number
   readonly term: number
   /** The latest at or before `index`. */
   readonly configuration: Configuration
 }
 
-/** The last entry of a follower that may still agree with a leader whose entry was not there. */
+/** After a rejected append, the follower's last entry that may match the leader's log. */
 export interface Hint {
   readonly index: number
   readonly term: number
@@ -39,12 +39,12 @@ export type MessageContent =
       readonly entries: readonly Entry[]
       readonly commit: number
     }
-  /** `index`: up to where the logs agree, or, rejected, the `prevIndex` that did not fit and a hint where to look. */
+  /** `index` is the match index or, on rejection, the mismatched `prevIndex`. */
   | { readonly kind: 'append-reply'; readonly index: number; readonly rejected: Hint | undefined }
   /** Small and plain, so that the heartbeats of many groups fit one frame. `round` comes back in the reply. */
   | { readonly kind: 'heartbeat'; readonly commit: number; readonly round: number }
   | { readonly kind: 'heartbeat-reply'; readonly round: number }
-  /** `force`: the leader itself asked for this election (thesis 3.10), so its followers need not stand by it. */
+  /** `force` marks a leadership transfer (thesis 3.10), so followers vote despite having a live leader. */
   | {
       readonly kind: 'vote'
       readonly pre: boolean
@@ -62,10 +62,10 @@ export type MessageContent =
       readonly total: number
       readonly data: Uint8Array
     }
-  /** So many bytes of the snapshot at `index` are here, in one piece. */
+  /** The number of contiguous bytes received of the snapshot at `index`. */
   | { readonly kind: 'snapshot-reply'; readonly index: number; readonly received: number }
 
-/** `term` is the sender's, except in a pre-vote and its grant: there it is the one that would be begun. */
+/** `term` is the sender's term. A pre-vote and its grant carry the proposed term instead. */
 export type GroupMessage = MessageContent & { readonly group: string; readonly term: number }
 
 export type GroupMessageOf<Kind extends MessageContent['kind']> = Extract<GroupMessage, { kind: Kind }>

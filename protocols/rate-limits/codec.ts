@@ -1,3 +1,5 @@
+/** Encodes and decodes the frames and membership entries of shared rate limits. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
@@ -24,7 +26,7 @@ function fieldsOf(message: RateMessage): unknown[] {
   }
 }
 
-/** Throws `ERR_MALFORMED` for what breaks a limit or a type, `ERR_PROTOCOL` for an unknown kind. Keeps nothing of `body`. */
+/** Does not retain `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown kind. */
 export function decodeRateMessage(kind: number, body: Uint8Array): RateMessage {
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed('a shorter frame')
   switch (kind) {
@@ -63,7 +65,7 @@ export function decodeRateMessage(kind: number, body: Uint8Array): RateMessage {
   }
 }
 
-/** What a peer announced of a limit; undefined where it makes no sense. */
+/** Parses a peer's membership entry. Returns undefined if it is invalid. */
 export function readRateEntry(value: unknown): RateEntry | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   const { capacity, refillRate, burst, life, among } = value as Partial<Record<keyof RateEntry, unknown>>

@@ -1,21 +1,21 @@
-/** What the nodes that share a rate limit say to each other, as plain types. Stamps are their writer's own clock and come back as they were. */
+/** Message types of shared rate limits. A stamp is the requester's clock and is echoed unchanged. */
 
-/** The owner of a limit asks for the receiver's part of it. */
+/** The owner requests the receiver's share of a limit. */
 export interface Call {
   kind: 'call'
   id: string
-  /** Whole monotonic ms of the owner when it called. */
+  /** The owner's monotonic time, in integer ms. */
   stamp: number
 }
 
-/** The part is the owner's until a term after `stamp`; who pledges gives it to nobody else meanwhile. */
+/** Lends a share exclusively to the owner until one term after `stamp`. */
 export interface Pledge {
   kind: 'pledge'
   id: string
   stamp: number
-  /** Nodes that share the limit, as far as the sender knows, itself included: its part is one of so many. */
+  /** The participants known to the sender, including itself. Its share is `1 / sharers`. */
   sharers: number
-  /** Nobody ever drew on this part: it comes with its share of the capacity. */
+  /** True if the share was never used and so includes its initial tokens. */
   fresh: boolean
 }
 
@@ -24,17 +24,17 @@ export interface Ask {
   kind: 'ask'
   id: string
   key: string
-  /** Whole monotonic ms of the asker when it asked. */
+  /** The requester's monotonic time, in integer ms. */
   stamp: number
-  /** Tokens that each waiting request needs, the first first; none takes back what was asked before, without an answer. */
+  /** Tokens per waiting request, oldest first. An empty list cancels the previous ask and gets no answer. */
   needs: readonly number[]
-  /** Tokens that it will need soon: given only where nobody waits for them. */
+  /** Tokens to prefetch. Granted only if no other request is waiting. */
   ahead: number
-  /** Answer once the first need can be met; else answer now. */
+  /** True to wait until the first need can be met, false for an immediate answer. */
   patient: boolean
 }
 
-/** Tokens, to be spent until a term after `stamp`. */
+/** Tokens that expire one term after `stamp`. */
 export interface Grant {
   kind: 'grant'
   id: string
@@ -47,13 +47,13 @@ export interface Grant {
 
 export type RateMessage = Call | Pledge | Ask | Grant
 
-/** What a node announces of a limit that it shares. */
+/** The membership entry for a shared limit. */
 export interface RateEntry {
   capacity: number
   refillRate: number
   burst: number
-  /** Another number each time that the node begins to take part. */
+  /** Changes each time the node joins the limit. */
   life: number
-  /** Once it has pledged its part: the fingerprint of the sharers that it counted then. */
+  /** Fingerprint of the participants at the node's first pledge. */
   among?: number
 }

@@ -1,3 +1,5 @@
+/** Encodes and decodes the `fail` and `more` frames of request-response. */
+
 import { pack } from '../envelope/messagepack.ts'
 import { type Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError, type RemoteErrorShape } from '../errors.ts'
@@ -9,7 +11,7 @@ export function encodeFail(call: number, error: RemoteErrorShape): Uint8Array {
 
 export function decodeFail(body: Uint8Array): { call: number; error: RemoteErrorShape } {
   const [call, ...shape] = unpackArray(body, 6)
-  if (!Number.isSafeInteger(call)) throw new MeshError('ERR_MALFORMED', 'a failure without a call')
+  if (!Number.isSafeInteger(call)) throw new MeshError('ERR_MALFORMED', 'fail frame has no valid call number')
   return { call: call as number, error: arrayToShape(shape) }
 }
 

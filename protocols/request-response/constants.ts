@@ -1,4 +1,4 @@
-/** The protocol's id; a lane's name follows on the wire. */
+/** Request-response protocol id. The lane name is appended on the wire. */
 export const PROTOCOL = '/phoenix/request-response/1.0.0'
 
 export const Kind = {
@@ -12,9 +12,9 @@ export const Kind = {
   part: 0x13,
   /** The stream of parts is complete. Body: call. */
   end: 0x14,
-  /** Client to server: nobody waits any longer. Body: call. */
+  /** Client to server: cancels the call. Body: call. */
   cancel: 0x15,
-  /** Either way: this many more parts, and bytes of them, may be sent. Body: call, parts, bytes. */
+  /** Either direction: grants additional stream credit. Body: call, parts, bytes. */
   more: 0x16,
   /** Server to client, with the `jobs` feature: the call waits for a handler slot. Body: call. */
   queued: 0x17,
@@ -24,14 +24,14 @@ export const Kind = {
 
 /** Flags of a request. */
 export const RequestFlag = {
-  /** The client takes a stream of parts and an end instead of one reply. */
+  /** The client expects `part` frames and an `end` instead of one reply. */
   stream: 0x01,
   /** The request's data is a stream that follows as parts. */
   streamed: 0x02
 } as const
 
-/** What either end may send of one stream of parts before the first `more`: a slow reader costs this much and no more. */
+/** Initial credit of a stream of parts. Bounds the memory that a slow reader uses. */
 export const PART_WINDOW = { parts: 64, bytes: 1 << 20 } as const
 
-/** Calls that one peer may have open over one stream. A guess, far above what a bounded client opens. */
+/** Maximum open calls on one stream. */
 export const MAX_CALLS = 65_536

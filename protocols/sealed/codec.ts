@@ -1,3 +1,5 @@
+/** Encodes and decodes the frames that distribute group keys. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
@@ -39,7 +41,7 @@ export function encodeSealedMessage(message: SealedMessage): Uint8Array {
   }
 }
 
-/** `ERR_MALFORMED`, `ERR_PROTOCOL` for an unknown kind. Keeps nothing of `body`. */
+/** Does not retain `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown kind. */
 export function decodeSealedMessage(kind: number, body: Uint8Array): SealedMessage {
   if (body.byteLength > MAX_FRAME_BYTES) throw fields.malformed('a shorter frame')
   switch (kind) {

@@ -1,4 +1,6 @@
-/** One signature for what an agent has said in one turn: its tree's root, and where in it this message is. */
+/** Types for protected publications and group key distribution. */
+
+/** A signature over a batch's Merkle root, with this message's inclusion proof. */
 export interface BatchSignature {
   /** Id of the agent's key. */
   readonly key: string
@@ -8,18 +10,18 @@ export interface BatchSignature {
   readonly branch: Uint8Array
 }
 
-/** Made under a key of the group that may read the topic. */
+/** Encryption or authentication under a topic's group key. */
 export interface GroupSeal {
-  /** Of the group's key. */
+  /** The group key's id. */
   readonly id: Uint8Array
-  /** Of the message under that key: never twice. */
+  /** The message number, unique under this key. */
   readonly number: number
-  /** How the data inside is written, where it is encrypted; else it is as it is, and `tag` proves it. */
+  /** The plaintext's data code, for encrypted data. Unencrypted data is authenticated by `tag`. */
   readonly code: number
   readonly tag: Uint8Array | undefined
 }
 
-/** What protects a message that travels alone. */
+/** The protection of a standalone message. */
 export interface Protection {
   /** Wall-clock ms at which it was protected. */
   readonly time: number
@@ -27,9 +29,9 @@ export interface Protection {
   readonly seal: GroupSeal | undefined
 }
 
-/** What is asked of a publisher: a key of those who read what one of its agents says to one topic. */
+/** Identifies the readers of one agent's publications on one topic. */
 export interface Group {
-  /** Of the host that is asked. */
+  /** The publishing agent. */
   readonly agent: string
   readonly topic: string
 }
@@ -38,7 +40,7 @@ export interface KeyAsk extends Group {
   readonly kind: 'ask'
   readonly ask: number
   readonly id: Uint8Array
-  /** Of the agent that is to read. */
+  /** The reading agent's certificate. */
   readonly certificate: Uint8Array
 }
 

@@ -1,3 +1,5 @@
+/** Encodes and decodes the signature and seal of a standalone message. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MAX_LEAVES, MAX_SIGNATURE_BYTES } from '../proof/constants.ts'
@@ -53,12 +55,12 @@ function exactly(value: unknown, length: number): Uint8Array {
   return bytes
 }
 
-/** What is signed with a tree's root: who said it, and when. */
+/** The context signed with a Merkle root: the sender and the time. */
 export function contextOf(peer: string, agent: string, time: number): Uint8Array {
   return pack([CONTEXT, peer, agent, time])
 }
 
-/** When a message was sealed, and its number under its key, which no other has: so that neither can be altered. */
+/** Builds a unique nonce from the time and message number, which also authenticates both. */
 export function nonceOf(time: number, number: number): Uint8Array {
   const nonce = Buffer.allocUnsafe(NONCE_BYTES)
   nonce.writeUIntBE(time, 0, 6)

@@ -1,3 +1,5 @@
+/** Encodes and decodes the secure channel handshake. */
+
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { ALL, ENC_BYTES, MAX_HANDSHAKE, MAX_NAME_BYTES, NONCE_BYTES } from './constants.ts'
@@ -12,8 +14,8 @@ export function encodeOffer({ agent, protection, nonce, time, certificate }: Off
 /** Throws `ERR_MALFORMED`. */
 export function decodeOffer(body: Uint8Array): Offer {
   const [agent, protection, nonce, time, certificate] = fields.tuple(unpack(body), 5)
-  const bits = fields.count(protection, 'a protection', ALL)
-  if (bits === 0) throw fields.malformed('a protection')
+  const bits = fields.count(protection, 'protection flags', ALL)
+  if (bits === 0) throw fields.malformed('protection flags')
   return {
     agent: fields.text(agent, MAX_NAME_BYTES),
     protection: bits,
@@ -38,12 +40,12 @@ export function decodeAnswer(body: Uint8Array): Answer | Refusal {
     return { code: fields.text(given[0], 64), message: fields.text(given[1], MAX_HANDSHAKE) }
   }
   const [nonce, time, certificate, enc] = fields.tuple(given, 4)
-  const encapsulated = fields.bytes(enc, ENC_BYTES, 'what HPKE encapsulates')
+  const encapsulated = fields.bytes(enc, ENC_BYTES, 'an HPKE encapsulated key')
   return {
     nonce: exactly(nonce, NONCE_BYTES, 'a nonce'),
     time: fields.count(time, 'a time'),
     certificate: fields.bytes(certificate, MAX_HANDSHAKE, 'a certificate'),
-    enc: encapsulated.length === 0 ? encapsulated : exactly(encapsulated, ENC_BYTES, 'what HPKE encapsulates')
+    enc: encapsulated.length === 0 ? encapsulated : exactly(encapsulated, ENC_BYTES, 'an HPKE encapsulated key')
   }
 }
 

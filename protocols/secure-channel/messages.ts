@@ -1,12 +1,12 @@
-/** What the end that opened the channel says first. */
+/** The initiator's first message in the secure channel handshake. */
 export interface Offer {
-  /** The agent it wants to speak with, and how the channel is to be protected: `Protection`. */
+  /** The target agent, and the requested `Protection` flags. */
   readonly agent: string
   readonly protection: number
   readonly nonce: Uint8Array
   /** Wall-clock ms. */
   readonly time: number
-  /** Of the key of the agent that speaks, as its host vouches for it. */
+  /** The sending agent's certificate. */
   readonly certificate: Uint8Array
 }
 
@@ -14,11 +14,11 @@ export interface Answer {
   readonly nonce: Uint8Array
   readonly time: number
   readonly certificate: Uint8Array
-  /** By which HPKE agrees a secret; empty where none is needed. */
+  /** The HPKE encapsulated key. Empty if no shared secret is needed. */
   readonly enc: Uint8Array
 }
 
-/** Said instead of an answer. */
+/** Sent instead of an answer to reject an offer. */
 export interface Refusal {
   readonly code: string
   readonly message: string
