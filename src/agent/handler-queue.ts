@@ -86,6 +86,11 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   /** Removes and returns the queued jobs that match, visiting them in the order in which they would start. */
   protected abstract extract(matches: (job: J) => boolean): J[]
 
+  /** Like `extract`, but includes the jobs that wait for their key. */
+  protected extractAll(matches: (job: J) => boolean): J[] {
+    return this.extract(matches)
+  }
+
   get capacity(): number {
     return this.#freeSlots + this.prefetch.limit - (this.length - this.blocked) - this.offered
   }
@@ -147,7 +152,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
   leave(): void {
     this.#leaving = true
     this.#refuseReservations()
-    for (const job of this.extract((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)
+    for (const job of this.extractAll((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)
   }
 
   /** The instance is closed. Returns the queued jobs that another instance can take. */
@@ -156,7 +161,7 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     const { offers, name } = this.#host
     const { local, remote } = offers.instances(name)
     if (local + remote === 0) return
-    for (const job of this.extract((job) => isReturnable(job) && !isAddressed(job))) offers.giveBack(job)
+    for (const job of this.extractAll((job) => isReturnable(job) && !isAddressed(job))) offers.giveBack(job)
   }
 
   /** Call after a job was queued. In a pool, the queue is then checked until it is empty or has stalled. */

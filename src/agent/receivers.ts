@@ -86,6 +86,10 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     return [...this.#mailboxes.all()].flatMap((mailbox) => mailbox.extract(matches))
   }
 
+  protected override extractAll(matches: (inbound: Inbound) => boolean): Inbound[] {
+    return [...this.#convoys.extract(matches), ...this.extract(matches)]
+  }
+
   protected accept(inbound: Inbound): void {
     if (this.#free) {
       this.#start(inbound)

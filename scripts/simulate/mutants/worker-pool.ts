@@ -71,7 +71,7 @@ export const workerPool: readonly Mutant[] = [
     ...POOL,
     name: 'a draining worker keeps its queue',
     file: 'src/agent/handler-queue.ts',
-    find: 'for (const job of this.extract((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)',
+    find: 'for (const job of this.extractAll((job) => this.#goesElsewhere(job))) this.#sendElsewhere(job)',
     replace: ''
   },
   {

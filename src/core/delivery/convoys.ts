@@ -35,6 +35,19 @@ export class Convoys<T> {
     return next
   }
 
+  /** Removes and returns the waiting items that match. */
+  extract(matches: (item: T) => boolean): T[] {
+    const taken: T[] = []
+    for (const [key, behind] of this.#behind) {
+      const kept: T[] = []
+      for (const item of behind) (matches(item) ? taken : kept).push(item)
+      if (kept.length === 0) this.#behind.delete(key)
+      else this.#behind.set(key, kept)
+    }
+    this.#waiting -= taken.length
+    return taken
+  }
+
   /** Lets go of all that waits, and returns it. */
   clear(): T[] {
     const all = [...this.#behind.values()].flat()
