@@ -1,3 +1,5 @@
+/** Builds, encodes and decodes published messages. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { encodeStandalone, StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
@@ -13,15 +15,15 @@ import { validateTopic } from '../core/pubsub/topic.ts'
 import { type Composer, Draft, PublishedMessage } from '../runtime/delivery/composer.ts'
 import type { MessageCodec } from '../runtime/pubsub/types.ts'
 
-/** The specification's type of a published event. */
+/** The default message type of a publication. */
 export const PUBLISHED_TYPE = 'phoenix.agent.event.publish'
-/** Attribute sets kept: an agent that publishes to more topics builds one for each message. */
-const KEPT = 4096
+/** An agent that cycles through more topics than this builds an attribute set for every message. */
+const MAX_CACHED_SETS = 4096
 
-/** Messages as they cross in batches of publish-subscribe, with at most so many bytes of data. */
+/** Creates the codec for messages in pubsub batches. `messageBytes` limits the decoded payload. */
 export function publicationCodec(messageBytes: number): MessageCodec {
   const decoder = new StandaloneDecoder(messageBytes)
-  // Of the message before: most have their publisher and their set in common with it.
+  // Consecutive messages usually share their publisher and attributes, so the last check is cached.
   let checked: { publisher: string; attributes: AttributeSet } | undefined
   const isOf = (publisher: string, attributes: AttributeSet): boolean => {
     if (checked?.attributes === attributes && checked.publisher === publisher) return true
@@ -34,18 +36,23 @@ export function publicationCodec(messageBytes: number): MessageCodec {
     decode: (bytes, publisher) => {
       const message = decoder.decode(bytes)
       if (!isOf(publisher, message.attributes)) {
-        throw new MeshError('ERR_UNTRUSTED', `${publisher} speaks in the name of ${message.source}`)
+        throw new MeshError(
+          'ERR_UNTRUSTED',
+          `Peer ${publisher} published a message with another node's source, ${message.source}.`
+        )
       }
-      // Of what is protected the bytes are looked at again.
+      // A protected message needs its original bytes for verification.
       if (message.said !== undefined) return message
       void message.data
-      // what waits in a subscription is held as it came
+      // Queued messages stay in their compressed form.
       return message.compressed ? message.detach() : message
     }
   }
 }
 
-/** A publication with its number in total order. What is no message stays what it is: whoever decodes it will count it. */
+/**
+ * Adds the total-order sequence number to a publication. Malformed bytes are copied unchanged and counted when decoded.
+ */
 export function numberPublication(bytes: Uint8Array, sequence: number): Uint8Array {
   try {
     const draft = Draft.of(ORDERED.decode(bytes).outgoing())
@@ -58,19 +65,19 @@ export function numberPublication(bytes: Uint8Array, sequence: number): Uint8Arr
 
 const ORDERED = new StandaloneDecoder()
 
-interface Said {
+interface CachedAttributes {
   readonly source: string
   readonly options: MessageOptions
   readonly set: AttributeSet
 }
 
-/** Makes the messages that agents publish. */
+/** Message factory for `publish()`, with a cache of attribute sets. */
 export class Publications {
   readonly #composer: Composer
   readonly #groupFor: GroupFor
   readonly #sets = new Map<string, AttributeSet>()
-  /** What was last said to each topic: mostly it is said again, and a look at that costs less than a name for all of it. */
-  readonly #last = new Map<string, Said>()
+  /** The last options used for each topic. Comparing them is cheaper than building a cache key. */
+  readonly #last = new Map<string, CachedAttributes>()
 
   constructor(composer: Composer, groupFor: GroupFor) {
     this.#composer = composer
@@ -90,7 +97,7 @@ export class Publications {
     const draft = new Draft(isSame ? last.set : this.#attributes(source, topic, options))
     const { id, ttl, key, time, extensions } = options
     if (key !== undefined && draft.attributes.guarantee?.ordering !== 'total') {
-      throw wrong('key', `left out unless ordering is 'total'`)
+      throw wrong('key', "omitted unless ordering is 'total'")
     }
     const deadline = ttl === undefined ? undefined : now + ttl
     const plain = deadline === undefined && key === undefined && extensions === undefined
@@ -124,10 +131,10 @@ export class Publications {
       }
       validateTopic(topic)
       checkAttributes(set)
-      if (this.#sets.size >= KEPT) this.#sets.delete(this.#sets.keys().next().value!)
+      if (this.#sets.size >= MAX_CACHED_SETS) this.#sets.delete(this.#sets.keys().next().value!)
       this.#sets.set(key, set)
     }
-    if (this.#last.size >= KEPT) this.#last.clear()
+    if (this.#last.size >= MAX_CACHED_SETS) this.#last.clear()
     this.#last.set(topic, { source, options: kept(options), set })
     return set
   }

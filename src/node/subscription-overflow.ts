@@ -1,3 +1,5 @@
+/** Connects the `spill-to-disk` and `redirect` overflow strategies of subscriptions to storage and delivery. */
+
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { authorOf, sourceOf } from '../agent/source.ts'
@@ -19,7 +21,7 @@ export interface SubscriptionOverflowParts {
   limits: Limits
   clock: Clock
   counters: Counters
-  /** Undefined where there is no data folder. */
+  /** Returns undefined if the node has no data folder. */
   spills: () => SpillFolders | undefined
   knows: (agent: string) => boolean
   atMostOnce: Pick<AtMostOnce, 'post'>
@@ -27,17 +29,16 @@ export interface SubscriptionOverflowParts {
   unsealing: () => Pick<Unsealing, 'concerns' | 'open'>
 }
 
-/** Agents whose templates are kept. A guess. */
-const KEPT = 1_024
+/** The maximum number of agents with cached send templates. */
+const MAX_CACHED_AGENTS = 1_024
 
-/** Where a node's subscriptions get rid of what finds no room: its disk, and its agents. */
 export function subscriptionOverflow(parts: SubscriptionOverflowParts): SubscriptionOverflow {
   const { self, lineage, limits, clock, counters, spills, knows, atMostOnce, protect, unsealing } = parts
   const templates = new Map<string, Templates>()
   const templatesOf = (owner: string): Templates => {
     let own = templates.get(owner)
     if (own === undefined) {
-      if (templates.size >= KEPT) templates.clear()
+      if (templates.size >= MAX_CACHED_AGENTS) templates.clear()
       own = new Templates(sourceOf(self, owner), lineage, 'point-to-point', limits, undefined, undefined, protect)
       templates.set(owner, own)
     }
@@ -51,9 +52,9 @@ export function subscriptionOverflow(parts: SubscriptionOverflowParts): Subscrip
     }
     const send = (): void => {
       const options = { type: message.type, subject: topic, delivery: 'at-most-once' } as const
-      // As well protected as it came.
+      // Keep the protection that the publication had.
       const template = templatesOf(owner).for(target, { ...options, ...optionsFor(message.security ?? {}) })
-      atMostOnce.post(template, message.data, continued(message, template.peer, clock.now())).catch(dropped)
+      atMostOnce.post(template, message.data, redirectOverrides(message, template.peer, clock.now())).catch(dropped)
     }
     if (unsealing().concerns(message)) {
       const opened = unsealing().open(message as WireMessage, owner, authorOf(message.source))
@@ -79,8 +80,8 @@ export function subscriptionOverflow(parts: SubscriptionOverflowParts): Subscrip
   }
 }
 
-/** What follows from the publication goes where it was told to, in its trace, and is worth nothing beyond its time. */
-function continued({ trace, qos }: Message, peer: string | undefined, now: number): SendParticulars {
+/** A redirected message inherits the publication's trace and deadline. */
+function redirectOverrides({ trace, qos }: Message, peer: string | undefined, now: number): SendParticulars {
   const deadline = qos?.deadline
   return {
     ...{ id: undefined, parent: trace, key: undefined, timeout: undefined, signal: undefined },

@@ -25,8 +25,8 @@ export const gossip: readonly Mutant[] = [
     promise,
     scenario: 'gossip',
     file: 'src/core/gossip/rumours.ts',
-    find: 'voice.heard.add(packet.number)',
-    replace: 'voice.heard.clear()\n    voice.heard.add(packet.number)'
+    find: 'state.heard.add(packet.number)',
+    replace: 'state.heard.clear()\n    state.heard.add(packet.number)'
   },
   {
     name: 'who begins to listen is told nothing of what lives',

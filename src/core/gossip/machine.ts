@@ -1,3 +1,5 @@
+/** State machine that repairs the rumour broadcast with rounds of anti-entropy. */
+
 import type { Digest, Packet, RumourMessage, SealedPacket } from '../../../protocols/gossip/messages.ts'
 import type { Machine, Random, Sink } from '../machine.ts'
 import { DEFAULT_GOSSIP_OPTIONS, type GossipOptions } from './options.ts'
@@ -5,33 +7,33 @@ import { pick } from './pick.ts'
 import { type Living, Rumours } from './rumours.ts'
 
 export type GossipInput =
-  /** We have sealed it. The broadcast reaches everybody whom we are connected with, some of them, or nobody. */
+  /** This node signed a packet. `audience` says which of the connected peers the broadcast will reach. */
   | { kind: 'spread'; packet: SealedPacket; audience: 'all' | 'some' | 'none' }
-  /** The broadcast has brought it; the signature is good. `age`: ms of its life that are over. */
+  /** The broadcast delivered a packet with a valid signature. `age` is the elapsed part of its TTL, in ms. */
   | { kind: 'heard'; packet: SealedPacket; hops: number; age: number }
-  /** Signatures are verified. */
+  /** The driver has already verified any signature. */
   | { kind: 'receive'; from: string; message: RumourMessage }
-  /** Somebody here begins to listen: what lives already is of interest. */
+  /** A local listener was added, so unexpired rumours should be fetched. */
   | { kind: 'listen' }
-  /** The moment that was asked for has come. `peers`: whom we are connected with. */
+  /** The round timer fired. `peers` are the connected members. */
   | { kind: 'round'; peers: readonly string[] }
 
 export type GossipEffect =
   | { kind: 'send'; to: string; message: RumourMessage }
-  /** New here: each packet once. */
+  /** Emitted once for each new packet. */
   | { kind: 'deliver'; packet: SealedPacket; hops: number }
-  /** Hand in `round` in `after` ms, or earlier where that was asked for before. */
+  /** Schedules a `round` input in `after` ms, unless an earlier one is scheduled. */
   | { kind: 'wake'; after: number }
-  /** So many packets had to make room before their time. */
+  /** Packets were evicted before they expired. */
   | { kind: 'forgotten'; packets: number }
 
 /**
- * Epidemic broadcast with its repair (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987).
- * The broadcast that the driver has brings a rumour to nearly everybody at once; this machine sees to the rest. In rounds each
- * node compares what it has heard of with others drawn by lot, and both give each other what still lives and the other lacks
- * (anti-entropy, push and pull): with `fanout` of them after news (rumour mongering, in which a fingerprint goes ahead and the
- * rumour itself only to who lacks it), else with one. What came by a repair is missing elsewhere too, as a rule: then the next
- * round comes early. While nothing lives nothing is sent.
+ * Push-pull anti-entropy (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987).
+ *
+ * The driver's broadcast reaches nearly every node, and this machine covers the rest. In each round a node sends a
+ * fingerprint to random peers. If it differs, both sides exchange the unexpired packets that the other lacks. A round
+ * involves `fanout` peers after a new packet and one peer otherwise. A packet that arrived by repair is probably
+ * missing elsewhere too, so it brings the next round forward. Rounds stop once all rumours have expired.
  */
 export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   readonly #options: GossipOptions
@@ -39,9 +41,9 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   readonly #rumours: Rumours
   #now = 0
   #sink: Sink<GossipEffect> = []
-  /** Whom to compare with in the next round, at least. */
+  /** The minimum number of peers in the next round. */
   #fanout = 0
-  /** Monotonic ms. */
+  /** Monotonic time in ms. */
   #askedAt = Number.NEGATIVE_INFINITY
   #roundAt = Number.NEGATIVE_INFINITY
 
@@ -75,7 +77,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     }
   }
 
-  /** Whether it was heard of: then its signature need not be verified. */
+  /** Whether the packet is a duplicate, whose signature need not be verified. */
   heard(packet: Packet): boolean {
     return this.#rumours.heard(packet)
   }
@@ -88,7 +90,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     return this.#rumours.bytesOf(origin, life)
   }
 
-  /** Something of our own lives that nobody else was given. */
+  /** Whether an unexpired local rumour has not yet been sent to any peer. */
   get hasUntold(): boolean {
     return this.#rumours.hasUntold
   }
@@ -97,12 +99,12 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     return this.#rumours.oldestOf(origin, life)
   }
 
-  /** `audience`: whom the broadcast has brought it to, or will. */
+  /** `audience` says which peers the broadcast covers. */
   #take(packet: SealedPacket, hops: number, age: number, audience: 'all' | 'some' | 'none'): void {
     if (this.#rumours.heard(packet)) return
     const { interval } = this.#options
     const until = this.#now + packet.ttl - age
-    // Whoever passes it on could say so of one that lives: it is not heard of by that.
+    // A relay could overstate the age, so an expired packet is not recorded as seen.
     if (until <= this.#now) return
     const restsUntil = audience === 'all' ? this.#now + interval / 2 : this.#now
     const told = audience !== 'none'
@@ -127,7 +129,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     }
   }
 
-  /** Who lacks something is told so by several at once: one of them is enough. */
+  /** Rate-limited, because several peers report the same difference at once. */
   #askBack(to: string): void {
     if (this.#now - this.#askedAt < this.#options.interval / 10) return
     this.#askedAt = this.#now
@@ -154,13 +156,13 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     for (const to of pick(peers, Math.max(1, this.#fanout), this.#random)) {
       this.#sink.push({ kind: 'send', to, message: { kind: 'compare', sum } })
     }
-    // Who is alone has told nobody yet.
+    // An isolated node keeps its fanout until it has peers.
     if (peers.length > 0) this.#fanout = 0
-    // Rounds of different nodes drift apart, so that they do not all compare at one moment.
+    // Jitter keeps the nodes' rounds from synchronising.
     this.#wake(this.#options.interval * (1 - 0.2 * this.#random()))
   }
 
-  /** At once, unless there was a round a moment ago: whoever spreads all the time would have no other. */
+  /** Starts a round as soon as the minimum spacing allows, so that a busy sender does not run rounds continuously. */
   #wakeSoon(): void {
     this.#wake(Math.max(0, this.#roundAt + this.#options.interval / 20 - this.#now))
   }

@@ -1,3 +1,5 @@
+/** The CRDT behind gossip maps and sets. */
+
 import { BUCKETS, MAX_KEYS, MAX_MAP_BYTES, MAX_SIBLINGS, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapCensus, MapChange, MapDigest, Seen } from '../../../protocols/gossip/messages.ts'
 import { Ranges } from '../delivery/ranges.ts'
@@ -5,66 +7,69 @@ import { fingerprint, withMember, withoutMember } from '../fingerprint.ts'
 import { LastWriterWins } from '../last-writer-wins.ts'
 import { SeenWrites } from './seen-writes.ts'
 
-/** A life that has written: which of its writes were seen, and how many still stand. */
+/** The writes seen from one writer, and how many of them are still live. */
 interface Writer {
   readonly seen: SeenWrites
   standing: number
 }
 
-/** Told of each key of which something else stands than before: its value may be the same still. */
+/** Called when the live writes of a key change. The key's value may be the same as before. */
 export type Changed = (key: string, now: Cell | undefined, before: Cell | undefined) => void
 
 /**
- * A map that replicas change without asking each other and that is the same everywhere once they have heard of the same writes:
- * the optimised observed-remove set (Bieniusa et al., "An Optimized Conflict-free Replicated Set", 2012) of cells, replicated by
- * deltas (Almeida, Shoker, Baquero, "Delta State Replicated Data Types", 2018). Each write has a dot. Which dots were seen is
- * known in a few numbers for each writer, so a deletion leaves nothing behind: what was seen and does not stand is over.
+ * Observed-remove map, based on Bieniusa et al., "An Optimized Conflict-free Replicated Set" (2012), and replicated by
+ * deltas (Almeida, Shoker and Baquero, "Delta State Replicated Data Types", 2018). Each write has a unique dot, and
+ * seen dots are stored as ranges per writer. A dot that was seen and is not live has been removed, so deletions need no
+ * tombstones.
  *
- * A write is over once one that has seen it comes, whatever the clocks say. Of writes that did not see each other all stand, and the
- * latest is the key's value; so a far-off clock wins only against those, and only until the next write.
+ * A write replaces the writes that it has observed, regardless of clocks. Concurrent writes all stay live, and the
+ * latest is the key's value. A wrong clock therefore wins only against concurrent writes, and only until the next
+ * write.
  *
- * Invariants: a dot that stands was seen; one that was seen stands, or is over; `sums` are of the dots that stand.
+ * Invariants: every live dot has been seen, and `#sums` covers exactly the live dots.
  */
 export class ObservedRemoveMap {
-  /** What counts, in parts that are compared one by one. */
+  /** The winning cells, in buckets that replicas compare separately. */
   readonly #buckets = new Map<number, LastWriterWins<Cell>>()
-  /** Of the few keys of which more than one write stands the others, the latest first. */
+  /** The losing concurrent writes of each key, latest first. */
   readonly #siblings = new Map<string, Cell[]>()
   readonly #sums: number[] = new Array(BUCKETS).fill(0)
   readonly #writers = new Map<string, Writer>()
   readonly #changed: Changed
-  readonly #room: { readonly writes: number; readonly bytes: number }
-  /** Something found no room. What others have seen is not taken over from then on: here it would mean that it is over. */
+  readonly #capacity: { readonly writes: number; readonly bytes: number }
+  /**
+   * Set once a write did not fit. Peers' seen ranges are then no longer merged, since they would mark it as removed.
+   */
   #isPartial = false
-  /** Writes, of all keys. */
-  #standing = 0
-  /** Keys. */
+  /** The number of live writes. */
+  #liveWrites = 0
+  /** The number of keys. */
   size = 0
-  /** Of keys and values. */
+  /** The total size of keys and values. */
   bytes = 0
 
-  /** `room`: by default twice what one may write, since others write meanwhile. */
+  /** The default capacity is twice the limit for local writes, to allow for concurrent remote writes. */
   constructor(changed: Changed = () => {}, room = { writes: 2 * MAX_KEYS, bytes: 2 * MAX_MAP_BYTES }) {
     this.#changed = changed
-    this.#room = room
+    this.#capacity = room
   }
 
   get(key: string): Cell | undefined {
     return this.#buckets.get(bucketOf(key))?.winners.get(key)
   }
 
-  /** The winner of each key, in no order. */
+  /** The winning cell of each key, unordered. */
   *cells(): Generator<Cell> {
     for (const { winners } of this.#buckets.values()) yield* winners.values()
   }
 
-  /** Every write that stands for the key, the one that counts first. */
+  /** The live writes of the key, winner first. */
   standing(key: string): readonly Cell[] {
     const winner = this.get(key)
     return winner === undefined ? [] : [winner, ...(this.#siblings.get(key) ?? [])]
   }
 
-  /** A write of `writer`, which makes all its writes here; without a value it deletes. Undefined where there is nothing to delete. */
+  /** Applies a local write, or a deletion if `value` is undefined. Returns undefined if there was nothing to delete. */
   write(writer: string, key: string, value: Uint8Array | undefined, time: number): MapChange | undefined {
     const over = this.standing(key).map(({ writer, number }) => ({ writer, number }))
     if (value === undefined && over.length === 0) return undefined
@@ -74,18 +79,17 @@ export class ObservedRemoveMap {
     return change
   }
 
-  /** The number of the last write of `writer` that was seen; 0 where none was. */
+  /** The highest write number seen from `writer`, or 0. */
   lastOf(writer: string): number {
     return this.#writers.get(writer)?.seen.last ?? 0
   }
 
-  /** Whether a write of `writer` would be taken. */
   hasRoomFor(writer: string): boolean {
-    if (this.#standing >= this.#room.writes || this.bytes >= this.#room.bytes) return false
+    if (this.#liveWrites >= this.#capacity.writes || this.bytes >= this.#capacity.bytes) return false
     return this.#writers.has(writer) || this.#writers.size < MAX_WRITERS || this.#idleWriter() !== undefined
   }
 
-  /** Takes a change in: what is known already, or over, changes nothing. */
+  /** Merges a change. Merging is idempotent, and never revives a removed write. */
   join({ key, cell, over }: MapChange): void {
     const before = this.get(key)
     let isChanged = false
@@ -102,7 +106,7 @@ export class ObservedRemoveMap {
     if (isChanged) this.#changed(key, this.get(key), before)
   }
 
-  /** The same in all replicas in which the same writes stand. */
+  /** A fingerprint that is equal on replicas with the same live writes. */
   get sum(): number {
     return this.#sums.reduce(withMember)
   }
@@ -115,7 +119,10 @@ export class ObservedRemoveMap {
     return Array.from(this.#writers, ([writer, { seen }]) => [writer, seen.bounds] as const)
   }
 
-  /** What the sender of the digest lacks, at most a bucket more than `bytes`, and all that stands in the buckets that differ. */
+  /**
+   * Returns the cells that the digest's sender lacks, and the live dots of each differing bucket. The result exceeds
+   * `bytes` by at most one bucket.
+   */
   answer(
     digest: Pick<MapDigest, 'sums' | 'seen'>,
     bytes: number
@@ -139,7 +146,7 @@ export class ObservedRemoveMap {
     return { cells, buckets, whole: true }
   }
 
-  /** Takes in what a census leaves out. Before it come the cells that go with it. */
+  /** Removes the cells that the peer has seen but no longer lists. The census's cells must be merged first. */
   take({ seen, buckets, whole }: Pick<MapCensus, 'seen' | 'buckets' | 'whole'>): void {
     const theirs = new Map(seen.map(([writer, ranges]) => [writer, new Ranges([...ranges])]))
     for (const { bucket, dots } of buckets) {
@@ -151,22 +158,22 @@ export class ObservedRemoveMap {
         this.#changed(cell.key, this.get(cell.key), before)
       }
     }
-    // Whatever they have seen stands here too now, or is over.
+    // Every write that the peer has seen is now either live here or removed.
     if (whole && !this.#isPartial) this.restore(seen)
   }
 
-  /** These writes were seen: what does not stand of them is over. */
+  /** Marks writes as seen. Those that are not live count as removed. */
   restore(seen: Seen): void {
     for (const [writer, ranges] of seen) this.#writer(writer)?.seen.cover(ranges)
   }
 
-  /** A copy: whoever reads it may drop them. */
+  /** Returns a copy, so the caller may remove cells while iterating. */
   #cellsIn(bucket: number): Cell[] {
     const winners = this.#buckets.get(bucket)?.winners.values() ?? []
     return Array.from(winners, (winner) => [winner, ...(this.#siblings.get(winner.key) ?? [])]).flat()
   }
 
-  /** Undefined where there is no room for another. */
+  /** Returns undefined if the writer table is full. */
   #writer(writer: string): Writer | undefined {
     let known = this.#writers.get(writer)
     if (known === undefined) {
@@ -181,7 +188,7 @@ export class ObservedRemoveMap {
     return known
   }
 
-  /** The one that came first of those of which nothing stands. A host that was away since could bring back what it wrote. */
+  /** The oldest writer without live writes. Once it is evicted, a long-absent replica could revive its writes. */
   #idleWriter(): string | undefined {
     return this.#writers.entries().find(([, { standing }]) => standing === 0)?.[0]
   }
@@ -190,7 +197,7 @@ export class ObservedRemoveMap {
     const writer = this.#writer(cell.writer)!
     writer.seen.add(cell.number)
     writer.standing++
-    this.#standing++
+    this.#liveWrites++
     const bucket = bucketOf(cell.key)
     let cells = this.#buckets.get(bucket)
     if (cells === undefined) {
@@ -201,10 +208,10 @@ export class ObservedRemoveMap {
     this.bytes += sizeOf(cell)
     const loser = cells.put(cell)
     if (loser === undefined) this.size++
-    else this.#concede(loser)
+    else this.#addSibling(loser)
   }
 
-  #concede(loser: Cell): void {
+  #addSibling(loser: Cell): void {
     const siblings = this.#siblings.get(loser.key)
     if (siblings === undefined) {
       this.#siblings.set(loser.key, [loser])
@@ -212,23 +219,23 @@ export class ObservedRemoveMap {
     }
     const after = siblings.findIndex((sibling) => outranks(loser, sibling))
     siblings.splice(after < 0 ? siblings.length : after, 0, loser)
-    // As if somebody had deleted the one that is furthest from being the value.
+    // Too many concurrent writes: treat the lowest-ranked one as deleted.
     if (siblings.length >= MAX_SIBLINGS) this.#drop(loser.key, siblings.at(-1)!)
   }
 
-  /** False where it does not stand. */
+  /** Returns false if the dot is not live. */
   #drop(key: string, dot: Dot): boolean {
     const bucket = bucketOf(key)
     const cell = this.#take(key, dot, this.#buckets.get(bucket))
     if (cell === undefined) return false
     this.#writers.get(dot.writer)!.standing--
-    this.#standing--
+    this.#liveWrites--
     this.#sums[bucket] = withoutMember(this.#sums[bucket]!, fingerprintOf(dot))
     this.bytes -= sizeOf(cell)
     return true
   }
 
-  /** Takes it from where it stands; the next of its key counts where it did. */
+  /** Removes a cell. If it was the winner, the next sibling replaces it. */
   #take(key: string, dot: Dot, cells: LastWriterWins<Cell> | undefined): Cell | undefined {
     const winner = cells?.winners.get(key)
     if (winner === undefined) return undefined
@@ -256,7 +263,7 @@ function fingerprintOf({ writer, number }: Dot): number {
   return fingerprint(`${writer} ${number}`)
 }
 
-/** The latest wins; where the time is the same, writer and number say: the same at everybody. */
+/** The later write wins. Ties are broken by writer and number, so all replicas agree. */
 function outranks(a: Cell, b: Cell): boolean {
   if (a.time !== b.time) return a.time > b.time
   return a.writer === b.writer ? a.number > b.number : a.writer > b.writer

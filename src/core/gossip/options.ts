@@ -1,11 +1,13 @@
+/** Tuning options for rumour anti-entropy. */
+
 export interface GossipOptions {
-  /** ms from one round to the next. Default 1,000 (the specification's round). */
+  /** Time between rounds in ms. Default 1,000. */
   interval: number
-  /** Others that a node compares itself with after news, where the rumour does not say. Default 3 (the specification). */
+  /** Peers to compare with when no rumour specifies a fanout. Default 3. */
   fanout: number
-  /** Bytes of packets kept while they live. Default 64 MiB (a guess). */
+  /** Maximum size of the stored packets. Default 64 MiB. */
   maxBytes: number
-  /** Bytes of packets in one answer; the next round has the rest. Default 1 MiB (a guess: what a link takes at once). */
+  /** Maximum size of one repair. The next round sends the rest. Default 1 MiB. */
   repairBytes: number
 }
 

@@ -1,6 +1,6 @@
 import type { Random } from '../machine.ts'
 
-/** Up to `count` of them, uniformly. */
+/** Samples up to `count` items uniformly, without replacement. */
 export function pick<T>(items: readonly T[], count: number, random: Random): T[] {
   const pool = [...items]
   const picked: T[] = []

@@ -1,34 +1,35 @@
+/** State machine that reconciles the replicas of one gossip map. */
+
 import type { Cell, MapChange, MapDigest, MapMessage } from '../../../protocols/gossip/messages.ts'
 import type { Machine, Random, Sink } from '../machine.ts'
 import type { ObservedRemoveMap } from './observed-remove-map.ts'
 import { pick } from './pick.ts'
 
 export type ReplicaInput =
-  /** A round: `peers` have the map too. */
+  /** Starts a round with one of the peers that have the map open. */
   | { kind: 'round'; peers: readonly string[] }
-  /** What `of` has is wanted whole. */
+  /** Requests the full state of peer `of`. */
   | { kind: 'fetch'; of: string }
   | { kind: 'receive'; from: string; message: MapMessage }
 
 export type ReplicaEffect =
   | { kind: 'send'; to: string; message: MapMessage }
-  /** All that `from` had when it answered is here. */
+  /** This replica has everything that `from` had when it answered. */
   | { kind: 'caught-up'; from: string }
 
-/** Bytes of cells in one answer, after which the asker asks on, and in one frame of it: guesses at a link's credit and its batch. */
+/** Size limits for one answer and for one frame of it. They match a link's credit and batch size. */
 const ANSWER_BYTES = 2 ** 20
 const FRAME_BYTES = 48 * 1_024
 
 /**
- * Keeps a map the same at all who have it, whatever changes were lost on the way: in rounds it is compared with one other, by
- * fingerprints of the whole, then of its buckets, then by what stands in those that differ. Who has just opened it gets all of
- * it the same way, in as many answers as that takes.
+ * Anti-entropy for a map. Each round compares it with one peer: first the overall fingerprint, then the bucket
+ * fingerprints, then the live dots of the buckets that differ. A new replica fetches the whole map in the same way.
  */
 export class Replica implements Machine<ReplicaInput, ReplicaEffect> {
   readonly #name: string
   readonly #map: ObservedRemoveMap
   readonly #random: Random
-  /** Our fingerprint when we last asked for what we lack. */
+  /** The local fingerprint at the time of the last request. */
   #askedAt = -1
 
   constructor(name: string, map: ObservedRemoveMap, random: Random) {
@@ -60,7 +61,7 @@ export class Replica implements Machine<ReplicaInput, ReplicaEffect> {
       case 'map-census':
         this.#map.take(message)
         if (message.whole) sink.push({ kind: 'caught-up', from })
-        // A map that is full does not get any further.
+        // Continue only after progress, since a full map would ask forever.
         else if (this.#map.sum !== this.#askedAt) this.#ask(from, false, sink)
         break
     }

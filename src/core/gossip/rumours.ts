@@ -1,28 +1,30 @@
+/** Stores unexpired rumour packets and tracks which packets have been seen. */
+
 import { MAX_LIVES, MAX_RANGES } from '../../../protocols/gossip/constants.ts'
 import type { Digest, LifeDigest, Packet, Relayed, SealedPacket } from '../../../protocols/gossip/messages.ts'
 import { Ranges } from '../delivery/ranges.ts'
 import { fingerprint, withMember } from '../fingerprint.ts'
 
-/** A packet that still lives. */
+/** An unexpired packet. */
 export interface Living {
   readonly packet: SealedPacket
   readonly hops: number
-  /** Monotonic ms when it dies here. */
+  /** Local expiry time, in monotonic ms. */
   readonly until: number
-  /** Monotonic ms until which the broadcast is given time to bring it to the others. */
+  /** Repairs omit the packet until this monotonic time, because the broadcast may still deliver it. */
   readonly restsUntil: number
-  /** Somebody else was given it. */
+  /** Whether it has been sent to a peer. */
   told: boolean
 }
 
-/** One life of one node, as it was heard. */
-class Voice {
+/** The packets received from one incarnation of one node. */
+class OriginState {
   readonly origin: string
   readonly life: number
   readonly heard = new Ranges()
   readonly living = new Map<number, Living>()
   bytes = 0
-  /** Monotonic ms when something of it was last alive. */
+  /** When it last had an unexpired packet, in monotonic ms. */
   aliveAt = 0
 
   constructor({ origin, life }: Pick<Packet, 'origin' | 'life'>) {
@@ -31,78 +33,80 @@ class Voice {
   }
 }
 
-/** Bytes that a packet takes beside its own. */
-const OVERHEAD = 200
+/** Estimated memory overhead of a stored packet. */
+const PACKET_OVERHEAD_BYTES = 200
 
 /**
- * What is known of rumours: which packets were heard of (so that each is new once, in constant memory as long as they come in
- * order) and those that still live.
+ * Rumour store. Seen packet numbers are kept as ranges, so deduplication takes constant memory while packets arrive in
+ * order.
  *
- * Invariants: what lives was heard of; at most `MAX_LIVES` lives are remembered, and `maxBytes` of packets.
+ * Invariants: every stored packet is marked as seen. It holds at most `MAX_LIVES` incarnations and `maxBytes` of
+ * packets.
  */
 export class Rumours {
-  /** By origin and life; the one heard longest ago first. */
-  readonly #voices = new Map<string, Voice>()
+  /** Keyed by origin and incarnation, least recently heard first. */
+  readonly #origins = new Map<string, OriginState>()
   readonly #maxBytes: number
-  /** ms for which a life is still compared after the last of it has died: the others' clocks run differently. */
-  readonly #lingering: number
+  /**
+   * How long, in ms, an incarnation stays in digests after its last packet expires. Expiry times differ between nodes.
+   */
+  readonly #lingerMs: number
   #bytes = 0
 
   constructor(maxBytes: number, lingering: number) {
     this.#maxBytes = maxBytes
-    this.#lingering = lingering
+    this.#lingerMs = lingering
   }
 
   heard({ origin, life, number }: Packet): boolean {
-    return this.#voices.get(keyOf(origin, life))?.heard.has(number) ?? false
+    return this.#origins.get(keyOf(origin, life))?.heard.has(number) ?? false
   }
 
-  /** Takes in one that is new. Returns how many had to make room before their time. */
+  /** Stores a new packet. Returns the number of packets evicted for it. */
   keep(living: Living, now: number): number {
     const { packet } = living
-    const crowdedOut = this.#makeRoomForLife(packet)
-    const voice = this.#voiceOf(packet)
-    voice.heard.add(packet.number)
-    // What its origin no longer spreads, nobody has to look for.
-    if (packet.oldest > 1) voice.heard.cover(1, packet.oldest - 1)
-    while (voice.heard.count > MAX_RANGES) voice.heard.cover(voice.heard.bounds[0]!, voice.heard.bounds[2]!)
-    voice.living.set(packet.number, living)
-    voice.aliveAt = now
-    voice.bytes += sizeOf(living)
+    const crowdedOut = this.#evictIncarnation(packet)
+    const state = this.#stateOf(packet)
+    state.heard.add(packet.number)
+    // Packets that have expired at their origin need no repair.
+    if (packet.oldest > 1) state.heard.cover(1, packet.oldest - 1)
+    while (state.heard.count > MAX_RANGES) state.heard.cover(state.heard.bounds[0]!, state.heard.bounds[2]!)
+    state.living.set(packet.number, living)
+    state.aliveAt = now
+    state.bytes += sizeOf(living)
     this.#bytes += sizeOf(living)
-    return crowdedOut + this.#makeRoom()
+    return crowdedOut + this.#evictPackets()
   }
 
-  /** Lets go of what has died. */
   expire(now: number): void {
-    for (const voice of this.#voices.values()) {
-      if (voice.living.size > 0) voice.aliveAt = now
-      for (const living of voice.living.values()) if (living.until <= now) this.#forget(voice, living)
+    for (const state of this.#origins.values()) {
+      if (state.living.size > 0) state.aliveAt = now
+      for (const living of state.living.values()) if (living.until <= now) this.#forget(state, living)
     }
   }
 
   *living(now: number): Generator<Living> {
-    for (const voice of this.#voices.values()) {
-      for (const living of voice.living.values()) if (living.until > now) yield living
+    for (const state of this.#origins.values()) {
+      for (const living of state.living.values()) if (living.until > now) yield living
     }
   }
 
-  /** Bytes of what lives of one life. */
+  /** The size of the stored packets of one incarnation. */
   bytesOf(origin: string, life: number): number {
-    return this.#voices.get(keyOf(origin, life))?.bytes ?? 0
+    return this.#origins.get(keyOf(origin, life))?.bytes ?? 0
   }
 
-  /** Whether something of our own lives that nobody else was given. */
+  /** Whether a stored local packet has not yet been sent to any peer. */
   get hasUntold(): boolean {
-    return this.#voices.values().some(({ living }) => living.values().some(({ hops, told }) => hops === 0 && !told))
+    return this.#origins.values().some(({ living }) => living.values().some(({ hops, told }) => hops === 0 && !told))
   }
 
-  /** The number of the first that was kept of it and still lives; undefined where none does. */
+  /** The number of the first packet still stored for the incarnation. */
   oldestOf(origin: string, life: number): number | undefined {
-    return this.#voices.get(keyOf(origin, life))?.living.keys().next().value
+    return this.#origins.get(keyOf(origin, life))?.living.keys().next().value
   }
 
-  /** True while there is nothing to compare. */
+  /** Whether there is nothing to compare. */
   quiet(now: number): boolean {
     return this.#compared(now).next().done === true
   }
@@ -119,13 +123,15 @@ export class Rumours {
     return Array.from(this.#compared(now), ({ origin, life, heard }) => ({ origin, life, heard: [...heard.bounds] }))
   }
 
-  /** What lives and the sender of the digest has not heard of, up to `bytes`. What the broadcast may yet bring is left to it. */
+  /**
+   * Yields up to `bytes` of packets that the digest's sender lacks, except those that the broadcast may still deliver.
+   */
   *lacking({ lives }: Digest, now: number, bytes: number): Generator<Relayed> {
     const theirs = new Map(lives.map(({ origin, life, heard }) => [keyOf(origin, life), new Ranges([...heard])]))
     let left = bytes
-    for (const [key, voice] of this.#voices) {
+    for (const [key, state] of this.#origins) {
       const heard = theirs.get(key)
-      for (const living of voice.living.values()) {
+      for (const living of state.living.values()) {
         const { packet, hops, until, restsUntil } = living
         if (restsUntil > now || until <= now || heard?.has(packet.number)) continue
         if (left <= 0) return
@@ -136,52 +142,55 @@ export class Rumours {
     }
   }
 
-  *#compared(now: number): Generator<Voice> {
-    for (const voice of this.#voices.values()) {
-      if (voice.living.size > 0 || now - voice.aliveAt < this.#lingering) yield voice
+  *#compared(now: number): Generator<OriginState> {
+    for (const state of this.#origins.values()) {
+      if (state.living.size > 0 || now - state.aliveAt < this.#lingerMs) yield state
     }
   }
 
-  #voiceOf(packet: Packet): Voice {
+  #stateOf(packet: Packet): OriginState {
     const key = keyOf(packet.origin, packet.life)
-    let voice = this.#voices.get(key)
-    if (voice === undefined) voice = new Voice(packet)
-    else this.#voices.delete(key)
-    this.#voices.set(key, voice)
-    return voice
+    let state = this.#origins.get(key)
+    if (state === undefined) state = new OriginState(packet)
+    else this.#origins.delete(key)
+    this.#origins.set(key, state)
+    return state
   }
 
-  /** The one heard longest ago of whoever has most goes. Returns how many packets went with it. */
-  #makeRoomForLife({ origin, life }: Packet): number {
-    if (this.#voices.size < MAX_LIVES || this.#voices.has(keyOf(origin, life))) return 0
-    const greediest = this.#greediest(() => 1)
-    const [key, voice] = this.#voices.entries().find(([, { origin }]) => origin === greediest)!
-    this.#voices.delete(key)
-    this.#bytes -= voice.bytes
-    return voice.living.size
+  /** Evicts the least recent incarnation of the origin that has the most. Returns the number of packets evicted. */
+  #evictIncarnation({ origin, life }: Packet): number {
+    if (this.#origins.size < MAX_LIVES || this.#origins.has(keyOf(origin, life))) return 0
+    const largest = this.#largestOrigin(() => 1)
+    const [key, state] = this.#origins.entries().find(([, { origin }]) => origin === largest)!
+    this.#origins.delete(key)
+    this.#bytes -= state.bytes
+    return state.living.size
   }
 
-  #makeRoom(): number {
+  #evictPackets(): number {
     let forgotten = 0
     while (this.#bytes > this.#maxBytes) {
-      const greediest = this.#greediest(({ bytes }) => bytes)
-      const voice = this.#voices.values().find(({ origin, bytes }) => origin === greediest && bytes > 0)!
-      this.#forget(voice, voice.living.values().next().value!)
+      const largest = this.#largestOrigin(({ bytes }) => bytes)
+      const state = this.#origins.values().find(({ origin, bytes }) => origin === largest && bytes > 0)!
+      this.#forget(state, state.living.values().next().value!)
       forgotten++
     }
     return forgotten
   }
 
-  /** Whoever takes most makes room, in however many lives: a node that floods the others costs itself. */
-  #greediest(taken: (voice: Voice) => number): string {
+  /**
+   * The origin that uses the most across its incarnations. Evicting from it keeps a flooding node from displacing
+   * others.
+   */
+  #largestOrigin(taken: (state: OriginState) => number): string {
     const sums = new Map<string, number>()
-    for (const voice of this.#voices.values()) sums.set(voice.origin, (sums.get(voice.origin) ?? 0) + taken(voice))
+    for (const state of this.#origins.values()) sums.set(state.origin, (sums.get(state.origin) ?? 0) + taken(state))
     return [...sums].reduce((most, one) => (one[1] > most[1] ? one : most))[0]
   }
 
-  #forget(voice: Voice, living: Living): void {
-    voice.living.delete(living.packet.number)
-    voice.bytes -= sizeOf(living)
+  #forget(state: OriginState, living: Living): void {
+    state.living.delete(living.packet.number)
+    state.bytes -= sizeOf(living)
     this.#bytes -= sizeOf(living)
   }
 }
@@ -191,5 +200,5 @@ function keyOf(origin: string, life: number): string {
 }
 
 function sizeOf({ packet }: Living): number {
-  return packet.bytes.length + OVERHEAD
+  return packet.bytes.length + PACKET_OVERHEAD_BYTES
 }

@@ -1,48 +1,50 @@
+/** A set of write numbers, stored as ranges. */
+
 import { MAX_GAPS } from '../../../protocols/gossip/constants.ts'
 import { Ranges } from '../delivery/ranges.ts'
 
-/** Ranges after which what came lately is merged with the rest, and how many times as many there may be of the rest. Guesses. */
-const LATELY = 512
-const SHARE = 16
+/** The buffer is merged once it exceeds a fixed number of ranges plus a fraction of the main set. */
+const MIN_BUFFERED_RANGES = 512
+const BUFFER_DIVISOR = 16
 
 /**
- * The numbers of one writer's writes that were seen. Where a large map comes key by key they have tens of thousands of gaps, among
- * which each number would move half of all; so what came lately stands apart, and is merged in one go.
+ * The write numbers seen from one writer. Fetching a large map creates tens of thousands of gaps, which makes each
+ * insertion expensive. New numbers therefore go into a small buffer that is merged in one pass.
  */
 export class SeenWrites {
   #all = new Ranges()
-  #lately = new Ranges()
+  #buffer = new Ranges()
 
   has(number: number): boolean {
-    return this.#lately.has(number) || this.#all.has(number)
+    return this.#buffer.has(number) || this.#all.has(number)
   }
 
-  /** 0 where there is none. */
+  /** The highest number, or 0. */
   get last(): number {
-    return Math.max(this.#lately.bounds.at(-1) ?? 0, this.#all.bounds.at(-1) ?? 0)
+    return Math.max(this.#buffer.bounds.at(-1) ?? 0, this.#all.bounds.at(-1) ?? 0)
   }
 
-  /** As ranges: first, last, first, last … The same array as long as they are the same, and nobody changes it. */
+  /** Flattened `[first, last]` pairs. The array is immutable and keeps its identity until the set changes. */
   get bounds(): readonly number[] {
-    if (this.#lately.count > 0) this.cover([])
+    if (this.#buffer.count > 0) this.cover([])
     return this.#all.bounds
   }
 
   add(number: number): void {
-    this.#lately.add(number)
-    if (this.#lately.count > LATELY + this.#all.count / SHARE) this.cover([])
+    this.#buffer.add(number)
+    if (this.#buffer.count > MIN_BUFFERED_RANGES + this.#all.count / BUFFER_DIVISOR) this.cover([])
   }
 
-  /** Adds all that is in these ranges. */
+  /** Adds the given ranges. */
   cover(ranges: readonly number[]): void {
-    const merged = union(union(this.#all.bounds, this.#lately.bounds), ranges)
-    // Only who makes numbers up leaves so many gaps.
+    const merged = union(union(this.#all.bounds, this.#buffer.bounds), ranges)
+    // Only a peer that invents numbers can cause this many gaps.
     const surplus = merged.length - 2 * MAX_GAPS
     if (surplus > 0) merged.splice(1, surplus)
     const { bounds } = this.#all
     const isSame = merged.length === bounds.length && merged.every((bound, i) => bound === bounds[i])
     if (!isSame) this.#all = new Ranges(merged)
-    this.#lately = new Ranges()
+    this.#buffer = new Ranges()
   }
 }
 

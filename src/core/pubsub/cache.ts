@@ -1,7 +1,4 @@
-/**
- * What was computed for a topic, while nothing that it was computed from has changed. Holds at most `limit` topics; the
- * one computed longest ago goes first.
- */
+/** Bounded FIFO cache of per-topic results. An entry is valid only for the generation in which it was computed. */
 export class TopicCache<T> {
   readonly #entries = new Map<string, { generation: number; value: T }>()
   readonly #limit: number
@@ -23,7 +20,7 @@ export class TopicCache<T> {
     this.#entries.clear()
   }
 
-  /** What was last known, however old. */
+  /** Returns the cached value regardless of its generation. */
   stale(topic: string): T | undefined {
     return this.#entries.get(topic)?.value
   }

@@ -1,33 +1,32 @@
-/** Publishers that are gone whose places are kept at most: those gone longest are forgotten first. A guess: some 10 MB. */
-const MOST = 16_384
-/** ms after which a publisher that has published nothing is forgotten. A guess: far more than clocks differ. */
-const SILENT = 3_600_000
+/** Decides when a subscription may forget its cursor for a publisher that has left. */
+
+/** About 10 MB of cursors. Beyond this, the publishers that left first are forgotten. */
+const MAX_CURSORS = 16_384
+/** Expiry for a publisher that never published. It is far longer than any tolerated clock skew. */
+const EMPTY_LOG_EXPIRY_MS = 3_600_000
 
 /**
- * Until when a subscription remembers how far it is with publishers that are gone.
- *
- * What makes it safe to forget: a log lets go of what is older than its retention's age. So whoever has been gone for longer, and comes
- * back, has nothing left that was published before it went, and is read from its oldest on, as somebody new: what it still has was not
- * read yet. The same holds for who had published nothing. Beyond `MOST`, or where a publisher keeps its log for longer (one in memory
- * knows no age), some come again; none is ever missed.
+ * Cursor expiry. A publisher that returns after its retention period has only unread entries left, so it is safe to
+ * read it from the start. The same holds for one that had published nothing. Evicting a cursor early, or a log that is
+ * kept longer (in-memory logs have no age limit), causes duplicates but never loss.
  */
 export class Departed {
-  /** Wall-clock ms when each was last known to live, the one gone longest first. */
+  /** When each publisher was last known to be alive, in wall-clock ms, oldest first. */
   readonly #since = new Map<string, number>()
   readonly #age: number
 
-  /** `age`: ms for which publishers keep what they have published. Twice as long is waited, since clocks and steps are rough. */
+  /** `age` is the log retention in ms. It is doubled to allow for clock skew and coarse trimming. */
   constructor(age: number) {
     this.#age = 2 * age
   }
 
-  /** Those of a former life have to be told in their order. */
+  /** Departures loaded from storage must be added in time order. */
   left(publisher: string, since: number): void {
     this.#since.delete(publisher)
     this.#since.set(publisher, since)
   }
 
-  /** Undefined where it lives, or is forgotten. */
+  /** Returns undefined if the publisher is alive or forgotten. */
   since(publisher: string): number | undefined {
     return this.#since.get(publisher)
   }
@@ -36,12 +35,12 @@ export class Departed {
     this.#since.delete(publisher)
   }
 
-  /** Who can be forgotten now. `silent`: whether a publisher has published nothing. */
+  /** Yields the publishers whose cursors have expired. `silent` tells whether one has never published. */
   *forgettable(now: number, silent: (publisher: string) => boolean): Generator<string> {
-    let excess = this.#since.size - MOST
+    let excess = this.#since.size - MAX_CURSORS
     for (const [publisher, since] of this.#since) {
       const gone = now - since
-      if (excess-- > 0 || gone > this.#age || (gone > SILENT && silent(publisher))) yield publisher
+      if (excess-- > 0 || gone > this.#age || (gone > EMPTY_LOG_EXPIRY_MS && silent(publisher))) yield publisher
     }
   }
 }

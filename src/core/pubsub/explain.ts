@@ -1,27 +1,29 @@
+/** Builds the `explain` result for a topic. */
+
 import type { Choice } from '../selection/choice.ts'
 import type { PeerInterest } from './interest.ts'
 import { hearingOf, type Path, type Route, type RouteLimits } from './route.ts'
 
-/** A host that wants a topic, and how it gets what is published to it. */
+/** A node that subscribes to a topic, and how publications reach it. */
 export interface Reader {
   peer: string
-  /** Its subscriptions that match. */
+  /** The number of matching subscriptions on the node. */
   subscribers: number
   delivery: 'at-most-once' | 'at-least-once'
   path: Path
   reason: string
 }
 
-/** How a topic's next message would leave this node, and why. */
+/** The path that the topic's next message would take, and the reason. */
 export interface RouteExplanation {
   path: Choice<Path>
-  /** The other way, and why it is not taken. */
+  /** The alternative path and why it was not chosen. */
   runnersUp: Choice<Path>[]
-  /** One for each other host and kind of delivery, as far as this node knows. */
+  /** One entry for each known node and delivery guarantee. */
   readers: Reader[]
 }
 
-/** `assured`: who wants the topic at least once. `partial`: this node knows some of the mesh only. */
+/** `assured` lists the at-least-once subscribers. `partial` is true if the membership view is incomplete. */
 export function explainRoute(
   route: Route,
   assured: readonly PeerInterest[],
@@ -32,12 +34,14 @@ export function explainRoute(
   const readers = [
     ...route.interested.map((interest) => readerOf(route, interest)),
     ...assured.map(({ peer, subscribers }): Reader => {
-      const reason = 'it is sent again until the host has it, which a stream of its own is for'
+      const reason = 'at-least-once delivery uses a dedicated stream with retransmission'
       return { peer, subscribers, delivery: 'at-least-once', path: 'direct', reason }
     })
   ]
   if (route.wide) {
-    const why = partial ? 'would miss whoever is not known here' : `would be a copy for each of ${hostsOf(hearing)}`
+    const why = partial
+      ? 'would miss subscribers that this node does not know'
+      : `would send a copy to each of ${hostsOf(hearing)}`
     return {
       path: { chosen: 'gossip', reason: whyWide(route, hearing, partial, limits) },
       runnersUp: [{ chosen: 'direct', reason: why }],
@@ -45,15 +49,15 @@ export function explainRoute(
     }
   }
   if (readers.length === 0) {
-    return { path: { chosen: 'local', reason: 'no other host is known to want it' }, runnersUp: [], readers }
+    return { path: { chosen: 'local', reason: 'no other host is known to subscribe' }, runnersUp: [], readers }
   }
   const hosts = new Set(readers.map(({ peer }) => peer)).size
-  const above = `for more than ${hostsOf(limits.directFanout)} that hear channel ${route.channel}: ${hearing} do`
+  const above = `needs more than ${hostsOf(limits.directFanout)} on channel ${route.channel}, which has ${hearing}`
   return {
     path: {
       chosen: 'direct',
       reason:
-        hosts === 1 ? 'over the link to the one host that wants it' : `over links: a copy for each of ${hosts} hosts`
+        hosts === 1 ? 'over the link to the only subscribed host' : `over links, one copy for each of ${hosts} hosts`
     },
     runnersUp: [{ chosen: 'gossip', reason: above }],
     readers
@@ -61,18 +65,19 @@ export function explainRoute(
 }
 
 function whyWide({ channel }: Route, hearing: number, partial: boolean, { directFanout, calm }: RouteLimits): string {
-  if (partial) return `on channel ${channel}: this node knows a part of the mesh, and others may want it`
-  const many = `on channel ${channel}, which ${hostsOf(hearing)} that want it hear`
+  if (partial) return `on channel ${channel}: the membership view is partial, so there may be unknown subscribers`
+  const many = `on channel ${channel}, which serves ${hostsOf(hearing)}`
   if (hearing > directFanout) return `${many}: more than ${directFanout}`
-  return `${many}: there were more than ${directFanout}, and links are for ${Math.floor(directFanout * calm)} again`
+  return `${many}: the count was above ${directFanout}, and must fall to ${Math.floor(directFanout * calm)} to return to links`
 }
 
 function readerOf({ wide, channel }: Route, { peer, subscribers, linked, channels }: PeerInterest): Reader {
   const reader = { peer, subscribers, delivery: 'at-most-once' } as const
-  if (!wide) return { ...reader, path: 'direct', reason: 'a copy over its link' }
-  if (linked) return { ...reader, path: 'direct', reason: 'over its link: a subscription there slows its publishers' }
-  if (channels.has(channel)) return { ...reader, path: 'gossip', reason: `it hears channel ${channel}` }
-  return { ...reader, path: 'direct', reason: `over its link: it does not hear channel ${channel}` }
+  if (!wide) return { ...reader, path: 'direct', reason: 'one copy over its link' }
+  if (linked)
+    return { ...reader, path: 'direct', reason: 'over its link, because a subscription there applies backpressure' }
+  if (channels.has(channel)) return { ...reader, path: 'gossip', reason: `it has joined channel ${channel}` }
+  return { ...reader, path: 'direct', reason: `over its link, because it has not joined channel ${channel}` }
 }
 
 function hostsOf(count: number): string {

@@ -1,14 +1,16 @@
+/** Parses and indexes the subscriptions that peers announce. */
+
 import { CHANNELS } from '../../../protocols/publish-subscribe/constants.ts'
 import { validatePattern } from './topic.ts'
 import { PatternTrie } from './trie.ts'
 
-/** What a node announces for one pattern, under `subscription/<id>` in the membership view. */
+/** The announcement of one pattern, stored under `subscription/<id>` in the membership view. */
 export interface InterestEntry {
   pattern: string
   delivery: 'at-most-once' | 'at-least-once'
-  /** Local subscriptions with this pattern. */
+  /** The number of subscriptions with this pattern on the node. */
   count: number
-  /** Send over the link even where a wide channel would do: a subscription there slows its publishers. */
+  /** A subscription applies backpressure, so publishers must use the link even if they also broadcast. */
   linked: boolean
 }
 
@@ -16,12 +18,12 @@ export interface PeerInterest {
   peer: string
   subscribers: number
   linked: boolean
-  /** The wide channels on which the peer says it hears everything. */
+  /** The broadcast channels that the peer has announced as joined. */
   channels: ReadonlySet<number>
 }
 
 interface PatternInterest {
-  /** Never empty; more than one where a peer announces one pattern under several keys. */
+  /** Each list is non-empty. A peer may announce one pattern under several keys. */
   byPeer: Map<string, InterestEntry[]>
 }
 
@@ -33,7 +35,7 @@ interface PeerState {
 const MAX_COUNT = 1_000_000
 const NONE: ReadonlySet<number> = new Set()
 
-/** What a peer announced, or undefined where it is nothing that this version understands. */
+/** Parses an announcement. Returns undefined if it is invalid or unsupported. */
 export function readInterest(value: unknown): InterestEntry | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   const { pattern, count, linked, delivery } = value as Record<string, unknown>
@@ -68,12 +70,12 @@ export function readChannels(value: unknown): ReadonlySet<number> {
   return new Set(value.filter((channel) => Number.isInteger(channel) && channel >= 0 && channel < CHANNELS))
 }
 
-/** Which other nodes want which topics, as they announced it. */
+/** Index from topics to subscribed peers. */
 export class InterestTable {
   readonly #patterns = new PatternTrie<PatternInterest>()
   readonly #peers = new Map<string, PeerState>()
   readonly #patternsPerPeer: number
-  /** Raised by every change. */
+  /** Incremented on every change. */
   generation = 0
 
   constructor(patternsPerPeer: number) {
@@ -84,7 +86,7 @@ export class InterestTable {
     return this.#patterns.size
   }
 
-  /** Whether the peer wants anything. */
+  /** Whether the peer has any subscription. */
   has(peer: string): boolean {
     return (this.#peers.get(peer)?.entries.size ?? 0) > 0
   }
@@ -95,7 +97,7 @@ export class InterestTable {
     return state
   }
 
-  /** Takes what `peer` announced under `key`; undefined withdraws it. False where the peer has too many. */
+  /** Records the peer's announcement under `key`; undefined withdraws it. Returns false if the peer is at its limit. */
   set(peer: string, key: string, entry: InterestEntry | undefined): boolean {
     const known = this.#peers.get(peer)?.entries
     const before = known?.get(key)
@@ -136,7 +138,7 @@ export class InterestTable {
     this.#peers.delete(peer)
   }
 
-  /** One element a peer that wants the topic, in a stable order. */
+  /** Returns one entry for each subscribed peer, sorted by peer ID. */
   match(topic: string): PeerInterest[] {
     const found = new Map<string, PeerInterest>()
     for (const { byPeer } of this.#patterns.match(topic, [])) {

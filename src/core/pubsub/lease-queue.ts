@@ -1,23 +1,25 @@
+/** The message queue of an at-least-once subscription. */
+
 import { type QueueLimits, Watermarks } from '../flow/watermarks.ts'
 
-/** An item that was handed out and is not acknowledged. */
+/** An unacknowledged item. */
 export interface Lease<T> {
   readonly item: T
   readonly bytes: number
   readonly serial: number
-  /** Times that it was handed out. */
+  /** The number of times it has been delivered. */
   attempts: number
 }
 
 /**
- * What an at-least-once subscription holds. An item keeps its place until it is acknowledged, and one that is given back is
- * handed out again before whatever came after it. Nothing is ever dropped: its source is slowed instead, while `pressed`.
+ * Queue whose items use capacity until they are acknowledged. A returned item is redelivered before any later one. The
+ * queue never drops items, so its source must pause while `pressed` is true.
  */
 export class LeaseQueue<T> {
   readonly #marks: Watermarks
   #waiting: Lease<T>[] = []
   #head = 0
-  /** In the order of their serials. */
+  /** Sorted by serial. */
   #returned: Lease<T>[] = []
   #serial = 0
 
@@ -25,7 +27,7 @@ export class LeaseQueue<T> {
     this.#marks = new Watermarks(limits)
   }
 
-  /** Waiting and handed out. */
+  /** Counts both waiting and leased items. */
   get length(): number {
     return this.#marks.messages
   }
@@ -34,7 +36,7 @@ export class LeaseQueue<T> {
     return this.#marks.bytes
   }
 
-  /** True from the high watermark, in messages or the same share of the bytes, until the low one. */
+  /** True from the high watermark (in messages, or the same fraction of bytes) until the low watermark. */
   get pressed(): boolean {
     return this.#marks.pressed
   }
@@ -59,7 +61,7 @@ export class LeaseQueue<T> {
     const lease = this.#waiting[this.#head]
     if (lease === undefined) return undefined
     this.#head++
-    // Moves what is left only once it is the smaller half, so that each item is moved at most once or twice.
+    // Compacting only when half is consumed keeps the amortised cost constant.
     if (this.#head * 2 >= this.#waiting.length) {
       this.#waiting = this.#waiting.slice(this.#head)
       this.#head = 0
@@ -67,12 +69,11 @@ export class LeaseQueue<T> {
     return lease
   }
 
-  /** Its place is free. */
   acknowledge({ bytes }: Lease<T>): void {
     this.#marks.remove(bytes)
   }
 
-  /** It waits elsewhere, and takes no room here until it is put back. That it was handed out does not count. */
+  /** Frees the item's capacity until `putBack`, without counting the delivery attempt. */
   setAside(lease: Lease<T>): void {
     lease.attempts--
     this.#marks.remove(lease.bytes)
@@ -83,7 +84,7 @@ export class LeaseQueue<T> {
     this.giveBack(lease)
   }
 
-  /** It is the next again. */
+  /** Queues a leased item for redelivery. */
   giveBack(lease: Lease<T>): void {
     const at = this.#returned.findIndex(({ serial }) => serial > lease.serial)
     this.#returned.splice(at < 0 ? this.#returned.length : at, 0, lease)

@@ -1,20 +1,20 @@
 /**
- * Of a publisher the life that is listened to. Its epoch is the time when it began, by a clock that may have been set back since: then a
- * later life has a lower one, which members know by its incarnation. That is not in what a publisher sends.
- * It changes with each restart, and can fall if the mesh had forgotten the publisher.
+ * Tracks which epoch of a publisher is accepted. An epoch is a start time, so a restart after the clock was set back
+ * produces a lower one. Publications do not reveal such a restart, but membership does: the incarnation changes with
+ * each restart, although it can fall if the mesh had forgotten the publisher.
  */
 export class Life {
   #epoch = Number.NEGATIVE_INFINITY
   #highest = Number.NEGATIVE_INFINITY
   #incarnation: number | undefined
 
-  /** Whether what bears that epoch is of a life that is over. `incarnation`: the publisher's, as far as it is known. */
+  /** Whether `epoch` belongs to an earlier run. `incarnation` is the publisher's current one, if known. */
   isOver(epoch: number, incarnation: number | undefined): boolean {
     if (epoch === this.#epoch || epoch > this.#highest) return false
     return incarnation === undefined || this.#incarnation === undefined || incarnation === this.#incarnation
   }
 
-  /** Something of that life, which is not over, is listened to. */
+  /** Accepts an epoch for which `isOver` is false. */
   hear(epoch: number, incarnation: number | undefined): void {
     this.#epoch = epoch
     this.#highest = Math.max(this.#highest, epoch)

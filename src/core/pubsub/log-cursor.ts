@@ -1,8 +1,7 @@
 /**
- * How far a subscription has taken a publisher's log: everything up to `position` is done with, be it that it was
- * acknowledged or that the subscription had no use for it.
+ * Acknowledgement cursor in a publisher's log. Every entry up to `position` was acknowledged or did not match.
  *
- * Invariant: `#open` has the numbers that were delivered, rising, from the lowest that is not settled on.
+ * Invariant: from `#head` on, `#open` holds the delivered entries in order, starting with the lowest unsettled one.
  */
 export class LogCursor {
   #open: { sequence: number; time: number | undefined; settled: boolean }[] = []
@@ -18,20 +17,20 @@ export class LogCursor {
     return lowest === undefined ? this.#scanned : lowest.sequence - 1
   }
 
-  /** It was given the message of this number, which is above all before. */
+  /** Records a delivery. Sequence numbers must increase. */
   delivered(sequence: number, time?: number): void {
     this.#open.push({ sequence, time, settled: false })
     this.#scanned = sequence
   }
 
-  /** Nothing else for it up to here. */
+  /** Records that no further entry up to `to` matches. */
   passed(to: number): void {
     this.#scanned = Math.max(this.#scanned, to)
   }
 
   /** `time` tells the message from an earlier one with the same number, before its log was restored. */
   settled(sequence: number, time?: number): void {
-    // Nearly always the first.
+    // The search almost always ends at the first entry.
     let at = this.#head
     while (at < this.#open.length && this.#open[at]!.sequence !== sequence) at++
     if (at === this.#open.length) return

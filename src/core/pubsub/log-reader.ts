@@ -1,7 +1,9 @@
+/** Subscriber-side state for fetching one publisher's log, with credit-based flow control. */
+
 import type { Beginning, Entries, Fetch, LogEntry, LogMark } from '../../../protocols/publish-subscribe/messages.ts'
 import { LogCursor } from './log-cursor.ts'
 
-/** A place in a publisher's log. Numbers are comparable within one epoch, which lives as long as the log. */
+/** A position in a publisher's log. The epoch identifies the log; sequence numbers are comparable only within it. */
 export interface LogPosition {
   readonly epoch: number
   readonly sequence: number
@@ -21,31 +23,34 @@ export interface LogCheckpoint extends LogPosition {
   readonly hole?: LogRange | undefined
 }
 
-/** What a subscription may hold of one publisher. */
+/** How much a subscription may buffer from one publisher. */
 export interface Room {
   messages: number
   bytes: number
 }
 
-/** What a frame of entries has brought. */
+/** The result of processing an `entries` frame. */
 export interface Brought {
-  /** Everything from behind here on. */
+  /** The frame covers the sequence numbers above this one. */
   after: number
   entries: readonly LogEntry[]
-  /** Numbers that are in no log that could be asked, right before the entries; some may not have matched. */
+  /** The number of unavailable entries directly before these. Some may not have matched the pattern. */
   missing: number
-  /** The log is another one than before, or ends before what was read of it: what had not been read of it is gone. */
+  /** The log was replaced or rolled back, so its unread entries are lost. */
   restarted: boolean
 }
 
-/** A share of the room that must have become free before the publisher is told: a frame for each message would double the traffic. */
-const WORTH_TELLING = 1 / 4
+/**
+ * The fraction of capacity that must be free before more credit is granted. A grant per message would double the
+ * traffic.
+ */
+const CREDIT_THRESHOLD = 1 / 4
 
 /**
- * The subscriber's side of reading one publisher's log: what to ask for, and what an answer means.
+ * Builds fetch requests and interprets their responses. Each reopening starts a new `turn`.
  *
- * Invariants: what was received is contiguous, but for what `take` has told as missing; what is held unsettled never
- * exceeds the room that was granted, by more than one message.
+ * Invariants: received entries are contiguous except for gaps that `take` reports. Unsettled entries exceed the granted
+ * credit by at most one message.
  */
 export class LogReader {
   readonly id: number
@@ -59,17 +64,17 @@ export class LogReader {
   #processed: LogRange | undefined
   /** The newest sequence number known to exist. */
   head = 0
-  /** Everything up to here was received; undefined before the first answer. */
+  /** The end of the received range. Undefined before the first response. */
   #received: LogPosition | undefined
   #cursor = new LogCursor(0)
-  /** Received in this turn. */
+  /** Total received since the last `open`. */
   #taken: Room = { messages: 0, bytes: 0 }
-  /** Received and not settled. */
+  /** Received but not yet settled. */
   #held: Room = { messages: 0, bytes: 0 }
-  /** Granted in this turn. */
+  /** Total credit granted since the last `open`. */
   #granted: Room = { messages: 0, bytes: 0 }
 
-  /** `at`: how far it was before, in another life of the subscription. */
+  /** `at` is the checkpoint to resume from. */
   constructor(
     id: number,
     publisher: string,
@@ -90,7 +95,7 @@ export class LogReader {
     return this.#received
   }
 
-  /** Everything up to here is done with. */
+  /** Every entry up to this position is settled. */
   get position(): LogPosition | undefined {
     return this.#received && { epoch: this.#received.epoch, sequence: this.#cursor.position }
   }
@@ -137,7 +142,7 @@ export class LogReader {
     this.#cursor = new LogCursor(at.sequence)
   }
 
-  /** Opens a reader anew: whatever was on its way is void. */
+  /** Opens or reopens the reader. Responses still in flight will be ignored. */
   open(room: Room): Fetch {
     this.#turn++
     this.#taken = { messages: 0, bytes: 0 }
@@ -146,28 +151,28 @@ export class LogReader {
     return this.#fetch(this.#received === undefined ? this.#begin.beginning : 'position')
   }
 
-  /** Tells how far it is and how much more it has room for; before the first answer it is opened once more. */
+  /** Reports progress and grants more credit. Reopens the reader if no response has arrived yet. */
   renew(room: Room): Fetch {
     if (this.#received === undefined) return this.open(room)
     this.#granted = this.#grant(room)
     return this.#fetch('more')
   }
 
-  /** Whether so much room has become free that the publisher should hear of it. */
+  /** Whether enough capacity is free to justify `renew`. */
   due(room: Room): boolean {
     const { messages, bytes } = this.#grant(room)
     return (
-      messages - this.#granted.messages >= room.messages * WORTH_TELLING ||
-      bytes - this.#granted.bytes >= room.bytes * WORTH_TELLING
+      messages - this.#granted.messages >= room.messages * CREDIT_THRESHOLD ||
+      bytes - this.#granted.bytes >= room.bytes * CREDIT_THRESHOLD
     )
   }
 
-  /** Turn 0 would close a reader. */
+  /** Asks which range a peer holds. The turn is at least 1, because turn 0 means close. */
   digest(): Fetch {
     return { ...this.#fetch('digest'), turn: Math.max(1, this.#turn) }
   }
 
-  /** What closes the reader at whoever has it. */
+  /** Builds the request that closes the remote reader. */
   leave(): Fetch {
     return { ...this.#fetch('digest'), turn: 0 }
   }
@@ -190,7 +195,7 @@ export class LogReader {
     }
   }
 
-  /** Undefined for what belongs to a former turn. */
+  /** Returns undefined for a frame from an earlier turn. */
   take(frame: Entries): Brought | undefined {
     const { turn, epoch, after, to, entries } = frame
     if (turn !== this.#turn) return undefined
@@ -206,7 +211,7 @@ export class LogReader {
       missing = before.epoch === epoch ? 0 : after
       this.#restart({ epoch, sequence: after - missing })
     } else missing = after - before.sequence
-    // The news of what is missing is kept until somebody was told, like a message.
+    // A gap holds the cursor back, like a message, until the application has seen it.
     if (missing > 0) this.#cursor.delivered(after)
     for (const { sequence, time, bytes } of entries) {
       this.#cursor.delivered(sequence, time)
@@ -230,7 +235,7 @@ export class LogReader {
     }
   }
 
-  /** A message, or the news of a gap (which takes no room), is done with. */
+  /** Settles a message or a gap notice. A gap notice uses no capacity. */
   settle(epoch: number, sequence: number, room: Room, time?: number): void {
     this.#held.messages -= room.messages
     this.#held.bytes -= room.bytes

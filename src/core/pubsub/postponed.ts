@@ -3,14 +3,14 @@ import type { Room } from './log-reader.ts'
 import { ShedCounts } from './shedding.ts'
 
 /**
- * What waits of publishers whose messages cannot be read yet, beside the queue of a subscription: so they keep their order, and hold up
- * nobody else's. Invariant: what it holds takes no room in the queue.
+ * Side queue for publishers whose messages cannot be decrypted yet. It preserves their order without blocking other
+ * publishers. Its items use no capacity in the main queue.
  */
 export class Postponed<T> {
   readonly #queue: LeaseQueue<T>
   readonly #room: Room
   readonly #leases = new Map<string, Lease<T>[]>()
-  /** What there was no room for. */
+  /** Counts the messages that did not fit. */
   readonly shed = new ShedCounts()
   #messages = 0
   #bytes = 0
@@ -20,7 +20,7 @@ export class Postponed<T> {
     this.#room = room
   }
 
-  /** What comes of that publisher from now on is to be added. */
+  /** Starts postponing the publisher's messages. */
   begin(publisher: string): void {
     if (!this.#leases.has(publisher)) this.#leases.set(publisher, [])
   }
@@ -29,12 +29,12 @@ export class Postponed<T> {
     return this.#leases.has(publisher)
   }
 
-  /** Nobody's is. */
+  /** Whether no publisher is postponed. */
   get idle(): boolean {
     return this.#leases.size === 0
   }
 
-  /** Whether there is as much room as the queue has, for what its source does not bound. */
+  /** Applies the main queue's limits. Needed for sources without flow control. */
   fits({ bytes }: Lease<T>): boolean {
     return this.#messages < this.#room.messages && this.#bytes + bytes <= this.#room.bytes
   }
@@ -46,7 +46,7 @@ export class Postponed<T> {
     this.#bytes += lease.bytes
   }
 
-  /** All that waits of that publisher is the next in the queue again. */
+  /** Moves the publisher's messages back to the front of the main queue. */
   end(publisher: string): void {
     for (const lease of this.#leases.get(publisher) ?? []) {
       this.#queue.putBack(lease)

@@ -1,3 +1,5 @@
+/** The backlog of one queue group at a publisher. */
+
 import { WaitingLine } from '../delivery/waiting-line.ts'
 
 /** A publication that a queue group has not finished. */

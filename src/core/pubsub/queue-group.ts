@@ -1,3 +1,5 @@
+/** Publisher-side state machine that assigns publications to the members of a queue group. */
+
 import { MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { QueueInterest } from './interest.ts'

@@ -1,3 +1,5 @@
+/** Subscriber-side state machine that pulls work for one queue group member. */
+
 import type {
   AssignedMessage,
   QueueAssignment,

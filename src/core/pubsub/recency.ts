@@ -1,33 +1,33 @@
 /**
- * Says which signed packets are believed though somebody else brought them. Within a stream that is remembered a packet's number
- * tells whether it came before; its time tells it of all that this node cannot remember: what was signed before it started, or
- * before it forgot a stream. Whatever is older than that, or than `validity`, only its publisher itself is believed to have sent.
+ * Replay window for relayed packets. Sequence numbers detect replays within a known stream. Timestamps cover what this
+ * node cannot remember: packets signed before it started or before it evicted a stream. Such packets, and those older
+ * than `validity`, are accepted only directly from their publisher.
  *
- * Clocks may differ: a publisher whose clock is behind is asked more often, and nothing of it is lost. Of one that is ahead, packets
- * that came before a restart bear a time after it: so `lead` is remembered across lives before anything rests on it.
+ * A publisher with a slow clock causes more repairs but no loss. With a fast clock, packets received before a restart
+ * could look new after it, so the clock lead is stored before it is relied on.
  */
 export class Recency {
   readonly #validity: number
   readonly #skew: number
-  /** Wall-clock ms. */
+  /** The earliest accepted timestamp, in wall-clock ms. */
   #floor: number
-  /** ms by which the publisher furthest ahead of us is. */
+  /** The largest known lead of a publisher's clock, in ms. */
   #lead = 0
 
-  /** `began`: wall-clock ms; `validity`, `skew`: ms, `skew` being how far clocks are tolerated to differ. */
+  /** `began` is the wall-clock start time and `skew` the tolerated clock difference. All values are in ms. */
   constructor(began: number, { validity, skew }: { validity: number; skew: number }) {
     this.#floor = began
     this.#validity = validity + skew
     this.#skew = skew
   }
 
-  /** `lead`: what a former life has remembered. */
+  /** Applies the lead stored by a previous run. */
   resume(lead: number, now: number): void {
     this.#lead = Math.max(this.#lead, lead)
     this.#floor = Math.max(this.#floor, now + lead)
   }
 
-  /** A stream is remembered no more, of which the last was signed at `time`. */
+  /** Records the eviction of a stream whose last packet was signed at `time`. */
   forgot(time: number): void {
     this.#floor = Math.max(this.#floor, time + 1)
   }
@@ -36,13 +36,15 @@ export class Recency {
     return time >= Math.max(this.#floor, now - this.#validity) && time <= now + this.#lead
   }
 
-  /** The lead to remember, where a packet shows that a publisher is further ahead than was known: a power of two, so that it seldom changes. */
+  /**
+   * Returns a new lead to store if the packet exceeds the known one. Rounding up to a power of two keeps writes rare.
+   */
   leadOf(time: number, now: number): number | undefined {
     const ahead = time - now
     return ahead > this.#lead && ahead <= this.#skew ? 2 ** Math.ceil(Math.log2(ahead)) : undefined
   }
 
-  /** It is remembered now. */
+  /** Called once the lead is stored. */
   remembered(lead: number): void {
     this.#lead = Math.max(this.#lead, lead)
   }

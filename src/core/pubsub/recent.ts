@@ -1,3 +1,5 @@
+/** The in-memory tail of a publication log. */
+
 import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 
 export interface RecentLimits {
@@ -5,19 +7,19 @@ export interface RecentLimits {
   bytes: number
 }
 
-/** The oldest go in so many steps: what is held is between 15 and 16 of them. */
+/** The tail is evicted one block at a time, so a full tail holds 15/16 to 16/16 of its limits. */
 const STEPS = 16
 
 /**
- * Some entries that follow each other. Their bytes are copied into one array, and all else stands in columns: thousands of
- * messages that live for a while, each an object with memory of its own, cost the collector more than publishing them did.
+ * Consecutive entries in columnar form, with all payloads in one buffer. An object per entry would cost more in garbage
+ * collection than publishing does.
  */
 class Block {
   /** The most bytes that it takes. The arrays grow on demand, because many logs only ever hold a few entries. */
   readonly capacity: number
   readonly #maxMessages: number
   #bytes = new Uint8Array(0)
-  /** Where each entry's bytes end. */
+  /** The end offset of each payload. */
   readonly #ends: number[] = [0]
   readonly #sequences: number[] = [0]
   readonly #times: number[] = [0]
@@ -29,12 +31,12 @@ class Block {
     this.#maxMessages = messages
   }
 
-  /** Bytes that are used by the first `count`. */
+  /** The size of the first `count` payloads. */
   used(count: number): number {
     return count === 0 ? 0 : this.#ends[count - 1]!
   }
 
-  /** Number of the newest. */
+  /** The highest sequence number. */
   get last(): number {
     return this.#sequences[this.length - 1]!
   }
@@ -68,13 +70,13 @@ class Block {
     return this.#times[i]!
   }
 
-  /** A copy: the block is used again. */
+  /** Returns a copy, because blocks are reused. */
   at(i: number): LogEntry {
     const bytes = this.#bytes.slice(this.used(i), this.#ends[i])
     return { sequence: this.#sequences[i]!, time: this.#times[i]!, topic: this.#topics[i]!, bytes }
   }
 
-  /** Index of the first entry above `sequence`. */
+  /** The index of the first entry above `sequence`. */
   behind(sequence: number): number {
     let low = 0
     let high = this.length
@@ -88,20 +90,18 @@ class Block {
 }
 
 /**
- * The newest part of a log, in memory.
- *
- * Invariants: it holds every entry of the log whose number is above `base`, in rising order, and no block is empty; the
- * bounds hold unless a single entry is larger than `bytes`.
+ * Log tail. Invariants: it holds every entry above `base` in order, and no block is empty. The limits hold unless a
+ * single entry exceeds `bytes`.
  */
 export class Recent {
   readonly #limits: RecentLimits
   readonly #blockMessages: number
   readonly #blockBytes: number
   readonly #blocks: Block[] = []
-  /** One that was let go of, to be used again. */
+  /** An evicted block, kept for reuse. */
   #spare: Block | undefined
   #messages = 0
-  /** That the blocks take, used or not. */
+  /** The total capacity of the blocks. */
   #bytes = 0
   base: number
 
@@ -117,7 +117,7 @@ export class Recent {
     return this.#bytes
   }
 
-  /** Lets go of everything, up to `last`. */
+  /** Discards all entries and continues after `last`. */
   clear(last: number): void {
     this.#blocks.length = 0
     this.#spare = undefined
@@ -125,7 +125,7 @@ export class Recent {
     this.base = last
   }
 
-  /** Takes a copy of the bytes. */
+  /** Copies `bytes`. */
   push(sequence: number, time: number, topic: string, bytes: Uint8Array): void {
     let block = this.#blocks.at(-1)
     if (!block?.fits(bytes.length)) this.#blocks.push((block = this.#fresh(bytes.length)))
@@ -153,7 +153,7 @@ export class Recent {
     this.#spare = oldest
   }
 
-  /** Forgets what is above `last`: it never was in the log. */
+  /** Removes the entries above `last`, after a failed write. */
   truncate(last: number): void {
     for (let block = this.#blocks.at(-1); block !== undefined; block = this.#blocks.at(-1)) {
       const kept = block.behind(last)
@@ -166,7 +166,7 @@ export class Recent {
     this.base = Math.min(this.base, last)
   }
 
-  /** Entries above `after`, which is no less than `base`, up to `to`: as many as make `bytes`, and one at least. */
+  /** Returns entries in `(after, to]` until their size reaches `bytes`. `after` must be at least `base`. */
   between(after: number, to: number, bytes: number): LogEntry[] {
     const found: LogEntry[] = []
     let size = 0
@@ -189,7 +189,7 @@ export class Recent {
     return block?.sequence(i) === sequence ? block.time(i) : undefined
   }
 
-  /** Bytes of the entries above `last`, with so many more for each. */
+  /** The size of the entries above `last`, plus `overhead` for each. */
   sizeAbove(last: number, overhead: number): number {
     let size = 0
     for (const block of this.#blocks) {

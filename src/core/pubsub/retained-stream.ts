@@ -1,11 +1,13 @@
-/** What an at-least-once receiver is sent: a batch under its number, and the lowest number that is still kept. */
+/** Go-back-N send buffer for at-least-once publications to one peer. */
+
+/** A numbered batch, with the lowest number that the publisher still retains. */
 export interface Numbered {
-  /** From 1, contiguous for each publisher, epoch and stream. */
+  /** Starts at 1 and is contiguous within a publisher, epoch and stream. */
   number: number
   lowest: number
-  /** 0: nothing is asked. */
+  /** 0 if no acknowledgement is requested. */
   token: number
-  /** What the receiver wants of the publisher's log up to here is in the batches before it, and with it up to `last`. */
+  /** Earlier batches cover the publisher's log up to this sequence number. This batch extends that to `last`. */
   before: number
   last: number
   numbers: Uint8Array
@@ -13,13 +15,13 @@ export interface Numbered {
   batch: Uint8Array
 }
 
-/** The log's numbers of what a batch has. */
+/** The log sequence numbers of a batch. */
 export type Span = Pick<Numbered, 'before' | 'last' | 'numbers'>
 
 export interface RetentionLimits {
-  /** Bytes on their way to a receiver that it has not taken; beyond, the publisher waits. */
+  /** Unconsumed bytes per receiver at which the publisher waits. */
   window: number
-  /** Batches and bytes kept for a receiver that is away; beyond, the oldest go. */
+  /** Limits for an unreachable receiver. Beyond them the oldest batches are dropped. */
   history: { packets: number; bytes: number }
 }
 
@@ -28,37 +30,37 @@ interface Retained {
   span: Span
   interest: number
   batch: Uint8Array
-  /** The place of its first message that has one in the causal order; 0 where none has. */
+  /** The causal sequence number of the first causally ordered message, or 0. */
   place: number
 }
 
-const NOTHING = new Uint8Array(0)
-const NOWHERE: Span = { before: 0, last: 0, numbers: NOTHING }
+const NO_BYTES = new Uint8Array(0)
+const EMPTY_SPAN: Span = { before: 0, last: 0, numbers: NO_BYTES }
 
 /**
- * What one publisher keeps for one receiver until that has taken it: go-back-N. The receiver says how far it has received
- * without a gap, and how far it has taken, which it withholds while a subscription there is too slow.
+ * Retains batches until the receiver has consumed them. The receiver reports two cumulative numbers: `received`, and
+ * `taken`, which it holds back while a subscription is slow.
  *
- * Invariants: `#kept` holds the numbers from `#lowest` on, contiguous; `#lowest` ≤ `#next` ≤ `#lowest + #kept.length`;
- * `#flight` is the bytes of those from `#lowest` to before `#next`.
+ * Invariants: `#kept` is contiguous from `#lowest`; `#lowest` ≤ `#next` ≤ `#lowest + #kept.length`; `#flight` is the
+ * size of the batches in `[#lowest, #next)`.
  */
 export class RetainedStream {
   readonly #limits: RetentionLimits
   readonly #kept: Retained[] = []
   #lowest = 1
-  /** The number to be sent next. */
+  /** The next batch number to send. */
   #next = 1
   #received = 0
   #bytes = 0
   #flight = 0
-  /** The receiver cannot be reached: nothing is sent, nobody waits for it. */
+  /** The receiver is unreachable. Nothing is sent, and publishers do not wait for it. */
   away = false
 
   constructor(limits: RetentionLimits) {
     this.#limits = limits
   }
 
-  /** True while the receiver's publishers should wait. */
+  /** Whether publishers must wait. */
   get full(): boolean {
     return !this.away && this.#bytes >= this.#limits.window
   }
@@ -68,19 +70,19 @@ export class RetainedStream {
     return this.away ? 0 : Math.min(this.#kept.length, this.#lowest + this.#kept.length - 1 - this.#received)
   }
 
-  /** True while something is still to be taken. */
+  /** Whether any batch is unconsumed. */
   get pending(): boolean {
     return this.#kept.length > 0
   }
 
-  /** `place`: of its first message in the causal order, 0 where none has one. It never falls. */
-  push(batch: Uint8Array, token: number, place = 0, span: Span = NOWHERE, interest = 0): void {
+  /** `place` is the batch's first causal sequence number, or 0. Non-zero values never decrease. */
+  push(batch: Uint8Array, token: number, place = 0, span: Span = EMPTY_SPAN, interest = 0): void {
     this.#kept.push({ token, batch, place, span, interest })
     this.#bytes += batch.length
     if (this.away) this.#bound()
   }
 
-  /** The first place in the causal order of what is still to be received; Infinity where nothing in order is. */
+  /** The lowest causal sequence number not yet received, or Infinity. */
   get unreceived(): number {
     for (let i = Math.max(0, this.#received + 1 - this.#lowest); i < this.#kept.length; i++) {
       const { place } = this.#kept[i]!
@@ -102,7 +104,7 @@ export class RetainedStream {
     this.#lowest++
   }
 
-  /** What may be sent now, if anything; `sent` moves on. */
+  /** Returns the next batch if the window allows it. Call `sent` to advance. */
   peek(): Numbered | undefined {
     const retained = this.#kept[this.#next - this.#lowest]
     if (retained === undefined || this.away || this.#flight >= this.#limits.window) return undefined
@@ -116,17 +118,17 @@ export class RetainedStream {
     this.#next++
   }
 
-  /** Returns whether the receiver has come any further. */
+  /** Returns whether the receiver made progress. */
   acknowledge(received: number, taken: number): boolean {
     const end = this.#lowest + this.#kept.length
     const before = this.#received + this.#lowest
-    // Believed as far as it can be true, also where it is less than before: the receiver may have forgotten the stream.
+    // The value may decrease, because the receiver may have evicted the stream.
     this.#received = Math.min(received, end - 1)
     while (this.#lowest <= taken && this.#kept.length > 0) this.#drop()
     return this.#received + this.#lowest > before
   }
 
-  /** What was sent and not received is sent again: the link is lost, or nothing was heard for too long. */
+  /** Schedules unreceived batches for retransmission after a link failure or timeout. */
   rewind(): void {
     while (this.#next > this.#lowest && this.#next > this.#received + 1) {
       this.#next--
@@ -135,13 +137,13 @@ export class RetainedStream {
   }
 
   /**
-   * A number that nothing can be under any more: the receiver answers with how far it is, and learns what it has missed.
-   * `end`: the log's, as far as it has been pushed; `known`: the interest.
+   * Builds an empty batch with an already consumed number. The receiver learns of any gap and replies with its
+   * position. `end` is the last log sequence number pushed, and `known` the peer's latest announcement number.
    */
   probe(end = 0, known = 0): Numbered {
     const { span, interest } = this.#kept[0] ?? { span: { before: end }, interest: known }
     const { before } = span
-    const place = { before, last: before, numbers: NOTHING, interest }
-    return { number: this.#lowest - 1, lowest: this.#lowest, token: 0, ...place, batch: NOTHING }
+    const place = { before, last: before, numbers: NO_BYTES, interest }
+    return { number: this.#lowest - 1, lowest: this.#lowest, token: 0, ...place, batch: NO_BYTES }
   }
 }

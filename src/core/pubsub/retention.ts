@@ -1,28 +1,29 @@
-/** How much of a log is kept. */
+/** Retention policy and time index of a publication log. */
+
 export interface RetentionBounds {
   messages: number
   bytes: number
-  /** ms. */
+  /** Maximum age in ms. */
   age: number
 }
 
-/** The log is let go of in so many steps: what is kept is between 63 and 65 of them. */
+/** The log is trimmed in steps of 1/64 of its limits, so a full log holds 63 to 65 steps. */
 const STEPS = 64
 
-/** Where a step begins. */
+/** The start of a step. */
 interface Mark {
   sequence: number
   time: number
-  /** When its last record was published. */
+  /** The time of the step's last record. */
   until: number
-  /** Bytes of the log before it. */
+  /** The total size of all earlier records. */
   before: number
 }
 
 /**
- * Which part of a log is to be kept, and where in it a time is, from marks at every 64th of the bounds.
+ * Sparse index that finds the oldest record to keep and the position of a timestamp.
  *
- * Invariant: marks rise in number, and the first is where the log begins.
+ * Invariant: marks are sorted by sequence number, and the first is the start of the log.
  */
 export class Retention {
   readonly #bounds: RetentionBounds
@@ -34,7 +35,7 @@ export class Retention {
     this.#bounds = bounds
   }
 
-  /** The log has got a record of `bytes` bytes. True where a step is full: `oldest` may have changed. */
+  /** Records an append. Returns true if it starts a new step, in which case `oldest` may have changed. */
   add(sequence: number, time: number, bytes: number): boolean {
     const mark = this.#marks.at(-1)
     const { messages, bytes: most } = this.#bounds
@@ -50,7 +51,9 @@ export class Retention {
     return full
   }
 
-  /** Number of the oldest record that is to be kept at the time `now`, or would be; undefined where there never was one. */
+  /**
+   * The first sequence number to keep, which is past the end if all have expired. Undefined if nothing was appended.
+   */
   oldest(now: number): number | undefined {
     const { messages, bytes, age } = this.#bounds
     while (this.#marks.length > 1) {
@@ -62,14 +65,14 @@ export class Retention {
     return first !== undefined && first.until < now - age ? this.#last + 1 : first?.sequence
   }
 
-  /** A number that everything published at `time` or later is above. */
+  /** Returns a sequence number below all records published at or after `time`. */
   before(time: number): number {
     const later = this.#marks.findIndex((mark) => mark.time >= time)
     const mark = this.#marks[later < 0 ? this.#marks.length - 1 : Math.max(0, later - 1)]
     return (mark?.sequence ?? this.#last + 1) - 1
   }
 
-  /** Forgets what is above `last`: it never was in the log. */
+  /** Removes the records above `last`, after a failed write. */
   truncate(last: number): void {
     this.#marks = this.#marks.filter(({ sequence }) => sequence <= last)
     this.#last = Math.min(this.#last, last)

@@ -1,36 +1,41 @@
+/** Chooses between direct links and a broadcast channel for a topic. */
+
 import type { PeerInterest } from './interest.ts'
 
-/** `local`: no other node wants the topic. `direct`: over links. `group`: it stands in a group's log, which every subscriber reads. */
+/**
+ * How a publication travels: `local` (no remote subscriber), `direct` (over links), `gossip` (over a broadcast channel)
+ * or `group` (through a consensus group's log).
+ */
 export type Path = 'local' | 'direct' | 'gossip' | 'group'
 
-/** How a topic's messages leave this node. */
+/** The route of a topic. `wide` is true if it uses a broadcast channel. */
 export interface Route {
   wide: boolean
   channel: number
-  /** Every node that wants the topic. */
+  /** All subscribed peers. */
   interested: readonly PeerInterest[]
-  /** Who gets it over a link: everybody on the direct path; on the wide one those whom the channel does not serve. */
+  /** The peers served over links: all of them on the direct path, otherwise those that the channel does not serve. */
   linked: Targets
-  /** Who hears it on the channel. Empty on the direct path. */
+  /** The peers served by the channel. Empty on the direct path. */
   gossiped: readonly string[]
   subscribers: number
 }
 
-/** A set of peers; equal sets are one object, so that batches are kept apart by identity. */
+/** An interned set of peers, so that batches can compare targets by identity. */
 export interface Targets {
   readonly peers: readonly string[]
 }
 
 export interface RouteLimits {
-  /** Nodes that one topic is sent to over links, one copy each. */
+  /** The maximum number of peers served over links before a topic is broadcast. */
   directFanout: number
-  /** A topic returns to links only below this share of `directFanout`, so that one subscriber's coming and going moves nothing. */
+  /** Hysteresis: a topic returns to links only at this fraction of `directFanout`. */
   calm: number
 }
 
 /**
- * Links while few nodes want the topic: one copy each, flow-controlled, nothing redundant. The channel as soon as it would
- * serve more than `directFanout` of them, or when the view is partial and there may be nodes that we do not know.
+ * Prefers links, which have flow control and send no duplicates. Chooses the channel if it would serve more than
+ * `directFanout` peers, or if the membership view is partial and may omit subscribers.
  */
 export function chooseRoute(
   interested: readonly PeerInterest[],
@@ -54,7 +59,7 @@ export function chooseRoute(
   }
 }
 
-/** Whom the channel serves. */
+/** The peers that the channel can serve. */
 export function hearingOf(interested: readonly PeerInterest[], channel: number): PeerInterest[] {
   return interested.filter((peer) => !peer.linked && peer.channels.has(channel))
 }

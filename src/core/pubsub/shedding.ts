@@ -1,13 +1,14 @@
-/** What was shed of one publisher; counted on until its news is read. */
+/** Load shedding for an at-least-once subscription that is no longer being read. */
+
+/** The number of messages shed from one publisher. It keeps growing until the gap is reported. */
 export interface Shed {
   messages: number
 }
 
-/** How many were shed, by publisher. */
 export class ShedCounts {
   readonly #counts = new Map<string, Shed>()
 
-  /** Counts a message. Returns the count with the first of each publisher, which is the news of all that follow. */
+  /** Counts a message. Returns the counter only for a publisher's first, so that one gap notice covers them all. */
   add(publisher: string): Shed | undefined {
     const known = this.#counts.get(publisher)
     if (known !== undefined) {
@@ -25,26 +26,25 @@ export class ShedCounts {
 }
 
 /**
- * Publishers wait as long as anything is read; a subscription that nobody reads must not stop the others for ever. It sheds what
- * it has no room for, from the moment at which nothing was done with since it was last said to be slow for too long.
+ * Publishers wait for a slow subscription as long as it makes progress. If it settles nothing between two backpressure
+ * timeouts, it sheds its overflow so that it cannot block other subscriptions forever.
  */
 export class Shedding {
   #settled = 0
-  /** `#settled` when it was last said to be slow for too long. */
+  /** The value of `#settled` at the previous timeout. */
   #before = 0
-  /** Undefined while nothing is shed. */
+  /** Defined only while shedding. */
   #shed: ShedCounts | undefined
 
   get active(): boolean {
     return this.#shed !== undefined
   }
 
-  /** Something was done with. */
   settled(): void {
     this.#settled++
   }
 
-  /** It was slow for too long: returns whether it sheds from now on. */
+  /** Handles a backpressure timeout. Returns whether shedding starts. */
   overrun(): boolean {
     const before = this.#before
     this.#before = this.#settled
@@ -53,12 +53,12 @@ export class Shedding {
     return true
   }
 
-  /** Counts a message while it sheds, as `ShedCounts` does. */
+  /** See `ShedCounts.add`. */
   drop(publisher: string): Shed | undefined {
     return this.#shed?.add(publisher)
   }
 
-  /** There is room again. */
+  /** Stops shedding once the queue has capacity again. */
   end(): void {
     this.#shed = undefined
   }

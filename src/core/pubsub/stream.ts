@@ -1,17 +1,17 @@
 import type { Machine, Sink } from '../machine.ts'
 
 /**
- * One publisher's packets on one wide channel, put in order, each once. Gossip reorders, repeats and loses; the numbers
- * tell. A gap is asked back from the publisher; what it cannot give is counted as lost and passed over.
+ * Reorders and deduplicates one publisher's packets on one broadcast channel. Missing packets are requested from the
+ * publisher; those that it cannot supply are counted as lost and skipped.
  */
 export type StreamInput<P> =
-  /** `whole`: this node has joined the channel, so that a number missing is a loss. Otherwise gaps are what it did not want. */
+  /** `whole` is true if this node has joined the channel. Otherwise gaps are packets that were not meant for it. */
   | { kind: 'packet'; number: number; bytes: number; packet: P; whole: boolean }
-  /** The publisher has answered a repair: nothing more comes for these. */
+  /** The publisher has finished a repair and will send nothing more in this range. */
   | { kind: 'skip'; from: number; to: number; lost: number }
-  /** The packet exists, though whoever brought it is not to be believed: its publisher is asked for it. */
+  /** A relay showed that the packet exists, but it may be a replay. It is requested from the publisher. */
   | { kind: 'told'; number: number }
-  /** Tell when everything up to `number` is delivered or given up. */
+  /** Requests a `synced` effect once all packets up to `number` are delivered or skipped. */
   | { kind: 'sync'; number: number; token: number }
   | { kind: 'timer' }
 
@@ -21,19 +21,19 @@ export type StreamEffect<P> =
   | { kind: 'repair'; from: number; to: number }
   | { kind: 'lost'; packets: number }
   | { kind: 'synced'; token: number }
-  /** Replaces the stream's one timer. */
+  /** Replaces the stream's only timer. */
   | { kind: 'set-timer'; ms: number }
 
 export interface StreamLimits {
-  /** ms that the first packet of an unknown stream waits for those it overtook, before they are asked for. 20, a guess. */
+  /** How long a new stream waits for earlier packets before requesting them, in ms. Default 20. */
   opening: number
-  /** ms that a gap may last before it is asked back: most gaps are reordering. 50, a guess. */
+  /** How long a gap may last before a repair, in ms. Most gaps are only reordering. Default 50. */
   patience: number
-  /** Repairs asked for one gap, `patience` × 2ⁿ apart, before it is given up. */
+  /** Repair attempts per gap, with exponential backoff from `patience`. */
   repairs: number
-  /** Packets and bytes held behind a gap. */
+  /** Limits of the reorder buffer. */
   held: { packets: number; bytes: number }
-  /** Packets of one repair. */
+  /** Maximum packets per repair. */
   repair: number
 }
 
@@ -45,26 +45,27 @@ export const DEFAULT_STREAM_LIMITS: StreamLimits = {
   repair: 64
 }
 
-const MOST_SYNCS = 64
+const MAX_SYNCS = 64
 
 /**
- * A stream first heard of at number n may have been lost from its beginning on, so what lies before n is asked back like
- * any gap: the publisher gives what was meant for this node and nothing older.
+ * Reorder buffer. The packets before the first one received may have been lost, so they are requested like any gap. The
+ * publisher returns only those that were meant for this node.
  *
- * Invariants: every held number is > `next`; what is below `next` was delivered, skipped, lost or never meant for us.
+ * Invariants: buffered numbers are above `#next`. Lower numbers were delivered, skipped, lost or not meant for this
+ * node.
  */
 export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>> {
   readonly #limits: StreamLimits
   readonly #held = new Map<number, { packet: P; bytes: number }>()
   #syncs: { number: number; token: number }[] = []
   #heldBytes = 0
-  /** The number awaited; 0 until a packet came. */
+  /** The next expected number, or 0 before the first packet. */
   #next = 0
-  /** The highest number that was only told of. */
+  /** The highest number from a `told` input. */
   #told = 0
-  /** Until the first gap is closed: what is missing before the first packet may never have been for us, so it is no loss. */
+  /** True until the initial gap closes. That gap is not counted as loss, since it may predate the subscription. */
   #opening = false
-  #asked = 0
+  #repairAttempts = 0
   #timing = false
 
   constructor(limits: StreamLimits) {
@@ -79,7 +80,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     else this.#timer(sink)
   }
 
-  /** True for a number that was seen: its packet need not even be verified. */
+  /** Whether the packet is a duplicate, whose signature need not be verified. */
   seen(number: number): boolean {
     return number < this.#next || this.#held.has(number)
   }
@@ -91,7 +92,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
       return
     }
     if (this.#next === 0) this.#begin(number, input.whole)
-    if (!input.whole && number > this.#next) this.#giveUp(number, 0, sink)
+    if (!input.whole && number > this.#next) this.#skipTo(number, 0, sink)
     if (number === this.#next) {
       sink.push({ kind: 'deliver', packet, number })
       this.#next = number + 1
@@ -125,7 +126,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     const { held } = this.#limits
     if (this.#held.size > held.packets || this.#heldBytes > held.bytes) {
       const lowest = this.#lowest()
-      this.#giveUp(lowest, lowest - this.#next, sink)
+      this.#skipTo(lowest, lowest - this.#next, sink)
       this.#advance(sink)
     } else this.#await(sink)
   }
@@ -136,8 +137,8 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     return lowest
   }
 
-  /** Passes over everything below `number` that is not held; what is held leaves in order. */
-  #giveUp(number: number, lost: number, sink: Sink<StreamEffect<P>>): void {
+  /** Skips to `number`, delivering the buffered packets below it in order. */
+  #skipTo(number: number, lost: number, sink: Sink<StreamEffect<P>>): void {
     if (lost > 0 && !this.#opening) sink.push({ kind: 'lost', packets: lost })
     if (this.#held.size > 0) {
       for (const held of [...this.#held.keys()].sort((a, b) => a - b)) {
@@ -158,7 +159,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   }
 
   #advance(sink: Sink<StreamEffect<P>>): void {
-    this.#asked = 0
+    this.#repairAttempts = 0
     this.#opening &&= this.#held.size > 0 && !this.#held.has(this.#next)
     while (this.#held.size > 0 && this.#release(this.#next, sink)) this.#next++
     if (this.#syncs.length === 0) return
@@ -169,17 +170,17 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
 
   #skip({ from, to, lost }: { from: number; to: number; lost: number }, sink: Sink<StreamEffect<P>>): void {
     if (this.#next === 0 || from > this.#next || to < this.#next) return
-    this.#giveUp(to + 1, lost, sink)
+    this.#skipTo(to + 1, lost, sink)
     this.#advance(sink)
   }
 
   #sync({ number, token }: { number: number; token: number }, sink: Sink<StreamEffect<P>>): void {
-    // A stream that nothing was heard of has nothing to wait for.
+    // A stream without any packet has nothing to wait for.
     if (this.#next > number || this.#next === 0) {
       sink.push({ kind: 'synced', token })
       return
     }
-    if (this.#syncs.length >= MOST_SYNCS) this.#syncs.shift()
+    if (this.#syncs.length >= MAX_SYNCS) this.#syncs.shift()
     this.#syncs.push({ number, token })
     if (this.#timing) return
     this.#timing = true
@@ -190,7 +191,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     return this.#held.size > 0 || this.#syncs.length > 0 || this.#told >= this.#next
   }
 
-  /** The highest number known to exist. */
+  /** The exclusive end of the range in which packets may be missing. */
   #horizon(): number {
     let highest = this.#told < this.#next ? 0 : this.#told + 1
     for (const number of this.#held.keys()) if (number > highest) highest = number
@@ -203,15 +204,15 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     if (!this.#awaits) return
     const { patience, repairs, repair } = this.#limits
     const end = Math.min(this.#held.size > 0 ? this.#lowest() : this.#horizon(), this.#horizon())
-    if (this.#asked >= repairs) {
-      this.#giveUp(end, end - this.#next, sink)
+    if (this.#repairAttempts >= repairs) {
+      this.#skipTo(end, end - this.#next, sink)
       this.#advance(sink)
     } else {
       sink.push({ kind: 'repair', from: this.#next, to: Math.min(end - 1, this.#next + repair - 1) })
-      this.#asked++
+      this.#repairAttempts++
     }
     if (!this.#awaits) return
     this.#timing = true
-    sink.push({ kind: 'set-timer', ms: patience * 2 ** this.#asked })
+    sink.push({ kind: 'set-timer', ms: patience * 2 ** this.#repairAttempts })
   }
 }

@@ -1,10 +1,12 @@
-/** ms by which the clocks of two hosts may differ: the default of `security.clockSkew`. */
-const SKEW = 60_000
+/** Decides which peers are worth asking for a departed publisher's messages. */
+
+/** The default of `security.clockSkew`. */
+const CLOCK_SKEW_MS = 60_000
 
 /**
- * Whether a member whose life began at `began` may have heard a publisher that was last known to live at `lived`, both wall-clock ms.
- * Whoever came later has nothing of it: of all who come in the life of a mesh these are by far the most.
+ * Whether a member started at `began` can have overlapped with a publisher last seen at `lived` (both wall-clock ms).
+ * In a long-running mesh most members start later and need not be asked.
  */
 export function mayHaveHeard(began: number, lived: number): boolean {
-  return began <= lived + SKEW
+  return began <= lived + CLOCK_SKEW_MS
 }

@@ -6,20 +6,22 @@ import type { MessageCodec } from '../../runtime/pubsub/types.ts'
 import type { NodeAuthority } from './authority.ts'
 import { principalOf } from './gate.ts'
 
-/** What the rules of a node say of publications. What its own agents publish was looked at before it left them. */
+/**
+ * Applies the node's access rules to remote publishers and subscribers. Local publications are checked at `publish()`.
+ */
 export function admissionOf(authority: NodeAuthority, codec: Pick<MessageCodec, 'decode'>, self: string): Admission {
   return {
     hears: (publisher, topic, bytes) => {
       if (authority.open || publisher === self) return true
       const message = read(codec, bytes, publisher)
-      // Whoever reads it will count it as malformed.
+      // The subscription will count it as malformed.
       if (message === undefined) return true
       const from = principalOf(message, publisher)
       const { delegation } = message.security ?? {}
       const { refusal } = authority.judge('publish', from, topic, message.type, delegation)
       if (refusal === undefined) return true
-      // Its signature is checked by whoever reads it, and then the rules are asked again.
-      const key = keySaid(message)
+      // Trust the claimed key for now. The subscription verifies the signature and then checks the rules again.
+      const key = claimedKey(message)
       const said = key && authority.judge('publish', { ...from, key }, topic, message.type, delegation)
       if (said && said.refusal === undefined) return true
       authority.tell(refusal)
@@ -30,7 +32,7 @@ export function admissionOf(authority: NodeAuthority, codec: Pick<MessageCodec, 
   }
 }
 
-/** The same of one whose signature was checked. */
+/** Checks the rules for a publication whose signature has been verified. */
 export function provenMayPublish(authority: NodeAuthority, message: Message, publisher: string, self: string): boolean {
   const { routing, type, security } = message
   if (authority.open || publisher === self) return true
@@ -46,7 +48,7 @@ function read(codec: Pick<MessageCodec, 'decode'>, bytes: Uint8Array, publisher:
   }
 }
 
-function keySaid({ said }: WireMessage): string | undefined {
+function claimedKey({ said }: WireMessage): string | undefined {
   try {
     return said?.proof && decodeProtection(said.proof).signature?.key
   } catch {

@@ -1,3 +1,5 @@
+/** Implements `node.gossip`. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { encodeStandalone } from '../../../protocols/envelope/standalone.ts'
 import { MAX_FANOUT, MAX_MAP_NAME_BYTES, MAX_TTL } from '../../../protocols/gossip/constants.ts'
@@ -23,9 +25,8 @@ import type { Readers } from '../sealed/readers.ts'
 import type { Unsealing } from '../sealed/unsealing.ts'
 import type { Gossip } from './types.ts'
 
-/** The specification's. */
-const TTL = 30_000
-const FANOUT = 3
+const DEFAULT_TTL_MS = 30_000
+const DEFAULT_FANOUT = 3
 const TYPE = 'phoenix.gossip.rumour'
 
 interface GossipParts {
@@ -36,14 +37,14 @@ interface GossipParts {
   unsealing: Unsealing
   readers: Readers
   clock: Clock
-  /** PeerId. */
+  /** This node's peer ID. */
   peer: string
-  /** Throws where the node is not. */
+  /** Throws unless the node is running. */
   running(): void
   authority: Pick<NodeAuthority, 'refusalOfOwn'>
 }
 
-/** `node.gossip`: what a caller gave, checked where it enters, and rumours as messages. */
+/** Validates the caller's arguments and converts between messages and the driver's rumours. */
 export function gossipOf({ driver, composer, clock, peer, running, ...parts }: GossipParts): Gossip {
   const { policy, sealer, unsealing, readers, authority } = parts
   /** Throws `ERR_FORBIDDEN`. */
@@ -56,7 +57,7 @@ export function gossipOf({ driver, composer, clock, peer, running, ...parts }: G
     running()
     const { kind = 'last-writer-wins-map', durable = false, ...unknown } = options
     const isName = typeof name === 'string' && name !== '' && name.isWellFormed()
-    if (!isName || Buffer.byteLength(name) > MAX_MAP_NAME_BYTES - 32) throw wrong('name', 'a text of 1 to 224 bytes')
+    if (!isName || Buffer.byteLength(name) > MAX_MAP_NAME_BYTES - 32) throw wrong('name', 'a string of 1 to 224 bytes')
     if (kind !== 'last-writer-wins-map' && kind !== 'observed-remove-set') {
       throw wrong('kind', `'last-writer-wins-map' or 'observed-remove-set'`)
     }
@@ -65,8 +66,8 @@ export function gossipOf({ driver, composer, clock, peer, running, ...parts }: G
     check(name)
     const shared = driver.maps.open(`${kind}/${name}`, durable)
     const flushed = (): Promise<void> => driver.maps.flushed()
-    const Face = kind === 'observed-remove-set' ? ObservedRemoveSet : LastWriterWinsMap
-    return new Face(name, shared, flushed)
+    const Collection = kind === 'observed-remove-set' ? ObservedRemoveSet : LastWriterWinsMap
+    return new Collection(name, shared, flushed)
   }
   return {
     spread: async (topic, data, options = {}) => {
@@ -108,8 +109,8 @@ interface Spreading {
 }
 
 function checkSpread({
-  ttl = TTL,
-  fanout = FANOUT,
+  ttl = DEFAULT_TTL_MS,
+  fanout = DEFAULT_FANOUT,
   sign,
   authenticate,
   encrypt,
@@ -117,8 +118,8 @@ function checkSpread({
   timeout,
   ...unknown
 }: SpreadOptions): Spreading {
-  if (!isWhole(ttl, 1, MAX_TTL)) throw wrong('ttl', `a whole number of ms from 1 to ${MAX_TTL}`)
-  if (!isWhole(fanout, 0, MAX_FANOUT)) throw wrong('fanout', `a whole number from 0 to ${MAX_FANOUT}`)
+  if (!isIntegerIn(ttl, 1, MAX_TTL)) throw wrong('ttl', `an integer from 1 to ${MAX_TTL} (ms)`)
+  if (!isIntegerIn(fanout, 0, MAX_FANOUT)) throw wrong('fanout', `an integer from 0 to ${MAX_FANOUT}`)
   refuseUnknown(unknown, 'spread')
   checkWait({ signal, timeout })
   const protection = { sign, authenticate, encrypt }
@@ -128,10 +129,10 @@ function checkSpread({
 
 function refuseUnknown(unknown: object, call: string): void {
   for (const [key, value] of Object.entries(unknown)) {
-    if (value !== undefined) throw wrong(key, `left out: ${call} has no such option`)
+    if (value !== undefined) throw wrong(key, `omitted: ${call} has no such option`)
   }
 }
 
-function isWhole(value: unknown, least: number, most: number): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= least && (value as number) <= most
+function isIntegerIn(value: unknown, min: number, max: number): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max
 }

@@ -8,29 +8,31 @@ import type {
   SpreadOptions
 } from '../../runtime/gossip/types.ts'
 
-/** What every node of the mesh is to know, without anybody who coordinates it. */
+/** The `node.gossip` API: rumours, and eventually consistent maps and sets that need no coordinator. */
 export interface Gossip {
   /**
-   * Tells every node that lives, also those that a partition keeps away, if it ends while the rumour lives. Resolves once it was
-   * signed and handed to the broadcast; several of one turn are signed, and leave, as one. In no order with others. Rejects with `ERR_INVALID_TOPIC`,
-   * `ERR_CONFIG` naming the key, `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` (64 KiB, compressed: every node keeps it while it lives),
-   * `ERR_QUEUE_FULL` (16 MiB of this node's own live already), `ERR_FORBIDDEN`, `ERR_STOPPED`.
+   * Sends a rumour to every live node, including partitioned nodes that reconnect before it expires. Resolves once it
+   * is signed and passed to the broadcast. Rumours from one event-loop turn share a packet. Delivery is unordered.
+   *
+   * Rejects with `ERR_INVALID_TOPIC`, `ERR_CONFIG`, `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` (over 64 KiB after
+   * compression), `ERR_QUEUE_FULL` (this node has 16 MiB of unexpired rumours), `ERR_FORBIDDEN` or `ERR_STOPPED`.
    *
    * @example
    * await node.gossip.spread('config.changed', { limit: 40 }, { ttl: 60_000 })
    */
   spread(topic: string, data: unknown, options?: SpreadOptions): Promise<{ id: string }>
   /**
-   * Rumours whose topic matches, each once: those that live already, then what comes; this node's own too. `*` stands for one
-   * token of a topic, a `>` at the end for one or more. Ends with the node, the loop or `signal`. Throws `ERR_INVALID_TOPIC`, `ERR_CONFIG`, `ERR_STOPPED`.
+   * Yields each matching rumour once, including this node's own: first the unexpired ones, then new ones. `*` matches
+   * one token, and a final `>` matches one or more. Ends when the node stops, the loop exits or `signal` aborts. Throws
+   * `ERR_INVALID_TOPIC`, `ERR_CONFIG` or `ERR_STOPPED`.
    *
    * @example
    * for await (const { message, hops, origin } of node.gossip.listen('config.*')) console.log(message.data, hops, origin)
    */
   listen(pattern: string, options?: ListenOptions): AsyncIterableIterator<Rumour>
   /**
-   * A map that nodes share, or a set; every call for one name gives the same. Throws `ERR_CONFIG` naming the key, `ERR_NO_DATA_DIR` (`durable`
-   * without one), `ERR_LIMIT` (1,000 are open), `ERR_FORBIDDEN`, `ERR_STOPPED`.
+   * Opens a replicated map or set. Calls with the same name share one replica. Throws `ERR_CONFIG`, `ERR_NO_DATA_DIR`
+   * (for `durable`), `ERR_LIMIT` (1,000 are open), `ERR_FORBIDDEN` or `ERR_STOPPED`.
    *
    * @example
    * const flags = node.gossip.map('flags')

@@ -3,8 +3,8 @@ import type { Rumour } from '../../runtime/gossip/types.ts'
 import type { Unsealing } from './unsealing.ts'
 
 /**
- * Rumours as their listener gets them: opened, and none that is not for this node. Where a node itself speaks or listens, and no agent
- * of it, its keys are those of an agent that is called as its PeerId.
+ * Verifies and decrypts rumours for a listener, skipping those that this node may not read. Rumours belong to nodes, so
+ * they use the keys of an agent named after the peer ID.
  */
 export class OpenedRumours implements AsyncIterableIterator<Rumour> {
   readonly #rumours: AsyncIterableIterator<Rumour>

@@ -1,3 +1,5 @@
+/** Subscription wrapper that verifies and decrypts protected publications. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
@@ -11,19 +13,19 @@ import type { Unsealing } from './unsealing.ts'
 
 export interface OpenedSubscriptionParts {
   readonly unsealing: Unsealing
-  /** Whether its publisher may say it, now that is known by which key it was signed. */
+  /** Checks the access rules again, now that the signing key is verified. */
   readonly hears: (message: Message, publisher: string) => boolean
-  /** Of each loop, where somebody traces. */
+  /** Creates the tracing state of a loop, if tracing is enabled. */
   readonly reading?: (() => Reading) | undefined
 }
 
 /**
- * A subscription whose messages are opened on their way to its reader: what is not for it, or not what was said, it does not get. Below
- * it all are bytes, wherever they wait; so a filter sees what is hidden once it is open.
+ * Opens each message just before delivery, and skips those that are forged or not meant for the reader. Messages stay
+ * sealed in all queues, so the filter runs here on the plaintext.
  *
- * What cannot be opened, since its publisher does not answer, holds up what others say for seconds only. Then it is dropped; where it is
- * acknowledged it waits, with all else of that publisher, until that answers. In total order everybody's has to wait: there it ends the
- * loop with `ERR_PEER_UNREACHABLE`, and comes again in the next.
+ * If a publisher does not supply its keys, other publishers are delayed only for seconds. An at-most-once subscription
+ * then drops the message. An at-least-once subscription postpones all messages of that publisher until it answers.
+ * Total order allows neither, so the loop fails with `ERR_PEER_UNREACHABLE` and the next loop retries.
  */
 export class OpenedSubscription implements Subscription {
   readonly #inner: Subscription
@@ -63,7 +65,7 @@ export class OpenedSubscription implements Subscription {
     return this.#inner.close()
   }
 
-  /** Its reader may not have it any longer: its loops fail, and it is closed. */
+  /** Fails all loops and closes the subscription, after its reader has lost access. */
   fail(error: MeshError): void {
     this.#failure = error
     this.#inner.close().catch(() => {})
@@ -129,7 +131,7 @@ export class OpenedSubscription implements Subscription {
     }
     if (refusal === undefined && this.#parts.hears(message, author.peer)) return this.#wants(message)
     if (refusal?.retryable && this.#isAssured) {
-      // It keeps its place.
+      // Leave the message unacknowledged.
       await inner.return!()
       throw refusal
     }
@@ -137,7 +139,7 @@ export class OpenedSubscription implements Subscription {
     return false
   }
 
-  /** Until its publisher has said something about its keys, whatever that is. */
+  /** Retries until the publisher grants or refuses the keys. */
   async #await(message: WireMessage, author: Author, postponement: Postponement): Promise<void> {
     const { unsealing } = this.#parts
     let refusal: MeshError | undefined

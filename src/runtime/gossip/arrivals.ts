@@ -1,3 +1,5 @@
+/** Validates incoming rumour packets. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { SealedPacket } from '../../../protocols/gossip/messages.ts'
 import { openPacket, signatureInput } from '../../../protocols/gossip/packet.ts'
@@ -5,20 +7,20 @@ import type { Link } from '../links/types.ts'
 import type { Clock, Host, Verdict } from '../ports.ts'
 import type { RefusalReason } from '../pubsub/stats.ts'
 
-/** Bytes of packets whose signature is being checked; more are dropped, and repaired later. As publish-subscribe's. */
+/** Limit on packets awaiting signature verification. Further packets are dropped and repaired later. */
 const UNVERIFIED_BYTES = 8 * 2 ** 20
 
 export interface ArrivalsComponents {
   host: Pick<Host, 'verify'>
   clock: Pick<Clock, 'now'>
-  /** ms by which clocks may differ. */
+  /** Tolerated clock skew in ms. */
   skew: number
-  /** Whether it was heard of before: by far the most come more than once. */
+  /** Whether the packet is a duplicate, as most are. */
   heard(packet: SealedPacket): boolean
   refused(peer: string, reason: RefusalReason): void
 }
 
-/** Lets in what is new, lives still, and was signed by its origin. */
+/** Accepts packets that are new, unexpired and signed by their origin. */
 export class Arrivals {
   readonly #c: ArrivalsComponents
   #unverified = 0
@@ -27,7 +29,7 @@ export class Arrivals {
     this.#c = components
   }
 
-  /** From the broadcast: what is new and genuine, or why it is not taken. `bytes` are its receiver's. */
+  /** Returns a valid broadcast packet, or the reason for rejecting it. Takes ownership of `bytes`. */
   async broadcast(bytes: Uint8Array): Promise<SealedPacket | Exclude<Verdict, 'genuine'>> {
     let packet: SealedPacket
     try {
@@ -43,19 +45,18 @@ export class Arrivals {
     return judgement
   }
 
-  /** From a peer that should have verified it: a forged one costs it the stream. */
+  /** Checks a packet from a repair. The peer must have verified it, so a forgery aborts the link. */
   async relayed(link: Link, packet: SealedPacket): Promise<boolean> {
     const judgement = await this.#judge(packet)
     if (judgement === 'forged') {
-      link.abort(new MeshError('ERR_PROTOCOL', `${link.peer} passes on what ${packet.origin} has not signed`))
+      link.abort(
+        new MeshError('ERR_PROTOCOL', `Peer ${link.peer} relayed a rumour that ${packet.origin} has not signed.`)
+      )
     }
     return judgement === 'new'
   }
 
-  /**
-   * ms of its life that are over at least, as its origin's clock has it: whoever kept one for longer than it lives cannot pass it
-   * on as new.
-   */
+  /** A lower bound on the packet's age in ms, from its signed timestamp. It prevents replay of expired packets. */
   ageOf({ time }: SealedPacket): number {
     return this.#c.clock.now() - time - this.#c.skew
   }
@@ -78,7 +79,7 @@ export class Arrivals {
       const { signed, signature } = openPacket(packet.bytes)
       return (await host.verify(packet.origin, signatureInput(signed), signature)) ? 'new' : 'forged'
     } catch {
-      // An origin that is no PeerId, or a signature that cannot be read.
+      // The origin is not a peer ID, or the signature is malformed.
       return 'forged'
     } finally {
       this.#unverified -= length

@@ -1,3 +1,5 @@
+/** Gossip driver: connects the state machine, listeners and maps to links, the broadcast and timers. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeGossip } from '../../../protocols/gossip/codec.ts'
 import { GOSSIP, MAP_TOPIC, MAX_RUMOUR_BYTES } from '../../../protocols/gossip/constants.ts'
@@ -19,12 +21,12 @@ import { Outbox } from './outbox.ts'
 import { COUNTED, sendAll } from './sender.ts'
 import type { GossipComponents } from './types.ts'
 
-/** ms: that of `security.clockSkew`. */
-const SKEW = 60_000
+/** The default of `security.clockSkew`. */
+const CLOCK_SKEW_MS = 60_000
 
 /**
- * Gossip over a broadcast and over links; protocols/gossip/README.md says how. Registers its link handler and takes its channel of
- * the broadcast at once; joins it, and sends anything at all, only once somebody here or elsewhere gossips.
+ * Implements protocols/gossip/README.md. It registers its handlers immediately, but joins the broadcast channel and
+ * sends traffic only after some node has used gossip.
  *
  * @example
  * const gossip = new Gossip({ host, links, broadcast, membership, clock, dice, codec, store, emit })
@@ -48,7 +50,7 @@ export class Gossip implements LinkHandler {
   #round: { timer: Timer; due: number } | undefined
 
   constructor(components: GossipComponents) {
-    const { host, links, clock, dice, codec, emit, dropped = () => {}, options = {}, skew = SKEW } = components
+    const { host, links, clock, dice, codec, emit, dropped = () => {}, options = {}, skew = CLOCK_SKEW_MS } = components
     this.#c = components
     this.#coalescer = new Coalescer(clock)
     this.#machine = new GossipMachine(options, () => dice.random())
@@ -74,33 +76,36 @@ export class Gossip implements LinkHandler {
     this.#broadcast.onMessage = (_channel, bytes, hops) => this.#heard(bytes, hops)
   }
 
-  /** Resolves once it was signed and handed to the broadcast. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_QUEUE_FULL`, `ERR_STOPPED`. */
+  /**
+   * Resolves once the rumour is signed and passed to the broadcast. Rejects with `ERR_MESSAGE_TOO_LARGE`,
+   * `ERR_QUEUE_FULL` or `ERR_STOPPED`.
+   */
   async spread(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<void> {
-    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'gossip is stopped')
+    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'Gossip has stopped.')
     if (message.length > MAX_RUMOUR_BYTES) {
-      const text = `a rumour of ${message.length} bytes, of at most ${MAX_RUMOUR_BYTES}: publish it, or send it as a stream`
+      const text = `The rumour has ${message.length} bytes; the limit is ${MAX_RUMOUR_BYTES}. Use publish() or a stream.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text)
     }
     this.#join()
     await this.#outbox.spread(topic, message, ttl, fanout)
   }
 
-  /** What lives already comes first. */
+  /** The listener first receives the stored, unexpired rumours. */
   listen(pattern: string, limits: QueueLimits, signal?: AbortSignal): Listener {
     const living = [...this.#machine.living(this.#c.clock.monotonic())]
-    const listener = this.#listeners.add(pattern, limits, this.#before(pattern, living), signal)
+    const listener = this.#listeners.add(pattern, limits, this.#storedRumours(pattern, living), signal)
     if (this.#stopped) listener.close()
     else this.#listen()
     return listener
   }
 
-  /** Resolves once all that was spread here was handed to the broadcast. */
+  /** Resolves once all local rumours have been passed to the broadcast. */
   async flushed(): Promise<void> {
     await this.maps.flushed()
     await this.#outbox.flushed()
   }
 
-  /** Resolves once somebody else has it too, where there is anybody: a node may leave then. */
+  /** Resolves once all local rumours have been sent to a peer, or no peer is connected. */
   async drained(): Promise<void> {
     await this.flushed().catch(() => {})
     const { clock } = this.#c
@@ -109,7 +114,7 @@ export class Gossip implements LinkHandler {
     }
   }
 
-  /** What was written is told and saved; then listeners, watchers and maps end. Waits for this node's disk only. */
+  /** Flushes pending writes, then closes listeners, watchers and maps. Does not wait for peers. */
   async stop(): Promise<void> {
     await this.flushed().catch(() => {})
     this.#stopped = true
@@ -152,7 +157,7 @@ export class Gossip implements LinkHandler {
     const audience = new Set(this.#broadcast.subscribers(GOSSIP))
     const isWhole = this.#peers().every((peer) => audience.has(peer))
     this.#handle({ kind: 'spread', packet, audience: isWhole ? 'all' : audience.size > 0 ? 'some' : 'none' })
-    // What the broadcast does not take the rounds bring.
+    // Anti-entropy makes up for a failed broadcast.
     if (audience.size > 0) await this.#broadcast.publish(GOSSIP, packet.bytes).catch(() => {})
   }
 
@@ -182,7 +187,7 @@ export class Gossip implements LinkHandler {
     }
   }
 
-  *#before(
+  *#storedRumours(
     pattern: string,
     living: readonly { packet: SealedPacket; hops: number; until: number }[]
   ): Generator<Heard> {
@@ -216,7 +221,7 @@ export class Gossip implements LinkHandler {
     this.#coalescer.note(`refused ${reason} ${peer}`, 0, emit)
   }
 
-  /** Members that we have a connection with. */
+  /** The connected members. */
   #peers(): string[] {
     const { host, membership } = this.#c
     return Array.from(membership.members(), ({ record }) => record.peer).filter((peer) => host.isConnected(peer))
@@ -246,7 +251,7 @@ export class Gossip implements LinkHandler {
   }
 }
 
-/** What a rule calls it: the topic, or the map whose changes these are. */
+/** The name that access rules match: the topic, or the map's name for map changes. */
 function nameOf(topic: string): string {
   return topic.startsWith(MAP_TOPIC) ? mapName(topic.slice(MAP_TOPIC.length)) : topic
 }

@@ -6,7 +6,7 @@ import { unpooled } from '../unpooled.ts'
 import type { SharedMap } from './shared-map.ts'
 import type { GossipMap, GossipMapChange } from './types.ts'
 
-/** A shared map as its user holds it: values are whatever a message carries, and each reader gets its own copy. */
+/** The public `GossipMap`. Values are stored as MessagePack, so each read returns a copy. */
 export class LastWriterWinsMap<V> implements GossipMap<V> {
   readonly name: string
   readonly #map: SharedMap
@@ -36,11 +36,11 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
 
   set(key: string, value: V): void {
     const isKey = typeof key === 'string' && key !== '' && key.isWellFormed() && Buffer.byteLength(key) <= MAX_KEY_BYTES
-    if (!isKey) throw wrong('key', `a text of 1 to ${MAX_KEY_BYTES} bytes`)
-    if (value === undefined) throw wrong('value', 'something: delete takes a key away')
+    if (!isKey) throw wrong('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
+    if (value === undefined) throw wrong('value', 'defined. To remove a key, use delete().')
     const bytes = pack(value, '$')
     if (bytes.length > MAX_VALUE_BYTES) {
-      const text = `a value of ${bytes.length} bytes, of at most ${MAX_VALUE_BYTES}`
+      const text = `The value has ${bytes.length} bytes; the limit is ${MAX_VALUE_BYTES}.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text, { details: { key } })
     }
     this.#map.write(key, unpooled(bytes))
@@ -75,7 +75,7 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
 }
 
 function valueIn<V>(cell: Cell | undefined): V | undefined {
-  // Bytes in a value are views into what it is read from.
+  // Copy first, because decoded byte arrays are views into the input.
   return cell && (unpack(cell.value.slice()) as V)
 }
 

@@ -1,3 +1,5 @@
+/** The async iterator behind `gossip.listen()`. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { BoundedQueue } from '../../core/flow/queue.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
@@ -5,7 +7,7 @@ import type { MessageCodec } from '../pubsub/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { GossipEvent, Rumour } from './types.ts'
 
-/** A rumour before anybody has read it. The bytes are shared and never change. */
+/** An undecoded rumour. Its bytes are shared and immutable. */
 export interface Heard {
   readonly topic: string
   readonly bytes: Uint8Array
@@ -22,8 +24,8 @@ export interface ListenerComponents {
 }
 
 /**
- * Hands out what lived when it began, read from where it is kept as it is asked for, and then what comes, which waits in a queue.
- * Invariant: readers wait only while there is nothing for them.
+ * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. Invariant: reads
+ * are pending only while nothing is available.
  */
 export class Listener implements AsyncIterableIterator<Rumour> {
   readonly pattern: string
@@ -80,14 +82,14 @@ export class Listener implements AsyncIterableIterator<Rumour> {
     }
   }
 
-  /** A message of its own for each listener; undefined for what is none, goes by another topic than it was handed on under, or names another host than its own. */
+  /** Decodes a private copy. Returns undefined if it is malformed or claims a different topic or origin. */
   #read({ topic, bytes, hops, origin }: Heard): Rumour | undefined {
     let message: Message
     try {
       message = this.#components.codec.decode(bytes, origin)
       if (message.routing?.topic === topic) return { message, hops, origin }
     } catch {
-      // Told below, like the lie.
+      // Reported below.
     }
     const { coalescer, emit } = this.#components
     coalescer.note(`malformed ${origin}`, 0, (count) =>

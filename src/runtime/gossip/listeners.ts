@@ -3,7 +3,7 @@ import { PatternTrie } from '../../core/pubsub/trie.ts'
 import type { Heard, ListenerComponents } from './listener.ts'
 import { Listener } from './listener.ts'
 
-/** Who listens on this node. */
+/** The node's rumour listeners, indexed by topic pattern. */
 export class Listeners {
   readonly #components: Omit<ListenerComponents, 'left'>
   readonly #patterns = new PatternTrie<Set<Listener>>()

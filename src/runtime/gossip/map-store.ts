@@ -1,25 +1,27 @@
+/** Persists a durable gossip map. */
+
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../../protocols/gossip/map-codec.ts'
 import type { ObservedRemoveMap } from '../../core/gossip/observed-remove-map.ts'
 import type { Change, Store } from '../storage/types.ts'
 
-/** Keys of which it is not known whether they are on disk, after which that is found out: else a node that only reads would remember all. */
-const MOST_WRITTEN = 4_096
+/** Forces a sync after this many keys. Otherwise the set would grow forever on a node that only reads. */
+const MAX_UNSYNCED_KEYS = 4_096
 
-/** A map on disk: a record for each key with what stands there, and one for each writer with what was seen. They change at once. */
+/** Stores one record of live cells per key and one of seen ranges per writer. Both are updated atomically. */
 export class MapStore {
   readonly #store: Store
   readonly #prefix: string
   readonly #map: ObservedRemoveMap
-  /** Keys that have changed since they were written, and those that were and may not be on disk. */
+  /** `#dirty` keys await a write, and `#written` keys await a sync. */
   readonly #dirty = new Set<string>()
   readonly #written = new Set<string>()
-  /** What was seen, by writer, as it was written. */
+  /** The seen ranges last written for each writer. */
   #seen = new Map<string, readonly number[]>()
   #isLoading = false
 
   constructor(store: Store, id: string, map: ObservedRemoveMap) {
     this.#store = store
-    // Names may have slashes: one must not begin with another.
+    // Escape slashes so that one map's prefix cannot contain another's.
     this.#prefix = `gossip/${encodeURIComponent(id)}/`
     this.#map = map
   }
@@ -28,7 +30,7 @@ export class MapStore {
     if (!this.#isLoading) this.#dirty.add(key)
   }
 
-  /** Takes in what a former life has left. `ERR_STORAGE`, `ERR_CORRUPT`. */
+  /** Merges the stored state. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
   async load(): Promise<void> {
     for await (const [, value] of this.#store.entries(`${this.#prefix}key/`)) {
       const changes = decodeChanges(value)
@@ -44,8 +46,8 @@ export class MapStore {
   }
 
   /**
-   * `now`: resolves once all of it is on disk. Else it is there with the node's next write: what others have written, they have.
-   * `ERR_STORAGE`: then it is written again with the next.
+   * With `now`, resolves once the changes are on disk. Otherwise they join the node's next write, which suffices for
+   * remote changes. After `ERR_STORAGE` the next call retries them.
    */
   async save(now: boolean): Promise<void> {
     if (this.#dirty.size > 0) {
@@ -54,7 +56,7 @@ export class MapStore {
       for (const key of this.#dirty) this.#written.add(key)
       this.#dirty.clear()
     }
-    if (!now && this.#written.size < MOST_WRITTEN) return
+    if (!now && this.#written.size < MAX_UNSYNCED_KEYS) return
     const written = [...this.#written]
     this.#written.clear()
     try {
@@ -66,7 +68,7 @@ export class MapStore {
     }
   }
 
-  /** What was seen since this was last asked: most writers of a map that has been there for long write no more. */
+  /** Returns only the changed ranges, since most writers of an old map are inactive. */
   #takeSeen(): Change[] {
     const [former, seen] = [this.#seen, new Map(this.#map.seen())]
     this.#seen = seen

@@ -1,3 +1,5 @@
+/** Manages the node's open gossip maps and replicates their changes. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../../protocols/gossip/constants.ts'
 import { decodeChanges, encodeChanges } from '../../../protocols/gossip/map-codec.ts'
@@ -13,34 +15,34 @@ import type { GossipComponents } from './types.ts'
 
 export interface MapsComponents
   extends Pick<GossipComponents, 'host' | 'links' | 'membership' | 'clock' | 'dice' | 'store' | 'options' | 'admits'> {
-  /** Tells everybody. */
+  /** Broadcasts changes as a rumour. */
   spread(map: string, changes: Uint8Array, ttl: number, fanout: number): Promise<void>
   refused(peer: string): void
-  /** Rumours are of interest from now on. */
+  /** Called when a map opens, so that the node starts receiving rumours. */
   opened(): void
 }
 
-/** Maps of one node at most: a guess. Each is an entry of the membership view. */
+/** Each open map takes one entry in the membership view. */
 const MAX_MAPS = 1_000
-/** ms for which changes live as rumours, and whom they are told: after that the maps' own comparison repairs. */
-const CHANGES_TTL = 10_000
+/** TTL and fanout of change rumours. After they expire, map anti-entropy repairs any loss. */
+const CHANGES_TTL_MS = 10_000
 const CHANGES_FANOUT = 3
-/** Bytes of keys and values that leave as one rumour. */
+/** The maximum size of the changes in one rumour. */
 const CHANGES_BYTES = 48 * 1_024
-/** ms without a word from whom a map is being fetched, after which another one is asked. A guess: several round trips. */
-const SILENCE = 2_000
+/** The initial fetch moves to another peer after this much silence. */
+const FETCH_TIMEOUT_MS = 2_000
 
-/** Share of the comparisons for which a connection may be opened. A guess: one in ten seconds. */
-const FAR = 0.1
+/** The fraction of rounds that may open a new connection: about one every ten seconds. */
+const DIAL_PROBABILITY = 0.1
 
-/** The maps that this node has open: changes spread as rumours, and who has a map open compares it with the others who have. */
+/** Changes spread as rumours, and the nodes that have a map open also compare their replicas periodically. */
 export class Maps {
   readonly #c: MapsComponents
   readonly #open = new Map<string, SharedMap>()
   readonly #stopped = new AbortController()
-  /** With changes that are to leave at the end of the turn. */
+  /** Maps to flush at the end of the turn. */
   readonly #changed = new Set<SharedMap>()
-  #leaving: Promise<void> = Promise.resolve()
+  #flushing: Promise<void> = Promise.resolve()
   #round: Timer | undefined
 
   constructor(components: MapsComponents) {
@@ -51,18 +53,24 @@ export class Maps {
     return this.#open.size
   }
 
-  /** The same map again where it is open. Throws `ERR_STOPPED`, `ERR_NO_DATA_DIR`, `ERR_LIMIT`, `ERR_CONFIG`. */
+  /**
+   * Returns the existing replica if the map is open. Throws `ERR_STOPPED`, `ERR_NO_DATA_DIR`, `ERR_LIMIT` or
+   * `ERR_CONFIG`.
+   */
   open(id: string, durable: boolean): SharedMap {
     this.#stopped.signal.throwIfAborted()
     const known = this.#open.get(id)
     if (known !== undefined) {
       if (known.durable || !durable) return known
-      throw new MeshError('ERR_CONFIG', `${id} is open already, and not durable`, { details: { key: 'durable' } })
+      throw new MeshError('ERR_CONFIG', `Map "${id}" is already open without "durable". Close it first.`, {
+        details: { key: 'durable' }
+      })
     }
     const { host, store, clock, dice } = this.#c
     if (durable && !store().durable)
-      throw new MeshError('ERR_NO_DATA_DIR', `${id} is to be durable: give the node a dataDir`)
-    if (this.#open.size >= MAX_MAPS) throw new MeshError('ERR_LIMIT', `more than ${MAX_MAPS} maps`)
+      throw new MeshError('ERR_NO_DATA_DIR', `Map "${id}" is durable, so the node needs a dataDir.`)
+    if (this.#open.size >= MAX_MAPS)
+      throw new MeshError('ERR_LIMIT', `A node can have at most ${MAX_MAPS} open maps. Close one first.`)
     const map = new SharedMap(id, {
       newWriter: () => `${host.peer}/${drawLife(dice)}`,
       ...{ now: () => clock.now(), random: () => dice.random(), store: durable ? store() : undefined },
@@ -73,12 +81,12 @@ export class Maps {
     this.#c.opened()
     this.#compare()
     map.ready = this.#join(map)
-    // Whoever does not wait for it need not handle that it failed.
+    // Awaiting `ready` is optional.
     map.ready.catch(() => {})
     return map
   }
 
-  /** Changes that came as a rumour: its origin's own writes only. */
+  /** Applies changes from a rumour. It may contain only its origin's own writes. */
   hear(id: string, { origin, hops, bytes }: Heard): void {
     const map = this.#open.get(id)
     if (map === undefined || hops === 0) return
@@ -93,7 +101,7 @@ export class Maps {
     }
   }
 
-  /** `ERR_MALFORMED`. */
+  /** Throws `ERR_MALFORMED`. */
   receive(from: string, message: MapMessage, link: Link): void {
     const map = this.#open.get(message.map)
     if (message.kind === 'map-changes') checkReadable(message.map, message.changes)
@@ -104,41 +112,39 @@ export class Maps {
     return this.#c.admits?.(peer, mapName(id)) !== false
   }
 
-  /** Resolves once all that was written here is on its way, and on disk where a map is durable. `ERR_STORAGE`. */
+  /** Resolves once local writes are broadcast and durable maps are on disk. Rejects with `ERR_STORAGE`. */
   async flushed(): Promise<void> {
-    while (this.#changed.size > 0) await this.#leaving
-    await this.#leaving
+    while (this.#changed.size > 0) await this.#flushing
+    await this.#flushing
     await Promise.all(Array.from(this.#open.values(), (map) => map.save(true)))
   }
 
   stop(): void {
-    this.#stopped.abort(new MeshError('ERR_STOPPED', 'gossip is stopped'))
+    this.#stopped.abort(new MeshError('ERR_STOPPED', 'Gossip has stopped.'))
     this.#round?.cancel()
     for (const map of [...this.#open.values()]) map.close()
   }
 
-  // ---- changes made here -------------------------------------------------------------------------------------------
-
   #change(map: SharedMap): void {
     if (this.#changed.size === 0) {
-      this.#leaving = new Promise<void>((resolve) => this.#c.clock.endOfTurn(resolve)).then(() => this.#leave())
-      this.#leaving.catch(() => {})
+      this.#flushing = new Promise<void>((resolve) => this.#c.clock.endOfTurn(resolve)).then(() => this.#flush())
+      this.#flushing.catch(() => {})
     }
     this.#changed.add(map)
   }
 
-  async #leave(): Promise<void> {
+  async #flush(): Promise<void> {
     const maps = [...this.#changed]
     this.#changed.clear()
     await Promise.all(
       maps.flatMap((map) => {
-        const told = [...this.#tell(map)]
+        const told = [...this.#broadcast(map)]
         return [...told, map.save(told.length > 0)]
       })
     )
   }
 
-  *#tell(map: SharedMap): Generator<Promise<void>> {
+  *#broadcast(map: SharedMap): Generator<Promise<void>> {
     const untold = map.takeUntold()
     for (let from = 0; from < untold.length; ) {
       let to = from + 1
@@ -147,13 +153,11 @@ export class Maps {
         if (bytes > CHANGES_BYTES) break
       }
       const changes = encodeChanges(untold.slice(from, to))
-      // What cannot leave as a rumour the next comparison brings.
-      yield this.#c.spread(map.id, changes, CHANGES_TTL, CHANGES_FANOUT).catch(() => {})
+      // Anti-entropy makes up for a failed broadcast.
+      yield this.#c.spread(map.id, changes, CHANGES_TTL_MS, CHANGES_FANOUT).catch(() => {})
       from = to
     }
   }
-
-  // ---- those who have it too ---------------------------------------------------------------------------------------
 
   async #join(map: SharedMap): Promise<void> {
     const { signal } = this.#stopped
@@ -170,18 +174,18 @@ export class Maps {
     }
   }
 
-  /** False where it falls silent before all has come. */
+  /** Resolves to false if the peer stops responding before the fetch completes. */
   async #fetch(map: SharedMap, holder: string): Promise<boolean> {
     const { clock } = this.#c
     const { promise, resolve } = Promise.withResolvers<boolean>()
-    const patience = (): Timer => clock.after(SILENCE, () => resolve(false))
-    let timer = patience()
-    // What others say meanwhile is no sign of this one.
+    const startTimer = (): Timer => clock.after(FETCH_TIMEOUT_MS, () => resolve(false))
+    let timer = startTimer()
+    // Only messages from this peer extend the timeout.
     map.onHeard = (peer, caughtUp) => {
       if (peer !== holder) return
       timer.cancel()
       if (caughtUp) resolve(true)
-      else timer = patience()
+      else timer = startTimer()
     }
     this.#send(map.handle({ kind: 'fetch', of: holder }))
     const caughtUp = await promise
@@ -194,7 +198,7 @@ export class Maps {
     const key = ENTRY_PREFIX + map.id
     const members = [...this.#c.membership.members()].filter(({ entries }) => entries.has(key))
     const peers = members.map(({ record }) => record.peer).filter((peer) => this.#admits(peer, map))
-    // Whoever is connected answers soonest.
+    // Connected peers answer fastest.
     return peers.sort((a, b) => Number(this.#c.host.isConnected(b)) - Number(this.#c.host.isConnected(a)))
   }
 
@@ -210,13 +214,13 @@ export class Maps {
     })
   }
 
-  /** Those connected, as a rule. But who has a map need not be a neighbour of anybody who has it: so now and then any. */
+  /** Prefers connected replicas. Occasionally it allows any, because the replicas may not form a connected graph. */
   #partners(map: SharedMap): string[] {
     const { host, dice } = this.#c
     const holders = this.#holders(map)
     const near = holders.filter((peer) => host.isConnected(peer))
     if (near.length === holders.length) return near
-    return near.length === 0 || dice.random() < FAR ? holders : near
+    return near.length === 0 || dice.random() < DIAL_PROBABILITY ? holders : near
   }
 
   #send(effects: ReturnType<SharedMap['handle']>, reply?: Link): void {
@@ -234,7 +238,7 @@ function sizeOf({ key, cell, over }: MapChange): number {
   return key.length + (cell?.value.length ?? 0) + 100 * over.length
 }
 
-/** What its owner calls it: the id has its kind in front. */
+/** Strips the kind prefix from a map's ID. */
 export function mapName(id: string): string {
   return id.slice(id.indexOf('/') + 1)
 }

@@ -6,7 +6,7 @@ import type { GossipSet, GossipSetChange } from './types.ts'
 
 const PRESENT = new Uint8Array(0)
 
-/** A shared map of which only the keys matter: the elements as MessagePack, in base64url. */
+/** The public `GossipSet`: a replicated map whose keys are the elements, encoded as base64url MessagePack. */
 export class ObservedRemoveSet<T> implements GossipSet<T> {
   readonly name: string
   readonly #map: SharedMap
@@ -33,7 +33,10 @@ export class ObservedRemoveSet<T> implements GossipSet<T> {
   add(value: T): void {
     const key = keyOf(value)
     if (key.length > MAX_KEY_BYTES) {
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `an element of more than ${(MAX_KEY_BYTES * 3) / 4} bytes`)
+      throw new MeshError(
+        'ERR_MESSAGE_TOO_LARGE',
+        `The set element exceeds the limit of ${(MAX_KEY_BYTES * 3) / 4} bytes.`
+      )
     }
     this.#map.write(key, PRESENT)
   }
@@ -67,7 +70,7 @@ function keyOf(value: unknown): string {
   return Buffer.from(pack(value, '$')).toString('base64url')
 }
 
-/** `ERR_MALFORMED`. */
+/** Throws `ERR_MALFORMED`. */
 export function elementOf<T>(key: string): T {
   return unpack(new Uint8Array(Buffer.from(key, 'base64url'))) as T
 }

@@ -1,80 +1,82 @@
+/** Batches and signs outgoing rumours. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { LIVES, MAX_BATCH_BYTES } from '../../../protocols/gossip/constants.ts'
 import type { SealedPacket } from '../../../protocols/gossip/messages.ts'
 import { BatchWriter, packetToSign, sealPacket, signatureInput } from '../../../protocols/gossip/packet.ts'
 import type { Clock, Dice, Host } from '../ports.ts'
 
-/** Bytes of this node's own rumours that may live or wait at once: each of them is at every node. A guess. */
+/** Limit on this node's queued and unexpired rumours, since every node stores them. */
 const MAX_OWN_BYTES = 16 * 2 ** 20
-/** What topic and lengths take in a batch, at most. */
-const FRAMING = 1_024
+/** The most that a topic and its length prefixes add to a batch. */
+const FRAMING_BYTES = 1_024
 
 export interface OutboxComponents {
   host: Pick<Host, 'peer' | 'sign'>
   clock: Clock
   dice: Dice
-  /** What lives of a life of ours: bytes, and its lowest number. */
+  /** The size and lowest number of this incarnation's unexpired packets. */
   living(life: number): { bytes: number; oldest: number | undefined }
-  /** Hands it to everybody. */
+  /** Broadcasts a signed packet. */
   sealed(packet: SealedPacket): Promise<void>
 }
 
-/** Names what begins now among all that a node has begun, or will. */
+/** Returns a random ID that distinguishes an incarnation or map writer from the node's others. */
 export function drawLife(dice: Dice): number {
   return dice.bytes(6).reduce((life, byte) => life * 256 + byte, 0) % LIVES
 }
 
-/** Rumours that leave as one packet. */
+/** Rumours that will share a packet. */
 interface Draft {
   readonly ttl: number
   readonly fanout: number
   readonly batch: BatchWriter
-  /** Of its messages. */
+  /** The total size of the messages. */
   bytes: number
   readonly left: PromiseWithResolvers<void>
 }
 
 /**
- * Signs what this node spreads: what comes in one turn, and while the packet before is being signed, leaves as one. One
- * at a time, since each says which is the oldest that lives.
+ * Rumours added in one turn, or while a packet is being signed, share a packet. Packets are signed one at a time,
+ * because each names the oldest unexpired one.
  */
 export class Outbox {
   readonly #c: OutboxComponents
   readonly #drafts: Draft[] = []
-  /** Drawn at first use. */
-  #life: number | undefined
+  /** Generated on first use. */
+  #incarnation: number | undefined
   #number = 0
-  /** Bytes of messages in drafts, and in the packet that is being signed. */
+  /** The size of the messages that are queued or being signed. */
   #waiting = 0
-  #leaving: Promise<void> | undefined
+  #flushing: Promise<void> | undefined
 
   constructor(components: OutboxComponents) {
     this.#c = components
   }
 
-  /** What names this life in packets. */
+  /** The incarnation ID used in packets. */
   get life(): number {
-    this.#life ??= drawLife(this.#c.dice)
-    return this.#life
+    this.#incarnation ??= drawLife(this.#c.dice)
+    return this.#incarnation
   }
 
-  /** Resolves once it was handed to the broadcast. Throws `ERR_QUEUE_FULL`. */
+  /** Resolves once the rumour is passed to the broadcast. Throws `ERR_QUEUE_FULL`. */
   spread(topic: string, message: Uint8Array, ttl: number, fanout: number): Promise<void> {
     if (this.#c.living(this.life).bytes + this.#waiting > MAX_OWN_BYTES) {
-      const text = `${MAX_OWN_BYTES} bytes of what this node has spread live still; let them live for a shorter time`
+      const text = `This node has over ${MAX_OWN_BYTES} bytes of unexpired rumours. Use a shorter ttl.`
       throw new MeshError('ERR_QUEUE_FULL', text)
     }
-    const draft = this.#draftFor(message.length + FRAMING, ttl, fanout)
+    const draft = this.#draftFor(message.length + FRAMING_BYTES, ttl, fanout)
     draft.batch.add(topic, message)
     draft.bytes += message.length
     this.#waiting += message.length
-    this.#leaving ??= this.#leave()
+    this.#flushing ??= this.#flush()
     return draft.left.promise
   }
 
-  /** Resolves once nothing waits. */
+  /** Resolves once the queue is empty. */
   async flushed(): Promise<void> {
-    await this.#leaving
+    await this.#flushing
   }
 
   #draftFor(bytes: number, ttl: number, fanout: number): Draft {
@@ -85,7 +87,7 @@ export class Outbox {
     return draft
   }
 
-  async #leave(): Promise<void> {
+  async #flush(): Promise<void> {
     await new Promise<void>((resolve) => this.#c.clock.endOfTurn(resolve))
     for (let draft = this.#drafts.shift(); draft !== undefined; draft = this.#drafts.shift()) {
       try {
@@ -96,7 +98,7 @@ export class Outbox {
       }
       this.#waiting -= draft.bytes
     }
-    this.#leaving = undefined
+    this.#flushing = undefined
   }
 
   async #seal({ ttl, fanout, batch }: Draft): Promise<SealedPacket> {

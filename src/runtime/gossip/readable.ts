@@ -6,8 +6,8 @@ import type { MapKind } from './types.ts'
 const SET: MapKind = 'observed-remove-set'
 
 /**
- * Throws `ERR_MALFORMED` for a cell whose value, or in a set whose element, nobody could read. Once taken in it would go on to
- * every replica, and throw at whoever reads the map there.
+ * Validates incoming map changes. Throws `ERR_MALFORMED` for an undecodable value or set element, which would otherwise
+ * spread to every replica and make reads throw.
  */
 export function checkReadable(map: string, changes: readonly MapChange[]): void {
   const isSet = map.startsWith(`${SET}/`)

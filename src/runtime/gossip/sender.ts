@@ -1,21 +1,22 @@
+/** Sends gossip messages over links. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { encodeGossip } from '../../../protocols/gossip/codec.ts'
 import { FRAME, GOSSIP } from '../../../protocols/gossip/constants.ts'
 import type { GossipMessage } from '../../../protocols/gossip/messages.ts'
 import type { Link, Links } from '../links/types.ts'
 
-/** Kinds that cost credit, and keep their order. */
+/** Frame kinds that use flow-control credit and stay in order. */
 export const COUNTED = new Set<number>([FRAME.packet, FRAME.mapChanges, FRAME.mapCensus])
 
-/** A message, and whom it is for. */
 export interface Sending {
   readonly to: string
   readonly message: GossipMessage
 }
 
 /**
- * Sends in order, to each peer over one link: `reply` where the question came over that. After a message that could not be sent its
- * peer gets no other, since they count on those before: the next round begins anew.
+ * Sends in order over one link per peer, using `reply` for the requester. Later messages depend on earlier ones, so
+ * after a failure the peer's remaining messages are skipped. The next round starts again.
  */
 export function sendAll(links: Links, sendings: readonly Sending[], reply?: Link): void {
   const open = new Map<string, Link | undefined>()

@@ -1,3 +1,5 @@
+/** The local replica of one gossip map. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_KEYS, MAX_MAP_BYTES, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapChange, MapMessage } from '../../../protocols/gossip/messages.ts'
@@ -9,41 +11,41 @@ import { MapStore } from './map-store.ts'
 import { type View, Watch } from './watch.ts'
 
 export interface SharedMapComponents {
-  /** A name that nobody has written by: `<PeerId>/<life>`. */
+  /** Returns an unused writer ID of the form `<peer ID>/<random number>`. */
   newWriter(): string
-  /** Wall-clock ms. */
+  /** Wall-clock time in ms. */
   now(): number
   random: Random
-  /** Where it is durable. */
+  /** Defined for a durable map. */
   store: Store | undefined
-  /** Something has changed here: `leave` and `save` are wanted at the end of the turn. */
+  /** Schedules a broadcast and a save for the end of the turn. */
   changed(map: SharedMap): void
   closed(map: SharedMap): void
 }
 
-/** All that was done to a key as one change: nothing that is over stands again, so nothing is in `over` twice. */
-interface Untold extends MapChange {
+/** The combined local changes to a key. A dot is removed only once, so `over` has no duplicates. */
+interface UnsentChange extends MapChange {
   cell: Cell | undefined
   readonly over: Dot[]
 }
 
-/** This node's replica of one map: what it holds, who watches it, and what of it is still to be told and written. */
+/** Holds the CRDT state, its watchers, and the changes that await broadcast or storage. */
 export class SharedMap {
   readonly id: string
   readonly state: ObservedRemoveMap
   ready: Promise<void> = Promise.resolve()
-  /** Told of whom it is compared with; `caughtUp`: all that `peer` has is here. */
+  /** Called for each anti-entropy message. `caughtUp` means that this replica has all of the peer's state. */
   onHeard: (peer: string, caughtUp: boolean) => void = () => {}
   readonly durable: boolean
   readonly #c: SharedMapComponents
   readonly #replica: Replica
   readonly #store: MapStore | undefined
   readonly #watches = new Set<Pick<Watch<unknown>, 'push' | 'close'>>()
-  /** By what name it writes, and how many writes it has made by that. */
+  /** The current writer ID and the number of writes made with it. */
   #writer: string
   #written = 0
-  /** Own changes that nobody was told of. */
-  readonly #untold = new Map<string, Untold>()
+  /** Local changes that have not been broadcast. */
+  readonly #unsent = new Map<string, UnsentChange>()
   #closed = false
 
   constructor(id: string, components: SharedMapComponents) {
@@ -64,44 +66,47 @@ export class SharedMap {
     return this.#closed
   }
 
-  /** Without a value it deletes. False where there was nothing to delete. Throws `ERR_STOPPED`, `ERR_LIMIT`. */
+  /** Deletes if `value` is undefined, returning false if the key was absent. Throws `ERR_STOPPED` or `ERR_LIMIT`. */
   write(key: string, value: Uint8Array | undefined): boolean {
-    if (this.#closed) throw new MeshError('ERR_STOPPED', `${this.id} was closed`)
-    this.#keepName()
-    if (value !== undefined) this.#checkRoom(key, value)
+    if (this.#closed) throw new MeshError('ERR_STOPPED', `Map "${this.id}" is closed.`)
+    this.#checkWriterId()
+    if (value !== undefined) this.#checkCapacity(key, value)
     const change = this.state.write(this.#writer, key, value, this.#c.now())
     if (change === undefined) return false
     this.#written = this.state.lastOf(this.#writer)
-    const untold = this.#untold.get(key)
-    if (untold === undefined) this.#untold.set(key, { ...change, over: [...change.over] })
+    const unsent = this.#unsent.get(key)
+    if (unsent === undefined) this.#unsent.set(key, { ...change, over: [...change.over] })
     else {
-      untold.cell = change.cell
-      untold.over.push(...change.over)
+      unsent.cell = change.cell
+      unsent.over.push(...change.over)
     }
     return true
   }
 
-  /** Others may have been told of writes by this name that it never made, and take its next for those: so they get another. */
-  #keepName(): void {
+  /**
+   * Switches to a new writer ID if a peer has invented writes under this one. Replicas would ignore the real writes as
+   * duplicates.
+   */
+  #checkWriterId(): void {
     if (this.state.lastOf(this.#writer) === this.#written) return
     this.#writer = this.#c.newWriter()
     this.#written = 0
   }
 
-  #checkRoom(key: string, value: Uint8Array): void {
+  #checkCapacity(key: string, value: Uint8Array): void {
     const { size, bytes } = this.state
     const before = this.state.get(key)
     const more = value.length - (before?.value.length ?? -key.length)
     const hasRoom = (before !== undefined || size < MAX_KEYS) && bytes + more <= MAX_MAP_BYTES
     if (hasRoom && this.state.hasRoomFor(this.#writer)) return
-    const text = `${size} keys of ${MAX_KEYS}, and ${bytes} bytes of ${MAX_MAP_BYTES}, by at most ${MAX_WRITERS} writers`
-    throw new MeshError('ERR_LIMIT', `${this.id} has ${text}`)
+    const text = `${size} of ${MAX_KEYS} keys, ${bytes} of ${MAX_MAP_BYTES} bytes, and a limit of ${MAX_WRITERS} writers`
+    throw new MeshError('ERR_LIMIT', `Map "${this.id}" is full: it has ${text}.`)
   }
 
-  /** Own changes since it was last asked. */
+  /** Returns the local changes since the previous call. */
   takeUntold(): MapChange[] {
-    const changes = [...this.#untold.values()]
-    this.#untold.clear()
+    const changes = [...this.#unsent.values()]
+    this.#unsent.clear()
     return changes
   }
 
@@ -142,7 +147,7 @@ export class SharedMap {
     await this.#store?.load()
   }
 
-  /** `now`: resolves once it is on disk, where the map is durable. */
+  /** With `now`, resolves once a durable map is on disk. */
   async save(now: boolean): Promise<void> {
     await this.#store?.save(now)
   }
@@ -150,7 +155,7 @@ export class SharedMap {
   close(): void {
     if (this.#closed) return
     this.#closed = true
-    // Whoever opens it again in this turn reads what is written here.
+    // Save now, in case the map is reopened in this turn.
     this.#store?.save(false).catch(() => {})
     for (const watch of this.#watches) watch.close()
     this.#c.closed(this)

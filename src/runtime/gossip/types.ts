@@ -1,3 +1,5 @@
+/** Options, events and public types of rumours, gossip maps and gossip sets. */
+
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { GossipOptions } from '../../core/gossip/options.ts'
 import type { Links } from '../links/types.ts'
@@ -16,85 +18,89 @@ export interface GossipComponents {
   codec: Pick<MessageCodec, 'decode'>
   store(): Store
   emit(event: GossipEvent): void
-  /** Whether a host may spread a rumour of that topic, or take part in the map of that name. Default: everybody may. */
+  /** Whether a peer may gossip on the named topic or map. By default all may. */
   admits?: (peer: string, name: string) => boolean
-  /** Told of each rumour that a listener had no room for. */
+  /** Called for each rumour dropped from a full listener queue. */
   dropped?: () => void
   options?: Partial<GossipOptions>
-  /** ms by which clocks may differ: for so long a rumour may be believed to live still. Default 60,000. */
+  /** Tolerated clock skew for rumour expiry, in ms. Default 60,000. */
   skew?: number | undefined
 }
 
 export type GossipEvent =
-  /** `overflow`: rumours that a listener had no room for, its `owner` being `'gossip'`. */
+  /** An `overflow` event for a listener has the owner `'gossip'`. */
   | Extract<PubSubEvent, { kind: 'refused' | 'overflow' }>
-  /** More lives than there is room for: so many packets were let go of before their time. Who has missed them may not get them. */
+  /** The rumour store was full and evicted unexpired packets. Nodes that missed them may never receive them. */
   | { kind: 'gossip-forgotten'; packets: number }
 
 export interface SpreadOptions {
-  /** ms for which it is handed on, and told to whoever begins to listen. 1 to 86,400,000, a day. Default 30,000 (the specification). */
+  /** How long the rumour is relayed and given to new listeners, in ms: 1 to 86,400,000. Default 30,000. */
   ttl?: number | undefined
   /**
-   * How many others, drawn by lot, each node that hears of it compares itself with in its next round: whoever the broadcast
-   * missed is found so much sooner. 0 to 64. Default 3 (the specification).
+   * How many random peers each receiver compares with in its next round: 0 to 64. Higher values repair missed
+   * broadcasts sooner. Default 3.
    */
   fanout?: number | undefined
-  /** The node's key signs it, so that it can be proven to others. That this node has spread it every listener knows in any case. Default false. */
+  /**
+   * Signs the message with the node's key, so that third parties can verify it. Listeners always verify the origin.
+   * Default false.
+   */
   sign?: boolean | undefined
   authenticate?: boolean | undefined
-  /** Nobody reads it but nodes that listen to its topic, and may. Default false. */
+  /** Encrypts the message for the authorized listeners of its topic. Default false. */
   encrypt?: boolean | undefined
-  /** Bounds the caller's wait, as `timeout` does. */
+  /** Aborts the caller's wait. */
   signal?: AbortSignal | undefined
-  /** ms. Default none. */
+  /** Limits the caller's wait, in ms. No default. */
   timeout?: number | undefined
 }
 
 export interface ListenOptions {
-  /** What waits for a slow reader; then the oldest make room, which the event `overflow` tells. Default 2,000 and 2^24 bytes (as a subscription's). */
+  /**
+   * Queue limits for a slow reader. When full, it drops the oldest rumours and emits `overflow`. Default 2,000 messages
+   * and 16 MiB.
+   */
   maxQueue?: { messages?: number | undefined; bytes?: number | undefined } | undefined
   signal?: AbortSignal | undefined
 }
 
-/** A rumour as it came to this node. */
+/** A received rumour. */
 export interface Rumour<T = Payload> {
   readonly message: Message<T>
-  /** Connections that it came over: 0 for one of this node's own. The word of those who passed it on. */
+  /** The hop count as reported by relays, or 0 for a local rumour. */
   readonly hops: number
-  /** PeerId of the node that spread it, proven by its signature. */
+  /** The peer ID of the originating node, verified by its signature. */
   readonly origin: string
 }
 
-/** A change of a map as it is now here: `value` is undefined where the key was deleted. */
+/** The new state of a changed key. `value` is undefined if the key was deleted. */
 export interface GossipMapChange<V> {
   readonly key: string
   readonly value: V | undefined
-  /** PeerId of who wrote it, as members say; undefined for a deletion. */
+  /** The writer's peer ID as reported by other replicas. Undefined for a deletion. */
   readonly origin: string | undefined
 }
 
 interface Replicated {
   readonly name: string
   /**
-   * Resolves once this node has what another one that has it open has, and what its own disk has; at once where nobody else has
-   * it. Reading and writing need not wait for it. Rejects with `ERR_STOPPED`, `ERR_STORAGE`.
+   * Resolves once the stored state is loaded and another replica, if there is one, has been fetched. Reads and writes
+   * are allowed earlier. Rejects with `ERR_STOPPED` or `ERR_STORAGE`.
    */
   readonly ready: Promise<void>
   readonly size: number
-  /**
-   * Resolves once all that was written here until now is on its way, and on this node's disk where it is `durable`: `ERR_STORAGE`
-   * where it could not be written.
-   */
+  /** Resolves once earlier local writes are broadcast and, with `durable`, on disk. Rejects with `ERR_STORAGE`. */
   flush(): Promise<void>
-  /** Takes no part any more: what was written here stays with the others. */
+  /** Stops replicating. Other replicas keep this node's writes. */
   close(): void
 }
 
 /**
- * A map that every node which has opened it holds whole, and that each changes without asking the others: what one writes the others have
- * within a round trip or two, and after a partition all have the same again. A write replaces what its node knew of the key; of
- * those that did not know of each other the last one wins, by the writers' clocks. `delete` takes away what its node knew, so that
- * a write which it did not know of stays. Up to 65,536 keys and 64 MiB.
+ * An eventually consistent map, held in full by every node that opens it. Writes need no coordination and usually
+ * arrive within two round trips. Replicas converge after a partition.
+ *
+ * A write replaces the values that its node has seen. Among concurrent writes, the latest timestamp wins. A write
+ * survives a concurrent `delete`. A map holds up to 65,536 keys and 64 MiB.
  *
  * @example
  * const flags = node.gossip.map('flags')
@@ -103,31 +109,31 @@ interface Replicated {
  * for await (const { key, value } of flags.watch()) console.log(key, value)
  */
 export interface GossipMap<V = Payload> extends Replicated, Iterable<[key: string, value: V]> {
-  /** A copy of one's own. */
+  /** Returns a copy of the value. */
   get(key: string): V | undefined
   has(key: string): boolean
   /**
-   * Holds here at once. Throws `ERR_CONFIG` (a key is a text of 1 to 1,024 bytes), `ERR_UNREPRESENTABLE`, `ERR_MESSAGE_TOO_LARGE` (more than 60 KiB),
-   * `ERR_LIMIT` (the map is full), `ERR_STOPPED`.
+   * Takes effect locally at once. Throws `ERR_CONFIG` (keys are strings of 1 to 1,024 bytes), `ERR_UNREPRESENTABLE`,
+   * `ERR_MESSAGE_TOO_LARGE` (over 60 KiB), `ERR_LIMIT` (the map is full) or `ERR_STOPPED`.
    */
   set(key: string, value: V): void
-  /** False where it was not there. */
+  /** Returns false if the key was absent. */
   delete(key: string): boolean
-  /** In no order. */
+  /** The order is unspecified. */
   entries(): IterableIterator<[key: string, value: V]>
-  /** What changes from now on, here and elsewhere. A reader that is slow misses what a key was in between, never what it is. */
+  /** Yields future local and remote changes. A slow reader may skip intermediate values but always gets the latest. */
   watch(options?: { signal?: AbortSignal }): AsyncIterableIterator<GossipMapChange<V>>
 }
 
-/** A change of a set: `present` tells whether the value is in it now. */
+/** A change to a set. `present` says whether the value is now a member. */
 export interface GossipSetChange<T> {
   readonly value: T
   readonly present: boolean
 }
 
 /**
- * A set that every node which has opened it holds whole: an element that one adds while another deletes it stays (observed-remove).
- * Elements are the same where their MessagePack is.
+ * An observed-remove set, held in full by every node that opens it. An `add` wins over a concurrent `delete`. Elements
+ * are equal if their MessagePack encodings are.
  *
  * @example
  * const online = node.gossip.map('online', { kind: 'observed-remove-set' })
@@ -135,11 +141,11 @@ export interface GossipSetChange<T> {
  */
 export interface GossipSet<T = Payload> extends Replicated, Iterable<T> {
   has(value: T): boolean
-  /** Holds here at once. Throws as `set` of a map; an element has at most 768 bytes. */
+  /** Takes effect locally at once. Throws like `GossipMap.set`, with a limit of 768 bytes per element. */
   add(value: T): void
-  /** False where it was not in it. */
+  /** Returns false if the element was absent. */
   delete(value: T): boolean
-  /** In no order. */
+  /** The order is unspecified. */
   values(): IterableIterator<T>
   watch(options?: { signal?: AbortSignal }): AsyncIterableIterator<GossipSetChange<T>>
 }
@@ -147,8 +153,11 @@ export interface GossipSet<T = Payload> extends Replicated, Iterable<T> {
 export type MapKind = 'last-writer-wins-map' | 'observed-remove-set'
 
 export interface MapOptions {
-  /** Default `'last-writer-wins-map'`. A name of one kind has nothing to do with the same name of the other. */
+  /** Default `'last-writer-wins-map'`. Each kind has its own namespace. */
   kind?: MapKind | undefined
-  /** What this node has of it is on its disk too, and there when the node starts again. `ERR_NO_DATA_DIR` without a data folder. Default false. */
+  /**
+   * Stores the local replica on disk, so that it survives restarts. Requires `dataDir` (`ERR_NO_DATA_DIR`). Default
+   * false.
+   */
   durable?: boolean | undefined
 }

@@ -1,9 +1,11 @@
+/** The async iterator behind `watch()` on gossip maps and sets. */
+
 import type { Cell } from '../../../protocols/gossip/messages.ts'
 
-/** A change as its reader sees it; `cell` is undefined where the key has no value any more. */
+/** Converts a change to its public form. `cell` is undefined for a deletion. */
 export type View<T> = (key: string, cell: Cell | undefined) => T
 
-/** Changes for one reader. Each key waits once, as it is now: so a slow reader costs no more than the map itself. */
+/** Queues only the latest change of each key, so a slow reader needs at most one entry per key. */
 export class Watch<T> implements AsyncIterableIterator<T> {
   readonly #view: View<T>
   readonly #left: (watch: Watch<T>) => void
@@ -42,7 +44,7 @@ export class Watch<T> implements AsyncIterableIterator<T> {
     return this
   }
 
-  /** What waits is still handed out. */
+  /** Queued changes remain readable. */
   close(): void {
     this.#closed = true
     this.#left(this)

@@ -1,17 +1,19 @@
+/** Matches acknowledgement frames to the requests that await them. */
+
 import { type Numbered, NumberedTable } from '../../core/delivery/numbered.ts'
 import type { Clock, Timer } from '../ports.ts'
 
 interface Awaited extends Numbered {
-  /** Who has not answered. */
+  /** The peers that have not answered. */
   readonly peers: Set<string>
   readonly heard: (peer: string, subscribers: number, left: number) => void
   readonly timer: Timer | undefined
 }
 
-/** What was asked and is still to be acknowledged. Tokens are never used twice. */
+/** Pending acknowledgement requests by token. Tokens are never reused. */
 export class Acknowledgements {
   readonly #clock: Clock
-  // Tokens are our own: there is nobody to keep a secret from.
+  // Tokens are generated locally, so the table needs no secret hash seed.
   readonly #awaited = new NumberedTable<Awaited>(0)
   #serial = 0
 
@@ -19,12 +21,12 @@ export class Acknowledgements {
     this.#clock = clock
   }
 
-  /** `heard` is called once for each of `peers`, until the token is forgotten. */
+  /** Returns a new token. Calls `heard` once for each peer that answers before `forget`. */
   ask(peers: Iterable<string>, heard: Awaited['heard']): number {
     return this.#ask(++this.#serial, peers, heard, undefined)
   }
 
-  /** Forgets the token by itself after `ms`; then `expired` is called, unless all have answered. */
+  /** Like `ask`, but calls `expired` and forgets the token unless all peers answer within `ms`. */
   askFor(ms: number, peers: Iterable<string>, heard: Awaited['heard'], expired: () => void): number {
     const token = ++this.#serial
     const timer = this.#clock.after(ms, () => {
@@ -39,7 +41,7 @@ export class Acknowledgements {
     return token
   }
 
-  /** Answers of nobody asked, and second answers, change nothing. */
+  /** Ignores unsolicited and duplicate answers. */
   answer(peer: string, token: number, subscribers: number): void {
     const awaited = this.#awaited.get(token)
     if (!awaited?.peers.delete(peer)) return
@@ -48,7 +50,7 @@ export class Acknowledgements {
     awaited.heard(peer, subscribers, left)
   }
 
-  /** A peer that is gone answers nothing any more: it counts as having reached nobody. */
+  /** Treats a departed peer as having answered with no subscribers. */
   gone(peer: string): void {
     for (const { number } of this.#awaited.values()) this.answer(peer, number, 0)
   }

@@ -1,10 +1,10 @@
-/** Who may publish and subscribe, as this node sees it. */
+/** The access checks that pubsub applies to remote publishers and subscribers. */
 export interface Admission {
-  /** Whether what a host has published under a topic is handed out here; whoever may not publish it is told of. */
+  /** Whether the publication may be delivered locally. Reports a refusal. */
   hears(publisher: string, topic: string, bytes: Uint8Array): boolean
-  /** Whether a host is sent what a pattern matches: all of that or nothing. */
+  /** Whether the peer may receive every topic that the pattern matches. */
   reads(peer: string, pattern: string): boolean
-  /** The listener is called when either may be otherwise from now on. */
+  /** Calls the listener when the rules change. */
   onChange(listener: () => void): void
 }
 

@@ -1,10 +1,11 @@
+/** Announces local subscriptions through the membership view. */
+
 import type { InterestEntry } from '../../core/pubsub/interest.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Clock } from '../ports.ts'
 import { numberOf, SUBSCRIPTION_PREFIX } from './interest.ts'
 
-/** What one entry stands for. */
-interface Wish {
+interface Interest {
   pattern: string
   delivery: InterestEntry['delivery']
   linked: boolean
@@ -12,14 +13,14 @@ interface Wish {
 
 interface Announced {
   key: string
-  wish: Wish
+  wish: Interest
   count: number
   linked: number
-  /** Why the others are not told: there is no room for it among all that this node announces. */
+  /** The error from membership if the entry did not fit. */
   refusal: unknown
 }
 
-/** Tells the mesh which patterns are wanted here: one entry a pattern and delivery, and one change a turn however many subscriptions come. */
+/** Keeps one entry for each pattern and delivery guarantee, and batches updates per event-loop turn. */
 export class Announcer {
   readonly #membership: Membership
   readonly #clock: Clock
@@ -35,8 +36,8 @@ export class Announcer {
     this.#stopped = stopped
   }
 
-  /** Resolves once every live member knows that the pattern is wanted here. Rejects with `ERR_LIMIT` where more is announced than may be. */
-  async add(wish: Wish, signal: AbortSignal): Promise<void> {
+  /** Resolves once every live member has the announcement. Rejects with `ERR_LIMIT` if the node announces too much. */
+  async add(wish: Interest, signal: AbortSignal): Promise<void> {
     const name = nameOf(wish)
     let announced = this.#announced.get(name)
     if (announced === undefined) {
@@ -59,12 +60,12 @@ export class Announcer {
     this.#stopped.throwIfAborted()
   }
 
-  /** The number under which it is announced. */
-  number(wish: Wish): number {
+  /** The announcement number of an added pattern. */
+  number(wish: Interest): number {
     return numberOf(this.#announced.get(nameOf(wish))!.key)
   }
 
-  remove(wish: Wish): void {
+  remove(wish: Interest): void {
     const name = nameOf(wish)
     const announced = this.#announced.get(name)
     if (announced === undefined) return
@@ -109,6 +110,6 @@ export class Announcer {
   }
 }
 
-function nameOf({ pattern, delivery }: Wish): string {
+function nameOf({ pattern, delivery }: Interest): string {
   return `${delivery} ${pattern}`
 }

@@ -1,3 +1,5 @@
+/** Unpacks incoming batches and delivers their publications to local subscriptions. */
+
 import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { isTwofold, Way, wayOf } from '../../../protocols/causality/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -7,7 +9,7 @@ import type { Ordered } from '../causality/ordered.ts'
 import type { Admission } from './admission.ts'
 import type { PubSubStats } from './stats.ts'
 
-/** Whom publications of one kind are for. */
+/** The local subscriptions with one delivery guarantee. */
 export interface Audience {
   matching(topic: string): readonly unknown[]
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number
@@ -15,7 +17,7 @@ export interface Audience {
 
 const NOBODY: Audience = { matching: () => [], deliver: () => 0 }
 
-/** A publication that has a place in the causal order. */
+/** A causally ordered publication. */
 class OrderedPublication implements Ordered {
   readonly published = true
   readonly #audience: Audience
@@ -47,7 +49,7 @@ class OrderedPublication implements Ordered {
     if (!this.#view) this.#relieved()
   }
 
-  /** Its subscriptions may have come after it was published: then they were not asked to wait for it. */
+  /** Still delivered: the subscription may be newer than the publication, in which case nothing waited for it. */
   late(): void {
     this.hand()
   }
@@ -58,12 +60,12 @@ class OrderedPublication implements Ordered {
   }
 }
 
-/** What comes in batches: each message goes to its subscriptions at once, or when all that it follows went to theirs. */
+/** Delivers each message immediately, or after its causal dependencies. */
 export class PublicationArrivals {
   readonly #order: CausalDriver | undefined
   readonly #stats: PubSubStats
   readonly #admission: Pick<Admission, 'hears'>
-  /** Something that had waited was handed out. */
+  /** Called when a held-back message is delivered. */
   onRelieved: () => void = () => {}
 
   constructor(order: CausalDriver | undefined, stats: PubSubStats, admission: Pick<Admission, 'hears'>) {
@@ -74,17 +76,17 @@ export class PublicationArrivals {
 
   readonly #relieved = (): void => this.onRelieved()
 
-  /** Whether something that the publisher sent for at-least-once subscriptions waits for its turn. */
+  /** Whether an at-least-once message from the publisher awaits its causal dependencies. */
   holds(publisher: string): boolean {
     return this.#order?.holdsAssured(publisher) === true
   }
 
-  /** Returns how many subscriptions the messages are for. `ERR_MALFORMED`, possibly after some were handed out. */
+  /** Returns the number of subscriptions reached. May throw `ERR_MALFORMED` after delivering part of the batch. */
   batch(way: Way, publisher: string, batch: Uint8Array, audience: Audience): number {
     let reached = 0
     readBatch(batch, (topic, bytes, stamp) => {
       const { length } = audience.matching(topic)
-      // What is not heard keeps its place in the order: others may follow it.
+      // A refused message still advances the causal order, because others may depend on it.
       const heard = length > 0 && this.#admission.hears(publisher, topic, bytes)
       if (stamp.length === 0 || this.#order === undefined) {
         const delivered = heard ? audience.deliver(publisher, topic, bytes, true) : 0
@@ -93,7 +95,7 @@ export class PublicationArrivals {
         return
       }
       if (heard) reached += length
-      // Of what nobody here wants on a channel, nothing that anybody sends here can follow.
+      // Messages for this node never wait for a broadcast topic that it does not subscribe to.
       if (length === 0 && way === Way.wide) return
       const publication = new OrderedPublication(
         heard ? audience : NOBODY,
@@ -106,7 +108,10 @@ export class PublicationArrivals {
       const decoded = decodeStamp(stamp)
       const { kind } = decoded
       if (wayOf(kind) !== way && !(way === Way.assured && isTwofold(kind))) {
-        throw new MeshError('ERR_MALFORMED', `a publication of kind ${kind} by way ${way}`)
+        throw new MeshError(
+          'ERR_MALFORMED',
+          `A publication with destination kind ${kind} arrived on delivery path ${way}.`
+        )
       }
       const source = { kind, way, topic, producer: publisher }
       this.#order.arrivePublication(decoded.stamp, source, publication, bytes.length)

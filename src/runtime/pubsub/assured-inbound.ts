@@ -1,34 +1,38 @@
+/** Receiver-side state of a publisher's at-least-once stream. */
+
 import type { Life } from '../../core/pubsub/life.ts'
 import type { Link } from '../links/types.ts'
 import type { AssuredSubscription } from './assured-subscription.ts'
 import type { StreamReplica } from './log/stream-replica.ts'
 
-/** A place in a publisher's log up to which everything wanted here has come. */
+/** The log position up to which all subscribed messages have arrived. */
 export interface Reached {
-  /** The publisher's life. */
+  /** The publisher's incarnation. */
   life: number
   log: number
   sequence: number
-  /** Wall-clock ms. */
+  /** Wall-clock time in ms. */
   time: number
 }
 
-/** What is known of a publisher's stream. */
 export interface Inbound {
   readonly life: Life
   epoch: number
   stream: number
-  /** The number awaited. */
+  /** The next expected batch number. */
   next: number
   taken: number
-  /** The last one that a frame came over; undefined once it is closed, for behind it are a connection and its buffers. */
+  /** The link of the latest frame. Cleared on close so that the connection's buffers can be collected. */
   link: Link | undefined
-  /** What came before `next` is accounted for: it was received, read from a log, or told to be lost. */
+  /** Everything before `next` was received, repaired from a log or reported as lost. */
   whole: boolean
-  /** Undefined until the first frame that is in its place. */
+  /** Undefined until the first in-order frame. */
   reached: Reached | undefined
-  /** Subscriptions that have more from others' logs, numbers of the life in `reached`: that comes by the stream yet. */
+  /**
+   * Subscriptions that have read past `reached` from replicas, with their positions. The stream will repeat those
+   * messages.
+   */
   ahead: Map<AssuredSubscription, number> | undefined
-  /** What others may have of it. */
+  /** Recent batches, kept for other subscribers. */
   kept: StreamReplica | undefined
 }

@@ -1,3 +1,5 @@
+/** Publisher side of at-least-once delivery. */
+
 import { ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { BatchWriter } from '../../../protocols/publish-subscribe/codec.ts'
 import { MAX_BATCH_BYTES, MAX_BATCH_MESSAGES } from '../../../protocols/publish-subscribe/constants.ts'
@@ -11,7 +13,7 @@ export interface AssuredPublisherComponents extends AssuredStreamParts {
   view: InterestView
 }
 
-/** The numbers of a batch's messages in the log. */
+/** Delta-encodes the log sequence numbers of a batch. */
 class BatchSpan {
   readonly before: number
   readonly #numbers = new ByteWriter(64)
@@ -31,24 +33,24 @@ class BatchSpan {
   }
 }
 
-/** Who wants a topic at least once. */
+/** The peers with at-least-once subscriptions to a topic. */
 export interface AssuredRoute {
   readonly peers: readonly string[]
-  /** Of those that live. */
+  /** Counts subscriptions on live peers only. */
   readonly subscribers: number
-  /** Equal for equal sets of peers. */
+  /** Identifies the set of peers. */
   readonly key: string
 }
 
-/** The publisher's side of at-least-once: one numbered stream to each node that asks for it, on which nothing is given up while that node lives. */
+/** Keeps one numbered stream per subscribed peer. Nothing is dropped while that peer is alive. */
 export class AssuredPublisher {
   readonly #c: AssuredPublisherComponents
   readonly #routes: TopicCache<AssuredRoute>
   readonly #streams = new Map<string, AssuredStream>()
-  /** `place`: of its first message that has one in the causal order. `span`: their numbers in the log. */
+  /** The batch being built. `place` is its first causal sequence number, or 0. */
   #batch: { route: AssuredRoute; writer: BatchWriter; place: number; span: BatchSpan } | undefined
   #serial = 0
-  /** A receiver has room again. */
+  /** Called when a receiver's window reopens. */
   onOpen: () => void = () => {}
 
   constructor(components: AssuredPublisherComponents) {
@@ -56,7 +58,7 @@ export class AssuredPublisher {
     this.#routes = new TopicCache(components.limits.topics)
   }
 
-  /** False while nobody else wants anything at least once: nothing else need be asked. */
+  /** Whether any peer has an at-least-once subscription. */
   get active(): boolean {
     return this.#c.view.assured.patterns > 0
   }
@@ -76,24 +78,27 @@ export class AssuredPublisher {
     return this.#routes.set(topic, assured.generation, { peers, subscribers, key: peers.join(' ') })
   }
 
-  /** Whether each receiver of the topic can be given more; `onOpen` says when to ask again. */
+  /** Whether all receivers of the topic have window space. Retry after `onOpen`. */
   open(topic: string): boolean {
     return !this.route(topic).peers.some((peer) => this.#streams.get(peer)?.full)
   }
 
-  /** Whether the peer has not taken everything. */
+  /** Whether the peer has unconsumed messages. */
   retains(peer: string): boolean {
     return this.#batch?.route.peers.includes(peer) === true || this.#streams.get(peer)?.pending === true
   }
 
-  /** The first place in the causal order of what the peer has not received; Infinity where it has all. */
+  /** The lowest causal sequence number that the peer has not received, or Infinity. */
   unreceived(peer: string): number {
     const known = this.#streams.get(peer)?.unreceived ?? Number.POSITIVE_INFINITY
     const { route, place } = this.#batch ?? { route: undefined, place: 0 }
     return place > 0 && route?.peers.includes(peer) ? Math.min(known, place) : known
   }
 
-  /** `place` in the causal order; 0 without a stamp. `sequence` in the log. With a `token` the message goes alone, and its receivers acknowledge it. */
+  /**
+   * `place` is the causal sequence number (0 without a stamp) and `sequence` the log's. With a `token`, the message
+   * gets its own batch, which receivers acknowledge.
+   */
   add(
     route: AssuredRoute,
     topic: string,
@@ -136,10 +141,10 @@ export class AssuredPublisher {
     return stream
   }
 
-  /** What waits for the turn's end is not in the streams yet. */
+  /** Excludes the current batch, which has not reached the streams yet. */
   readonly #end = (): number => this.#batch?.span.before ?? this.#c.log().newest
 
-  /** Sends what waited for the links. */
+  /** Resumes sending after links become writable. */
   pump(): void {
     for (const stream of this.#streams.values()) if (stream.pending) stream.send()
   }
@@ -149,23 +154,23 @@ export class AssuredPublisher {
     if (stream?.acknowledged(taken) && !stream.full) this.onOpen()
   }
 
-  /** A link to the peer is gone, and perhaps what was on it. */
+  /** Handles a closed link, whose frames may have been lost. */
   unlinked(peer: string): void {
     this.#streams.get(peer)?.unlinked()
   }
 
-  /** The peer is held to be dead. */
+  /** Handles a peer that was declared dead. */
   away(peer: string): void {
     this.#stream(peer).away(() => this.#c.view.forgetAssured(peer))
     this.onOpen()
   }
 
-  /** The peer wants something. */
+  /** Handles a subscription announcement. */
   wanted(peer: string, interest: number, first: boolean): void {
     this.#stream(peer).wanted(interest, first)
   }
 
-  /** It was only cut off. */
+  /** Handles a peer that returned without restarting. */
   back(peer: string): void {
     this.#streams.get(peer)?.back()
   }

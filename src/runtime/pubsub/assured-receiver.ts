@@ -1,3 +1,5 @@
+/** Receiver side of at-least-once delivery. */
+
 import { Way } from '../../../protocols/causality/constants.ts'
 import {
   decodeNumbered,
@@ -31,29 +33,29 @@ export interface AssuredReceiverComponents {
   stats: PubSubStats
   arrivals: PublicationArrivals
   view: Pick<InterestView, 'incarnationOf'>
-  /** Publishers whose streams are remembered. */
+  /** The maximum number of tracked publishers. */
   publishers: number
   lost(publisher: string, batches: number | undefined): void
-  /** Reads from logs what the stream has not brought; resolves with the number up to which the subscription has that. */
+  /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
   repair(subscription: AssuredSubscription, gap: LogGap): Promise<number>
-  /** What is kept of each publisher for others. */
+  /** Limits of the replica kept for each publisher. */
   replica: RecentLimits
 }
 
-/** Bytes that are kept for others of all publishers together. A guess. */
-const MOST_KEPT = 16 * 2 ** 20
+/** Limit on all stream replicas together. */
+const MAX_REPLICA_BYTES = 16 * 2 ** 20
 
 /**
- * Numbered batches of each publisher, put into the at-least-once subscriptions in order, each once while the publisher's
- * stream is remembered. Says once a turn how far it is: received at once, taken when no subscription is too slow for it.
+ * Delivers each publisher's batches in order, without duplicates while the stream is tracked. Acknowledges once per
+ * turn: `received` immediately, and `taken` when no subscription applies backpressure.
  */
 export class AssuredReceiver {
   readonly #c: AssuredReceiverComponents
-  /** The one heard longest ago first. */
+  /** Least recently heard first. */
   readonly #inbound = new Map<string, Inbound>()
   readonly #due = new Set<string>()
-  /** Bytes that are kept for others. */
-  #keptBytes = 0
+  /** The total size of the replicas. */
+  #replicaBytes = 0
   readonly repair: AssuredRepair
 
   constructor(components: AssuredReceiverComponents) {
@@ -62,7 +64,7 @@ export class AssuredReceiver {
     this.repair = new AssuredRepair({
       ...{ clock, local, lost, repair },
       inbound: (publisher) => this.#inbound.get(publisher),
-      repaired: (publisher) => this.#tell(publisher)
+      repaired: (publisher) => this.#scheduleAck(publisher)
     })
     components.arrivals.onRelieved = () => this.relieved()
   }
@@ -72,10 +74,10 @@ export class AssuredReceiver {
     const inbound = this.#stream(link, numbered)
     if (inbound === undefined) return
     const { number, token, batch } = numbered
-    this.#tell(link.peer)
+    this.#scheduleAck(link.peer)
     const awaited = inbound.next
     if (!this.#ready(link.peer, inbound, numbered)) return
-    // Where it has come from others it is only counted.
+    // A batch already obtained from a replica is counted but not delivered again.
     const reached =
       number === awaited && inbound.next === awaited ? this.#deliver(link.peer, inbound, batch) : this.#count(batch)
     if (token !== 0) {
@@ -88,7 +90,7 @@ export class AssuredReceiver {
     if (inbound?.link === link) inbound.link = undefined
   }
 
-  /** The stream of the batch; undefined for one that was left for a later one. */
+  /** Returns the batch's stream, or undefined if a newer stream has replaced it. */
   #stream(link: Link, { epoch, stream, lowest }: NumberedBatch): Inbound | undefined {
     const { peer } = link
     let known = this.#inbound.get(peer)
@@ -98,7 +100,7 @@ export class AssuredReceiver {
     life.hear(epoch, incarnation)
     if (known === undefined || known.epoch !== epoch || known.stream !== stream) {
       const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
-      if (known !== undefined) this.#keep(known, undefined)
+      if (known !== undefined) this.#setReplica(known, undefined)
       known = {
         life,
         epoch,
@@ -122,7 +124,7 @@ export class AssuredReceiver {
     return known
   }
 
-  /** Whether the batch goes to the subscriptions: it is in its place, and they have all that was before it. */
+  /** Whether the batch can be processed, because the subscriptions have everything before it. */
   #ready(publisher: string, inbound: Inbound, numbered: NumberedBatch): boolean {
     const { number, before, last, interest, epoch } = numbered
     if (number > inbound.next || this.repair.busy(publisher)) return false
@@ -130,15 +132,15 @@ export class AssuredReceiver {
     if (!inbound.whole) {
       if (inbound.reached === undefined) this.#begin(inbound, numbered)
       else if (!this.repair.whole(publisher, inbound, numbered, before)) return false
-      this.#keep(inbound, new StreamReplica(this.#c.replica, epoch, before))
+      this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, before))
     }
     inbound.kept?.knows(interest, before)
     if (number < inbound.next) return true
     if (inbound.ahead !== undefined && Math.max(...inbound.ahead.values()) > before) {
-      // Some have it from others: the rest of it is read for each that lacks it.
+      // Some subscriptions have part of this batch from replicas, so each reads its own remainder from the log.
       if (!this.repair.whole(publisher, inbound, numbered, last)) return false
       inbound.next++
-      this.#keep(inbound, new StreamReplica(this.#c.replica, epoch, last))
+      this.#setReplica(inbound, new StreamReplica(this.#c.replica, epoch, last))
       return true
     }
     this.#reach(inbound, numbered)
@@ -159,27 +161,27 @@ export class AssuredReceiver {
     if (kept === undefined) return
     const before = kept.bytes
     kept.extend(numbered, time)
-    this.#keptBytes += kept.bytes - before
-    if (this.#keptBytes > MOST_KEPT) this.#spare()
+    this.#replicaBytes += kept.bytes - before
+    if (this.#replicaBytes > MAX_REPLICA_BYTES) this.#trimReplicas()
   }
 
-  #keep(inbound: Inbound, kept: StreamReplica | undefined): void {
-    this.#keptBytes -= inbound.kept?.bytes ?? 0
+  #setReplica(inbound: Inbound, kept: StreamReplica | undefined): void {
+    this.#replicaBytes -= inbound.kept?.bytes ?? 0
     inbound.kept = kept
   }
 
-  /** What was kept for others of whom was heard longest ago goes first. */
-  #spare(): void {
+  /** Trims replicas, starting with the least recently heard publisher. */
+  #trimReplicas(): void {
     for (const { kept } of this.#inbound.values()) {
-      while (kept !== undefined && kept.bytes > 0 && this.#keptBytes > MOST_KEPT) {
+      while (kept !== undefined && kept.bytes > 0 && this.#replicaBytes > MAX_REPLICA_BYTES) {
         const before = kept.bytes
         kept.drop()
-        this.#keptBytes += kept.bytes - before
+        this.#replicaBytes += kept.bytes - before
       }
     }
   }
 
-  /** What the stream of that life has brought of the publisher, where nothing that matches is left out. */
+  /** Returns the replica of that epoch if it is complete for the pattern. */
   replica(publisher: string, pattern: string, epoch: number): ReadableLog | undefined {
     const kept = this.#inbound.get(publisher)?.kept
     if (kept?.epoch !== epoch) return undefined
@@ -192,7 +194,7 @@ export class AssuredReceiver {
     return this.#c.arrivals.batch(Way.assured, publisher, batch, this.#c.local)
   }
 
-  /** Sent again, since our answer may be lost: how many it has reached. */
+  /** Counts the subscriptions for a retransmitted batch, whose acknowledgement may have been lost. */
   #count(batch: Uint8Array): number {
     let reached = 0
     readBatch(batch, (topic) => {
@@ -202,12 +204,12 @@ export class AssuredReceiver {
     return reached
   }
 
-  #tell(publisher: string): void {
+  #scheduleAck(publisher: string): void {
     this.#due.add(publisher)
-    if (this.#due.size === 1) this.#c.clock.endOfTurn(() => this.#answer())
+    if (this.#due.size === 1) this.#c.clock.endOfTurn(() => this.#sendAcks())
   }
 
-  #answer(): void {
+  #sendAcks(): void {
     for (const publisher of this.#due) {
       const inbound = this.#inbound.get(publisher)
       if (inbound?.link === undefined || inbound.link.closed) continue
@@ -217,32 +219,32 @@ export class AssuredReceiver {
       try {
         link.send(FRAME.taken, encodeTaken({ epoch, stream, received, taken }), false)
       } catch {
-        // The publisher will ask.
+        // The publisher will send a probe.
       }
     }
     this.#due.clear()
   }
 
-  /** Some subscription has room again: the publishers that it had slowed may go on. */
+  /** Resumes publishers after a subscription has freed capacity. */
   relieved(): void {
     for (const [publisher, { next, taken }] of this.#inbound) {
-      if (taken < next - 1 && this.#mayTake(publisher)) this.#tell(publisher)
+      if (taken < next - 1 && this.#mayTake(publisher)) this.#scheduleAck(publisher)
     }
   }
 
-  /** What waits for its turn in the causal order has not found room yet: its publisher would take it for handed out. */
+  /** Messages in the causal buffer are not yet queued, so they must not be reported as consumed. */
   #mayTake(publisher: string): boolean {
     return !this.#c.pressure.on(publisher) && !this.#c.arrivals.holds(publisher)
   }
 
-  /** The first subscription comes: what it misses of the past is no gap. */
+  /** Resets all streams for the first subscription, so that earlier messages do not count as a gap. */
   forget(): void {
     this.repair.stop()
     for (const publisher of [...this.#inbound.keys()]) this.#forget(publisher)
   }
 
   #forget(publisher: string): void {
-    this.#keep(this.#inbound.get(publisher)!, undefined)
+    this.#setReplica(this.#inbound.get(publisher)!, undefined)
     this.#inbound.delete(publisher)
   }
 }

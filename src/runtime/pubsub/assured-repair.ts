@@ -1,3 +1,5 @@
+/** Fills gaps in at-least-once streams from publication logs. */
+
 import type { NumberedBatch } from '../../../protocols/publish-subscribe/messages.ts'
 import { mayHaveHeard } from '../../core/pubsub/witness.ts'
 import type { Clock, Timer } from '../ports.ts'
@@ -12,26 +14,26 @@ export interface AssuredRepairComponents {
   local: LocalSubscriptions<AssuredSubscription>
   inbound(publisher: string): Inbound | undefined
   lost(publisher: string, batches: number | undefined): void
-  /** Reads what the subscription misses from logs; resolves with the number up to which it has that. */
+  /** Fills a gap from logs. Resolves with the sequence number that the subscription reached. */
   repair(subscription: AssuredSubscription, gap: LogGap): Promise<number>
-  /** The stream may go on. */
+  /** Called when the stream may resume. */
   repaired(publisher: string): void
 }
 
-/** ms until others are asked again what they have of a publisher that is gone: × 2ⁿ, with n at most 10, which is three hours. Guesses. */
-const AGAIN = 5_000
-const SLOWEST = 10
+/** Exponential backoff for asking peers about a departed publisher. The retries span about three hours. */
+const RETRY_MS = 5_000
+const MAX_BACKOFF_EXPONENT = 10
 
 interface Gone {
-  /** Wall-clock ms when it was last known to live. */
+  /** When the publisher was last known to be alive, in wall-clock ms. */
   readonly lived: number
   tries: number
   timer: Timer | undefined
 }
 
 /**
- * What the streams of publishers have left out is read from logs: from the publisher's when its stream goes on, from others
- * while it is gone. Meanwhile nothing of its stream is taken.
+ * Reads from the publisher's log when its stream resumes, or from peers' replicas while it is gone. The stream is
+ * paused during a repair.
  */
 export class AssuredRepair {
   readonly #c: AssuredRepairComponents
@@ -42,18 +44,18 @@ export class AssuredRepair {
     this.#c = components
   }
 
-  /** Something of the publisher is being read: what comes by its stream is to come again. */
+  /** Whether a repair is running. Batches that arrive meanwhile must be retransmitted. */
   busy(publisher: string): boolean {
     return this.#busy.has(publisher)
   }
 
-  /** Whether every subscription has all up to number `to` of the log, from where this frame's stream goes on; else that is read. */
+  /** Whether every subscription has the log up to `to`. If not, starts a repair. */
   whole(publisher: string, inbound: Inbound, { epoch, log, began }: NumberedBatch, to: number): boolean {
     const reached = inbound.reached!
     const { ahead } = inbound
     const life = { life: epoch, log, sequence: to, time: this.#c.clock.now() }
     const has = (one: AssuredSubscription) => Math.max(reached.sequence, ahead?.get(one) ?? 0)
-    const after = (one: AssuredSubscription) => behind(reached, has(one), life, began)
+    const after = (one: AssuredSubscription) => repairStart(reached, has(one), life, began)
     const lacking = this.#c.local.all().filter((one) => after(one) < to)
     const done = () => {
       inbound.whole = true
@@ -61,7 +63,7 @@ export class AssuredRepair {
       const more = reached.life === epoch && Math.max(0, ...(ahead?.values() ?? [])) > to
       if (!more) inbound.ahead = undefined
     }
-    // Of a publisher that began anew, its log too, nothing was promised: it is told, and costs no loop its end.
+    // The guarantee does not cover a publisher that lost its log, so this emits an event and fails no loop.
     const other = reached.log !== log
     if (other) this.#c.lost(publisher, undefined)
     if (lacking.length === 0) {
@@ -71,8 +73,8 @@ export class AssuredRepair {
     inbound.whole = false
     const known = reached.time
     void this.#work(publisher, async () => {
-      // The former log is gone, but for what others have of it.
-      if (other) await Promise.all(lacking.map((one) => this.#others(one, publisher, reached, has(one))))
+      // Only replicas still have entries of the previous log.
+      if (other) await Promise.all(lacking.map((one) => this.#readReplicas(one, publisher, reached, has(one))))
       const ends = await Promise.all(
         lacking.map((one) => this.#c.repair(one, { publisher, epoch: log, after: after(one), to, known }))
       )
@@ -80,14 +82,14 @@ export class AssuredRepair {
         done()
         return
       }
-      // It is gone again.
-      inbound.reached = { ...life, sequence: behind(reached, reached.sequence, life, began), time: known }
+      // The publisher left again during the repair.
+      inbound.reached = { ...life, sequence: repairStart(reached, reached.sequence, life, began), time: known }
       inbound.ahead = new Map(this.#c.local.all().map((one) => [one, ends[lacking.indexOf(one)] ?? after(one)]))
     })
     return false
   }
 
-  #others(one: AssuredSubscription, publisher: string, { life, time }: Reached, after: number): Promise<number> {
+  #readReplicas(one: AssuredSubscription, publisher: string, { life, time }: Reached, after: number): Promise<number> {
     return this.#c.repair(one, { publisher, epoch: epochOfLife(life), after, to: undefined, known: time })
   }
 
@@ -96,10 +98,10 @@ export class AssuredRepair {
     await work()
     this.#busy.delete(publisher)
     this.#c.repaired(publisher)
-    this.#later(publisher)
+    this.#scheduleRetry(publisher)
   }
 
-  /** A member is gone: what it has published and not sent here others may have received. */
+  /** Asks peers for messages of a departed publisher that did not arrive here. */
   down(peer: string): void {
     if (this.#c.inbound(peer)?.reached === undefined) return
     for (const publisher of this.#gone.keys()) if (this.#c.inbound(publisher) === undefined) this.#forget(publisher)
@@ -107,7 +109,7 @@ export class AssuredRepair {
     this.#seek(peer)
   }
 
-  /** A member lives, since `began` (wall-clock ms): it may have more of those that it has heard and that are gone. */
+  /** A member that started at `began` (wall-clock ms) joined. It may have replicas of departed publishers. */
   up(peer: string, began: number): void {
     this.#forget(peer)
     for (const [publisher, gone] of this.#gone) {
@@ -117,12 +119,12 @@ export class AssuredRepair {
     }
   }
 
-  #later(publisher: string): void {
+  #scheduleRetry(publisher: string): void {
     const gone = this.#gone.get(publisher)
     if (gone === undefined) return
     gone.timer?.cancel()
-    if (gone.tries > SLOWEST) return
-    gone.timer = this.#c.clock.after(AGAIN * 2 ** gone.tries++, () => this.#seek(publisher))
+    if (gone.tries > MAX_BACKOFF_EXPONENT) return
+    gone.timer = this.#c.clock.after(RETRY_MS * 2 ** gone.tries++, () => this.#seek(publisher))
   }
 
   #seek(publisher: string): void {
@@ -136,7 +138,7 @@ export class AssuredRepair {
     const all = this.#c.local.all()
     void this.#work(publisher, async () => {
       const has = (one: AssuredSubscription) => Math.max(reached.sequence, ahead?.get(one) ?? 0)
-      const ends = await Promise.all(all.map((one) => this.#others(one, publisher, reached, has(one))))
+      const ends = await Promise.all(all.map((one) => this.#readReplicas(one, publisher, reached, has(one))))
       if (ends.some((end) => end > reached.sequence)) inbound.ahead = new Map(all.map((one, i) => [one, ends[i]!]))
     })
   }
@@ -153,10 +155,10 @@ export class AssuredRepair {
 }
 
 /**
- * What is missing of a log is behind this number. What a former life numbered above `began` its disk has lost: the numbers
- * were given again.
+ * Returns the sequence number after which a repair starts. Numbers above `began` from an earlier run never reached the
+ * disk and have been reused.
  */
-function behind(before: Reached, sequence: number, { life, log }: Reached, began: number): number {
+function repairStart(before: Reached, sequence: number, { life, log }: Reached, began: number): number {
   if (before.log !== log) return 0
   return before.life === life ? sequence : Math.min(sequence, began)
 }

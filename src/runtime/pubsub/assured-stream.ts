@@ -1,3 +1,5 @@
+/** Drives the at-least-once stream to one peer: sending, probes and retransmission. */
+
 import { encodeNumbered } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Taken } from '../../../protocols/publish-subscribe/messages.ts'
@@ -15,31 +17,31 @@ export interface AssuredStreamParts {
   stats: PubSubStats
   /** This node's incarnation. */
   epoch: number
-  /** What this node has published. */
+  /** This node's publication log. */
   log: () => Pick<PublicationLog, 'epoch' | 'began' | 'newest'>
 }
 
-/** Retries are `tail` × 2ⁿ ms apart, with n at most this: 4 s, by the defaults. */
-const SLOWEST_RETRY = 4
+/** Retries back off from `limits.tail`, up to 4 s by default. */
+const MAX_BACKOFF_EXPONENT = 4
 
-/** The numbered stream to one node that asks for messages at least once: what it has not taken is sent again, as long as that node lives. */
+/** Retransmits unacknowledged batches for as long as the peer is alive. */
 export class AssuredStream {
   readonly #peer: string
-  /** Which of this node's streams this is. */
+  /** Identifies the stream within this incarnation. */
   readonly #serial: number
   readonly #parts: AssuredStreamParts
-  /** Number in the log of the last message that is in the stream, or could be. */
+  /** The last log sequence number that the stream covers. */
   readonly #end: () => number
   readonly #stream: RetainedStream
   #retry: Timer | undefined
-  /** Retries since the receiver last came any further. */
+  /** Retries since the receiver last made progress. */
   #tries = 0
-  /** It is to be told where the stream is, and has not answered since. */
-  #unheard = false
-  /** The highest number of what it has announced. */
+  /** A probe with the stream's position is unanswered. */
+  #probePending = false
+  /** The peer's highest announcement number. */
   #interest = 0
-  /** Until it is no longer waited for. */
-  #leave: Timer | undefined
+  /** Expires the stream of an unreachable peer. */
+  #expiry: Timer | undefined
 
   constructor(peer: string, serial: number, parts: AssuredStreamParts, end: () => number) {
     this.#peer = peer
@@ -58,12 +60,12 @@ export class AssuredStream {
     return this.#stream.full
   }
 
-  /** Whether not everything was taken. */
+  /** Whether any batch is unconsumed. */
   get pending(): boolean {
     return this.#stream.pending
   }
 
-  /** The first place in the causal order of what was not received; Infinity where all was. */
+  /** The lowest causal sequence number not yet received, or Infinity. */
   get unreceived(): number {
     return this.#stream.unreceived
   }
@@ -74,7 +76,7 @@ export class AssuredStream {
     this.send()
   }
 
-  /** What the link has no room for now waits for the next call. */
+  /** Sends as many batches as the link accepts now. */
   send(): void {
     const { outbound, stats } = this.#parts
     const stream = this.#stream
@@ -84,7 +86,7 @@ export class AssuredStream {
       stats.bytes.direct += numbered.batch.length
       stream.sent()
     }
-    this.#watch()
+    this.#scheduleRetry()
   }
 
   #frame(numbered: Numbered): Uint8Array {
@@ -93,73 +95,73 @@ export class AssuredStream {
     return encodeNumbered({ epoch, stream: this.#serial, log: own, began, ...numbered })
   }
 
-  #watch(): void {
+  #scheduleRetry(): void {
     const { pending, away } = this.#stream
-    if (this.#retry !== undefined || !(pending || this.#unheard) || away) return
+    if (this.#retry !== undefined || !(pending || this.#probePending) || away) return
     const { clock, limits } = this.#parts
-    this.#retry = clock.after(limits.tail * 2 ** Math.min(this.#tries, SLOWEST_RETRY), () => {
+    this.#retry = clock.after(limits.tail * 2 ** Math.min(this.#tries, MAX_BACKOFF_EXPONENT), () => {
       this.#retry = undefined
       this.#tries++
-      this.#again()
+      this.#retransmit()
     })
   }
 
-  #again(): void {
+  #retransmit(): void {
     this.#stream.rewind()
     const probe = this.#stream.probe(this.#end(), this.#interest)
     this.#parts.outbound.offer(this.#peer, FRAME.numbered, this.#frame(probe))
     this.send()
   }
 
-  /** It has come further, or its way is new: the next retry is soon. */
-  #hasten(): void {
+  /** Resets the backoff after progress or a link change. */
+  #resetBackoff(): void {
     this.#tries = 0
     this.#retry?.cancel()
     this.#retry = undefined
   }
 
-  /** Returns false for what was said of another stream. */
+  /** Returns false if the acknowledgement is for another stream. */
   acknowledged({ epoch, stream, received, taken }: Taken): boolean {
     if (epoch !== this.#parts.epoch || stream !== this.#serial) return false
-    const unheard = this.#unheard
-    this.#unheard = false
-    if (this.#stream.acknowledge(received, taken) || unheard) this.#hasten()
+    const unheard = this.#probePending
+    this.#probePending = false
+    if (this.#stream.acknowledge(received, taken) || unheard) this.#resetBackoff()
     this.send()
     return true
   }
 
-  /** A link to the peer is gone, and perhaps what was on it. */
+  /** Handles a closed link, whose frames may have been lost. */
   unlinked(): void {
-    this.#hasten()
-    this.#watch()
+    this.#resetBackoff()
+    this.#scheduleRetry()
   }
 
-  /** The peer is held to be dead. It may only be cut off: what it wants is kept for a while, within bounds. */
+  /** The peer was declared dead but may only be partitioned, so its batches are retained for a limited time. */
   away(forget: () => void): void {
     this.#stream.away = true
-    this.#leave ??= this.#parts.clock.after(this.#parts.limits.retention, forget)
+    this.#expiry ??= this.#parts.clock.after(this.#parts.limits.retention, forget)
   }
 
-  /** It was only cut off. */
+  /** Handles a peer that returned without restarting. */
   back(): void {
-    this.#leave?.cancel()
-    this.#leave = undefined
+    this.#expiry?.cancel()
+    this.#expiry = undefined
     this.#stream.away = false
-    this.#unheard = true
+    this.#probePending = true
     this.#tries = 0
-    this.#again()
+    this.#retransmit()
   }
 
-  /** The peer wants something: it is told from where on, so that it can tell what it may miss later. */
+  /** On the peer's first announcement, sends the stream's starting position so that it can detect later gaps. */
   wanted(interest: number, first: boolean): void {
     this.#interest = Math.max(this.#interest, interest)
     if (!first) return
-    this.#unheard = true
-    this.#again()
+    this.#probePending = true
+    this.#retransmit()
   }
 
   stop(): void {
     this.#retry?.cancel()
-    this.#leave?.cancel()
+    this.#expiry?.cancel()
   }
 }

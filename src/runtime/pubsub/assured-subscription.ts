@@ -1,3 +1,5 @@
+/** An at-least-once subscription, fed by publishers' streams or by logs. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
@@ -16,41 +18,38 @@ import { WaitingLoops } from './waiting-loops.ts'
 
 export interface AssuredSubscriptionComponents extends ScreenComponents {
   readonly admission: Pick<Admission, 'hears'>
-  /** One that lasts as long as it must: nothing is shed. */
+  /** Backpressure that lasts as long as the subscription makes progress. */
   pressure: Pressure
   closed(subscription: AssuredSubscription): void
-  /** What reads groups' logs for it is to end, and what is remembered of that to go. */
+  /** `left` stops the total-order readers, and `forgotten` deletes their stored cursors. */
   left?: ((subscription: AssuredSubscription) => Promise<void>) | undefined
   forgotten?: ((subscription: AssuredSubscription) => Promise<void>) | undefined
 }
 
-/**
- * Bytes, from which each attempt gets a message of its own; or that messages of a publisher are missing here. `place` where
- * they were read from a log.
- */
+/** An encoded message, decoded afresh for each attempt, or a gap notice. `place` is set if it came from a log. */
 type Item = (Publication | { gap: () => MeshError }) & {
   place: LogPlace | undefined
-  /** Hears that it is done with. */
+  /** Notified when the item is settled. */
   feed?: Settling | undefined
 }
 
-/** What an iterator has handed out last. */
+/** The item that an iterator returned last. */
 interface Loop {
   held: Lease<Item> | undefined
 }
 
 /**
- * An at-least-once subscription. A message keeps its place until the loop that got it asks for the next. What it holds is in
- * memory; one that reads logs tells its `feed` what is done with.
+ * A message stays in the in-memory queue until the loop that received it asks for the next. Log-based subscriptions
+ * then report it to their `feed`.
  *
- * Invariant: loops wait only while the queue has nothing to hand out.
+ * Invariant: loops wait only while the queue has nothing to deliver.
  */
 export class AssuredSubscription implements Subscription, Pressing, OrderedSubscription {
   readonly pattern: string
   readonly owner: string
-  /** Wall-clock ms. */
+  /** Wall-clock time in ms. */
   readonly created: number
-  /** What it may hold. */
+  /** The queue's capacity. */
   readonly room: QueueLimits['maxQueue']
   readonly #screen: Screen
   readonly #queue: LeaseQueue<Item>
@@ -65,9 +64,9 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
   #forgotten: Promise<void> | undefined
   #failure: MeshError | undefined
   ready: Promise<void> = Promise.resolve()
-  /** The number under which its pattern is announced; 0 until it is. */
+  /** The announcement number of the pattern, or 0 before it is announced. */
   interest = 0
-  /** What reads logs for it. */
+  /** Set if the subscription reads publishers' logs. */
   feed: Feed | undefined
   readonly paced = true
   readonly tellsGaps = true
@@ -109,8 +108,8 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
   }
 
   /**
-   * Takes a message from `publisher`; false where it is not wanted. `bytes` are shared with other subscriptions and never
-   * change. What has a `place` came because there was room for it, and slows nobody.
+   * Queues a message, or returns false. `bytes` are shared and immutable. A message with a `place` was fetched on
+   * credit, so it causes no backpressure.
    */
   offer(
     publisher: string,
@@ -133,7 +132,7 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
     return true
   }
 
-  /** The same of what stands in a publisher's log, from wherever it was read. */
+  /** Like `offer`, with the access check that log entries need. */
   offerLogged(publisher: string, topic: string, bytes: Uint8Array, place: LogPlace, feed?: Settling): boolean {
     return this.#components.admission.hears(publisher, topic, bytes) && this.offer(publisher, topic, bytes, place, feed)
   }
@@ -147,7 +146,7 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
     return this.#queue.pressed
   }
 
-  /** From a group's log. */
+  /** Queues a message from a consensus group's log. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogPlace, feed: Settling): boolean {
     return this.offer(publisher, topic, bytes, place, feed)
   }
@@ -158,21 +157,25 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
     this.#serve()
   }
 
-  /** So many numbers up to `place` are in no log any more; some may not have matched. */
+  /** Queues a gap notice for unavailable entries up to `place`. Some may not have matched the pattern. */
   missed(place: LogPlace, messages: number, feed: Settling | undefined = this.feed): void {
     const { publisher, sequence } = place
-    this.gapOrdered(() => missing(publisher, `${messages} numbers before ${sequence + 1}`, { messages }), place, feed)
+    this.gapOrdered(
+      () => missing(publisher, `${messages} log entries before sequence number ${sequence + 1}`, { messages }),
+      place,
+      feed
+    )
   }
 
   overrun(): boolean {
     return this.#shedding.overrun()
   }
 
-  /** The first that is shed of a publisher leaves the news in the queue, which then counts the others; these come without `shed`. */
+  /** The first message shed from a publisher queues a gap notice. Later ones only increase its count. */
   #drop(publisher: string, shed: Shed | undefined): void {
     this.#stats.dropped++
     if (shed === undefined) return
-    const gap = () => missing(publisher, `${shed.messages} that found no room`, { messages: shed.messages })
+    const gap = () => missing(publisher, `${shed.messages} did not fit in the queue`, { messages: shed.messages })
     this.#queue.push({ gap, place: undefined }, 0)
   }
 
@@ -184,7 +187,7 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
     }
   }
 
-  /** What the loop gets now: a message, which it then holds, or the news of a gap. */
+  /** Acknowledges the loop's previous message and returns its next message or gap error. */
   #next(loop: Loop): Message | MeshError | undefined {
     const held = this.#release(loop)
     if (held !== undefined) this.#settle(held)
@@ -204,7 +207,7 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
     return undefined
   }
 
-  /** What the loop held, unless all is over. */
+  /** Takes the loop's lease. Returns undefined after close. */
   #release(loop: Loop): Lease<Item> | undefined {
     const { held } = loop
     loop.held = undefined
@@ -257,10 +260,12 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
   }
 
   close(): Promise<void> {
-    return (this.#ended ??= this.#close(new MeshError('ERR_ABORTED', `the subscription to ${this.pattern} was closed`)))
+    return (this.#ended ??= this.#close(
+      new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`)
+    ))
   }
 
-  /** What it reads cannot be had: its loops fail, and it is closed. */
+  /** Fails all loops and closes the subscription. */
   fail(error: MeshError): void {
     if (this.#closed) return
     this.#failure = error
@@ -276,14 +281,14 @@ export class AssuredSubscription implements Subscription, Pressing, OrderedSubsc
     this.#components.pressure.release(this)
     this.#aborter.abort(reason)
     this.#waiting.end()
-    // How far it is with either is written, whatever becomes of the other.
+    // Save both cursors, even if one write fails.
     const [fed, ordered] = await Promise.allSettled([this.feed?.close(), this.#components.left?.(this)])
     for (const one of [fed, ordered]) if (one.status === 'rejected') throw one.reason
   }
 
   unsubscribe(): Promise<void> {
     const closed = this.close()
-    // In this very turn: nobody is to resume under its name before it is forgotten.
+    // Start synchronously, so that no subscription resumes under this name before the cursor is deleted.
     return (this.#forgotten ??= this.#forget(this.feed?.forget(closed) ?? closed))
   }
 

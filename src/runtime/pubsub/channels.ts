@@ -1,3 +1,5 @@
+/** Joins and leaves the broadcast channels that local subscriptions need. */
+
 import { channelName } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Broadcast, Clock, Timer } from '../ports.ts'
@@ -6,16 +8,16 @@ import type { PubSubLimits } from './limits.ts'
 
 interface Joined {
   since: number
-  /** Announced to be relied on. */
+  /** Whether the channel is announced to publishers. */
   settled: boolean
-  /** ms since when nobody here needs it; undefined while somebody does. */
+  /** When the last subscription released it, in monotonic ms. Undefined while in use. */
   idle: number | undefined
 }
 
 /**
- * The wide channels that this node has joined. It joins what its subscriptions need once the mesh is so large that somebody
- * could publish wide, and says so only after its gossipsub mesh had time to form: until then publishers go on sending to it
- * directly, so that the first message is never lost to a mesh that is still being built. It leaves the other way round.
+ * Channels are joined once the mesh is large enough for publishers to broadcast. A channel is announced only after its
+ * gossip mesh has had time to form; until then publishers use links, so no message is lost. Leaving reverses these
+ * steps.
  */
 export class Channels {
   readonly #membership: Membership
@@ -59,12 +61,12 @@ export class Channels {
     this.review()
   }
 
-  /** A packet of a channel came over a link. */
+  /** Called when a channel's packet arrives over a link. */
   expect(): void {
     this.#broadcast.expect?.()
   }
 
-  /** Joins what is needed, says what is settled, leaves what has long been idle. Cheap: at most 64 channels. */
+  /** Joins needed channels, announces settled ones and leaves idle ones. There are at most 64. */
   review(): void {
     if (this.#stopped) return
     const now = this.#clock.monotonic()

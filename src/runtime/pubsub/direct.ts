@@ -9,7 +9,10 @@ interface DirectBatch {
   writer: BatchWriter
 }
 
-/** The way over links. Only messages that follow each other to the same nodes share a batch: order stays as published. */
+/**
+ * Batches at-most-once publications for links. To preserve order, only consecutive messages to the same peers share a
+ * batch.
+ */
 export class DirectPublisher {
   readonly #outbound: Outbound
   readonly #stats: PubSubStats
@@ -20,7 +23,7 @@ export class DirectPublisher {
     this.#stats = stats
   }
 
-  /** `token`: an acknowledgement is asked, of this message's own batch. */
+  /** With a `token`, the message gets its own batch, which receivers acknowledge. */
   add(
     targets: Targets,
     topic: string,

@@ -1,3 +1,5 @@
+/** Flushes publications to subscribers before the node stops. */
+
 import { encodeSync } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Clock } from '../ports.ts'

@@ -1,3 +1,5 @@
+/** Implements `publish()` calls that wait for subscribers and their acknowledgements. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { Roster } from '../../core/delivery/roster.ts'
 import type { Clock } from '../ports.ts'
@@ -22,16 +24,14 @@ export interface EvidenceComponents {
   acknowledgements: Acknowledgements
   publisher: Publisher
   ordered: OrderedPublisher | undefined
-  /** Those who read there are subscriptions too. */
+  /** Log readers count as subscriptions. */
   logs: Pick<Logs, 'readers' | 'watch'>
   grace: number
   queues: Pick<QueueDispatcher, 'count'>
 }
 
-/** The specification's request time-out. */
-const TIMEOUT = 5_000
+const DEFAULT_TIMEOUT_MS = 5_000
 
-/** Publications that wait for subscribers and for their acknowledgements. */
 export class EvidenceDesk {
   readonly #c: EvidenceComponents
   readonly #waiting = new Set<() => void>()
@@ -41,21 +41,25 @@ export class EvidenceDesk {
     this.#c = components
   }
 
-  /** Interest changed, here or elsewhere. */
+  /** Called when local or remote subscriptions change. */
   changed(): void {
-    for (const look of [...this.#waiting]) look()
+    for (const check of [...this.#waiting]) check()
   }
 
   async publish(message: Message, wanted: number, options: PublishOptions): Promise<Evidence> {
     const { clock, publisher, grace } = this.#c
-    const { timeout = TIMEOUT, signal } = options
+    const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     const publication = publisher.encode(message)
     const { topic } = publication
     const reach = new Reach(message.id, topic, wanted, clock, grace)
-    const expire = () => reach.fail(reach.late, `${topic} had not reached ${wanted} subscriptions within ${timeout} ms`)
+    const expire = () =>
+      reach.fail(
+        reach.late,
+        `The publication to "${topic}" did not reach ${wanted} subscriptions within ${timeout} ms.`
+      )
     const timer = clock.after(timeout, expire)
     this.#open.add(reach)
-    const abort = () => reach.fail('ERR_ABORTED', 'the publication was aborted', signal?.reason)
+    const abort = () => reach.fail('ERR_ABORTED', 'The publication was aborted.', signal?.reason)
     if (signal?.aborted) abort()
     signal?.addEventListener('abort', abort, { once: true })
     try {
@@ -73,28 +77,28 @@ export class EvidenceDesk {
   }
 
   stop(): void {
-    for (const reach of this.#open.values()) reach.fail('ERR_STOPPED', 'publish-subscribe is stopped')
+    for (const reach of this.#open.values()) reach.fail('ERR_STOPPED', 'Publish-subscribe has stopped.')
   }
 
   #known(topic: string): number {
     return this.#c.publisher.known(topic) + this.#c.logs.readers(topic)
   }
 
-  /** Resolves once so many subscriptions are known; forgotten once `settled`. */
+  /** Resolves once `wanted` subscriptions are known. Stops watching when `settled` settles. */
   #subscribers(topic: string, wanted: number, settled: Promise<unknown>): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    const look = () => {
+    const check = () => {
       if (this.#known(topic) < wanted) return
-      this.#waiting.delete(look)
+      this.#waiting.delete(check)
       resolve()
     }
-    this.#waiting.add(look)
-    const forget = () => void this.#waiting.delete(look)
+    this.#waiting.add(check)
+    const forget = () => void this.#waiting.delete(check)
     settled.then(forget, forget)
     return promise
   }
 
-  /** Whoever reads it in the group's log says to how many it went there, this node included. */
+  /** Each node, including this one, acknowledges when it reads the message from the group's log. */
   async #askOrdered(
     reach: Reach,
     message: Message,
@@ -111,7 +115,7 @@ export class EvidenceDesk {
     try {
       reach.late = 'ERR_NO_QUORUM'
       const committed = ordered!.publish(message, publication, token, { ...options, timeout: ms })
-      // Whoever has it may say so before whoever leads does: it is committed then, and its number is on its way.
+      // An acknowledgement can overtake the leader's reply. The message is then committed, and its number will follow.
       await Promise.race([committed, reach.settled.promise])
       reach.evidence.sequence = await committed
       reach.late = 'ERR_TIMEOUT'

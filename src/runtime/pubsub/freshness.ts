@@ -1,12 +1,13 @@
+/** Replay protection for broadcast packets, persisted across restarts. */
+
 import { Recency } from '../../core/pubsub/recency.ts'
 import type { Clock } from '../ports.ts'
 import type { Store } from '../storage/types.ts'
 import type { PubSubLimits } from './limits.ts'
 
-/** In the store: ms by which the publisher furthest ahead is. */
-const LEAD = 'publish-subscribe/lead'
+/** Store key of the largest known lead of a publisher's clock, in ms. */
+const LEAD_KEY = 'publish-subscribe/lead'
 
-/** Which packets are believed by their time, also after a restart. */
 export class Freshness {
   readonly #clock: Clock
   readonly #recency: Recency
@@ -19,11 +20,11 @@ export class Freshness {
 
   async open(store: Store): Promise<void> {
     this.#store = store
-    const lead = await store.get(LEAD)
+    const lead = await store.get(LEAD_KEY)
     if (lead !== undefined) this.#recency.resume(Number(Buffer.from(lead).toString()), this.#clock.now())
   }
 
-  /** `time`: wall-clock ms at which its publisher signed the packet. */
+  /** Whether to accept a relayed packet signed at `time` (wall-clock ms). */
   believes(time: number): boolean {
     const now = this.#clock.now()
     const lead = this.#recency.leadOf(time, now)
@@ -31,18 +32,18 @@ export class Freshness {
     return this.#recency.believes(time, now)
   }
 
-  /** A stream is remembered no more, of which the last was signed at `time`. */
+  /** Records the eviction of a stream whose last packet was signed at `time`. */
   forgot(time: number): void {
     this.#recency.forgot(time)
   }
 
-  /** Until it is on disk, packets from so far ahead are asked of their publishers. */
+  /** Until the lead is stored, packets that far ahead are fetched from their publishers. */
   async #remember(lead: number): Promise<void> {
     try {
-      await this.#store?.write([{ key: LEAD, value: Buffer.from(`${lead}`) }])
+      await this.#store?.write([{ key: LEAD_KEY, value: Buffer.from(`${lead}`) }])
       this.#recency.remembered(lead)
     } catch {
-      // The next one tries again.
+      // The next packet retries the write.
     }
   }
 }

@@ -1,28 +1,30 @@
+/** Errors and events for messages that a subscription can no longer get. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Missing } from '../../core/ordering/sequence-cursor.ts'
 import { keyOf, topicOf } from '../ordering/sequences.ts'
 import type { OrderedEvent } from './ordered/types.ts'
 
-/** Of a publisher: its messages cannot be had any more. */
+/** The error for a gap in a publisher's messages. */
 export function missing(publisher: string, what: string, details: Record<string, unknown>): MeshError {
-  return new MeshError('ERR_GAP', `messages of ${publisher} are missing: ${what}`, {
+  return new MeshError('ERR_GAP', `Messages from publisher ${publisher} are missing: ${what}.`, {
     details: { publisher, ...details }
   })
 }
 
-/** Of a group: what it gave these numbers cannot be had any more. */
+/** The event for a gap in a total-order sequence. */
 export function gapEvent(group: string, { sequence, from, to }: Missing, owner: string, pattern: string): OrderedEvent {
   const topic = topicOf(sequence)
   const key = topic === undefined ? keyOf(sequence) : undefined
   return { kind: 'sequence-gap', group, topic, key, from, to, owner, pattern }
 }
 
-/** The same for whoever reads. */
+/** The error for a gap in a total-order sequence. */
 export function gapError(group: string, { sequence, from, to }: Missing): MeshError {
   const topic = topicOf(sequence)
   const what = topic === undefined ? { key: keyOf(sequence) } : { topic }
   const numbers = from === undefined ? `up to ${to}` : `${from} to ${to}`
-  return new MeshError('ERR_GAP', `the group ${group} does not keep its numbers ${numbers} any more`, {
+  return new MeshError('ERR_GAP', `Group "${group}" no longer retains sequence numbers ${numbers}.`, {
     details: { group, ...what, from, to }
   })
 }

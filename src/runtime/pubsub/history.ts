@@ -1,19 +1,20 @@
+/** Bounded history of this node's broadcast packets, used to answer repair requests. */
+
 import type { Route } from '../../core/pubsub/route.ts'
 
-/** The packets that this node published on wide channels, kept for a while for whoever missed one. */
 export interface Kept {
   channel: number
   number: number
   sealed: Uint8Array
-  /** Of all packets, whatever their channel: which it was. */
+  /** The packet's position across all channels. */
   order: number
-  /** Its topics' routes as they were then: for whom it was meant. */
+  /** The routes at the time of publishing, which identify the intended receivers. */
   meant: ReadonlySet<Route>
 }
 
 export class History {
   readonly #limits: { packets: number; bytes: number }
-  /** In the order of publishing: the oldest goes first. */
+  /** Oldest first. */
   readonly #packets = new Map<string, Kept>()
   #bytes = 0
 

@@ -3,7 +3,7 @@ import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { PubSubStats, RefusalReason } from './stats.ts'
 import type { PubSubComponents } from './types.ts'
 
-/** What did not arrive, or was not let in: each is counted, and told of no more than once a second. */
+/** Counts dropped and refused messages, and reports each kind at most once a second. */
 export class Incidents {
   readonly #components: Pick<PubSubComponents, 'order' | 'emit' | 'overflow'>
   readonly #stats: PubSubStats
@@ -33,10 +33,10 @@ export class Incidents {
     )
   }
 
-  /** `peer`: empty where it was for everybody. */
+  /** `peer` is empty for a broadcast. */
   undelivered(peer: string, reason: string): void {
     this.#stats.undelivered++
-    // What was dropped has its number: its receiver is to hear that it will not come.
+    // The frame may have used causal sequence numbers, so the receiver must learn not to wait for them.
     if (peer !== '') this.#components.order?.severed(peer)
     this.#coalescer.note(`undelivered ${reason} ${peer}`, 0, (frames) =>
       this.#components.emit({ kind: 'undelivered', peer, reason, frames })

@@ -1,3 +1,5 @@
+/** Tracks remote subscriptions by following the membership view. */
+
 import type { Member } from '../../core/membership/types.ts'
 import {
   type InterestEntry,
@@ -16,33 +18,32 @@ export const CHANNELS_KEY = 'subscription-channels'
 /** Announced by every node that dispatches its publications to queue groups. */
 export const QUEUES_KEY = 'queue-groups'
 
-/** Keeps the interest table in step with the membership view. */
 export class InterestView {
-  /** Of subscriptions that are at-most-once. */
+  /** At-most-once subscriptions. */
   readonly table: InterestTable
-  /** Of those that are at-least-once. What a peer wanted stays while it may only be cut off: `onAway` decides how long. */
+  /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetAssured`. */
   readonly assured: InterestTable
   readonly #membership: Membership
   readonly #queues: Pick<QueueDispatcher, 'set' | 'down'>
   readonly #admission: Pick<Admission, 'reads'>
   readonly #unsubscribe: () => void
   readonly #peers = new Set<string>()
-  /** The incarnation of whoever is in `assured`. */
-  readonly #lives = new Map<string, number>()
+  /** The incarnation of each peer in `assured`. */
+  readonly #incarnations = new Map<string, number>()
   #partial: boolean
   onChange: () => void = () => {}
   onDown: (peer: string) => void = () => {}
-  /** A peer that is held to be dead. */
+  /** A peer was declared dead. */
   onAway: (peer: string) => void = () => {}
-  /** It lives, and in the same life. */
+  /** A peer returned with the same incarnation. */
   onBack: (peer: string) => void = () => {}
-  /** A peer wants more at least once, which it has announced under a number; `first`: it wanted nothing before. */
+  /** A peer announced an at-least-once subscription. `first` is true if it had none before. */
   onWanted: (peer: string, number: number, first: boolean) => void = () => {}
-  /** A peer has begun a new life: what was published before was not for this one. */
+  /** A peer has a new incarnation, which must not receive earlier publications. */
   onBorn: (peer: string) => void = () => {}
-  /** A member lives, since `began`: wall-clock ms. */
+  /** A member joined the view. `began` is its start time in wall-clock ms. */
   onUp: (peer: string, began: number) => void = () => {}
-  /** A peer wants nothing at least once any more. */
+  /** A peer has no at-least-once subscriptions left. */
   onUnwanted: (peer: string) => void = () => {}
   onTooMany: (peer: string) => void = () => {}
 
@@ -70,7 +71,7 @@ export class InterestView {
     admission.onChange(() => this.#review())
   }
 
-  /** Others may subscribe than before. */
+  /** Rechecks all announcements after the access rules change. */
   #review(): void {
     for (const { record, entries } of this.#membership.members()) {
       for (const { key, value } of entries.values()) this.#entry(record.peer, key, value)
@@ -78,7 +79,7 @@ export class InterestView {
     this.onChange()
   }
 
-  /** The others that live. */
+  /** The number of live peers. */
   get members(): number {
     return this.#peers.size
   }
@@ -88,17 +89,17 @@ export class InterestView {
     return [...this.#peers].slice(-count)
   }
 
-  /** Whether the peer is in the view, which it then has us in too. */
+  /** Whether the peer is in the view, which implies that it knows this node too. */
   knows(peer: string): boolean {
     return this.#peers.has(peer)
   }
 
-  /** Of the peer's life: what tells it from those before. Undefined for one that is not known. */
+  /** Returns undefined for an unknown peer. */
   incarnationOf(peer: string): number | undefined {
     return this.#membership.member(peer)?.record.incarnation
   }
 
-  /** Raised by everything that a route depends on. */
+  /** Increases whenever a route may have changed. */
   get generation(): number {
     if (this.#membership.partial !== this.#partial) {
       this.#partial = this.#membership.partial
@@ -114,14 +115,14 @@ export class InterestView {
   #up(member: Member): void {
     const { peer, incarnation } = member.record
     if (peer === this.#membership.self.peer) return
-    // What a former life announced is void.
+    // Discard the announcements of any previous incarnation.
     this.table.removePeer(peer)
-    if (this.#lives.get(peer) === incarnation) this.onBack(peer)
+    if (this.#incarnations.get(peer) === incarnation) this.onBack(peer)
     else {
       this.forgetAssured(peer)
       this.onBorn(peer)
     }
-    this.#lives.set(peer, incarnation)
+    this.#incarnations.set(peer, incarnation)
     this.assured.generation++
     this.#peers.add(peer)
     for (const entry of member.entries.values()) this.#entry(peer, entry.key, entry.value)
@@ -139,14 +140,14 @@ export class InterestView {
     else this.forgetAssured(peer)
   }
 
-  /** Who wants the topic at least once and lives, as far as known here. */
+  /** The live peers with an at-least-once subscription to the topic. */
   assuredOf(topic: string): PeerInterest[] {
     return this.assured.match(topic).filter(({ peer }) => this.#peers.has(peer))
   }
 
-  /** What it wanted at least once is void: it lives another life, or is not waited for any longer. */
+  /** Drops the peer's at-least-once subscriptions after it restarts or its retention expires. */
   forgetAssured(peer: string): void {
-    this.#lives.delete(peer)
+    this.#incarnations.delete(peer)
     this.assured.removePeer(peer)
     this.onUnwanted(peer)
   }
@@ -179,7 +180,7 @@ export class InterestView {
   }
 }
 
-/** The number of what is announced under `key`, from 1; 0 where the key has none. */
+/** Returns the announcement number in `key`, starting at 1, or 0 if it has none. */
 export function numberOf(key: string): number {
   const serial = Number.parseInt(key.slice(SUBSCRIPTION_PREFIX.length), 36)
   return Number.isSafeInteger(serial) ? serial + 1 : 0

@@ -1,70 +1,78 @@
+/** Limits and timeouts of publish-subscribe, with their defaults. */
+
 import type { QueueGroupLimits } from '../../core/pubsub/queue-group.ts'
 import { DEFAULT_STREAM_LIMITS, type StreamLimits } from '../../core/pubsub/stream.ts'
 
 export interface PubSubLimits {
-  /** Nodes to which one topic goes over links before it goes wide. Default 32: the protocol's README weighs it. */
+  /** The most peers that a topic is sent to over links before it is broadcast. Default 32. */
   directFanout: number
-  /** Share of `directFanout` below which a topic returns to links. 0.75, a guess. */
+  /** The fraction of `directFanout` at which a topic returns to links. Default 0.75. */
   calm: number
-  /** Bytes of one encoded message: `ERR_MESSAGE_TOO_LARGE`. Default 16 MiB less 4 KiB for what its frame adds; the links' own bound may be lower. */
-  messageBytes: number
-  /** Bytes of messages that wait here for a slow receiver; beyond, `ERR_QUEUE_FULL`. Default 8 MiB. */
-  waitingBytes: number
-  /** Bytes on wide channels that no receiver has acknowledged. Default 1 MiB: gossipsub bounds nothing by itself. */
-  windowBytes: number
-  /** ms after which an acknowledgement asked for the window is no longer waited for. Default 1,000 (a guess). */
-  acknowledgement: number
-  /** ms that further receivers may take to acknowledge once `waitFor` is met. Default 100 (a guess). */
-  grace: number
   /**
-   * ms for which one slow receiver or subscription, or one that does not answer when a topic changes its path, may hold up
-   * a publisher. Default 5,000 (a guess).
+   * Maximum encoded message size (`ERR_MESSAGE_TOO_LARGE`). Default 16 MiB minus 4 KiB of framing. Links may have a
+   * lower limit.
    */
+  messageBytes: number
+  /** Maximum size of the publications waiting for slow receivers (`ERR_QUEUE_FULL`). Default 8 MiB. */
+  waitingBytes: number
+  /** Maximum unacknowledged bytes, on the broadcast channels and on each at-least-once stream. Default 1 MiB. */
+  windowBytes: number
+  /** Timeout for a broadcast window acknowledgement, in ms. Default 1,000. */
+  acknowledgement: number
+  /** How long to wait for more acknowledgements once `waitFor` is met, in ms. Default 100. */
+  grace: number
+  /** How long a slow receiver, slow subscription or path change may block a publisher, in ms. Default 5,000. */
   stall: number
-  /** ms after joining a channel until a node relies on it: three heartbeats of gossipsub, in which its mesh has formed. */
+  /** Delay between joining and announcing a channel, in ms. Default 3,000: three gossipsub heartbeats. */
   settle: number
-  /** ms of silence after which a channel's last number is told once more, so that a lost last packet is noticed. Default 250 (a guess). */
+  /** Idle time before an empty packet is sent to reveal the loss of the last one, in ms. Default 250. */
   tail: number
-  /** Packets and bytes kept for repairs; of batches for at-least-once, for each receiver that is away. */
+  /** Limits of the repair history, and of the batches retained for each unreachable at-least-once receiver. */
   history: { packets: number; bytes: number }
-  /** ms for which batches are kept for an at-least-once receiver that is away, or that takes none. Default 60,000 (a guess). */
+  /** How long to wait for an unreachable or stalled at-least-once receiver, in ms. Default 60,000. */
   retention: number
-  /** Topics whose routes and matches are remembered. */
+  /** The size of the per-topic caches. */
   topics: number
-  /** Subscriptions open on this node: `ERR_LIMIT`. Default 10,000. */
+  /** Maximum open subscriptions on this node (`ERR_LIMIT`). Default 10,000. */
   subscriptions: number
-  /** Publishers whose streams are remembered. */
+  /** The maximum number of publishers with tracked streams. */
   publishers: number
-  /** Patterns taken from one peer's announcements. */
+  /** The maximum number of patterns accepted from one peer. */
   patternsPerPeer: number
-  /** ms for which a packet is believed by whomever it is brought, and by which clocks may differ. Defaults 60,000 (as `history` is asked back) and `security.clockSkew`. */
+  /** Maximum age of a relayed packet and tolerated clock skew, in ms. Defaults 60,000 and `security.clockSkew`. */
   recency: { validity: number; skew: number }
-  /** Bytes of packets whose signature is being checked; more are dropped and repaired later. */
+  /** Limit on packets awaiting signature verification. Further packets are dropped and repaired later. */
   unverifiedBytes: number
   stream: StreamLimits
   log: LogLimits
   queue: QueueGroupLimits
 }
 
-/** What a node keeps of what it publishes, for those who read it later. */
+/** Limits of the publication log and its readers. */
 export interface LogLimits {
-  /** Messages and bytes of them in memory: all there is without a data folder. Default 16,384 and 8 MiB (as `history`). */
+  /** The in-memory tail, which is the whole log without a data folder. Default 16,384 messages and 8 MiB. */
   recent: { messages: number; bytes: number }
-  /** Messages, bytes and ms on disk. Default 10,000,000, 64 MiB and 7 days (guesses). */
+  /** Retention on disk, with `age` in ms. Default 10,000,000 messages, 64 MiB and 7 days. */
   retention: { messages: number; bytes: number; age: number }
-  /** Bytes waiting for the disk at which publishers wait. Default 8 MiB, as a link's queue. */
+  /** Unwritten bytes at which publishers wait. Default 8 MiB. */
   unwritten: number
-  /** Bytes at which they are written though nobody waits for them. Default 256 KiB (a guess). */
+  /** Unwritten bytes that trigger a write. Default 256 KiB. */
   group: number
-  /** ms after which they are written though nobody waits. Default 100 (a guess). */
+  /** Maximum delay before a write, in ms. Default 100. */
   linger: number
-  /** ms without a word from a publisher after which a reader asks again. Default 5,000 (a guess). */
+  /** Silence after which a reader repeats its request, in ms. Default 5,000. */
   poll: number
-  /** What each durable subscription keeps of each publisher for others, should it die; 16 MiB in all on a node. Default 1,024 messages and 1 MiB (guesses). */
+  /**
+   * The replica that a durable subscription keeps of each publisher for other subscribers. Default 1,024 messages and 1
+   * MiB, within 16 MiB per node.
+   */
   replica: { messages: number; bytes: number }
-  /** Readers that one peer may have open here; more are not answered. Default 10,000, as `patternsPerPeer`. */
+  /** Maximum open readers per peer. Further requests are ignored. Default 10,000. */
   readers: number
-  /** ms between two writes of how far a durable subscription is. Default 100 (a guess): what was acknowledged within comes again after a crash. */
+  /**
+   * Time between cursor writes, in ms. Messages acknowledged since the last write are redelivered after a crash.
+   * Default 100.
+   */
   cursor: number
 }
 

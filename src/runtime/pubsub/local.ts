@@ -1,10 +1,11 @@
+/** Index from topics to local subscriptions. */
+
 import { TopicCache } from '../../core/pubsub/cache.ts'
 import { PatternTrie } from '../../core/pubsub/trie.ts'
 
-/** What messages are offered to. */
 interface Offered {
   readonly pattern: string
-  /** True while it slows its publishers. */
+  /** Whether it is applying backpressure. */
   readonly pressing: boolean
   offer(publisher: string, topic: string, bytes: Uint8Array): void
 }
@@ -13,7 +14,7 @@ interface Group<S> {
   subscriptions: Set<S>
 }
 
-/** The subscriptions of this node that have one delivery. */
+/** The node has one instance for each delivery guarantee. */
 export class LocalSubscriptions<S extends Offered> {
   readonly #patterns = new PatternTrie<Group<S>>()
   readonly #matches: TopicCache<readonly S[]>
@@ -53,7 +54,7 @@ export class LocalSubscriptions<S extends Offered> {
     return this.#matches.set(topic, this.#generation, found)
   }
 
-  /** Offers the message to each subscription that matches and returns how many. Copies `bytes` where they are a `view`. */
+  /** Offers the message to all matching subscriptions and returns their count. Copies `bytes` if `view` is true. */
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number {
     const matching = this.matching(topic)
     if (matching.length === 0) return 0

@@ -1,3 +1,5 @@
+/** Validates the options of `publish()` and `subscribe()`. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PEER_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import { queueLimitsOf } from '../../core/flow/queue-options.ts'
@@ -9,7 +11,7 @@ const SUBSCRIBE_KEYS = new Set([
   ...['filter', 'delivery', 'overflow', 'highWatermark', 'lowWatermark', 'maxQueue', 'redirect'],
   ...['durable', 'name', 'from', 'queue']
 ])
-/** The message's own options come along: whoever made the message has read them. */
+/** Includes the message options, which are validated when the message is built. */
 const PUBLISH_KEYS = new Set([
   ...['delivery', 'waitFor', 'timeout', 'signal', 'durable', 'key', 'sign', 'authenticate', 'encrypt'],
   ...MESSAGE_OPTIONS
@@ -21,61 +23,62 @@ function refuse(key: string, why: string): MeshError {
   return new MeshError('ERR_CONFIG', `${key}: ${why}`, { details: { key } })
 }
 
-/** `ERR_CONFIG` naming the first option that this version does not have. */
-function known(options: object, keys: ReadonlySet<string>, prefix = ''): void {
-  if (Object(options) !== options) throw refuse('options', 'not an object')
+/** Throws `ERR_CONFIG` for the first unknown option. */
+function checkKeys(options: object, keys: ReadonlySet<string>, prefix = ''): void {
+  if (Object(options) !== options) throw refuse('options', 'must be an object')
   for (const [key, value] of Object.entries(options)) {
-    if (value !== undefined && !keys.has(key)) throw refuse(prefix + key, 'not supported')
+    if (value !== undefined && !keys.has(key)) throw refuse(prefix + key, 'unknown option')
   }
 }
 
-/** The queue's limits of a subscription, or `ERR_CONFIG`. */
+/** Returns the subscription's queue limits. Throws `ERR_CONFIG`. */
 export function checkSubscribe(options: SubscribeOptions): QueueLimits {
-  known(options, SUBSCRIBE_KEYS)
+  checkKeys(options, SUBSCRIBE_KEYS)
   if (!DELIVERIES.has(options.delivery ?? 'at-most-once'))
-    throw refuse('delivery', `${options.delivery} is not supported`)
-  if (!OVERFLOWS.has(options.overflow ?? 'reject')) throw refuse('overflow', `${options.overflow} is not supported`)
+    throw refuse('delivery', `"${options.delivery}" is not supported. Use 'at-most-once' or 'at-least-once'.`)
+  if (!OVERFLOWS.has(options.overflow ?? 'reject'))
+    throw refuse('overflow', `"${options.overflow}" is not supported. Use one of ${[...OVERFLOWS].join(', ')}.`)
   checkQueue(options)
   checkLog(options)
   if (deliveryOf(options) === 'at-least-once' && (options.overflow ?? 'reject') !== 'reject')
-    throw refuse('overflow', `${options.overflow} lets go of messages, which at-least-once never does`)
+    throw refuse('overflow', `"${options.overflow}" can lose messages. At-least-once delivery requires 'reject'.`)
   const named = typeof options.redirect === 'object' ? options.redirect?.name : options.redirect
   if ((options.overflow === 'redirect') !== (typeof named === 'string' && named !== ''))
-    throw refuse('redirect', `names an agent where overflow is 'redirect', and only there`)
-  if (options.filter !== undefined && typeof options.filter !== 'function') throw refuse('filter', 'not a function')
+    throw refuse('redirect', "must name an agent if overflow is 'redirect', and must be omitted otherwise")
+  if (options.filter !== undefined && typeof options.filter !== 'function') throw refuse('filter', 'must be a function')
   return queueLimitsOf(options, DEFAULT_QUEUE_LIMITS)
 }
 
-/** What reads logs is at-least-once though nobody says so. */
+/** `durable` and `from` imply at-least-once delivery. */
 export function deliveryOf({ delivery, durable, from }: SubscribeOptions): 'at-most-once' | 'at-least-once' {
   return delivery ?? (durable || from !== undefined ? 'at-least-once' : 'at-most-once')
 }
 
-/** Whether the subscription reads what publishers keep, rather than being sent what they publish. */
+/** Whether the subscription fetches from publishers' logs instead of receiving pushed messages. */
 export function readsLogs({ durable, from }: SubscribeOptions): boolean {
   return durable === true || from !== undefined
 }
 
-/** Characters of a durable subscription's name. A guess. */
-const NAME_LENGTH = 128
+const MAX_NAME_LENGTH = 128
 const FROM_KEYS = new Set(['time', 'sequence', 'publisher', 'after'])
 
 function checkLog(options: SubscribeOptions): void {
   const { durable, name } = options
-  if (durable !== undefined && typeof durable !== 'boolean') throw refuse('durable', 'not true or false')
-  if (durable && name === undefined) throw refuse('name', 'a durable subscription needs one')
-  if (name !== undefined && !durable) throw refuse('name', 'only a durable subscription has one')
-  if (name !== undefined && !isName(name)) throw refuse('name', `not a text of 1 to ${NAME_LENGTH} characters`)
+  if (durable !== undefined && typeof durable !== 'boolean') throw refuse('durable', 'must be true or false')
+  if (durable && name === undefined) throw refuse('name', 'is required for a durable subscription')
+  if (name !== undefined && !durable) throw refuse('name', 'requires "durable: true"')
+  if (name !== undefined && !isName(name))
+    throw refuse('name', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
   if (readsLogs(options) && options.delivery === 'at-most-once')
-    throw refuse('delivery', 'what is durable or begins somewhere is at-least-once')
+    throw refuse('delivery', 'must be \'at-least-once\' with "durable" or "from"')
   checkFrom(options.from)
   if (durable && typeof options.from === 'object' && 'after' in options.from)
-    throw refuse('from.after', 'a durable subscription remembers its own places')
+    throw refuse('from.after', 'cannot be combined with "durable", which stores its own positions')
 }
 
 function checkQueue(options: SubscribeOptions): void {
   if (options.queue === undefined) return
-  if (!isName(options.queue)) throw refuse('queue', `must be a string of 1 to ${NAME_LENGTH} characters`)
+  if (!isName(options.queue)) throw refuse('queue', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
   for (const key of ['durable', 'name', 'from'] as const) {
     if (options[key] === undefined || options[key] === false) continue
     throw refuse(
@@ -90,29 +93,31 @@ function checkQueue(options: SubscribeOptions): void {
 }
 
 function isName(name: unknown): boolean {
-  return typeof name === 'string' && name !== '' && name.length <= NAME_LENGTH && name.isWellFormed()
+  return typeof name === 'string' && name !== '' && name.length <= MAX_NAME_LENGTH && name.isWellFormed()
 }
 
 function checkFrom(from: SubscribeOptions['from']): void {
   if (from === undefined || from === 'now' || from === 'start') return
-  if (Object(from) !== from) throw refuse('from', `neither 'now', 'start', a time nor a sequence`)
-  known(from, FROM_KEYS, 'from.')
+  if (Object(from) !== from) throw refuse('from', "must be 'now', 'start', { time } or { sequence }")
+  checkKeys(from, FROM_KEYS, 'from.')
   const { time, sequence, publisher } = from
-  if ((time === undefined) === (sequence === undefined)) throw refuse('from', 'either a time or a sequence')
+  if ((time === undefined) === (sequence === undefined))
+    throw refuse('from', 'must have exactly one of "time" and "sequence"')
   if (sequence !== undefined && !(Number.isSafeInteger(sequence) && sequence >= 1))
-    throw refuse('from.sequence', 'not a whole number from 1')
-  if (time !== undefined && !isTime(time)) throw refuse('from.time', 'neither a date nor ms')
-  if (publisher !== undefined && !isPeer(publisher)) throw refuse('from.publisher', 'neither a PeerId nor its text')
-  if ('after' in from && !(Array.isArray(from.after) && from.after.every(isPlace)))
-    throw refuse('from.after', 'no list of places, as subscription.position is one')
+    throw refuse('from.sequence', 'must be a positive integer')
+  if (time !== undefined && !isTime(time)) throw refuse('from.time', 'must be a Date or a timestamp in ms')
+  if (publisher !== undefined && !isPeer(publisher))
+    throw refuse('from.publisher', 'must be a PeerId or its string form')
+  if ('after' in from && !(Array.isArray(from.after) && from.after.every(isOffset)))
+    throw refuse('from.after', 'must be an array of subscription.position values')
 }
 
-function isPlace(place: unknown): boolean {
+function isOffset(place: unknown): boolean {
   const { publisher, epoch, sequence } = Object(place) as Partial<LogPlace>
   return isPeer(publisher) && Number.isSafeInteger(epoch) && Number.isSafeInteger(sequence) && sequence! >= 0
 }
 
-/** A time that has no whole number cannot be written down. */
+/** Times outside the safe integer range cannot be encoded. */
 function isTime(time: unknown): boolean {
   const isDate = time instanceof Date || typeof time === 'number'
   return isDate && Math.abs(Number(time)) <= Number.MAX_SAFE_INTEGER
@@ -130,11 +135,11 @@ export function checkPublish(
     timeout?: number | undefined
   }
 ): void {
-  known(options, PUBLISH_KEYS)
+  checkKeys(options, PUBLISH_KEYS)
   const { delivery = 'at-most-once', waitFor, timeout } = options
-  if (!DELIVERIES.has(delivery)) throw refuse('delivery', 'what is published goes at-most-once or at-least-once')
+  if (!DELIVERIES.has(delivery)) throw refuse('delivery', "must be 'at-most-once' or 'at-least-once' for a publication")
   if (waitFor !== undefined && !(Number.isSafeInteger(waitFor?.subscribers) && waitFor.subscribers >= 1)) {
-    throw refuse('waitFor.subscribers', 'not a whole number from 1')
+    throw refuse('waitFor.subscribers', 'must be a positive integer')
   }
-  if (timeout !== undefined && !(timeout >= 0)) throw refuse('timeout', 'not a number from 0')
+  if (timeout !== undefined && !(timeout >= 0)) throw refuse('timeout', 'must be a non-negative number')
 }

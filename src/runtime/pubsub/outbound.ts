@@ -1,3 +1,5 @@
+/** The links that this node publishes over, and their flow control. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { PUBLISH_SUBSCRIBE } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Link, Links } from '../links/types.ts'
@@ -5,14 +7,14 @@ import type { Clock, Timer } from '../ports.ts'
 
 interface Peer {
   link: Link
-  /** A `drained()` is under way. */
+  /** A `drained()` call is pending. */
   waiting: boolean
-  /** Has held up the publisher for too long: its frames are dropped until it drains. */
+  /** The link blocked for too long, so its frames are dropped until it drains. */
   stalled: boolean
   timer: Timer | undefined
 }
 
-/** The links that this node publishes over. A receiver that gives no credit slows the publisher, for `stall` ms at most. */
+/** A receiver that grants no credit blocks the publisher for at most `stall` ms. */
 export class Outbound {
   readonly #links: Links
   readonly #clock: Clock
@@ -32,7 +34,7 @@ export class Outbound {
     return [...this.#peers.keys()]
   }
 
-  /** Undefined once the links are stopped. */
+  /** Returns undefined after shutdown. */
   #peer(peer: string): Peer | undefined {
     const known = this.#peers.get(peer)
     if (known !== undefined && !known.link.closed) return known
@@ -52,7 +54,7 @@ export class Outbound {
     }
   }
 
-  /** False while one of them should be waited for; `onWritable` says when to ask again. */
+  /** Returns false if any of the peers must be waited for. Retry after `onWritable`. */
   ready(peers: readonly string[]): boolean {
     let ready = true
     for (const name of peers) {
@@ -80,7 +82,7 @@ export class Outbound {
     peer.link.drained().then(done, done)
   }
 
-  /** Sends a counted frame; a peer that cannot take it is told of by `onDropped`. Returns how many took it. */
+  /** Sends a flow-controlled frame and returns how many peers accepted it. Calls `onDropped` for the others. */
   send(peers: readonly string[], kind: number, body: Uint8Array): number {
     let sent = 0
     for (const name of peers) {
@@ -92,7 +94,7 @@ export class Outbound {
     return sent
   }
 
-  /** Sends a counted frame where the link has room for it now; where it has none, `onWritable` says when to try again. */
+  /** Sends a flow-controlled frame only if the link is writable. Otherwise retry after `onWritable`. */
   offer(name: string, kind: number, body: Uint8Array): boolean {
     const peer = this.#peer(name)
     if (peer === undefined) return false
@@ -104,12 +106,12 @@ export class Outbound {
       peer.link.send(kind, body, true)
       return true
     } catch {
-      // Closed meanwhile, or its queue is full of other frames: whoever offers tries again.
+      // The link is closed or full. The caller retries.
       return false
     }
   }
 
-  /** Sends a frame that waits for no credit. */
+  /** Sends a control frame, which needs no credit. */
   signal(peer: string, kind: number, body: Uint8Array): boolean {
     const link = this.#peer(peer)?.link
     return link !== undefined && this.#frame(peer, link, kind, body, false)
@@ -125,11 +127,11 @@ export class Outbound {
     }
   }
 
-  /** The peer's life is over, and what waits for a way there was for that one. */
+  /** Discards frames that still await a connection to an incarnation that has ended. */
   over(peer: string): void {
     const link = this.#peers.get(peer)?.link
     this.forget(peer)
-    if (link?.attached === false) link.abort(new MeshError('ERR_LINK_CLOSED', `${peer} is gone`))
+    if (link?.attached === false) link.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has left or restarted.`))
   }
 
   forget(peer: string): void {

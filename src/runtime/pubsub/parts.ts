@@ -35,7 +35,7 @@ import type { PubSubComponents } from './types.ts'
 import { WidePublisher } from './wide.ts'
 import { Window } from './window.ts'
 
-/** The parts of publish-subscribe, wired: who knows whom is said here and nowhere else. */
+/** Creates, connects and stops the components of publish-subscribe. */
 export class PubSubParts {
   readonly stats: PubSubStats = emptyStats()
   readonly publisher: Publisher
@@ -52,8 +52,10 @@ export class PubSubParts {
   readonly #coalescer: Coalescer
   readonly #incidents: Incidents
   readonly #pressure: Pressure
-  /** Of at-least-once subscriptions: while they read at all, and on their own streams only. */
-  readonly #patience: Pressure
+  /**
+   * Backpressure from at-least-once subscriptions. It affects only their streams and lasts while they make progress.
+   */
+  readonly #reliablePressure: Pressure
   readonly #view: InterestView
   readonly #local: LocalSubscriptions<LocalSubscription>
   readonly #assuredLocal: LocalSubscriptions<AssuredSubscription>
@@ -61,8 +63,8 @@ export class PubSubParts {
   readonly #acknowledgements: Acknowledgements
   readonly #outbound: Outbound
   readonly #wide: WidePublisher
-  readonly #assuring: AssuredPublisher
-  readonly #assured: AssuredReceiver
+  readonly #reliablePublisher: AssuredPublisher
+  readonly #reliableReceiver: AssuredReceiver
   readonly #receiver: Receiver
 
   constructor(components: PubSubComponents) {
@@ -74,7 +76,7 @@ export class PubSubParts {
     const coalescer = (this.#coalescer = new Coalescer(clock))
     const incidents = (this.#incidents = new Incidents(components, stats, coalescer))
     const pressure = (this.#pressure = new Pressure(clock, limits.stall, emit))
-    const patience = (this.#patience = new Pressure(clock, limits.retention, emit))
+    const patience = (this.#reliablePressure = new Pressure(clock, limits.retention, emit))
     const self = host.peer
     const dropped = incidents.queueDropped.bind(incidents)
     const queues = (this.queues = new QueueDispatcher({
@@ -113,14 +115,14 @@ export class PubSubParts {
       failed: (error) => incidents.undelivered('', (error as { code?: string }).code ?? 'broadcast')
     }))
     const announcer = new Announcer(membership, clock, this.#stopped.signal)
-    const assuring = (this.#assuring = new AssuredPublisher({
+    const assuring = (this.#reliablePublisher = new AssuredPublisher({
       ...{ clock, view, outbound, limits, stats, epoch },
       log: () => this.logs.log
     }))
     const lost = (publisher: string, channel: number | undefined, packets: number | undefined) =>
       emit({ kind: 'lost', publisher, channel, packets })
     const arrivals = new PublicationArrivals(order, stats, admission)
-    const assured = (this.#assured = new AssuredReceiver({
+    const assured = (this.#reliableReceiver = new AssuredReceiver({
       ...{ arrivals, clock, view, local: assuredLocal, pressure: patience, stats, publishers: limits.publishers },
       lost: (publisher, batches) => lost(publisher, undefined, batches),
       repair: (subscription, gap) => this.logs.repair(subscription, gap),
@@ -175,8 +177,8 @@ export class PubSubParts {
     if (order !== undefined) this.#connectOrder(order)
     this.#outbound.onDropped = (peer, reason) => this.#incidents.undelivered(peer, reason)
     this.#pressure.onReleased = () => this.publisher.pump()
-    this.#patience.onReleased = () => {
-      this.#assured.relieved()
+    this.#reliablePressure.onReleased = () => {
+      this.#reliableReceiver.relieved()
       this.publisher.pump()
     }
     this.#view.onTooMany = (peer) => this.#incidents.refused(peer, 'too-many-patterns')
@@ -188,17 +190,17 @@ export class PubSubParts {
       this.#outbound.over(peer)
       this.#acknowledgements.gone(peer)
       this.queueMembers.down(peer)
-      this.#assured.repair.down(peer)
+      this.#reliableReceiver.repair.down(peer)
     }
     this.#view.onBorn = (peer) => {
       this.#outbound.over(peer)
       this.#wide.born(peer)
     }
-    this.#view.onUp = (peer, began) => this.#assured.repair.up(peer, began)
-    this.#view.onAway = (peer) => this.#assuring.away(peer)
-    this.#view.onBack = (peer) => this.#assuring.back(peer)
-    this.#view.onWanted = (peer, number, first) => this.#assuring.wanted(peer, number, first)
-    this.#view.onUnwanted = (peer) => this.#assuring.forget(peer)
+    this.#view.onUp = (peer, began) => this.#reliableReceiver.repair.up(peer, began)
+    this.#view.onAway = (peer) => this.#reliablePublisher.away(peer)
+    this.#view.onBack = (peer) => this.#reliablePublisher.back(peer)
+    this.#view.onWanted = (peer, number, first) => this.#reliablePublisher.wanted(peer, number, first)
+    this.#view.onUnwanted = (peer) => this.#reliablePublisher.forget(peer)
     links.register(this.#receiver)
     broadcast.onMessage = (name, bytes) => this.#receiver.broadcast(name, bytes)
   }
@@ -206,8 +208,8 @@ export class PubSubParts {
   #connectOrder(order: CausalDriver): void {
     order.wants = (kind, topic) =>
       (kind === DestinationKind.assured ? this.#assuredLocal : this.#local).matching(topic).length > 0
-    order.retained = (peer) => this.#assuring.retains(peer)
-    order.unreceived = (peer) => this.#assuring.unreceived(peer)
+    order.retained = (peer) => this.#reliablePublisher.retains(peer)
+    order.unreceived = (peer) => this.#reliablePublisher.unreceived(peer)
     order.onRoom = () => this.publisher.pump()
   }
 
@@ -217,7 +219,7 @@ export class PubSubParts {
 
   async stop(): Promise<void> {
     if (this.stopped) return
-    const error = new MeshError('ERR_STOPPED', 'publish-subscribe is stopped')
+    const error = new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
     this.publisher.stop(error)
     this.evidence.stop()
     this.#stopped.abort(error)
@@ -231,9 +233,9 @@ export class PubSubParts {
     this.#wide.stop()
     this.#acknowledgements.stop()
     this.#pressure.stop()
-    this.#patience.stop()
-    this.#assuring.stop()
-    this.#assured.repair.stop()
+    this.#reliablePressure.stop()
+    this.#reliablePublisher.stop()
+    this.#reliableReceiver.repair.stop()
     this.#outbound.stop()
     this.#coalescer.stop()
   }

@@ -1,12 +1,14 @@
+/** Propagates backpressure from slow subscriptions to their publishers. */
+
 import type { Link } from '../links/types.ts'
 import type { Clock, Timer } from '../ports.ts'
 import type { PubSubEvent } from './types.ts'
 
-/** A subscription that slows its publishers. */
+/** A subscription that can apply backpressure. */
 export interface Pressing {
   readonly owner: string
   readonly pattern: string
-  /** Called when it has pressed for too long. True: it no longer does, and sheds by itself; false: it is given as long again. */
+  /** Called on a backpressure timeout. Returns true to start shedding, or false to wait another period. */
   overrun(): boolean
 }
 
@@ -16,10 +18,9 @@ interface Press {
 }
 
 /**
- * What `overflow: 'reject'` means beyond its own subscription. While one that a publisher feeds is above its high watermark,
- * that publisher's link is given no credit back: frames that came are delivered to everybody (the others lose nothing), but
- * the publisher soon has to wait, for all topics that it sends here. That lasts `stall` ms at most; then the subscription
- * sheds what does not fit, counted, until it has caught up, and the others go on.
+ * While a subscription with `overflow: 'reject'` is above its high watermark, its publishers' links get no credit back.
+ * Frames already sent still reach all subscriptions, but the publisher soon blocks on every topic that it sends here.
+ * After `stall` ms the subscription sheds its overflow until it catches up, and the others continue.
  */
 export class Pressure {
   readonly #clock: Clock
@@ -28,17 +29,17 @@ export class Pressure {
   readonly #presses = new Map<Pressing, Press>()
   readonly #byPublisher = new Map<string, Set<Pressing>>()
   readonly #owed = new Map<string, { link: Link; bytes: number }[]>()
-  /** A subscription no longer presses: local publishers may go on. */
+  /** Called when backpressure ends, to resume local publishers. */
   onReleased: () => void = () => {}
 
-  /** `stall`: ms. */
+  /** `stall` is in ms. */
   constructor(clock: Clock, stall: number, emit: (event: PubSubEvent) => void) {
     this.#clock = clock
     this.#emit = emit
     this.#stall = stall
   }
 
-  /** The subscription slows this publisher until it is released. */
+  /** Slows the publisher until the subscription is released. */
   press(publisher: string, subscription: Pressing): void {
     let press = this.#presses.get(subscription)
     if (press === undefined) {
@@ -88,7 +89,7 @@ export class Pressure {
     return this.#byPublisher.has(publisher)
   }
 
-  /** A counted frame was dealt with: its credit goes back, now or when the pressure is over. */
+  /** Returns the credit of a processed frame, now or when backpressure ends. */
   credit(link: Link, bytes: number): void {
     if (!this.#byPublisher.has(link.peer)) {
       if (!link.closed) link.consumed(bytes)

@@ -1,3 +1,5 @@
+/** The publish path: applies backpressure, appends to the log and passes each message to its routes. */
+
 import { encodeStamp } from '../../../protocols/causality/block-encoder.ts'
 import { publicationKind } from '../../../protocols/causality/constants.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
@@ -46,47 +48,47 @@ export interface PublisherComponents {
   queues: QueueDispatcher
 }
 
-/** A message as it leaves. */
+/** An encoded publication. */
 export interface Publication {
   readonly topic: string
   readonly bytes: Uint8Array
-  /** It has a place in the causal order. */
+  /** Whether it is causally ordered. */
   readonly ordered: boolean
 }
 
-/** What was handed over, and to whom. */
+/** The result of dispatching a publication. */
 export interface Handed {
   path: Evidence['path']
-  /** Subscriptions here. */
+  /** The number of local subscriptions reached. */
   local: number
-  /** Subscriptions elsewhere, as far as known. */
+  /** The number of known remote subscriptions. */
   remote: number
   /** Queue groups whose backlog took it. */
   groups: number
-  /** Its number in this node's log. */
+  /** The sequence number in this node's log. */
   sequence: number
 }
 
-/** The acknowledgements asked of those who want it at most once, and of those who want it at least once. */
+/** Acknowledgement tokens for at-most-once and at-least-once receivers. */
 export interface Tokens {
   once: number
   assured: number
 }
 
-/** Overhead of a publication that waits: a guess. */
+/** Estimated memory overhead of a buffered publication. */
 const WAITING_OVERHEAD = 128
 
-/** Takes messages one by one, sends batches. Each message is encoded once for all its receivers, this node's included. */
+/** Encodes each message once for all local and remote receivers, and sends batches at the end of the turn. */
 export class Publisher {
   readonly #c: PublisherComponents
-  readonly #room: WaitingRoom
+  readonly #buffer: WaitingRoom
   readonly #direct: DirectPublisher
   readonly #fenced = new Set<string>()
   #scheduled = false
 
   constructor(components: PublisherComponents) {
     this.#c = components
-    this.#room = new WaitingRoom(components.limits.waitingBytes)
+    this.#buffer = new WaitingRoom(components.limits.waitingBytes)
     this.#direct = new DirectPublisher(components.outbound, components.stats)
     const pump = () => this.pump()
     components.outbound.onWritable = () => {
@@ -101,21 +103,24 @@ export class Publisher {
 
   /** The number of publications held back by slow receivers. */
   get waiting(): number {
-    return this.#room.length
+    return this.#buffer.length
   }
 
   encode(message: Message): Publication {
     const topic = message.routing?.topic
-    if (topic === undefined) throw new MeshError('ERR_INVALID_TOPIC', 'a message without routing.topic')
+    if (topic === undefined) throw new MeshError('ERR_INVALID_TOPIC', 'The publication has no routing.topic.')
     this.#c.routes.of(topic)
     const bytes = this.#c.codec.encode(message)
     if (bytes.length > this.#c.limits.messageBytes) {
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${bytes.length} bytes; at most ${this.#c.limits.messageBytes}`)
+      throw new MeshError(
+        'ERR_MESSAGE_TOO_LARGE',
+        `The publication has ${bytes.length} bytes; the limit is ${this.#c.limits.messageBytes}.`
+      )
     }
     return { topic, bytes, ordered: this.#c.order !== undefined && message.guarantee?.ordering === 'causal' }
   }
 
-  /** What is known of who wants the topic. */
+  /** The number of known subscriptions to the topic. */
   known(topic: string): number {
     const { local, assuredLocal, view } = this.#c
     let known = local.matching(topic).length + assuredLocal.matching(topic).length
@@ -127,7 +132,7 @@ export class Publisher {
   explain(topic: string): RouteExplanation {
     const { routes, view, limits, self, local, assuredLocal } = this.#c
     const explanation = explainRoute(routes.next(topic), view.assuredOf(topic), view.partial, limits)
-    const here = { peer: self, path: 'local', reason: 'it is on this node' } as const
+    const here = { peer: self, path: 'local', reason: 'the subscription is on this node' } as const
     const once = local.matching(topic).length
     const assured = assuredLocal.matching(topic).length
     if (assured > 0) explanation.readers.unshift({ ...here, subscribers: assured, delivery: 'at-least-once' })
@@ -139,7 +144,7 @@ export class Publisher {
     return explanation
   }
 
-  /** Resolves once handed over: at once, or after what keeps the topic back. */
+  /** Resolves once the message is dispatched, after any backpressure. */
   async publish(message: Message, options: PublishOptions): Promise<Evidence> {
     const publication = this.encode(message)
     const { path, local, remote, groups } = await this.submit(publication, undefined, options)
@@ -153,11 +158,15 @@ export class Publisher {
     }
   }
 
-  /** `tokens`: acknowledgements are asked. */
+  /** `tokens` requests acknowledgements. */
   submit(publication: Publication, tokens: Tokens | undefined, options: PublishOptions): Handed | Promise<Handed> {
     const { topic } = publication
-    if (!this.#room.holds(topic) && this.#open(topic)) return this.#hand(publication, tokens)
-    if (options.timeout === 0) throw new MeshError('ERR_BACKPRESSURE', `receivers of ${topic} are not ready for more`)
+    if (!this.#buffer.holds(topic) && this.#canSend(topic)) return this.#dispatch(publication, tokens)
+    if (options.timeout === 0)
+      throw new MeshError(
+        'ERR_BACKPRESSURE',
+        `Subscribers of "${topic}" are applying backpressure. Retry later or pass a timeout above 0.`
+      )
     return this.#wait(publication, tokens, options)
   }
 
@@ -165,20 +174,25 @@ export class Publisher {
     const { topic, bytes } = publication
     const { promise, resolve, reject } = Promise.withResolvers<Handed>()
     const { signal, timeout } = options
-    const go = () => resolve(this.#hand(publication, tokens))
+    const go = () => resolve(this.#dispatch(publication, tokens))
     const waiting = { topic, size: bytes.length + WAITING_OVERHEAD, cancelled: false, go, fail: reject }
-    this.#room.enter(waiting)
-    const give = (error: MeshError) => {
-      this.#room.cancel(waiting)
+    this.#buffer.enter(waiting)
+    const cancel = (error: MeshError) => {
+      this.#buffer.cancel(waiting)
       reject(error)
     }
     const timer =
       timeout === undefined
         ? undefined
         : this.#c.clock.after(timeout, () =>
-            give(new MeshError('ERR_TIMEOUT', `${topic} was not handed over in ${timeout} ms`))
+            cancel(
+              new MeshError(
+                'ERR_TIMEOUT',
+                `The publication to "${topic}" timed out after ${timeout} ms of backpressure.`
+              )
+            )
           )
-    const abort = () => give(new MeshError('ERR_ABORTED', 'the publication was aborted', { cause: signal?.reason }))
+    const abort = () => cancel(new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: signal?.reason }))
     signal?.addEventListener('abort', abort, { once: true })
     return promise.finally(() => {
       timer?.cancel()
@@ -187,28 +201,28 @@ export class Publisher {
   }
 
   pump(): void {
-    this.#room.pump((topic) => this.#open(topic))
+    this.#buffer.pump((topic) => this.#canSend(topic))
   }
 
-  /** Whether the topic's next message may leave; what keeps it back calls `pump` when it no longer does. */
-  #open(topic: string): boolean {
+  /** Whether the topic's next message may be sent. Each blocking condition calls `pump` when it clears. */
+  #canSend(topic: string): boolean {
     const route = this.#c.routes.of(topic)
     if (this.#c.order?.full === true) return false
     if (this.#fenced.size > 0 && this.#fenced.has(topic)) return false
     if (this.#c.logs.log.full || this.#c.queues.blocked(topic)) return false
     if (route.wide && !this.#c.window.open) return false
     if (this.#c.local.matching(topic).some((subscription) => subscription.pressing)) return false
-    return this.#c.outbound.ready(route.linked.peers) && this.#assuredOpen(topic)
+    return this.#c.outbound.ready(route.linked.peers) && this.#canSendReliable(topic)
   }
 
-  /** Whether those who want the topic at least once have room: nothing would be dropped for them. */
-  #assuredOpen(topic: string): boolean {
+  /** Whether all at-least-once subscribers of the topic have capacity. */
+  #canSendReliable(topic: string): boolean {
     const { assured, assuredLocal } = this.#c
     if (assured.active && !assured.open(topic)) return false
     return assuredLocal.size === 0 || !assuredLocal.matching(topic).some((subscription) => subscription.pressing)
   }
 
-  #hand({ topic, bytes, ordered }: Publication, tokens: Tokens | undefined): Handed {
+  #dispatch({ topic, bytes, ordered }: Publication, tokens: Tokens | undefined): Handed {
     const { routes, stats, local, wide, self, assured, assuredLocal } = this.#c
     const route = routes.of(topic)
     stats.published++
@@ -217,7 +231,7 @@ export class Publisher {
     const kept = assured.active ? assured.route(topic) : undefined
     const keeps = kept !== undefined && kept.peers.length > 0
     const kind = ordered && (once || keeps) ? publicationKind(once ? route.wide : undefined, keeps) : undefined
-    // The place of all copies, whichever way they go: of a host with both kinds of subscription either copy may come first.
+    // All copies share one causal stamp, because a peer with both kinds of subscription may get either first.
     const outgoing = kind === undefined ? undefined : this.#c.order!.stampPublication()
     const stamp = outgoing === undefined ? undefined : encodeStamp(kind!, outgoing)
     let remote = route.subscribers
@@ -263,8 +277,8 @@ export class Publisher {
   }
 
   /**
-   * A topic changes its path. Its messages wait until those who got the last ones on the old path have them, so that each
-   * publisher's messages on a topic arrive in order; `limits.stall` ms at most.
+   * Preserves order across a path change: blocks the topic until receivers confirm the messages on the old path, for at
+   * most `limits.stall` ms.
    */
   #fence(topic: string, before: Route, after: Route): void {
     const wanted = new Set(after.interested.map(({ peer }) => peer))
@@ -288,7 +302,7 @@ export class Publisher {
 
   stop(error: MeshError): void {
     this.flush()
-    this.#room.stop(error)
+    this.#buffer.stop(error)
   }
 }
 

@@ -17,8 +17,8 @@ import type {
 } from './types.ts'
 
 /**
- * Publish-subscribe over links and gossip; protocols/publish-subscribe/README.md says how. Registers its link handler and
- * takes `broadcast.onMessage` at once.
+ * Creates the publish-subscribe service, which implements protocols/publish-subscribe/README.md. It immediately
+ * registers a link handler and sets `broadcast.onMessage`.
  *
  * @example
  * const pubsub = createPubSub({ membership, links, broadcast, host, clock, dice, codec, emit: (event) => log(event) })
@@ -49,10 +49,10 @@ class MeshPubSub implements PubSub {
     this.#check()
     checkPublish(options)
     if (options.signal?.aborted) {
-      throw new MeshError('ERR_ABORTED', 'the publication was aborted', { cause: options.signal.reason })
+      throw new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: options.signal.reason })
     }
     const { logs } = this.#parts
-    // A majority of the group has what it orders on disk.
+    // A totally ordered publication is already durable in its group's log.
     const isLogged = options.durable === true && !isOrdered(message)
     if (isLogged) logs.checkDurable()
     const evidence = await this.#publish(message, options)
@@ -66,11 +66,11 @@ class MeshPubSub implements PubSub {
     const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
     if (wanted > 0) return evidence.publish(message, wanted, options)
     if (!isOrdered(message)) return publisher.publish(message, options)
-    if (ordered === undefined) throw new MeshError('ERR_NO_CONSENSUS', 'there is nobody who gives an order')
+    if (ordered === undefined) throw new MeshError('ERR_NO_CONSENSUS', 'Total ordering requires a consensus group.')
     return ordered.publish(message, options)
   }
 
-  /** What a group orders its members have, whoever else is known. */
+  /** For total order, the commit is the acknowledgement. */
   #known(message: Message): number {
     return isOrdered(message) ? 0 : this.#parts.publisher.known(message.routing?.topic ?? '')
   }
@@ -86,7 +86,7 @@ class MeshPubSub implements PubSub {
   }
 
   #check(): void {
-    if (this.#parts.stopped) throw new MeshError('ERR_STOPPED', 'publish-subscribe is stopped')
+    if (this.#parts.stopped) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
   }
 
   explain(topic: string): RouteExplanation {
@@ -114,7 +114,10 @@ class MeshPubSub implements PubSub {
     this.#parts.publisher.flush()
   }
 
-  /** What was handed over is sent; what waited fails with `ERR_STOPPED`; subscriptions end. Never waits for anybody. */
+  /**
+   * Sends pending batches, fails blocked publications with `ERR_STOPPED` and closes subscriptions. Does not wait for
+   * peers.
+   */
   stop(): Promise<void> {
     return this.#parts.stop()
   }

@@ -1,3 +1,5 @@
+/** Drives the publisher side of queue groups. */
+
 import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import { TopicCache } from '../../core/pubsub/cache.ts'
 import type { Reader } from '../../core/pubsub/explain.ts'

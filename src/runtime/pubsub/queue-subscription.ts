@@ -1,3 +1,5 @@
+/** The subscription returned for the `queue` option. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
@@ -218,7 +220,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
 
   close(): Promise<void> {
     if (this.signal.aborted) return Promise.resolve()
-    this.#aborter.abort(new MeshError('ERR_ABORTED', `the subscription to ${this.pattern} was closed`))
+    this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
     this.#idle.end()
     for (const loop of this.#running.keys()) this.#finish(loop, this.#abandoned)
     this.#drop(this.#worker.close(), 'closed')

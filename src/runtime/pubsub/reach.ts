@@ -3,12 +3,12 @@ import type { Enlisted } from '../../core/delivery/roster.ts'
 import type { Clock, Timer } from '../ports.ts'
 import type { Evidence } from './types.ts'
 
-/** One publication that waits for its evidence: which nodes have said how many subscriptions it reached there. */
+/** Collects the acknowledgements of one publication and settles its result. */
 export class Reach implements Enlisted {
   place = -1
   readonly evidence: Evidence
   readonly settled = Promise.withResolvers<Evidence>()
-  /** What it is to fail with when its time is over. */
+  /** The error code to use on timeout. */
   late: 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' = 'ERR_TIMEOUT'
   readonly #wanted: number
   readonly #clock: Clock
@@ -21,7 +21,7 @@ export class Reach implements Enlisted {
     this.#wanted = wanted
     this.#clock = clock
     this.#grace = grace
-    // It may fail before anybody waits for it.
+    // The promise may reject before it is awaited.
     this.settled.promise.catch(() => {})
   }
 
@@ -29,7 +29,7 @@ export class Reach implements Enlisted {
     return this.evidence.subscribers >= this.#wanted
   }
 
-  /** It was handed over: to `local` subscriptions here, and to `asked` other nodes, which are to answer. */
+  /** Records that the message reached `local` subscriptions here and that `asked` answers are expected. */
   sent(self: string, local: number, path: Evidence['path'], asked: number): void {
     this.evidence.path = path
     this.#left = asked
@@ -50,13 +50,13 @@ export class Reach implements Enlisted {
     else known.subscribers += subscribers
   }
 
-  /** Once enough are reached the others have a moment more, so that the evidence is as full as it can be had. */
+  /** Once the target is met, a short grace period lets the remaining peers appear in the result. */
   #judge(): void {
     if (this.#left === 0 && this.met) this.settled.resolve(this.evidence)
     else if (this.#left === 0) {
       this.fail(
         'ERR_NO_RESPONDERS',
-        `${this.evidence.topic} reached ${this.evidence.subscribers} of ${this.#wanted} subscriptions`
+        `The publication to "${this.evidence.topic}" reached ${this.evidence.subscribers} of ${this.#wanted} subscriptions.`
       )
     } else if (this.met) this.#timer ??= this.#clock.after(this.#grace, () => this.settled.resolve(this.evidence))
   }

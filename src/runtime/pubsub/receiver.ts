@@ -70,7 +70,7 @@ export interface ReceiverComponents {
 
 const MAX_PENDING_SYNCS = 4_096
 
-/** What comes in: frames over links, packets over wide channels. */
+/** Decodes and dispatches incoming pubsub traffic: frames from links and packets from broadcast channels. */
 export class Receiver implements LinkHandler {
   readonly protocol = PUBLISH_SUBSCRIBE
   readonly lanes = ['normal'] as const
@@ -159,20 +159,21 @@ export class Receiver implements LinkHandler {
     } else if (kind === FRAME.skip) {
       const { epoch, channel, from, to, lost } = decodeSkip(body)
       this.#streams.skip(peer, epoch, channel, from, to, lost)
-    } else throw new MeshError('ERR_PROTOCOL', `publish-subscribe: no frame of kind ${kind}`)
+    } else throw new MeshError('ERR_PROTOCOL', `Unknown publish-subscribe frame kind ${kind}.`)
   }
 
-  /** Returns how many local subscriptions the messages reached. */
+  /** Returns the number of local subscriptions reached. */
   #batch(way: Way, publisher: string, batch: Uint8Array): number {
     return (
       this.#c.arrivals.batch(way, publisher, batch, this.#c.local) + this.#c.queueMembers.offerPlain(publisher, batch)
     )
   }
 
-  /** The link proves who sent it: the signature need not be looked at. */
+  /** The link authenticates the publisher, so the signature is not checked. */
   #linked(peer: string, body: Uint8Array): void {
     const packet = openPacket(body.slice())
-    if (packet.publisher !== peer) throw new MeshError('ERR_PROTOCOL', `${peer} sends packets of ${packet.publisher}`)
+    if (packet.publisher !== peer)
+      throw new MeshError('ERR_PROTOCOL', `Peer ${peer} sent a packet of another publisher, ${packet.publisher}.`)
     if (this.#streams.judge(packet) === 'stale') this.#c.incidents.refused(peer, 'stale')
     else {
       this.#c.channels.expect()
@@ -180,7 +181,7 @@ export class Receiver implements LinkHandler {
     }
   }
 
-  /** From a wide channel: nobody is to be believed before the signature. */
+  /** Handles a broadcast packet, which is untrusted until its signature is verified. */
   async broadcast(name: string, bytes: Uint8Array): Promise<Verdict> {
     const { host, stats, limits } = this.#c
     const refused = (peer: string, reason: RefusalReason): Verdict => {
@@ -203,40 +204,40 @@ export class Receiver implements LinkHandler {
       return 'unproven'
     }
     if (this.#unverified + bytes.length > limits.unverifiedBytes) return refused(publisher, 'unverified')
-    if (!(await this.#genuine(packet, bytes.length))) return refused(publisher, 'forged')
+    if (!(await this.#verify(packet, bytes.length))) return refused(publisher, 'forged')
     if (!this.#c.freshness.believes(packet.time)) {
-      this.#old(packet)
+      this.#refetch(packet)
       return 'unproven'
     }
     this.#streams.packet(packet, true)
     return 'genuine'
   }
 
-  /** Whoever brought it may have kept it for long: whether it is still to be handed out its publisher has to say. */
-  #old(packet: SignedPacket): void {
+  /** The packet may be a replay, so it is requested from its publisher instead. */
+  #refetch(packet: SignedPacket): void {
     const { publisher } = packet
     this.#c.incidents.refused(publisher, 'stale')
     if (this.#c.view.knows(publisher)) this.#streams.told(packet)
   }
 
-  async #genuine(packet: SignedPacket, size: number): Promise<boolean> {
+  async #verify(packet: SignedPacket, size: number): Promise<boolean> {
     this.#unverified += size
     try {
       return await this.#c.host.verify(packet.publisher, signatureInput(packet.signed), packet.signature)
     } catch {
-      // A publisher that is no PeerId, or a signature that cannot be read.
+      // The publisher is not a peer ID, or the signature is malformed.
       return false
     } finally {
       this.#unverified -= size
     }
   }
 
-  /** The next packet of a stream, each once and in order. */
+  /** Delivers a packet after reordering and deduplication. */
   #packet(packet: SignedPacket): void {
     const { publisher, ask, batch } = packet
     let reached = 0
     try {
-      reached = this.#batch(Way.wide, publisher, batch) + this.#strange(publisher, batch)
+      reached = this.#batch(Way.wide, publisher, batch) + this.#deliverFromUnknown(publisher, batch)
     } catch {
       this.#c.incidents.refused(publisher, 'malformed')
     }
@@ -245,8 +246,8 @@ export class Receiver implements LinkHandler {
     if (asked) this.#acknowledge(publisher, ask.token, reached)
   }
 
-  /** Of a publisher that may not know us: what it gossips is all that at-least-once subscriptions can have of it. */
-  #strange(publisher: string, batch: Uint8Array): number {
+  /** A publisher outside the view opens no stream to this node, so at-least-once subscriptions get its broadcasts. */
+  #deliverFromUnknown(publisher: string, batch: Uint8Array): number {
     const { assuredLocal, view, admission } = this.#c
     let reached = 0
     if (assuredLocal.size === 0 || view.knows(publisher)) return reached

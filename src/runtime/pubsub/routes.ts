@@ -1,3 +1,5 @@
+/** Caches the route of each topic and recomputes it when subscriptions change. */
+
 import { TopicCache } from '../../core/pubsub/cache.ts'
 import { chooseRoute, type Route, type Targets } from '../../core/pubsub/route.ts'
 import { channelOf, validateTopic } from '../../core/pubsub/topic.ts'
@@ -5,23 +7,22 @@ import type { Clock } from '../ports.ts'
 import type { InterestView } from './interest.ts'
 import type { PubSubLimits } from './limits.ts'
 
-interface Known {
+interface CachedRoute {
   route: Route
-  /** Monotonic ms of the last message that took it. */
+  /** When the route was last used, in monotonic ms. */
   used: number
 }
 
-/** ms after which nothing of a topic is on its way any more, so that a switch of paths needs no fence. A guess. */
-const QUIET = 2_000
+/** A topic idle for this long has nothing in flight, so changing its path needs no fence. */
+const IDLE_MS = 2_000
 
-/** The route of each topic, computed again when interest changes. */
 export class Routes {
   readonly #view: InterestView
   readonly #clock: Clock
   readonly #limits: PubSubLimits
-  readonly #cache: TopicCache<Known>
+  readonly #cache: TopicCache<CachedRoute>
   #targets = new Map<string, Targets>()
-  /** A topic in use changes its path: called before the new route is first used. */
+  /** Called when an active topic changes its path, before the new route is used. */
   onSwitch: (topic: string, before: Route, after: Route) => void = () => {}
 
   constructor(view: InterestView, clock: Clock, limits: PubSubLimits) {
@@ -41,13 +42,13 @@ export class Routes {
     const route = this.next(topic)
     const used = before?.used ?? Number.NEGATIVE_INFINITY
     this.#cache.set(topic, generation, { route, used })
-    if (before !== undefined && wide !== route.wide && this.#clock.monotonic() - used < QUIET) {
+    if (before !== undefined && wide !== route.wide && this.#clock.monotonic() - used < IDLE_MS) {
       this.onSwitch(topic, before.route, route)
     }
     return route
   }
 
-  /** The route of its next message, which is none yet. Throws `ERR_INVALID_TOPIC`. */
+  /** Computes the route without caching it. Throws `ERR_INVALID_TOPIC`. */
   next(topic: string): Route {
     validateTopic(topic)
     const interested = this.#view.table.match(topic)
@@ -65,7 +66,7 @@ export class Routes {
     const key = peers.join(' ')
     let targets = this.#targets.get(key)
     if (targets === undefined) {
-      // Two objects for one set cost a batch its company, nothing else: the table may be forgotten at any time.
+      // Clearing the table is safe: duplicate objects only split a batch.
       if (this.#targets.size >= this.#limits.topics) this.#targets = new Map()
       this.#targets.set(key, (targets = { peers }))
     }

@@ -14,7 +14,7 @@ export interface ScreenComponents {
 
 let serial = 0
 
-/** What a subscription reads of what is offered to it: bytes that are what they say, and that its filter lets through. */
+/** Decodes, validates and filters publications for one subscription. */
 export class Screen {
   readonly counts = { filtered: 0, filterErrors: 0, malformed: 0, expired: 0 }
   readonly #id = ++serial
@@ -32,7 +32,10 @@ export class Screen {
     this.#components = components
   }
 
-  /** The message where a filter had to see it, undefined where there is none, false where it is not wanted. */
+  /**
+   * Returns false if the filter rejects the message, the decoded message if it accepts it, and undefined without a
+   * filter.
+   */
   admit(publication: Publication): Message | undefined | false {
     if (this.#filter === undefined) return undefined
     const message = this.decode(publication)
@@ -51,7 +54,7 @@ export class Screen {
     return false
   }
 
-  /** What is handed out: nothing that has outlived its time meanwhile. */
+  /** Returns the message to deliver, or undefined if it is malformed or expired. */
   read(publication: Publication, known?: Message): Message | undefined {
     const message = known ?? this.decode(publication)
     const deadline = message?.qos?.deadline
@@ -65,10 +68,10 @@ export class Screen {
   decode({ publisher, topic, bytes }: Publication): Message | undefined {
     try {
       const message = this.#components.codec.decode(bytes, publisher)
-      // A publisher may not be let in under one topic and be read under another.
+      // The envelope must name the topic that was authorized.
       if (message.routing?.topic === topic) return message
     } catch (error) {
-      // Counted below, like the lie.
+      // Also counted as malformed below.
       if (error instanceof MeshError && error.code === 'ERR_UNTRUSTED') this.#forged(publisher)
     }
     this.counts.malformed++

@@ -1,4 +1,6 @@
-/** `sealed`: nobody here was given the key that it is sealed with. */
+/** Counters of publish-subscribe. */
+
+/** `sealed` means that this node was not given the message's key. */
 export type RefusalReason = 'forged' | 'stale' | 'malformed' | 'unverified' | 'sealed' | 'too-many-patterns'
 
 export interface PubSubStats {

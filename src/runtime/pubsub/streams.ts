@@ -1,3 +1,5 @@
+/** Drives one reorder buffer for each publisher and broadcast channel. */
+
 import type { SignedPacket } from '../../../protocols/publish-subscribe/messages.ts'
 import { Life } from '../../core/pubsub/life.ts'
 import { ChannelStream, type StreamEffect, type StreamInput, type StreamLimits } from '../../core/pubsub/stream.ts'
@@ -11,53 +13,56 @@ interface Slot {
 interface Publisher {
   readonly life: Life
   epoch: number
-  /** Wall-clock ms when the newest packet heard was signed. */
+  /** The latest packet timestamp, in wall-clock ms. */
   time: number
   channels: Map<number, Slot>
 }
 
-/** What a stream's effects come to. */
+/** Callbacks that carry out a stream's effects. */
 export interface StreamDeeds {
-  /** Of the publisher's life, as far as it is known. */
+  /** The publisher's incarnation, if known. */
   incarnation(publisher: string): number | undefined
   deliver(packet: SignedPacket): void
   duplicate(publisher: string): void
   repair(publisher: string, epoch: number, channel: number, from: number, to: number): void
   lost(publisher: string, channel: number, packets: number): void
   synced(publisher: string, token: number): void
-  /** What is remembered no more, of which the newest packet was signed at `time`. */
+  /** Reports an evicted publisher whose latest packet was signed at `time`. */
   forgot(time: number): void
 }
 
-/** The streams of each publisher that was heard on a wide channel: of those heard most recently, `limit` publishers. */
+/** Tracks the `limit` most recently heard publishers. */
 export class Streams {
   readonly #clock: Clock
   readonly #limits: StreamLimits
   readonly #limit: number
-  readonly #deeds: StreamDeeds
+  readonly #actions: StreamDeeds
   readonly #publishers = new Map<string, Publisher>()
 
-  constructor(clock: Clock, limits: StreamLimits, limit: number, deeds: StreamDeeds) {
+  constructor(clock: Clock, limits: StreamLimits, limit: number, actions: StreamDeeds) {
     this.#clock = clock
     this.#limits = limits
     this.#limit = limit
-    this.#deeds = deeds
+    this.#actions = actions
   }
 
   get size(): number {
     return this.#publishers.size
   }
 
-  /** What may be dropped before its signature is looked at: `stale` is a former life's, `seen` a repetition. */
+  /**
+   * Classifies a packet before signature verification: `stale` is from an earlier incarnation, and `seen` is a
+   * duplicate.
+   */
   judge({ publisher, epoch, channel, number }: SignedPacket): 'new' | 'seen' | 'stale' {
     const known = this.#publishers.get(publisher)
     if (known === undefined) return 'new'
-    if (known.life.isOver(epoch, this.#deeds.incarnation(publisher))) return 'stale'
+    if (known.life.isOver(epoch, this.#actions.incarnation(publisher))) return 'stale'
     if (epoch !== known.epoch) return 'new'
     return known.channels.get(channel)?.stream.seen(number) ? 'seen' : 'new'
   }
 
-  /** Takes a packet whose publisher is proven. */
+  /** Handles an authenticated packet. */
   packet(packet: SignedPacket, whole: boolean): void {
     const { publisher, epoch, channel, number, time } = packet
     const slot = this.#slot(publisher, epoch, channel, time)
@@ -66,7 +71,7 @@ export class Streams {
     this.#handle(publisher, epoch, channel, slot, { kind: 'packet', number, bytes, packet, whole })
   }
 
-  /** Of a packet that is its publisher's, and that somebody else may have kept: the publisher is asked for it. */
+  /** Requests a validly signed but possibly replayed packet from its publisher. */
   told({ publisher, epoch, time, channel, number }: SignedPacket): void {
     const slot = this.#slot(publisher, epoch, channel, time)
     if (slot !== undefined) this.#handle(publisher, epoch, channel, slot, { kind: 'told', number })
@@ -81,13 +86,13 @@ export class Streams {
   sync(publisher: string, channel: number, number: number, token: number): void {
     const known = this.#publishers.get(publisher)
     const slot = known?.channels.get(channel)
-    if (known === undefined || slot === undefined) this.#deeds.synced(publisher, token)
+    if (known === undefined || slot === undefined) this.#actions.synced(publisher, token)
     else this.#handle(publisher, known.epoch, channel, slot, { kind: 'sync', number, token })
   }
 
   #slot(name: string, epoch: number, channel: number, time: number): Slot | undefined {
     let publisher = this.#publishers.get(name)
-    const incarnation = this.#deeds.incarnation(name)
+    const incarnation = this.#actions.incarnation(name)
     const { life } = publisher ?? { life: new Life() }
     if (life.isOver(epoch, incarnation)) return undefined
     life.hear(epoch, incarnation)
@@ -96,13 +101,13 @@ export class Streams {
       publisher = { life, epoch, time, channels: new Map() }
     }
     publisher.time = Math.max(publisher.time, time)
-    // Back to the end of the order of use.
+    // Mark it as most recently used.
     this.#publishers.delete(name)
     this.#publishers.set(name, publisher)
     if (this.#publishers.size > this.#limit) {
       const [oldest, { time }] = this.#publishers.entries().next().value!
       this.#forget(oldest)
-      this.#deeds.forgot(time)
+      this.#actions.forgot(time)
     }
     let slot = publisher.channels.get(channel)
     if (slot === undefined) {
@@ -116,11 +121,11 @@ export class Streams {
     const effects: StreamEffect<SignedPacket>[] = []
     slot.stream.handle(input, this.#clock.monotonic(), effects)
     for (const effect of effects) {
-      if (effect.kind === 'deliver') this.#deeds.deliver(effect.packet)
-      else if (effect.kind === 'duplicate') this.#deeds.duplicate(publisher)
-      else if (effect.kind === 'repair') this.#deeds.repair(publisher, epoch, channel, effect.from, effect.to)
-      else if (effect.kind === 'lost') this.#deeds.lost(publisher, channel, effect.packets)
-      else if (effect.kind === 'synced') this.#deeds.synced(publisher, effect.token)
+      if (effect.kind === 'deliver') this.#actions.deliver(effect.packet)
+      else if (effect.kind === 'duplicate') this.#actions.duplicate(publisher)
+      else if (effect.kind === 'repair') this.#actions.repair(publisher, epoch, channel, effect.from, effect.to)
+      else if (effect.kind === 'lost') this.#actions.lost(publisher, channel, effect.packets)
+      else if (effect.kind === 'synced') this.#actions.synced(publisher, effect.token)
       else {
         slot.timer?.cancel()
         slot.timer = this.#clock.after(effect.ms, () =>

@@ -1,12 +1,14 @@
+/** The disk queue of a subscription with `overflow: 'spill-to-disk'`. */
+
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Spill } from '../storage/heir.ts'
 import type { SpillHost } from '../storage/spill-queue.ts'
 
-/** What a subscription holds: bytes as they were published. */
+/** An encoded publication in a subscription's queue. */
 export interface Publication {
-  /** PeerId of the host that published it. */
+  /** The publisher's peer ID. */
   publisher: string
   topic: string
   bytes: Uint8Array
@@ -15,18 +17,18 @@ export interface Publication {
 export interface SubscriptionSpillHost {
   /** Throws `ERR_NO_DATA_DIR`. */
   open(host: SpillHost<Publication>): Spill<Publication>
-  /** `discard`: nobody will read on. */
+  /** `discard` deletes the unread messages. */
   close(queue: Spill<Publication>, discard: boolean): void
-  /** Publications that came back, in order. */
+  /** Receives publications read back from disk, in order. */
   restored(publications: Publication[]): void
   lost(bytes: number): void
 }
 
-/** Bytes of publications that come back at a time. A guess. */
+/** Limits of one read from disk. */
 const REFILL_BYTES = 2 ** 20
 const REFILL_MESSAGES = 1_024
 
-/** What a subscription has on disk behind what it has in memory: all of it the node's own, since publishers keep nothing. */
+/** Holds the messages that follow those in memory. Publishers do not resend them. */
 export class SubscriptionSpill {
   readonly #host: SubscriptionSpillHost
   readonly #queue: Spill<Publication>
@@ -42,7 +44,7 @@ export class SubscriptionSpill {
       stored: () => {},
       failed: ({ bytes }) => host.lost(bytes.length),
       lost: (records: readonly Uint8Array[], _error: MeshError) => lost(records),
-      // Whoever reads already hears of it by what comes.
+      // A refill in progress will wake the readers itself.
       opened: () => {
         if (!this.#refilling) this.#host.restored([])
       },
@@ -56,19 +58,19 @@ export class SubscriptionSpill {
     return this.#queue.length
   }
 
-  /** True while whatever comes has to go behind what is here. */
+  /** Whether new messages must also be spilled, to preserve order. */
   get active(): boolean {
     return this.#refilling || this.#queue.active
   }
 
-  /** False where the disk has no more room. */
+  /** Returns false if the disk queue is full. */
   push(publication: Publication): boolean {
     const { publisher, topic, bytes } = publication
     const record = new ByteWriter(bytes.length + 256).text(publisher).text(topic).raw(bytes).finish()
     return this.#queue.push(record, publication, false)
   }
 
-  /** Reads on: asked for when what is in memory runs low. */
+  /** Reads the next batch when the memory queue runs low. */
   refill(): void {
     if (this.#refilling || this.#closed || this.#queue.length === 0) return
     this.#refilling = true
@@ -91,6 +93,6 @@ export class SubscriptionSpill {
 function read(record: Uint8Array): Publication {
   const reader = new ByteReader(record)
   const [publisher, topic] = [reader.text(MAX_PEER_BYTES), reader.text(MAX_TOPIC_BYTES)]
-  // A copy: the record shares the memory of all that was read with it.
+  // Copy, because the record is a view into a large read buffer.
   return { publisher, topic, bytes: Uint8Array.prototype.slice.call(reader.rest()) }
 }

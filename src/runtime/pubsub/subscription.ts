@@ -1,3 +1,5 @@
+/** An at-most-once subscription and its overflow strategies. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { BoundedQueue } from '../../core/flow/queue.ts'
@@ -19,24 +21,25 @@ export interface SubscriptionComponents extends ScreenComponents {
   pressure: Pressure
   closed(subscription: LocalSubscription): void
   overflow: SubscriptionOverflow
-  /** The node is leaving: what is on disk is for its next life. */
+  /** Whether the node is stopping, in which case spilled messages are kept for its next run. */
   stopping(): boolean
 }
 
-/** Bytes until somebody reads them; already a message where a filter had to see it. */
+/** `message` is set if the filter has already decoded the bytes. */
 interface Queued extends Publication {
   message: Message | undefined
 }
 
 let serial = 0
 
-/** Small messages weigh more than their bytes: no more of them than this are parked. */
-const MOST_PARKED = 65_536
+/** A byte limit alone would not bound the overhead of small messages. */
+const MAX_PARKED = 65_536
 
 /**
- * Invariants: loops wait only while the queue is empty; something is parked only while the queue is full. What is parked
- * came before its publisher felt the pressure, and is bounded by the credit that it had, so that `reject` loses nothing
- * while its publishers can be slowed.
+ * Messages that were in flight when backpressure began are parked beside the queue. Link credit bounds them, so
+ * `reject` loses nothing while publishers can be slowed.
+ *
+ * Invariants: loops wait only while the queue is empty, and messages are parked only while it is full.
  */
 export class LocalSubscription implements Subscription, Pressing, OrderedSubscription {
   readonly pattern: string
@@ -51,15 +54,15 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
   readonly #spill: SubscriptionSpill | undefined
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
-  /** What came back from disk and is more than the queue holds: less than one batch. */
-  #back: Queued[] = []
+  /** The part of a batch from disk that did not fit in the queue. */
+  #restored: Queued[] = []
   readonly #waiting = new WaitingLoops<AsyncIterator<Message>>()
   #overrun = false
   #closed = false
   ready: Promise<void> = Promise.resolve()
   onRoom: (() => void) | undefined
   readonly tellsGaps = false
-  /** It reads no log. */
+  /** Only log-based subscriptions have a position. */
   readonly position = undefined
 
   constructor(
@@ -74,7 +77,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     this.overflow = options.overflow ?? 'drop-oldest'
     this.#components = components
     this.#screen = new Screen(options.filter, { owner, pattern }, components)
-    const parked = { ...limits, maxQueue: { messages: MOST_PARKED, bytes: limits.maxQueue.bytes } }
+    const parked = { ...limits, maxQueue: { messages: MAX_PARKED, bytes: limits.maxQueue.bytes } }
     this.#parked = new BoundedQueue(parked, 'reject', () => {})
     const drops = this.overflow === 'drop-oldest' || this.overflow === 'drop-newest' ? this.overflow : 'reject'
     this.#queue = new BoundedQueue(limits, drops, (_item, bytes) => this.#drop('queue-full', bytes))
@@ -82,7 +85,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     if (this.overflow === 'spill-to-disk') this.#spill = this.#openSpill()
   }
 
-  /** True while it slows its publishers. */
+  /** Whether it is applying backpressure. */
   get pressing(): boolean {
     return this.overflow === 'reject' && this.#queue.pressed && !this.#overrun
   }
@@ -100,7 +103,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     return this.#queue.pressed
   }
 
-  /** From a group's log, since there was room for it: it slows nobody. */
+  /** Queues a message from a group's log. The reader paces itself, so no backpressure is needed. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
     this.offer(publisher, topic, bytes, false)
     return false
@@ -108,15 +111,12 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
 
   /** The unread messages in memory. */
   buffered(): Iterable<Publication> {
-    return [...this.#queue, ...this.#parked, ...this.#back]
+    return [...this.#queue, ...this.#parked, ...this.#restored]
   }
 
   gapOrdered(): void {}
 
-  /**
-   * Takes a message from `publisher`. `bytes` are shared with other subscriptions and never change. `pressing`: its publisher
-   * can be slowed.
-   */
+  /** Queues a message. `bytes` are shared and immutable. `pressing` says whether the publisher can be slowed. */
   offer(publisher: string, topic: string, bytes: Uint8Array, pressing = true): void {
     if (this.#closed) return
     this.#stats.received++
@@ -133,7 +133,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     else if (this.#spill?.active || !this.#queue.push(item, bytes.length)) this.#exceed(item)
   }
 
-  /** What found no room, and was not dropped for want of it. */
+  /** Spills or redirects a message that did not fit. */
   #exceed(item: Queued): void {
     const { length } = item.bytes
     if (this.overflow === 'drop-newest') return
@@ -143,7 +143,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
       return
     }
     if (this.#spill !== undefined) this.#components.overflow.spilled()
-    this.#tell('queue-full', length)
+    this.#report('queue-full', length)
   }
 
   #sendOn(item: Queued): boolean {
@@ -161,14 +161,14 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
       restored: (publications) => {
         for (const one of publications) {
           const item = { ...one, message: undefined }
-          if (this.#back.length > 0 || !this.#queue.push(item, item.bytes.length)) this.#back.push(item)
+          if (this.#restored.length > 0 || !this.#queue.push(item, item.bytes.length)) this.#restored.push(item)
         }
         this.#serve()
       }
     })
   }
 
-  /** Loops that waited for the disk. */
+  /** Wakes the loops that were waiting for a disk read. */
   #serve(): void {
     while (this.#waiting.first !== undefined) {
       const next = this.#take()
@@ -187,10 +187,10 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
   #drop(reason: string, bytes: number): void {
     this.#stats.dropped++
     this.#components.overflow.dropped(1)
-    this.#tell(reason, bytes)
+    this.#report(reason, bytes)
   }
 
-  #tell(reason: string, bytes: number): void {
+  #report(reason: string, bytes: number): void {
     const { owner, pattern, overflow } = this
     this.#components.coalescer.note(`overflow ${this.#id} ${reason}`, bytes, (messages, total) =>
       this.#components.emit({ kind: 'overflow', owner, pattern, overflow, reason, messages, bytes: total })
@@ -218,8 +218,8 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
   }
 
   #next(): Queued | undefined {
-    const item = this.#queue.shift() ?? this.#back.shift()
-    if (this.#spill !== undefined && this.#back.length === 0 && !this.#queue.pressed) this.#spill.refill()
+    const item = this.#queue.shift() ?? this.#restored.shift()
+    if (this.#spill !== undefined && this.#restored.length === 0 && !this.#queue.pressed) this.#spill.refill()
     return item
   }
 
@@ -256,7 +256,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     this.#spill?.close(!this.#components.stopping())
     this.#queue.clear()
     this.#parked.clear()
-    this.#aborter.abort(new MeshError('ERR_ABORTED', `the subscription to ${this.pattern} was closed`))
+    this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
     this.#waiting.end()
     return Promise.resolve()
   }
@@ -273,7 +273,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     return {
       ...this.#stats,
       ...this.#screen.counts,
-      queued: this.#queue.length + this.#parked.length + this.#back.length + (this.#spill?.length ?? 0),
+      queued: this.#queue.length + this.#parked.length + this.#restored.length + (this.#spill?.length ?? 0),
       queuedBytes: this.#queue.bytes + this.#parked.bytes
     }
   }

@@ -46,10 +46,10 @@ export interface SubscriptionsParts {
   readonly stopped: AbortSignal
 }
 
-/** Opens what agents ask for: a subscription that may drop, one that acknowledges, or one that reads logs. */
+/** Creates and tracks the node's subscriptions: at-most-once, at-least-once, log-based and queue group members. */
 export class Subscriptions {
   readonly #parts: SubscriptionsParts
-  /** Those that read logs. */
+  /** The log-based subscriptions. */
   readonly #reading = new Set<AssuredSubscription>()
   readonly #yielded = new WeakSet<object>()
 
@@ -57,7 +57,7 @@ export class Subscriptions {
     this.#parts = parts
   }
 
-  /** `ERR_CONFIG`, `ERR_LIMIT`, `ERR_NO_DATA_DIR`. */
+  /** Throws `ERR_CONFIG`, `ERR_LIMIT` or `ERR_NO_DATA_DIR`. */
   open(
     pattern: string,
     options: SubscribeOptions,
@@ -66,38 +66,38 @@ export class Subscriptions {
   ): Subscription {
     validatePattern(pattern)
     const limits = checkSubscribe(options)
-    const { subscriptions: most } = this.#parts.limits
+    const { subscriptions: limit } = this.#parts.limits
     if (
       this.#parts.local.size + this.#parts.assuredLocal.size + this.#reading.size + this.#parts.queueMembers.size >=
-      most
+      limit
     ) {
-      throw new MeshError('ERR_LIMIT', `more than ${most} subscriptions on one node`)
+      throw new MeshError('ERR_LIMIT', `A node cannot have more than ${limit} subscriptions. Close unused ones.`)
     }
     if (options.queue !== undefined) return this.#join(options.queue, pattern, options, limits, owner, onClosed)
-    if (readsLogs(options)) return this.#read(pattern, options, limits, owner, onClosed)
+    if (readsLogs(options)) return this.#openLogBased(pattern, options, limits, owner, onClosed)
     const delivery = deliveryOf(options)
-    const wish = { pattern, delivery, linked: delivery === 'at-most-once' && options.overflow === 'reject' }
+    const interest = { pattern, delivery, linked: delivery === 'at-most-once' && options.overflow === 'reject' }
     const channel = channelOfPattern(pattern)
-    let told = false
+    let announced = false
     const closed = (subscription: Subscription) => {
       if (channel !== undefined) this.#parts.channels.release(channel)
-      if (told) this.#parts.announcer.remove(wish)
+      if (announced) this.#parts.announcer.remove(interest)
       onClosed(subscription)
     }
     const subscription =
       delivery === 'at-least-once'
-        ? this.#assure(pattern, options, limits, owner, closed)
-        : this.#listen(pattern, options, limits, owner, closed)
+        ? this.#openReliable(pattern, options, limits, owner, closed)
+        : this.#openAtMostOnce(pattern, options, limits, owner, closed)
     if (channel !== undefined) this.#parts.channels.need(channel)
     const announce = async (): Promise<void> => {
       subscription.signal.throwIfAborted()
-      told = true
-      const added = this.#parts.announcer.add(wish, subscription.signal)
-      if (subscription instanceof AssuredSubscription) subscription.interest = this.#parts.announcer.number(wish)
+      announced = true
+      const added = this.#parts.announcer.add(interest, subscription.signal)
+      if (subscription instanceof AssuredSubscription) subscription.interest = this.#parts.announcer.number(interest)
       await added
     }
     subscription.ready = this.#parts.ordered?.join(subscription, options, announce) ?? announce()
-    // Whoever does not wait for it need not handle that it failed.
+    // Awaiting `ready` is optional.
     subscription.ready.catch(() => {})
     this.#parts.evidence.changed()
     return subscription
@@ -116,7 +116,7 @@ export class Subscriptions {
     return subscription
   }
 
-  #listen(...[pattern, options, limits, owner, closed]: SubscriptionParts): LocalSubscription {
+  #openAtMostOnce(...[pattern, options, limits, owner, closed]: SubscriptionParts): LocalSubscription {
     const { codec, emit, clock, overflow } = this.#parts.components
     const subscription = new LocalSubscription(pattern, options, limits, owner, {
       ...{ overflow, stopping: () => this.#parts.stopped.aborted },
@@ -131,7 +131,7 @@ export class Subscriptions {
     return subscription
   }
 
-  #assure(...[pattern, options, limits, owner, closed]: SubscriptionParts): AssuredSubscription {
+  #openReliable(...[pattern, options, limits, owner, closed]: SubscriptionParts): AssuredSubscription {
     const subscription = new AssuredSubscription(pattern, options, limits, owner, {
       ...this.#assured(),
       closed: (subscription) => {
@@ -144,7 +144,7 @@ export class Subscriptions {
     return subscription
   }
 
-  #read(...[pattern, options, limits, owner, closed]: SubscriptionParts): AssuredSubscription {
+  #openLogBased(...[pattern, options, limits, owner, closed]: SubscriptionParts): AssuredSubscription {
     this.#parts.logs.check(owner, options)
     const subscription = new AssuredSubscription(pattern, options, limits, owner, {
       ...this.#assured(),
@@ -163,7 +163,7 @@ export class Subscriptions {
     return subscription
   }
 
-  /** What both of those that acknowledge need. */
+  /** The components shared by stream-based and log-based subscriptions. */
   #assured() {
     const { components, patience: pressure, coalescer, admission, ordered } = this.#parts
     const { codec, emit, clock } = components
@@ -215,7 +215,7 @@ export class Subscriptions {
     const { local, assuredLocal, queueMembers } = this.#parts
     for (const subscription of [...local.all(), ...assuredLocal.all(), ...queueMembers.all()])
       await subscription.close()
-    // What could not be written is handed out again in the next life.
+    // If a cursor cannot be saved, its messages are redelivered after the restart.
     await Promise.allSettled([...this.#reading].map((subscription) => subscription.close()))
   }
 }

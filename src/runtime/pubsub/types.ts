@@ -1,3 +1,5 @@
+/** Options, results, events and interfaces of publish-subscribe. */
+
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { QueueOptions } from '../../core/flow/queue-options.ts'
 import type { RouteExplanation } from '../../core/pubsub/explain.ts'
@@ -16,10 +18,15 @@ import type { OrderedEvent, PublicationOrdering } from './ordered/types.ts'
 import type { PubSubStats, RefusalReason } from './stats.ts'
 import type { Publication } from './subscription-spill.ts'
 
-/** How a message becomes bytes inside a batch. `decode` gives a new object each time: that is what isolates subscribers. */
+/**
+ * Encodes messages for batches. `decode` returns a new object each time, which isolates subscribers from each other.
+ */
 export interface MessageCodec {
   encode(message: Message): Uint8Array
-  /** `publisher`: PeerId of the host that published it, as was proven. `ERR_MALFORMED`; `ERR_UNTRUSTED` for a message in another host's name. */
+  /**
+   * `publisher` is the authenticated peer ID. Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` if the message claims another
+   * source.
+   */
   decode(bytes: Uint8Array, publisher: string): Message
 }
 
@@ -31,85 +38,96 @@ export interface PubSubComponents {
   clock: Clock
   dice: Dice
   codec: MessageCodec
-  /** Left out: no publication has a place in the causal order. */
+  /** Omit to disable causal ordering. */
   order?: CausalDriver | undefined
-  /** Left out: everybody may publish and subscribe. */
+  /** Omit to allow all publishers and subscribers. */
   admission?: Admission | undefined
-  /** Left out: nothing is published in total order. */
+  /** Omit to disable total ordering. */
   ordering?: PublicationOrdering | undefined
   emit(event: PubSubEvent): void
-  /** Told of each message that was published, with what its publisher is told. Default: nobody is. */
+  /** Called after each successful publication. */
   published?: ((message: Message, evidence: Evidence) => void) | undefined
   overflow: SubscriptionOverflow
   /** Resolves when the keys needed to open these messages are cached or cannot be had. Never rejects. */
   prefetchKeys?(publisher: string, unread: Iterable<[owner: string, message: Message]>): Promise<unknown>
-  /** Told of what is damaged in the log of publications. Default: nobody is. */
+  /** Receives reports of damage in the publication log. */
   report?: StorageReport | undefined
   limits?: Partial<PubSubLimits>
 }
 
 export interface PublishOptions {
   /**
-   * `'at-least-once'` resolves once every subscription that is known has been reached, as `waitFor` with their number would. What
-   * a subscription promises its reader is for itself to say. Default `'at-most-once'`: handed over.
+   * With `'at-least-once'`, the call resolves once all known subscriptions are reached. With the default
+   * `'at-most-once'`, it resolves once the message is dispatched. Each subscription chooses its own delivery guarantee.
    */
   delivery?: 'at-most-once' | 'at-least-once' | undefined
   /**
-   * Resolves once the message is in this node's log on disk as well: durable subscriptions get it though this process dies
-   * now. `ERR_NO_DATA_DIR`, `ERR_STORAGE` (then those who subscribe at most once may have got it all the same).
+   * Also waits until the message is in this node's log on disk, so that it survives a crash for durable subscriptions.
+   * Rejects with `ERR_NO_DATA_DIR` or `ERR_STORAGE`; after the latter, live subscribers may still have received it.
    */
   durable?: boolean | undefined
-  /** Waits until so many subscriptions are known, and resolves once so many were reached, before their filters. */
+  /**
+   * Waits until this many subscriptions are known, then publishes and waits until they are reached. Filters do not
+   * affect the count.
+   */
   waitFor?: { subscribers: number } | undefined
-  /** ms for the whole call. Default 5,000 with `waitFor`; without it no bound but the stall's. 0 never waits: `ERR_BACKPRESSURE`. */
+  /**
+   * Timeout for the whole call, in ms. Default 5,000 with `waitFor`, otherwise none. With 0, backpressure fails the
+   * call with `ERR_BACKPRESSURE`.
+   */
   timeout?: number | undefined
   signal?: AbortSignal | undefined
-  /** With `ordering: 'total'`: what is published under one key, to whatever topics, is one sequence. Default: that of the topic. */
+  /**
+   * With `ordering: 'total'`, publications with the same key form one sequence across topics. By default each topic is
+   * a sequence.
+   */
   key?: string | undefined
 }
 
+/** The result of `publish()`. */
 export interface Evidence {
   id: string
   topic: string
   path: Path
-  /** In total order: its number in its sequence. */
+  /** The sequence number, with total ordering. */
   sequence?: number
-  /** Subscriptions reached where `acknowledged`; else those known to want it. */
+  /** The number of subscriptions reached if `acknowledged` is true, otherwise the number known. */
   subscribers: number
-  /** One element a node that has acknowledged, this one included. One that reads this node's log acknowledges nothing: it was sent the message. */
+  /** The nodes that acknowledged, including this one. A log reader is listed as soon as it is sent the message. */
   peers: { peer: string; subscribers: number }[]
   acknowledged: boolean
 }
 
 export interface SubscribeOptions extends QueueOptions {
-  /** Runs here, at the subscriber. One that throws is counted and the message is not delivered. */
+  /** Runs on the subscriber's node. If it throws, the error is counted and the message is skipped. */
   filter?: ((message: Message<Payload>) => boolean) | undefined
   /**
-   * Default `'at-most-once'`. `'at-least-once'`: what a living publisher publishes is handed out at least once, in its order,
-   * also after lost links and partitions: what its stream does not keep so long is read from its log. What is not there any more is
-   * told by `ERR_GAP`, and so is what finds no room here after nothing was read for a minute.
+   * Default `'at-most-once'`. With `'at-least-once'`, a live publisher's messages arrive in order despite link failures
+   * and partitions, from its log if necessary. `ERR_GAP` reports messages that the log no longer has, or that
+   * overflowed after the subscription went unread for a minute.
    */
   delivery?: 'at-most-once' | 'at-least-once' | undefined
   /**
-   * Default `'drop-oldest'`; with at-least-once `'reject'`, and anything else is `ERR_CONFIG`. `'spill-to-disk'`: what does not
-   * fit waits on disk, in order, and so does all that comes until it is read; needs a `dataDir` (`ERR_NO_DATA_DIR`). What
-   * waits there when the node ends is read by the next subscription of this agent to this pattern that spills; `close`
-   * discards it. `'redirect'`: it is sent to the agent that `redirect` names, at most once, with its type and data, the
-   * topic as its subject, in its trace and with what is left of its `ttl`.
+   * What to do when the queue is full. Default `'drop-oldest'`. At-least-once delivery allows only `'reject'`.
+   *
+   * - `'spill-to-disk'` queues the overflow on disk, in order, and requires `dataDir` (`ERR_NO_DATA_DIR`). After a
+   *   restart, the agent's next spilling subscription to the same pattern reads it. `close()` discards it.
+   * - `'redirect'` sends the overflow at most once to the `redirect` agent. It keeps its type, data, trace and
+   *   remaining `ttl`, and its subject is the topic.
    */
   overflow?: 'drop-oldest' | 'drop-newest' | 'reject' | 'spill-to-disk' | 'redirect' | undefined
   redirect?: RedirectTarget | undefined
   /**
-   * With `name`: the subscription resumes where it stopped, also after its process and its publishers have been started
-   * anew; `ERR_NO_DATA_DIR` on a node without a data folder, `ERR_ALREADY_REGISTERED` while this agent has it open.
+   * Resumes where the subscription with this `name` stopped, even after subscriber and publishers restart. Throws
+   * `ERR_NO_DATA_DIR` without a data folder, or `ERR_ALREADY_REGISTERED` if the agent already has it open.
    */
   durable?: boolean | undefined
-  /** What a durable subscription is called, 1 to 128 characters; each agent has names of its own. */
+  /** The name of a durable subscription: 1 to 128 characters, scoped to the agent. */
   name?: string | undefined
   /**
-   * Where it begins in what each publisher keeps of what it has published, and goes on from there without a gap: `'start'`,
-   * a time, or a number (of one publisher, or of each). Default `'now'`. A durable subscription that resumes begins where it
-   * stopped. Like `durable` it makes the delivery at-least-once, at the subscription's own pace: nobody waits for it.
+   * Where to start in publishers' logs: `'now'` (default), `'start'`, a time or a sequence number. Live messages follow
+   * without a gap. Ignored when a durable subscription resumes. Like `durable`, it implies at-least-once delivery and
+   * never slows publishers.
    */
   from?: SubscribeFrom | undefined
   /**
@@ -122,12 +140,12 @@ export interface SubscribeOptions extends QueueOptions {
 
 export type RedirectTarget = string | { name: string; peer?: { toString(): string } | undefined }
 
-/** Where to with what finds no room in a subscription. */
+/** The node services that overflow strategies use. */
 export interface SubscriptionOverflow {
   /** Throws `ERR_NO_DATA_DIR`. */
   openSpill(owner: string, pattern: string, host: SpillHost<Publication>): Spill<Publication>
   closeSpill(queue: Spill<Publication>, discard: boolean): void
-  /** False where nobody can be told. */
+  /** Returns false if the target agent is unknown. */
   redirect(owner: string, topic: string, message: Message, to: RedirectTarget): boolean
   dropped(messages: number): void
   spilled(): void
@@ -136,24 +154,27 @@ export interface SubscriptionOverflow {
 export type SubscribeFrom =
   | 'now'
   | 'start'
-  /** A date, or wall-clock ms, by the publisher's clock. `publisher`: a PeerId or its text; the others are read from now on. */
+  /**
+   * A date or timestamp in ms, by the publisher's clock. With `publisher` (a PeerId or string), all other publishers
+   * are read from now on.
+   */
   | { time: Date | number; sequence?: undefined; publisher?: { toString(): string } | undefined }
   | { sequence: number; time?: undefined; publisher?: { toString(): string } | undefined }
   /**
-   * Behind these places, one of a publisher: where another subscription was (`position`). Of everybody else what was published
-   * from `time` on, which is when that one began. Not for a durable one.
+   * Resumes after another subscription's `position` values, one per publisher. Other publishers are read from `time`,
+   * which should be when that subscription started. Not allowed with `durable`.
    */
   | { after: readonly Omit<LogPlace, 'time'>[]; time: Date | number; sequence?: undefined; publisher?: undefined }
 
-/** Where in its publisher's log a message is. */
+/** A message's position in its publisher's log. */
 export interface LogPlace {
-  /** PeerId. */
+  /** The publisher's peer ID. */
   readonly publisher: string
-  /** Lives as long as the publisher's log: numbers of different epochs are of different logs. */
+  /** Identifies the log. Sequence numbers from different epochs are not comparable. */
   readonly epoch: number
-  /** From 1, rising with each publication of that node. */
+  /** Starts at 1 and increases with each publication of the node. */
   readonly sequence: number
-  /** When it was published: wall-clock ms of its publisher. */
+  /** Publication time by the publisher's clock, in ms. */
   readonly time: number
 }
 
@@ -164,25 +185,29 @@ export interface SubscriptionStats {
   filterErrors: number
   dropped: number
   malformed: number
-  /** Had outlived their `ttl` when their turn came: not handed out. */
+  /** Messages skipped because their `ttl` had expired. */
   expired: number
-  /** Handed out again, since a loop was left before it asked for the next. */
+  /** Messages delivered again because a loop exited without acknowledging them. */
   redelivered: number
-  /** Waiting, and with at-least-once also handed out and not acknowledged. */
+  /** Waiting messages, plus unacknowledged ones with at-least-once delivery. */
   queued: number
   queuedBytes: number
 }
 
 /**
- * Leaving a loop does not close it; `close` or `await using` does. Several loops share the messages.
+ * A stream of publications. Concurrent loops share its messages. Exiting a loop does not close it; use `close()` or
+ * `await using`.
  *
- * With at-least-once, asking for the next message acknowledges the last; until then it keeps its place in the queue. Leaving
- * a loop asks for nothing, and JavaScript does not tell a `break` from an exception: so however it was left, its last
- * message comes again, first, in the next loop. Whoever takes messages one by one calls `next()` of one iterator. `next()`
- * rejects with `ERR_GAP` (`details`: `publisher`, and how many `batches` or `messages` where that is known) where messages of a
- * publisher that lives cannot be had any more; some may not have matched. The next loop goes on behind it. Unless it is
- * `durable` all this is in memory: what is unacknowledged or still queued when the subscription is closed, or its process
- * ends, is gone, and so is what a publisher had not brought when it died (the event `lost` tells that it came back).
+ * With at-least-once delivery, requesting the next message acknowledges the previous one. An iterator cannot tell
+ * `break` from an exception, so in both cases the next loop starts with the same message. To take messages one at a
+ * time, call `next()` on a single iterator.
+ *
+ * `next()` rejects with `ERR_GAP` if messages of a live publisher are no longer available; some may not have matched.
+ * `details` has the `publisher` and, if known, a count of `batches` or `messages`. The next loop continues after the
+ * gap.
+ *
+ * Without `durable`, queued and unacknowledged messages are lost on close or exit. So are messages that a publisher had
+ * not sent when it died; the `lost` event reports this when it returns.
  *
  * @example
  * await using subscription = pubsub.subscribe('orders.*.created', { filter: (m) => m.data.total > 100 }, 'audit')
@@ -191,13 +216,16 @@ export interface SubscriptionStats {
  */
 export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisposable {
   readonly pattern: string
-  /** From here on nothing published anywhere in the reachable mesh is missed. Rejects with `ERR_ABORTED` when closed before. */
+  /**
+   * Resolves once later publications from all reachable nodes will be received. Rejects with `ERR_ABORTED` if closed
+   * first.
+   */
   readonly ready: Promise<void>
-  /** Of the message handed out last, where it was read from its publisher's log (`durable`, `from`): what `from` can go back to. */
+  /** The log position of the last delivered message, for use in `from`. Set only with `durable` or `from`. */
   readonly position: LogPlace | undefined
-  /** Ends it. Where a durable one stopped is remembered, on disk once this resolves (else `ERR_STORAGE`). */
+  /** Closes the subscription. A durable one saves its position first, or rejects with `ERR_STORAGE`. */
   close(): Promise<void>
-  /** Closes it and forgets where it stopped: its name begins anew. Rejects with `ERR_STORAGE`. */
+  /** Closes the subscription and deletes its stored position. Rejects with `ERR_STORAGE`. */
   unsubscribe(): Promise<void>
   stats(): SubscriptionStats
 }
@@ -210,7 +238,7 @@ export interface SubscriptionLag {
 }
 
 export type PubSubEvent =
-  /** `messages` were dropped since the last such event. At most one a second for each subscription and reason. */
+  /** `messages` overflowed since the previous event. Emitted at most once a second per subscription and reason. */
   | {
       kind: 'overflow'
       owner: string
@@ -222,20 +250,20 @@ export type PubSubEvent =
     }
   | { kind: 'slow-consumer'; owner: string; pattern: string; publisher: string; released: boolean }
   /**
-   * A publisher does not answer for the keys of what it has published. In an acknowledged subscription that waits, and others' messages
-   * go on, until the same is told with `released`.
+   * A publisher is not supplying its keys. Its at-least-once messages are postponed until an event with `released`;
+   * other publishers continue.
    */
   | { kind: 'unopened'; owner: string; pattern: string; publisher: string; released: boolean }
-  /** `messages` had outlived their `ttl` when their turn came, since the last such event: at most one a second for each subscription. */
+  /** `messages` expired in the queue since the previous event. Emitted at most once a second per subscription. */
   | { kind: 'expired'; owner: string; pattern: string; messages: number }
   | { kind: 'filter-error'; owner: string; pattern: string; errors: number; error: unknown }
   | { kind: 'undelivered'; peer: string; reason: string; frames: number }
   | { kind: 'refused'; peer: string; reason: RefusalReason; count: number }
-  /** Publications that did not reach the log on disk: whoever reads it will not get them. */
+  /** Publications could not be written to disk, so log readers will miss them. */
   | { kind: 'unlogged'; messages: number }
   /**
-   * Packets of a wide channel; or batches for at-least-once subscriptions, or numbers of a publisher's log, of unknown number
-   * where the publisher began anew.
+   * Broadcast packets, stream batches or log entries were lost. The count is undefined if the publisher's log was
+   * replaced.
    */
   | { kind: 'lost'; publisher: string; channel: number | undefined; packets: number | undefined }
   /** Publications for a queue group were discarded. At most one event a second for each group and reason. */
@@ -246,29 +274,32 @@ export type PubSubEvent =
   | { kind: 'publication-log-unreadable'; peer: string; error: unknown }
   | OrderedEvent
 
-/** What outlives the process. */
+/** The persistent storage of publish-subscribe. */
 export interface Memory {
   store: Store
-  /** A folder for the log of publications; left out where it is in memory. */
+  /** The folder of the publication log. Undefined for an in-memory log. */
   disk: Disk | undefined
 }
 
 export interface PubSub {
-  /** Goes on with what a former life has left, before anything is published or subscribed to. `ERR_STORAGE`. */
+  /** Loads the stored state. Call it before publishing or subscribing. Rejects with `ERR_STORAGE`. */
   open(memory: Memory): Promise<void>
   publish(message: Message, options?: PublishOptions): Promise<Evidence>
-  /** `closed` is called once the subscription was closed, by whomever. */
+  /** Calls `closed` when the subscription closes for any reason. */
   subscribe(
     pattern: string,
     options?: SubscribeOptions,
     owner?: string,
     closed?: (subscription: Subscription) => void
   ): Subscription
-  /** How the topic's next message would go, but for total order, and why; changes nothing. Throws `ERR_INVALID_TOPIC`. */
+  /**
+   * Explains the route of the topic's next message, ignoring total order. Has no side effects. Throws
+   * `ERR_INVALID_TOPIC`.
+   */
   explain(topic: string): RouteExplanation
-  /** `retained`: publications that the node's log keeps. */
+  /** `retained` is the number of publications in the node's log. */
   stats(): PubSubStats & { retained: number }
-  /** Sends every batch now. */
+  /** Sends all pending batches immediately. */
   flush(): void
 
   /**

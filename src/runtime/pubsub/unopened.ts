@@ -1,3 +1,7 @@
+/**
+ * Postpones at-least-once messages whose publisher is not supplying its keys, so that other publishers can continue.
+ */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Lease, LeaseQueue } from '../../core/pubsub/lease-queue.ts'
 import type { Room } from '../../core/pubsub/log-reader.ts'
@@ -5,50 +9,48 @@ import { Postponed } from '../../core/pubsub/postponed.ts'
 import type { Shed } from '../../core/pubsub/shedding.ts'
 import type { PubSubEvent } from './types.ts'
 
-/** What a publisher says does not come until `end`. */
+/** Holds back a publisher's messages until `end` is called. */
 export interface Postponement {
-  /** The subscription was closed. */
+  /** Whether the subscription has closed. */
   readonly over: boolean
   end(): void
 }
 
 export interface AssuredIterator extends AsyncIterator<Message> {
   /**
-   * The message that it holds waits, and with it all that its publisher says, while others' go on. Undefined where these have to wait
-   * too: in total order.
+   * Postpones the current message and all later ones from its publisher. Returns undefined if total order forbids that.
    */
   postpone(): Postponement | undefined
 }
 
-/** A message, or the news that some are missing, which has no publisher. */
+/** A message, or a gap notice, which has no publisher. */
 interface Item {
   readonly publisher?: string
-  /** Where it was read from a log. */
+  /** Set if the item came from a log. */
   readonly place: unknown
   readonly feed?: unknown
 }
 
-/** Whose it is. */
+/** The owning subscription. */
 interface Reader {
   readonly owner: string
   readonly pattern: string
   readonly signal: AbortSignal
   readonly room: Room
-  /** What brings it messages that have no place among what others say. */
+  /** The feed of the messages that are not totally ordered. */
   readonly feed: unknown
 }
 
 export interface UnopenedParts<T> {
   emit(event: PubSubEvent): void
-  /** There may be more room in the queue. */
+  /** Called when the main queue may have more capacity. */
   relieved(): void
-  /** There is something to hand out. */
+  /** Called when postponed messages return to the queue. */
   back(): void
-  /** There is no room for it. `shed`: with the first of a publisher. */
+  /** Called for a message that does not fit. `shed` is set for the first of each publisher. */
   lost(lease: Lease<T>, publisher: string, shed: Shed | undefined): void
 }
 
-/** What an acknowledged subscription keeps of publishers that do not answer for their keys, so that others' messages go on. */
 export class Unopened<T extends Item> {
   readonly #reader: Reader
   readonly #postponed: Postponed<T>
@@ -80,11 +82,11 @@ export class Unopened<T extends Item> {
     }
   }
 
-  /** Whether it waits with what else its publisher has said, or is lost for want of room there. */
+  /** If the item's publisher is postponed, stores or sheds the item and returns true. */
   takes(lease: Lease<T>): boolean {
     const publisher = this.#postponed.idle ? undefined : this.#publisherOf(lease)
     if (publisher === undefined || !this.#postponed.has(publisher)) return false
-    // A reader of logs is brought no more than it has room for.
+    // Log entries are already bounded by credit.
     if (lease.item.place !== undefined || this.#postponed.fits(lease)) {
       this.#postponed.add(publisher, lease)
       this.#parts.relieved()
@@ -92,7 +94,7 @@ export class Unopened<T extends Item> {
     return true
   }
 
-  /** Undefined for what has its place among what others say. */
+  /** Returns undefined for a totally ordered item. */
   #publisherOf({ item }: Lease<T>): string | undefined {
     return item.feed === this.#reader.feed ? item.publisher : undefined
   }

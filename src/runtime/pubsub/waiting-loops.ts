@@ -7,11 +7,11 @@ interface Waiting<Loop> {
   readonly reject: (error: MeshError) => void
 }
 
-/** Loops over a subscription that has nothing for them, in the order in which they asked; one that asked twice waits twice. */
+/** FIFO queue of unresolved `next()` calls on a subscription. A loop may have several. */
 export class WaitingLoops<Loop extends object> {
   #waiting: Waiting<Loop>[] = []
 
-  /** Whose turn it is. */
+  /** The loop that has waited longest. */
   get first(): Loop | undefined {
     return this.#waiting[0]?.loop
   }
@@ -24,14 +24,14 @@ export class WaitingLoops<Loop extends object> {
     return new Promise((resolve, reject) => this.#waiting.push({ loop, resolve, reject }))
   }
 
-  /** Gives the first what it waits for: a message, or the news of a gap. */
+  /** Settles the oldest call with a message or a gap error. */
   answer(next: Message | MeshError): void {
     const { resolve, reject } = this.#waiting.shift()!
     if (next instanceof Error) reject(next)
     else resolve({ done: false, value: next })
   }
 
-  /** It is over for the loop. */
+  /** Ends the pending calls of one loop. */
   leave(loop: Loop): void {
     const left = this.#waiting.filter((one) => one.loop === loop)
     if (left.length === 0) return
@@ -39,7 +39,7 @@ export class WaitingLoops<Loop extends object> {
     for (const { resolve } of left) resolve({ done: true, value: undefined })
   }
 
-  /** It is over for all. */
+  /** Ends all pending calls. */
   end(): void {
     for (const { resolve } of this.#waiting.splice(0)) resolve({ done: true, value: undefined })
   }

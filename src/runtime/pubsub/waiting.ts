@@ -1,16 +1,18 @@
+/** Buffers publications that are blocked by backpressure. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 
 export interface Waiting {
   topic: string
   size: number
-  /** Hands the message over. */
+  /** Dispatches the message. */
   go(): void
   fail(error: unknown): void
-  /** Gave up while it waited. */
+  /** Set once it is cancelled or dispatched. */
   cancelled: boolean
 }
 
-/** Publications that cannot leave yet: in order within their topic, topics independent of each other, bounded in bytes. */
+/** Each topic has an independent FIFO queue. All share one byte limit. */
 export class WaitingRoom {
   readonly #limit: number
   readonly #topics = new Map<string, Waiting[]>()
@@ -28,10 +30,13 @@ export class WaitingRoom {
     return this.#topics.size > 0 && this.#topics.has(topic)
   }
 
-  /** `ERR_QUEUE_FULL` where there is no room; an empty room takes anything. */
+  /** Throws `ERR_QUEUE_FULL` at the limit. An empty buffer accepts any size. */
   enter(waiting: Waiting): void {
     if (this.#bytes > 0 && this.#bytes + waiting.size > this.#limit) {
-      throw new MeshError('ERR_QUEUE_FULL', `${this.#bytes} bytes of publications wait for slow receivers already`)
+      throw new MeshError(
+        'ERR_QUEUE_FULL',
+        `${this.#bytes} bytes of publications are already waiting for slow subscribers. Await publish() before publishing more.`
+      )
     }
     this.#bytes += waiting.size
     const list = this.#topics.get(waiting.topic)
@@ -39,14 +44,14 @@ export class WaitingRoom {
     else list.push(waiting)
   }
 
-  /** Its bytes are free at once; its place is passed over. */
+  /** Frees the capacity immediately. `pump` removes the entry later. */
   cancel(waiting: Waiting): void {
     if (waiting.cancelled) return
     waiting.cancelled = true
     this.#bytes -= waiting.size
   }
 
-  /** Lets go what may leave now. */
+  /** Dispatches the publications of unblocked topics. */
   pump(open: (topic: string) => boolean): void {
     for (const [topic, list] of this.#topics) {
       let gone = 0

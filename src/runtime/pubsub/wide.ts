@@ -1,3 +1,5 @@
+/** Publishes over broadcast channels (gossipsub or Plumtree). */
+
 import {
   BatchWriter,
   encodeSkip,
@@ -21,13 +23,13 @@ import type { Outbound } from './outbound.ts'
 import type { PubSubStats } from './stats.ts'
 import type { Window } from './window.ts'
 
-/** Times that the last number is told again: with one packet in ten lost, one last packet in ten thousand goes unnoticed. */
-const TELLINGS = 3
+/** With 10% packet loss, three probes leave one final packet in 10,000 lost unnoticed. */
+const TAIL_PROBES = 3
 
 /** A packet being built. */
 interface Draft {
   batch: BatchWriter
-  /** Of the topics in it. They are shared with the cache of routes, so that keeping them costs next to nothing. */
+  /** The routes of its topics. They are shared with the route cache, so retaining them is cheap. */
   routes: Set<Route>
 }
 
@@ -47,10 +49,10 @@ interface Tail {
 interface ChannelState {
   number: number
   draft: Draft | undefined
-  /** Packets leave in the order of their numbers, though signing them takes its time. */
+  /** Keeps packets in order despite asynchronous signing. */
   chain: Promise<void>
   tail: Timer | undefined
-  /** Empty packets since the last message. */
+  /** The number of empty packets sent since the last message. */
   told: number
 }
 
@@ -71,12 +73,15 @@ export interface WideComponents {
   failed(error: unknown): void
 }
 
-/** The publisher's side of the wide channels: numbers, signs, gossips, sends over links to whom the channel does not serve, repairs. */
+/**
+ * Numbers, signs and broadcasts packets. It also sends them over links to peers that the channel does not serve, and
+ * answers repair requests.
+ */
 export class WidePublisher {
   readonly #c: WideComponents
   readonly #channels = new Map<number, ChannelState>()
   readonly #history: History
-  /** Packets that were made before a peer began its present life. */
+  /** For each peer, the number of packets sent before its current incarnation joined. */
   readonly #before = new Map<string, number>()
   #packets = 0
 
@@ -94,32 +99,32 @@ export class WidePublisher {
     return state
   }
 
-  /** Puts a message into the channel's packet; with a `token` into one of its own, which leaves at once. */
+  /** Adds a message to the channel's packet. With a `token`, it is sent immediately in its own packet. */
   add(route: Route, topic: string, bytes: Uint8Array, stamp: Uint8Array | undefined, token: number | undefined): void {
     const { channel } = route
     const state = this.#channel(channel)
     const full = state.draft !== undefined && state.draft.batch.length + bytes.length > MAX_BATCH_BYTES
-    if (full || token !== undefined) this.#leave(channel, state)
+    if (full || token !== undefined) this.#flushChannel(channel, state)
     state.draft ??= { batch: new BatchWriter(), routes: new Set() }
     const { draft } = state
     draft.batch.add(topic, bytes, stamp)
     draft.routes.add(route)
-    if (token !== undefined) this.#leave(channel, state, { token, peers: [] })
+    if (token !== undefined) this.#flushChannel(channel, state, { token, peers: [] })
     else if (draft.batch.count >= MAX_BATCH_MESSAGES || draft.batch.length >= MAX_BATCH_BYTES)
-      this.#leave(channel, state)
+      this.#flushChannel(channel, state)
   }
 
   flush(): void {
-    for (const [channel, state] of this.#channels) this.#leave(channel, state)
+    for (const [channel, state] of this.#channels) this.#flushChannel(channel, state)
   }
 
-  /** The number of the last packet, and when everything up to it has been handed over. */
+  /** Returns the last packet number and a promise that resolves once that packet is sent. */
   last(channel: number): { number: number; sent: Promise<void> } {
     const { number, chain } = this.#channel(channel)
     return { number, sent: chain }
   }
 
-  #leave(channel: number, state: ChannelState, ask?: Ask): void {
+  #flushChannel(channel: number, state: ChannelState, ask?: Ask): void {
     const { draft } = state
     if (draft === undefined) return
     state.draft = undefined
@@ -132,18 +137,18 @@ export class WidePublisher {
       .then(async () => this.#send(channel, number, await sealing, draft))
       .catch((error: unknown) => this.#c.failed(error))
     state.tail?.cancel()
-    this.#watch(channel, state, draft.batch.count > 0 ? 0 : state.told, draft.routes)
+    this.#scheduleProbe(channel, state, draft.batch.count > 0 ? 0 : state.told, draft.routes)
   }
 
-  /** Empty packets, after ever longer silence: whoever lost the last one would otherwise not know. */
-  #watch(channel: number, state: ChannelState, told: number, routes: Set<Route>): void {
+  /** Sends empty packets at growing intervals, so that receivers notice the loss of the last one. */
+  #scheduleProbe(channel: number, state: ChannelState, told: number, routes: Set<Route>): void {
     state.told = told
-    if (told >= TELLINGS || ![...routes].some((route) => route.gossiped.length > 0)) return
+    if (told >= TAIL_PROBES || ![...routes].some((route) => route.gossiped.length > 0)) return
     state.tail = this.#c.clock.after(this.#c.limits.tail * 4 ** told, () => {
       if (state.draft !== undefined) return
       state.told++
       state.draft = { batch: new BatchWriter(), routes }
-      this.#leave(channel, state)
+      this.#flushChannel(channel, state)
     })
   }
 
@@ -186,17 +191,17 @@ export class WidePublisher {
     return [...tails.values()]
   }
 
-  /** The peer has begun a new life. */
+  /** Records that the peer has a new incarnation. */
   born(peer: string): void {
     this.#before.delete(peer)
     if (this.#packets > 0) this.#before.set(peer, this.#packets)
     if (this.#before.size > this.#c.limits.publishers) this.#before.delete(this.#before.keys().next().value!)
   }
 
-  /** Answers over the link: what is kept and was meant for the asker, in its present life, then that nothing more comes. */
+  /** Resends the retained packets that were meant for the peer's current incarnation, followed by a `skip` frame. */
   repair(peer: string, repair: Repair): void {
     const { outbound, stats, epoch } = this.#c
-    // A peer that does not take what it asked for will ask again: its credit bounds what asking can cost.
+    // Link credit bounds the cost of repair requests. A blocked peer will ask again.
     if (repair.epoch !== epoch || !outbound.ready([peer])) return
     const before = this.#before.get(peer) ?? 0
     let lost = 0

@@ -1,26 +1,28 @@
+/** Flow control for broadcasts, which gossipsub does not provide. */
+
 import type { Ask } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Dice } from '../ports.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
 
-/** Receivers of which one packet asks an acknowledgement for the window: the second covers for a lost one. */
+/** The second receiver covers for a lost acknowledgement. */
 const SAMPLED = 2
 
 /**
- * What gossipsub lacks: a bound on what is on its way. Every quarter of the window a packet asks two of its receivers, drawn
- * by lot, for an acknowledgement; the first answer frees everything up to that packet, and so does the lack of one after `patience`.
+ * Send window. After each quarter of the window, a packet asks two random receivers for an acknowledgement. The first
+ * answer, or a timeout, frees those bytes.
  */
 export class Window {
   readonly #limit: number
-  readonly #patience: number
+  readonly #timeoutMs: number
   readonly #acknowledgements: Acknowledgements
   readonly #dice: Dice
   #outstanding = 0
   #unasked = 0
   onOpen: () => void = () => {}
 
-  constructor(limit: number, patience: number, acknowledgements: Acknowledgements, dice: Dice) {
+  constructor(limit: number, timeoutMs: number, acknowledgements: Acknowledgements, dice: Dice) {
     this.#limit = limit
-    this.#patience = patience
+    this.#timeoutMs = timeoutMs
     this.#acknowledgements = acknowledgements
     this.#dice = dice
   }
@@ -29,7 +31,7 @@ export class Window {
     return this.#outstanding < this.#limit
   }
 
-  /** Takes `bytes` on their way to `peers`; sometimes returns what the packet has to ask. */
+  /** Charges `bytes` to the window. Returns an acknowledgement request when one is due. */
   spend(bytes: number, peers: readonly string[]): Ask | undefined {
     if (peers.length === 0) return undefined
     this.#outstanding += bytes
@@ -45,7 +47,7 @@ export class Window {
       this.onOpen()
     }
     const asked = this.#sample([...peers])
-    return { token: this.#acknowledgements.askFor(this.#patience, asked, free, free), peers: asked }
+    return { token: this.#acknowledgements.askFor(this.#timeoutMs, asked, free, free), peers: asked }
   }
 
   #sample(peers: string[]): string[] {

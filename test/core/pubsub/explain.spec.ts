@@ -27,13 +27,19 @@ function explained(
 describe('why a topic takes its route', () => {
   const cases: [string, RouteExplanation, string, RegExp, [string, RegExp] | undefined][] = [
     ['nobody wants it', explained([]), 'local', /^no other host/, undefined],
-    ['one host', explained(peers(1)), 'direct', /the one host/, ['gossip', /more than 4 hosts .* channel 7: 1 do/]],
+    [
+      'one host',
+      explained(peers(1)),
+      'direct',
+      /only subscribed host/,
+      ['gossip', /more than 4 hosts on channel 7, which has 1/]
+    ],
     ['as many as links are for', explained(peers(4)), 'direct', /each of 4 hosts/, ['gossip', /: 4 do/]],
-    ['one more', explained(peers(5)), 'gossip', /5 hosts that want it hear: more than 4$/, ['direct', /each of 5/]],
-    ['fewer again', explained(peers(3), { before: true }), 'gossip', /were more than 4.* for 2 again/, ['direct', /3/]],
+    ['one more', explained(peers(5)), 'gossip', /serves 5 hosts: more than 4$/, ['direct', /each of 5/]],
+    ['fewer again', explained(peers(3), { before: true }), 'gossip', /above 4.* fall to 2 /, ['direct', /3/]],
     ['few again', explained(peers(2), { before: true }), 'direct', /each of 2 hosts/, ['gossip', /: 2 do/]],
-    ['a partial view', explained([], { partial: true }), 'gossip', /a part of the mesh/, ['direct', /not known here/]],
-    ['at least once', explained([], { assured: peers(1) }), 'direct', /the one host/, ['gossip', /: 0 do/]]
+    ['a partial view', explained([], { partial: true }), 'gossip', /view is partial/, ['direct', /does not know/]],
+    ['at least once', explained([], { assured: peers(1) }), 'direct', /only subscribed host/, ['gossip', /which has 0/]]
   ]
   for (const [what, { path, runnersUp }, chosen, reason, other] of cases) {
     it(what, () => {
@@ -56,7 +62,7 @@ describe('why a topic takes its route', () => {
         ['sure', 'direct', 'at-least-once']
       ]
     )
-    assert.match(readers[5]!.reason, /slows its publishers/)
-    assert.match(readers[6]!.reason, /does not hear channel 7/)
+    assert.match(readers[5]!.reason, /applies backpressure/)
+    assert.match(readers[6]!.reason, /has not joined channel 7/)
   })
 })

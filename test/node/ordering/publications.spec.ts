@@ -196,7 +196,7 @@ describe('total order of publications', () => {
     await mesh.advance(2_000)
     assert.deepEqual([near.got.get('news'), far.got.get('news')], [['1 a'], undefined])
     const peer = String(mesh.nodes[3]!.peerId)
-    const reason = 'it has not opened the group config'
+    const reason = 'the peer has not opened the group config'
     assert.deepEqual({ ...told[0], at: 0 }, { at: 0, kind: 'undelivered', peer, reason, frames: 1 })
     // From its opening on it has what is published.
     const late = await mesh.nodes[3]!.consensus('config', { voters })

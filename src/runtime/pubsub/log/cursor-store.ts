@@ -1,27 +1,31 @@
+/** Persists the cursors of durable subscriptions. */
+
 import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { LogCheckpoint } from '../../../core/pubsub/log-reader.ts'
 import type { Change, Store } from '../../storage/types.ts'
 import type { From } from './from.ts'
 
-/** What is remembered of a durable subscription. */
+/** The stored state of a durable subscription. */
 export interface Remembered {
   pattern: string
-  /** Wall-clock ms when it was made. */
+  /** Creation time in wall-clock ms. */
   created: number
   from: From
-  /** How far it is with each publisher. */
+  /** The position in each publisher's log. */
   positions: Map<string, RememberedPosition>
 }
 
 export interface RememberedPosition extends LogCheckpoint {
-  /** Wall-clock ms when the publisher was last known to live; undefined where an earlier version wrote it. */
+  /** When the publisher was last known to be alive, in wall-clock ms. Absent in older records. */
   lived: number | undefined
 }
 
 const KINDS = ['now', 'start', 'time', 'sequence'] as const
 
-/** Where durable subscriptions stopped: `cursors/<agent>/<name>` is the subscription, one key below it for each publisher. */
+/**
+ * `cursors/<agent>/<name>` describes the subscription, and `cursors/<agent>/<name>/<publisher>` holds each position.
+ */
 export class CursorStore {
   readonly #store: Store
   readonly #key: string
@@ -31,7 +35,7 @@ export class CursorStore {
     this.#key = `cursors/${encodeURIComponent(agent)}/${encodeURIComponent(name)}`
   }
 
-  /** `ERR_STORAGE`, `ERR_CORRUPT`, `ERR_MALFORMED`. */
+  /** Rejects with `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_MALFORMED`. */
   async load(): Promise<Remembered | undefined> {
     const value = await this.#store.get(this.#key)
     if (value === undefined) return undefined
@@ -54,7 +58,7 @@ export class CursorStore {
     return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
   }
 
-  /** What is to be written for a new subscription. */
+  /** Builds the record of a new subscription. */
   made({ pattern, created, from }: Omit<Remembered, 'positions'>): Change {
     const writer = new ByteWriter(64).text(pattern).number(created)
     writer.number(KINDS.indexOf(from.kind)).number(from.value)
@@ -68,7 +72,7 @@ export class CursorStore {
     return { key: `${this.#key}/${publisher}`, value: writer.finish() }
   }
 
-  /** Its publisher is forgotten. */
+  /** Builds the deletion of a publisher's position. */
   without(publisher: string): Change {
     return { key: `${this.#key}/${publisher}`, value: undefined }
   }
@@ -77,7 +81,7 @@ export class CursorStore {
     return this.#store.write(changes)
   }
 
-  /** `ERR_STORAGE`. */
+  /** Deletes all records. Rejects with `ERR_STORAGE`. */
   async forget(): Promise<void> {
     const changes: Change[] = [{ key: this.#key, value: undefined }]
     for await (const [key] of this.#store.entries(`${this.#key}/`)) changes.push({ key, value: undefined })

@@ -1,3 +1,5 @@
+/** Reads one publisher's log for one subscription, falling back to peers' replicas. */
+
 import type { Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { Brought, LogPosition, LogReader, Room } from '../../../core/pubsub/log-reader.ts'
 import type { RecentLimits } from '../../../core/pubsub/recent.ts'
@@ -7,14 +9,14 @@ import { Replica } from './replica.ts'
 
 export interface FollowedLogComponents {
   clock: Clock
-  /** Undefined where nothing is kept for others. */
+  /** Undefined if no replica is kept. */
   replica: RecentLimits | undefined
   ask(peer: string, fetch: Fetch): void
-  /** The others that live. */
+  /** The live peers. */
   others(): Iterable<string>
   room(): Room
   brought(log: FollowedLog, brought: Brought): void
-  /** Nobody else has more of it. */
+  /** Called when no peer has further entries. */
   nobody?(): void
   /** The publisher is gone and no peer holds these entries. */
   unavailable(from: number, to: number): void
@@ -22,47 +24,43 @@ export interface FollowedLogComponents {
   isFeed: boolean
 }
 
-/** ms that others are given to tell what they have of a publisher that is gone. A guess: some round trips. */
-const DIGEST = 500
+/** How long to collect peers' digests. */
+const DIGEST_WAIT_MS = 500
 /** ms for which an absent publisher is expected back before its entries count as unavailable. */
 const RESTART_GRACE_MS = 8_000
-/** ms until a reader is opened anew after its link broke: × 2ⁿ, with n at most 4. Guesses, as for numbered batches. */
-const RETRY = 250
-const SLOWEST_RETRY = 4
-/**
- * Others are asked again what they have of a publisher that is gone: after 1, 2, 4 … polls, so many times, which is three hours by the
- * defaults. Guesses.
- */
-const SEARCHES = 11
+/** Exponential backoff for reopening a reader after a link failure. */
+const RETRY_MS = 250
+const MAX_BACKOFF_EXPONENT = 4
+/** Searches for replicas repeat after 1, 2, 4, ... polls, for about three hours by default. */
+const MAX_SEARCHES = 11
 
 /**
- * One publisher's log as one subscription reads it: from the publisher while it lives, else from whoever has received
- * more of it. Digests first (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987), so that
- * only one of them sends.
+ * Reads from the publisher while it is alive, and otherwise from a peer that has more. It collects digests first, so
+ * that only one peer sends entries (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987).
  */
 export class FollowedLog {
   readonly reader: LogReader
   readonly replica: Replica | undefined
-  /** Settles with the first answer, or when there will be none for now. */
+  /** Resolves on the first response, when the publisher leaves, or on stop. */
   readonly answered = Promise.withResolvers<void>()
   readonly #c: FollowedLogComponents
-  /** How much whoever it was last read from instead of the publisher has said to have. */
+  /** The last sequence number of the chosen replica. */
   aim = 0
   /** Where reading began in the current epoch. */
   origin: LogPosition | undefined
   /** Whether any entry has matched. */
   hasEntries = false
-  /** Whom it is read from. */
+  /** The peer being read. */
   #source: string | undefined
   #heard = false
   #tries = 0
-  /** Times that others were asked in vain for more since somebody might have had it, and polls until the next. */
+  /** The number of unsuccessful searches, and the polls left until the next. */
   #searches = 0
-  #rest = 0
-  /** Wall-clock ms when the publisher was last known to live. */
+  #pollsUntilSearch = 0
+  /** When the publisher was last known to be alive, in wall-clock ms. */
   #livedAt: number
   #timer: Timer | undefined
-  /** Who has told what there is, while that is collected. */
+  /** Defined while digests are being collected. */
   #digests: { peer: string; first: number; last: number }[] | undefined
   /** Monotonic ms since when this reader has missed the publisher. */
   #absentSince: number
@@ -81,7 +79,7 @@ export class FollowedLog {
     return this.reader.publisher
   }
 
-  /** The publisher lives. */
+  /** Switches to the publisher, which is alive. */
   up(): void {
     if (this.#source !== undefined && this.#source !== this.publisher) this.#c.ask(this.#source, this.reader.leave())
     this.#tries = 0
@@ -100,28 +98,28 @@ export class FollowedLog {
     this.#c.ask(source, this.#addressed(this.reader.open(this.#c.room())))
   }
 
-  /** The publisher itself is asked for its own log. */
+  /** An empty `publisher` field requests the peer's own log. */
   #addressed(fetch: Fetch): Fetch {
     return this.#source === this.publisher ? { ...fetch, publisher: '' } : fetch
   }
 
-  /** The peer is gone: what it has not sent must come from elsewhere. */
+  /** Looks for another source if the current one has left. */
   down(peer: string): void {
     if (peer === this.publisher) {
       this.#livedAt = this.#c.clock.now()
       this.#absentSince = this.#c.clock.monotonic()
       this.answered.resolve()
     }
-    if (peer === this.#source) this.#searchAnew()
+    if (peer === this.#source) this.#restartSearch()
   }
 
-  /** Asks the others how much they have. `began`: only if one whose life began then (wall-clock ms) may have heard the publisher. */
+  /** Searches for replicas. With `began`, does so only if a peer started at that wall-clock time could have one. */
   seek(began = 0): void {
-    if (this.#source === undefined && mayHaveHeard(began, this.#livedAt)) this.#searchAnew()
+    if (this.#source === undefined && mayHaveHeard(began, this.#livedAt)) this.#restartSearch()
   }
 
-  #searchAnew(): void {
-    this.#searches = this.#rest = 0
+  #restartSearch(): void {
+    this.#searches = this.#pollsUntilSearch = 0
     this.#seek()
   }
 
@@ -135,7 +133,7 @@ export class FollowedLog {
     }
     this.#digests = []
     for (const peer of this.#c.others()) this.#c.ask(peer, this.reader.digest())
-    this.#timer = this.#c.clock.after(DIGEST, () => this.#choose())
+    this.#timer = this.#c.clock.after(DIGEST_WAIT_MS, () => this.#choose())
   }
 
   #choose(): void {
@@ -213,14 +211,14 @@ export class FollowedLog {
     this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.room())))
   }
 
-  /** Nothing may have come for a while: whether it was lost is asked. */
+  /** Repeats the request or search if nothing has arrived since the last poll. */
   poll(): void {
     const quiet = !this.#heard
     this.#heard = false
     if (!quiet || this.#timer !== undefined) return
     if (this.#source !== undefined) this.#renew(this.#source)
-    else if (this.#searches < SEARCHES && --this.#rest <= 0) {
-      this.#rest = 2 ** this.#searches++
+    else if (this.#searches < MAX_SEARCHES && --this.#pollsUntilSearch <= 0) {
+      this.#pollsUntilSearch = 2 ** this.#searches++
       this.#seek()
     }
   }
@@ -231,18 +229,18 @@ export class FollowedLog {
     else if (source !== this.publisher && received.sequence >= this.aim && unfetched > 0) {
       // This replica is exhausted, and more is known to exist.
       this.#c.ask(source, this.reader.leave())
-      this.#searchAnew()
+      this.#restartSearch()
     } else this.#c.ask(source, this.#addressed(this.reader.renew(this.#c.room())))
   }
 
-  /** A link to the peer is gone, and perhaps what was on it. */
+  /** Handles a closed link, whose frames may have been lost. */
   broken(peer: string): void {
     if (peer === this.#source) this.#retry()
   }
 
   #retry(): void {
     const source = this.#source!
-    const ms = RETRY * 2 ** Math.min(this.#tries, SLOWEST_RETRY)
+    const ms = RETRY_MS * 2 ** Math.min(this.#tries, MAX_BACKOFF_EXPONENT)
     this.#timer ??= this.#c.clock.after(ms, () => {
       this.#tries++
       this.#read(source)

@@ -1,13 +1,13 @@
 import type { Beginning } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { LogPlace, SubscribeOptions } from '../types.ts'
 
-/** Where a subscription begins in each publisher's log, or in one's. */
+/** The normalised `from` option: where a subscription starts in publishers' logs. */
 export interface From {
   kind: 'now' | 'start' | 'time' | 'sequence'
   value: number
-  /** The only one of whom `kind` speaks; the others are read from now on. */
+  /** If set, `kind` applies only to this publisher, and the others are read from now on. */
   publisher: string | undefined
-  /** Where it goes on with some of them. */
+  /** Positions to resume from, by publisher. */
   after?: readonly (Omit<LogPlace, 'time'> & { time?: number })[]
 }
 
@@ -26,8 +26,8 @@ function wholeMs(time: Date | number): number {
 }
 
 /**
- * Where to begin with a publisher that nothing is known of. `late`: it came after the subscription was `created`, so that
- * what it has published since then is wanted, as far as clocks agree on it.
+ * The start position for a publisher without a cursor. One that is discovered `late` is read from the subscription's
+ * creation time, subject to clock skew.
  */
 export function beginningWith(
   publisher: string,

@@ -1,3 +1,5 @@
+/** Fetches the log entries that one subscription missed on an at-least-once stream. */
+
 import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import { type Brought, LogReader, type Room } from '../../../core/pubsub/log-reader.ts'
 import type { Clock } from '../../ports.ts'
@@ -5,16 +7,18 @@ import type { AssuredSubscription } from '../assured-subscription.ts'
 import type { LogPlace } from '../types.ts'
 import { FollowedLog } from './followed-log.ts'
 
-/** Numbers of a publisher's log that did not come by its stream. */
+/** A range of a publisher's log that its stream did not deliver. */
 export interface LogGap {
   publisher: string
-  /** Of the log. */
+  /** The log's epoch. */
   epoch: number
-  /** Everything up to here has come. */
+  /** The last sequence number before the gap. */
   after: number
-  /** Undefined: as much as others have of a publisher that is gone. */
+  /** Undefined to fetch all that peers have of a departed publisher. */
   to: number | undefined
-  /** Wall-clock ms when the stream was last known to have nothing missing: who subscribed later is given nothing older. */
+  /**
+   * When the stream was last complete, in wall-clock ms. A newer subscription gets nothing from before its creation.
+   */
   known: number
 }
 
@@ -22,31 +26,31 @@ export interface GapRepairComponents {
   clock: Clock
   gap: LogGap
   subscription: AssuredSubscription
-  /** Gives the reader its name, under which entries come for it. */
+  /** Assigns the reader ID that responses are routed by. */
   register(make: (id: number) => FollowedLog): FollowedLog
   ask(peer: string, fetch: Fetch): void
-  /** The others that live. */
+  /** The live peers. */
   others(): string[]
-  /** So many numbers are in no log. */
+  /** Reports entries that no log holds. */
   lost(messages: number): void
   /** Peers know of these entries of an absent publisher but no longer hold them. */
   unavailable(from: number, to: number): void
-  /** Everything was handed over, or is known to be lost. */
+  /** Called once every entry is delivered or reported as lost. */
   done(repair: GapRepair): void
 }
 
-/** Polls, with the publisher alive, in which nothing came and nothing was read, after which the rest is told to be missing: a minute, as for streams. */
-const SILENT = 12
+/** After this many polls of a live publisher without progress (one minute), the rest is reported as missing. */
+const MAX_IDLE_POLLS = 12
 
-/** Reads for one subscription what is missing of one publisher's stream: from its log, or from others while it is gone. */
+/** Reads from the publisher's log, or from replicas while the publisher is gone. */
 export class GapRepair {
   readonly pattern: string
   readonly log: FollowedLog
   readonly #c: GapRepairComponents
-  /** Everything up to here was handed over, or told to be lost. */
+  /** Entries up to this one are delivered or reported as lost. */
   at: number
-  #silent = 0
-  #over = false
+  #idlePolls = 0
+  #stopped = false
 
   constructor(components: GapRepairComponents) {
     const { clock, gap, subscription, register, ask, others } = components
@@ -60,7 +64,7 @@ export class GapRepair {
       return new FollowedLog(reader, {
         ...{ clock, ask, others, replica: undefined },
         room: () => this.#room(),
-        brought: (_log, brought) => this.#brought(brought),
+        brought: (_log, brought) => this.#deliver(brought),
         unavailable: components.unavailable,
         isFeed: false,
         nobody: () => this.#nobody()
@@ -72,7 +76,7 @@ export class GapRepair {
     if (this.#c.gap.to === undefined) this.#end()
   }
 
-  /** It keeps nothing for others. */
+  /** A repair keeps no replica. */
   get logs(): Iterable<FollowedLog> {
     return []
   }
@@ -86,14 +90,14 @@ export class GapRepair {
     else this.log.up()
   }
 
-  /** From now on what the publisher publishes is for its stream to bring, in causal order. */
+  /** An open-ended repair stops when the publisher returns, because only its stream preserves causal order. */
   up(peer: string): void {
     if (peer !== this.log.publisher) return
     if (this.#c.gap.to === undefined) this.#end()
     else this.log.up()
   }
 
-  /** Of a publisher that is gone again nothing is waited for. */
+  /** A bounded repair stops if the publisher leaves again. */
   down(peer: string): void {
     if (peer === this.log.publisher && this.#c.gap.to !== undefined) this.#end()
     else this.log.down(peer)
@@ -105,18 +109,18 @@ export class GapRepair {
 
   poll(): void {
     const { others, gap } = this.#c
-    this.#silent = others().includes(gap.publisher) ? this.#silent + 1 : 0
-    if (this.#silent < SILENT) this.log.poll()
+    this.#idlePolls = others().includes(gap.publisher) ? this.#idlePolls + 1 : 0
+    if (this.#idlePolls < MAX_IDLE_POLLS) this.log.poll()
     else this.#reached(gap.to ?? this.at)
   }
 
-  #brought({ after, entries, restarted }: Brought): void {
+  #deliver({ after, entries, restarted }: Brought): void {
     const { subscription, gap } = this.#c
     const { publisher, epoch, known } = gap
     const to = gap.to ?? Number.POSITIVE_INFINITY
-    // That it is still there is no progress.
-    if (this.log.reader.received!.sequence > this.at) this.#silent = 0
-    // Another log, or one that has lost its end: of what is asked for nothing is left.
+    // An empty response does not count as progress.
+    if (this.log.reader.received!.sequence > this.at) this.#idlePolls = 0
+    // The log was replaced or rolled back, so the requested entries are gone.
     if (restarted) {
       this.#reached(to)
       return
@@ -131,7 +135,7 @@ export class GapRepair {
     if (this.at >= (gap.to ?? this.log.aim)) this.#end()
   }
 
-  /** No log has what is left up to here. */
+  /** Reports the remainder up to `to` as lost and ends the repair. */
   #reached(to: number): void {
     this.#missing(to)
     this.#end()
@@ -146,10 +150,10 @@ export class GapRepair {
     this.at = before
   }
 
-  /** The subscription is done with a message of so many bytes; undefined: with the news that some are missing. */
+  /** Returns the credit of a settled message. `bytes` is undefined for a gap notice. */
   settled({ epoch, sequence }: LogPlace, bytes: number | undefined): void {
-    if (this.#over) return
-    this.#silent = 0
+    if (this.#stopped) return
+    this.#idlePolls = 0
     const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
     this.log.settled(epoch, sequence, room)
   }
@@ -160,7 +164,7 @@ export class GapRepair {
   }
 
   stop(): void {
-    this.#over = true
+    this.#stopped = true
     this.log.stop()
   }
 }

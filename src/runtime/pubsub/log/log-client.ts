@@ -1,3 +1,5 @@
+/** Manages this node's log readers: the feeds of log-based subscriptions, and gap repairs. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import { MAX_DEPARTED } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { DepartedLog, DepartedLogs, Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
@@ -21,19 +23,18 @@ export interface LogClientComponents {
   clock: Clock
   membership: Membership
   limits: LogLimits
-  /** Sends the peer, or this node itself, what is asked. */
+  /** Sends a fetch request. The peer may be this node. */
   ask(peer: string, fetch: Fetch): void
   emit(event: PubSubEvent): void
 }
 
-/** The subscriptions of this node that read publishers' logs. */
 export class LogClient {
   readonly #c: LogClientComponents
   readonly #unsubscribe: () => void
   readonly #feeds = new Set<LogFeed | GapRepair>()
   readonly #readers = new Map<number, FollowedLog>()
   readonly #replicas = new Replicas()
-  /** Durable subscriptions that are open, by agent and name. */
+  /** The agent and name of each open durable subscription. */
   readonly #names = new Set<string>()
   #store: Store | undefined
   #serial = 0
@@ -51,7 +52,7 @@ export class LogClient {
     })
   }
 
-  /** Where durable subscriptions keep how far they are. */
+  /** Sets the store for cursors. */
   open(store: Store): void {
     this.#store = store
   }
@@ -60,17 +61,17 @@ export class LogClient {
   check(owner: string, { durable, name }: SubscribeOptions): void {
     if (!durable) return
     if (!this.#store?.durable) {
-      throw new MeshError('ERR_NO_DATA_DIR', 'a durable subscription needs a node with a data folder', {
+      throw new MeshError('ERR_NO_DATA_DIR', 'A durable subscription requires a node with a dataDir.', {
         details: { key: 'durable' }
       })
     }
     if (this.#names.has(keyOf(owner, name!))) {
-      const message = `${owner} has a durable subscription ${name} already`
+      const message = `Agent "${owner}" already has an open durable subscription named "${name}".`
       throw new MeshError('ERR_ALREADY_REGISTERED', message, { details: { name } })
     }
   }
 
-  /** Begins to feed the subscription, which `check` has let through. */
+  /** Starts the feed of a subscription that has passed `check`. */
   feed(subscription: AssuredSubscription, options: SubscribeOptions, limits: QueueLimits): Feed {
     const { pattern, owner } = subscription
     const { clock, ask, emit, membership } = this.#c
@@ -132,7 +133,7 @@ export class LogClient {
     return log
   }
 
-  /** Reads what the subscription misses of a publisher's stream; resolves when it has that, is told what is lost, or can go no further. */
+  /** Repairs a gap. Resolves with the position reached once the gap is filled, reported as lost or abandoned. */
   repair(subscription: AssuredSubscription, gap: LogGap): Promise<number> {
     const { clock, ask, emit } = this.#c
     const { promise, resolve } = Promise.withResolvers<number>()
@@ -191,7 +192,7 @@ export class LogClient {
     for (const feed of this.#feeds) feed.broken(peer)
   }
 
-  /** The most that was received here of a publisher's messages of a pattern, where nothing that matches it is left out. */
+  /** Returns the most advanced local replica of the publisher that is complete for the pattern. */
   replica(publisher: string, pattern: string): ReadableLog | undefined {
     let best: ReadableLog | undefined
     for (const feed of this.#feeds) {

@@ -1,3 +1,5 @@
+/** Feeds one subscription from the logs of all publishers and saves its cursors. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import { ANY_PUBLISHER } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { DepartedLog, DepartedLogs, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
@@ -18,35 +20,32 @@ export interface LogFeedComponents {
   limits: LogLimits
   pattern: string
   from: From
-  /** What the subscription may hold of all publishers together. */
+  /** The subscription's capacity, shared by all publishers. */
   room: Room
-  /** Undefined for a subscription that is not durable. */
+  /** Undefined unless the subscription is durable. */
   cursors: CursorStore | undefined
   subscription: AssuredSubscription
-  /** Gives the reader its name, under which entries come for it. */
+  /** Assigns the reader ID that responses are routed by. */
   register(make: (id: number) => FollowedLog): FollowedLog
   unregister(log: FollowedLog): void
   ask(peer: string, fetch: Fetch): void
-  /** Everybody that lives, this node included. */
+  /** All live members, including this node. */
   members(): string[]
   emit(event: PubSubEvent): void
 }
 
-/** ms until how far a subscription is is written again, where it could not be. A guess. */
-const AGAIN = 1_000
+/** Delay before retrying a failed cursor write. */
+const RETRY_MS = 1_000
 
-/**
- * All logs that one subscription reads, one for each publisher, and how far it is with each: what it has acknowledged is
- * written later, never earlier.
- */
+/** Holds one reader per publisher. A stored cursor may lag behind the acknowledgements but is never ahead of them. */
 export class LogFeed {
   readonly pattern: string
   readonly #c: LogFeedComponents
   readonly #logs = new Map<string, FollowedLog>()
   readonly #live = new Set<string>()
   readonly #departed: Departed
-  /** Of a durable subscription: how far it is with each publisher. */
-  readonly #behind: WriteBehind | undefined
+  /** Batches the cursor writes of a durable subscription. */
+  readonly #cursorWriter: WriteBehind | undefined
   #from: From
   #created: number
   #started = false
@@ -54,7 +53,7 @@ export class LogFeed {
   #resumedAt: number | undefined
   /** Peers whose list of departed publishers is awaited. */
   readonly #asked = new Set<string>()
-  /** Whom it meets from now on has published before, and after, the subscription was made. */
+  /** Once set, newly discovered publishers are read from the subscription's creation time. */
   #established = false
   #closed = false
 
@@ -66,7 +65,7 @@ export class LogFeed {
     this.#departed = new Departed(components.limits.retention.age)
     const { clock, cursors, limits } = components
     const write = cursors && ((publishers: readonly string[]) => this.#write(cursors, publishers))
-    this.#behind = write && new WriteBehind({ clock, linger: limits.cursor, retry: AGAIN, write })
+    this.#cursorWriter = write && new WriteBehind({ clock, linger: limits.cursor, retry: RETRY_MS, write })
   }
 
   unfetched(): number {
@@ -78,28 +77,28 @@ export class LogFeed {
   }
 
   /**
-   * Resolves once every publisher that lives knows where this subscription is, and, where it is durable, the disk does.
-   * `ERR_STORAGE` where a new one cannot be remembered, `ERR_CONFIG` where one of that name has another pattern.
+   * Resolves once every live publisher has answered and durable cursors are saved. Rejects with `ERR_STORAGE` if a new
+   * subscription cannot be stored, or `ERR_CONFIG` if its name belongs to another pattern.
    */
   async start(): Promise<void> {
     await this.#resume()
     if (this.#closed) return
     this.#started = true
     const members = this.#c.members()
-    // All of them before the first is read, which would be given more than its share.
+    // Register all members first, or the first reader would get more than its share of credit.
     for (const peer of members) {
       this.#live.add(peer)
       this.#departed.back(peer)
     }
     for (const peer of members) (this.#logs.get(peer) ?? this.#log(peer, undefined)).up()
     this.#established = true
-    // Of publishers that are gone others may have received more.
+    // Peers may have more entries of departed publishers.
     for (const log of this.#logs.values()) log.seek()
     for (const peer of members) this.#discover(peer)
-    // Who is gone answers nothing, and publishes nothing.
+    // Only live members can answer.
     await Promise.all(members.map((peer) => this.#logs.get(peer)!.answered.promise))
-    // Should it not get there now: what was published since the subscription was made is read all the same.
-    await this.#behind?.attempt()
+    // A failed write is harmless: without a cursor, reading resumes from the creation time.
+    await this.#cursorWriter?.attempt()
   }
 
   async #resume(): Promise<void> {
@@ -118,9 +117,13 @@ export class LogFeed {
       return
     }
     if (remembered.pattern !== pattern) {
-      throw new MeshError('ERR_CONFIG', `name: this durable subscription is to ${remembered.pattern}`, {
-        details: { key: 'name', pattern: remembered.pattern }
-      })
+      throw new MeshError(
+        'ERR_CONFIG',
+        `name: this durable subscription already exists with the pattern "${remembered.pattern}". Use that pattern or another name.`,
+        {
+          details: { key: 'name', pattern: remembered.pattern }
+        }
+      )
     }
     this.#created = remembered.created
     this.#resumedAt = now
@@ -141,34 +144,34 @@ export class LogFeed {
       return new FollowedLog(reader, {
         ...{ clock, ask, replica: cursors && limits.replica },
         others: () => members().filter((peer) => peer !== publisher),
-        room: () => this.#room(),
+        room: () => this.#creditShare(),
         isFeed: true,
         unavailable: (from, to) => {
           const { owner, pattern } = this.#c.subscription
           this.#c.emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
         },
-        brought: (log, brought) => this.#brought(log, brought)
+        brought: (log, brought) => this.#deliver(log, brought)
       })
     })
     this.#logs.set(publisher, log)
     return log
   }
 
-  /** The share of each publisher that lives of what the subscription may hold: those that are gone bring next to nothing. */
-  #room(): Room {
+  /** Divides the capacity among live publishers. Departed ones supply too little to need a share. */
+  #creditShare(): Room {
     const { messages, bytes } = this.#c.room
     const share = (whole: number) => Math.max(1, Math.floor(whole / Math.max(1, this.#live.size)))
     return { messages: share(messages), bytes: share(bytes) }
   }
 
-  /** A member lives, since `began`: wall-clock ms. */
+  /** Handles a member that joined. `began` is its start time in wall-clock ms. */
   up(peer: string, began: number): void {
     if (!this.#started || this.#closed) return
     this.#live.add(peer)
     this.#departed.back(peer)
     const log = this.#logs.get(peer) ?? this.#log(peer, undefined)
     log.up()
-    // It may have more of those that are gone.
+    // It may have replicas of departed publishers.
     for (const other of this.#logs.values()) other.seek(began)
     this.#discover(peer, began)
   }
@@ -203,7 +206,7 @@ export class LogFeed {
     this.#asked.delete(peer)
     if (this.#live.delete(peer)) {
       this.#departed.left(peer, this.#c.clock.now())
-      this.#behind?.changed(peer)
+      this.#cursorWriter?.changed(peer)
     }
     for (const log of this.#logs.values()) log.down(peer)
   }
@@ -214,7 +217,7 @@ export class LogFeed {
 
   poll(): void {
     for (const log of this.#logs.values()) log.poll()
-    // A number to begin from would be told as missed again.
+    // Starting again from a fixed sequence number would report a false gap.
     if (this.#from.kind !== 'sequence') this.#forgetDeparted()
   }
 
@@ -223,17 +226,17 @@ export class LogFeed {
     for (const publisher of this.#departed.forgettable(this.#c.clock.now(), isSilent)) {
       const log = this.#logs.get(publisher)!
       const { position, received } = log.reader
-      // Something of it waits for its reader.
+      // Some of its messages are still unacknowledged.
       if (position?.sequence !== received?.sequence) continue
       log.stop()
       this.#c.unregister(log)
       this.#logs.delete(publisher)
       this.#departed.back(publisher)
-      this.#behind?.changed(publisher)
+      this.#cursorWriter?.changed(publisher)
     }
   }
 
-  #brought(log: FollowedLog, { after, entries, missing, restarted }: Brought): void {
+  #deliver(log: FollowedLog, { after, entries, missing, restarted }: Brought): void {
     const { subscription, emit } = this.#c
     const { publisher, reader } = log
     const { epoch } = reader.received!
@@ -247,18 +250,18 @@ export class LogFeed {
       const taken = !reader.wasProcessed(sequence) && subscription.offerLogged(publisher, topic, bytes, place)
       if (!taken) this.settled(place, bytes.length)
     }
-    this.#behind?.changed(publisher)
+    this.#cursorWriter?.changed(publisher)
   }
 
-  /** The subscription is done with a message of so many bytes; undefined: with the news that some are missing. */
+  /** Advances the cursor and returns credit. `bytes` is undefined for a gap notice. */
   settled({ publisher, epoch, sequence, time }: LogPlace, bytes: number | undefined): void {
     if (this.#closed) return
     const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
     this.#logs.get(publisher)?.settled(epoch, sequence, room, time)
-    this.#behind?.changed(publisher)
+    this.#cursorWriter?.changed(publisher)
   }
 
-  /** Writes how far it is with these publishers. */
+  /** Saves the cursors of these publishers. */
   async #write(cursors: CursorStore, publishers: readonly string[]): Promise<void> {
     const now = this.#c.clock.now()
     const changes = publishers.flatMap((publisher) => {
@@ -271,7 +274,7 @@ export class LogFeed {
     if (changes.length > 0) await cursors.write(changes)
   }
 
-  /** Resolves once how far it is is on disk. `ERR_STORAGE`. */
+  /** Resolves once the cursors are on disk. Rejects with `ERR_STORAGE`. */
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
@@ -279,6 +282,6 @@ export class LogFeed {
       log.stop()
       this.#c.unregister(log)
     }
-    await this.#behind?.close()
+    await this.#cursorWriter?.close()
   }
 }

@@ -1,3 +1,5 @@
+/** Serves fetch requests from this node's publication log and its replicas of other logs. */
+
 import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
 import { EntriesWriter, markEntries } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { Fetch, LogEntry, LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
@@ -8,20 +10,20 @@ import { Watches } from './watches.ts'
 
 export interface LogServerComponents {
   own: ReadableLog
-  /** What this node has received of a publisher, all of it that the pattern matches. */
+  /** Returns a local replica that is complete for the pattern. */
   replica(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
-  /** Whether the peer may be sent what a pattern matches; it may be told how long the log is in any case. */
+  /** Whether the peer may receive matching entries. The log's length is never restricted. */
   reads(peer: string, pattern: string): boolean
-  /** False where the peer's link has no room now: `pump` follows. */
+  /** Returns false if the link is full. `pump` is called when it drains. */
   send(peer: string, kind: number, body: Uint8Array): boolean
   unreadable(peer: string, error: unknown): void
-  /** Readers of one peer. */
+  /** Maximum readers per peer. */
   readers: number
-  /** Somebody more reads, or nobody does any more. */
+  /** Called with true when a reader opens, and with false when the last one closes. */
   read(somebody: boolean): void
 }
 
-/** What somebody reads here. */
+/** Server-side state of one reader. */
 interface Reader {
   readonly peer: string
   readonly fetch: Fetch
@@ -31,33 +33,33 @@ interface Reader {
   /** The next frame tells it that its mark is not in the log. */
   diverged: boolean
   scan: LogScan
-  /** Looked at up to here. */
+  /** The last sequence number scanned. */
   at: number
-  /** The reader knows everything up to here. */
+  /** The last sequence number covered by an encoded frame. */
   told: number
-  /** Handed to its link up to here. */
+  /** The last sequence number passed to the link. */
   handed: number
   granted: { messages: number; bytes: number }
   sent: { messages: number; bytes: number }
-  /** An answer is due though nothing matches. */
+  /** A response is due even if no entry matches. */
   owed: boolean
-  /** A walk over the disk is under way. */
+  /** A disk read is in progress. */
   busy: boolean
   gone: boolean
-  /** What was looked up and not sent yet. */
+  /** Entries read but not yet sent. */
   ahead: { to: number; entries: readonly LogEntry[] } | undefined
-  /** Had no room on its link. */
+  /** A frame waiting for the link. */
   frame: { body: Uint8Array; to: number } | undefined
 }
 
-/** Of a frame: what a link writes at once, nearly. */
+/** About the size of one link write. */
 const FRAME_BYTES = 65_536
-/** Numbers that a pattern does not match, after which its reader is told how far the log is: what it need not ask for again. A guess. */
-const SILENT = 1_024
-/** Told of a reader that is not open here: its subscriber opens it anew. */
+/** After this many non-matching entries, an empty frame advances the reader's cursor. */
+const MAX_SKIPPED_ENTRIES = 1_024
+/** The response for an unknown reader, which makes the subscriber reopen it. */
 const UNKNOWN = { turn: 0, epoch: 0, first: 1, last: 0, to: 0 }
 
-/** Lets others read this node's log: each at its own pace, as far as it has room. Nobody is waited for. */
+/** Each reader advances on its own credit and never slows the publisher. */
 export class LogServer {
   readonly #c: LogServerComponents
   readonly #readers = new Map<string, Map<number, Reader>>()
@@ -87,7 +89,7 @@ export class LogServer {
   #renew(reader: Reader, { messages, bytes, value }: Fetch): void {
     reader.granted.messages = Math.max(reader.granted.messages, messages)
     reader.granted.bytes = Math.max(reader.granted.bytes, bytes)
-    // Nothing is under way, so that nothing would tell the reader that it is still known here.
+    // Nothing is in flight, so respond to confirm that the reader is still open.
     if (value >= reader.told) reader.owed = true
     this.#serve(reader)
   }
@@ -159,7 +161,7 @@ export class LogServer {
     if (this.#readers.size === 0) this.#c.read(false)
   }
 
-  /** Sends as much as there is, and as there is room for. */
+  /** Sends entries until the log, the credit or the link's capacity runs out. */
   #serve(reader: Reader): void {
     while (!reader.busy && !reader.gone && this.#flush(reader)) {
       const room = reader.sent.messages < reader.granted.messages && reader.sent.bytes < reader.granted.bytes
@@ -187,21 +189,21 @@ export class LogServer {
         continue
       }
       if (!reader.owed) return
-      this.#say(reader, new EntriesWriter(reader.told), reader.at)
+      this.#queueFrame(reader, new EntriesWriter(reader.told), reader.at)
     }
   }
 
   #found(reader: Reader, { after, to, entries }: { after: number; to: number; entries: readonly LogEntry[] }): void {
     if (after > reader.at) {
-      // Nothing is left of what was between: what was before it is told first, then the gap shows.
-      if (reader.told < reader.at) this.#say(reader, new EntriesWriter(reader.told), reader.at)
+      // Entries are missing. Report the progress before them first, so that the next frame shows the exact gap.
+      if (reader.told < reader.at) this.#queueFrame(reader, new EntriesWriter(reader.told), reader.at)
       reader.told = reader.at = after
       reader.owed = true
     }
     reader.ahead = { to, entries }
   }
 
-  /** Those of the entries that match, as far as they fit in a frame and in the reader's room; the rest stays ahead. */
+  /** Encodes the matching entries that fit the frame and the credit. The rest stay in `ahead`. */
   #frame(reader: Reader, entries: readonly LogEntry[], to: number): void {
     const { granted, sent, fetch } = reader
     const writer = new EntriesWriter(reader.told)
@@ -219,10 +221,11 @@ export class LogServer {
     const whole = count === entries.length
     reader.ahead = whole ? undefined : { to, entries: entries.slice(count) }
     reader.at = whole ? to : entries[count]!.sequence - 1
-    if (writer.length > 0 || reader.owed || reader.at - reader.told >= SILENT) this.#say(reader, writer, reader.at)
+    if (writer.length > 0 || reader.owed || reader.at - reader.told >= MAX_SKIPPED_ENTRIES)
+      this.#queueFrame(reader, writer, reader.at)
   }
 
-  #say(reader: Reader, writer: EntriesWriter, to: number): void {
+  #queueFrame(reader: Reader, writer: EntriesWriter, to: number): void {
     const body = this.#finish(reader, writer, to)
     reader.frame = { body: reader.marked ? markEntries(reader.log.mark!, reader.diverged, body) : body, to }
     reader.diverged = false
@@ -266,25 +269,28 @@ export class LogServer {
     this.pump()
   }
 
-  /** Readers of this node's own log that want the topic and may have it. */
+  /** The authorized readers of this node's log that match the topic. */
   wanting(topic: string): Reader[] {
     return this.#ownReaders().filter(({ peer, fetch: { pattern } }) => {
       return matches(pattern, topic) && this.#c.reads(peer, pattern)
     })
   }
 
-  /** Tells of each that wants the topic once it was sent the publication of that number. Returns how many there are, and how to end it. */
+  /**
+   * Counts the topic's readers. After `begin`, calls `reached` as each is sent `sequence`. `begin` returns a cancel
+   * function.
+   */
   watch(topic: string, sequence: number, reached: (peer: string) => void): { readers: number; begin(): () => void } {
     const readers = this.wanting(topic)
     return { readers: readers.length, begin: () => this.#watches.begin(readers, sequence, reached) }
   }
 
-  /** The log has grown, or links have room again. */
+  /** Resumes all readers after the log grows or a link drains. */
   pump(): void {
     for (const readers of this.#readers.values()) for (const reader of [...readers.values()]) this.#serve(reader)
   }
 
-  /** Whatever was on its way to the peer may be lost: it will ask again. */
+  /** Drops the peer's readers after a link failure. The peer will reopen them. */
   forget(peer: string): void {
     this.#marks.delete(peer)
     for (const reader of [...(this.#readers.get(peer)?.values() ?? [])]) this.#drop(reader)
@@ -302,7 +308,7 @@ function needsCheck({ beginning, epoch }: Fetch, log: ReadableLog, { sequence, t
   return log.mark.sequence !== sequence || log.mark.time !== time
 }
 
-/** What is looked at first is behind this number. */
+/** Returns the sequence number after which the scan starts. */
 function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog, hasMark: boolean): number {
   const start = log.first - 1
   if (beginning === 'now' || beginning === 'digest') return log.last

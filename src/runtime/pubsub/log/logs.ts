@@ -1,3 +1,5 @@
+/** Wires the publication log, the log server and the log client to the network. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import { ANY_PUBLISHER, FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
 import {
@@ -35,15 +37,14 @@ export interface LogsComponents {
   admission: Pick<Admission, 'reads'>
   emit(event: PubSubEvent): void
   report: StorageReport
-  /** What streams have brought here, where it is whole and of that epoch. */
+  /** Returns a stream replica of that epoch that is complete for the pattern. */
   streamed(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
-  /** Publishers that waited for the disk may go on. */
+  /** Resumes publishers that were waiting for the disk. */
   open(): void
-  /** Somebody more reads this node's log. */
+  /** Called when a reader opens. */
   read(): void
 }
 
-/** What this node keeps of what it publishes, who reads that, and what this node reads of others. */
 export class Logs {
   readonly log: PublicationLog
   readonly #c: LogsComponents
@@ -91,13 +92,13 @@ export class Logs {
     else this.#c.clock.endOfTurn(() => this.#server.fetch(peer, fetch))
   }
 
-  /** For this node itself: in a turn of its own, as from a link. */
+  /** Delivers a frame to this node asynchronously, as a link would. */
   #here(kind: number, body: Uint8Array): boolean {
     this.#c.clock.endOfTurn(() => this.entries(this.#self, kind, body))
     return true
   }
 
-  /** `ERR_MALFORMED`, `ERR_INVALID_TOPIC`. */
+  /** Throws `ERR_MALFORMED` or `ERR_INVALID_TOPIC`. */
   fetch(peer: string, body: Uint8Array): void {
     const fetch = decodeFetch(body)
     if (fetch.turn !== 0) validatePattern(fetch.pattern)
@@ -120,13 +121,13 @@ export class Logs {
     this.#client.entries(peer, kind === FRAME.entries ? decodeEntries(body) : decodeMarkedEntries(body))
   }
 
-  /** Ours to the peer carried what it reads here, the peer's to us what we read there. */
+  /** An outbound link carried the entries that the peer reads, and an inbound link those that this node reads. */
   unlinked(peer: string, direction: 'inbound' | 'outbound'): void {
     if (direction === 'outbound') this.#server.forget(peer)
     this.#client.broken(peer)
   }
 
-  /** Links have room again. */
+  /** Resumes sending after links become writable. */
   pump(): void {
     this.#server.pump()
   }
@@ -142,7 +143,7 @@ export class Logs {
     this.#server.reportHead()
   }
 
-  /** How many subscriptions read the topic here. */
+  /** The number of subscriptions that read the topic from this node's log. */
   readers(topic: string): number {
     return this.#server.wanting(topic).length
   }
@@ -155,7 +156,7 @@ export class Logs {
   /** Throws `ERR_NO_DATA_DIR`. */
   checkDurable(): void {
     if (this.log.durable) return
-    const message = 'a durable publication needs a node with a data folder'
+    const message = 'A durable publication requires a node with a dataDir.'
     throw new MeshError('ERR_NO_DATA_DIR', message, { details: { key: 'durable' } })
   }
 
@@ -172,11 +173,11 @@ export class Logs {
       signal.addEventListener('abort', () => reject(signal.reason), { once: true })
     })
     subscription.ready = Promise.race([feed.ready, closed])
-    // Whoever does not wait for it is told by its loop.
+    // A caller that does not await `ready` gets the error from its loop.
     subscription.ready.catch((error) => subscription.fail(error))
   }
 
-  /** Reads what the subscription misses of a publisher's stream; resolves with the number up to which it has that. */
+  /** Fills a gap in a stream. Resolves with the sequence number that the subscription reached. */
   repair(subscription: AssuredSubscription, gap: LogGap): Promise<number> {
     return this.#client.repair(subscription, gap)
   }

@@ -1,3 +1,5 @@
+/** The append-only log of this node's publications. */
+
 import { decodeRecord, encodeRecord } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
 import { fingerprint } from '../../../core/fingerprint.ts'
@@ -12,28 +14,28 @@ import { readEpoch } from './epoch.ts'
 import { DiskScan, RecentScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 
-/** Of a topic's length and a record's header, in the reckoning of what waits to be written. */
-const OVERHEAD = 64
+/** Estimated size of a record's header and topic. */
+const RECORD_OVERHEAD_BYTES = 64
 
 export interface PublicationLogComponents {
   clock: Clock
   limits: LogLimits
-  /** Of the log where it is in memory: this node's incarnation. */
+  /** The epoch of a new log: this node's incarnation. */
   epoch: number
   report: StorageReport
-  /** More can be read. */
+  /** Called when more entries become readable. */
   grown(): void
-  /** There is room for more. */
+  /** Called when the write buffer has capacity again. */
   open(): void
-  /** So many publications, from the newest back, did not reach the disk. */
+  /** Called with the number of latest publications that could not be written. */
   failed(messages: number): void
 }
 
 /**
- * What this node has published, numbered from 1: the newest part in memory, and on disk as much as `limits.retention` says
- * where the node has one.
+ * Entries are numbered from 1. The tail is in memory; with a data folder, the log is also on disk within
+ * `limits.retention`.
  *
- * Invariant: with a disk nothing above `last` is read by anybody, for until it is on disk its number may be given again.
+ * Invariant: readers never see an entry above `last`, because its number may be reused until it is on disk.
  */
 export class PublicationLog implements ReadableLog {
   readonly #c: PublicationLogComponents
@@ -41,21 +43,21 @@ export class PublicationLog implements ReadableLog {
   readonly #retention: Retention
   #disk: SegmentLog | undefined
   epoch: number
-  /** Number of the newest that was appended. */
+  /** The last sequence number assigned. */
   #newest = 0
   last = 0
-  /** The newest that a former life has left. */
+  /** The last sequence number written by a previous run. */
   began = 0
-  /** When the newest was published: times never fall, whatever the clock does. */
+  /** The last entry's timestamp. It never decreases, even if the clock does. */
   #time = 0
   /** The newest entry known to be on disk. */
   #stored: LogMark = { sequence: 0, time: 0 }
-  /** Bytes that are not on disk. */
+  /** Bytes awaiting a write. */
   #unwritten = 0
   #timer: Timer | undefined
   #due = false
   #trimming = false
-  /** Somebody waits for what is new. */
+  /** Set while there are readers, so that entries are written without delay. */
   eager = false
 
   constructor(components: PublicationLogComponents) {
@@ -81,17 +83,17 @@ export class PublicationLog implements ReadableLog {
     return this.#disk === undefined ? this.#recent.base + 1 : (this.#retention.oldest(this.#c.clock.now()) ?? 1)
   }
 
-  /** While so much waits for the disk publishers wait too. */
+  /** Whether publishers must wait for the disk. */
   get full(): boolean {
     return this.#unwritten >= this.#c.limits.unwritten
   }
 
-  /** Goes on with what a former life has left on the disk. `ERR_STORAGE`. */
+  /** Opens or creates the log on disk. Rejects with `ERR_STORAGE`. */
   async open(disk: Disk): Promise<void> {
     const { limits, report, epoch } = this.#c
     this.epoch = await readEpoch(disk, epoch)
     const log = await openLog(disk, {
-      // Whole segments are dropped: many small ones, so that little more is on disk than is kept.
+      // Trimming drops whole segments, so small ones keep disk use close to the limit.
       segmentBytes: Math.ceil(limits.retention.bytes / 16),
       report,
       visit: ({ index, payload }) => {
@@ -118,7 +120,7 @@ export class PublicationLog implements ReadableLog {
     if (clock.now() < this.#time) this.#time += 1 + (fingerprint(`${clock.now()} ${clock.monotonic()}`) % 4_096)
   }
 
-  /** Returns its number. */
+  /** Returns the entry's sequence number. */
   append(topic: string, bytes: Uint8Array): number {
     const time = (this.#time = Math.max(this.#time, Math.floor(this.#c.clock.now())))
     const sequence = ++this.#newest
@@ -129,7 +131,7 @@ export class PublicationLog implements ReadableLog {
       return sequence
     }
     this.#disk.append(encodeRecord({ time, topic, bytes }))
-    const size = bytes.length + OVERHEAD
+    const size = bytes.length + RECORD_OVERHEAD_BYTES
     this.#unwritten += size
     if (this.#retention.add(sequence, time, size)) this.#trim()
     if (this.eager || this.#unwritten >= this.#c.limits.group) this.#schedule()
@@ -137,7 +139,7 @@ export class PublicationLog implements ReadableLog {
     return sequence
   }
 
-  /** At the turn's end: what is published in one turn is written, or read, together. */
+  /** Batches the writes and reader notifications of one turn. */
   #schedule(): void {
     if (this.#due) return
     this.#due = true
@@ -151,11 +153,11 @@ export class PublicationLog implements ReadableLog {
   #write(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-    // Whoever waits is told by `synced`; `failed` tells of the rest.
+    // Failures are reported through `synced` and `failed`.
     this.#disk!.sync().catch(() => {})
   }
 
-  /** Resolves once everything that was appended is on disk. `ERR_STORAGE`. */
+  /** Resolves once all appended entries are on disk. Rejects with `ERR_STORAGE`. */
   async synced(): Promise<void> {
     await this.#disk?.sync()
   }
@@ -165,7 +167,7 @@ export class PublicationLog implements ReadableLog {
     if (time !== undefined) this.#stored = { sequence: last, time }
     this.last = last
     if (last === this.#newest) this.#unwritten = 0
-    else this.#unwritten = this.#recent.sizeAbove(last, OVERHEAD)
+    else this.#unwritten = this.#recent.sizeAbove(last, RECORD_OVERHEAD_BYTES)
     this.#c.grown()
     this.#c.open()
   }
@@ -179,7 +181,7 @@ export class PublicationLog implements ReadableLog {
     this.#c.open()
   }
 
-  /** One at a time; what could not be removed now is with the next step. */
+  /** Runs one trim at a time. The next trim makes up for a skipped or failed one. */
   #trim(): void {
     const oldest = this.#retention.oldest(this.#c.clock.now())
     if (oldest === undefined || this.#trimming) return
@@ -194,7 +196,7 @@ export class PublicationLog implements ReadableLog {
   end(): number | Promise<number> {
     const newest = this.#newest
     if (this.last === newest) return newest
-    // Numbers that were lost are given again, to what comes after.
+    // After a failed write, the lost numbers are reused.
     const reached = () => Math.min(newest, this.last)
     return this.synced().then(reached, reached)
   }

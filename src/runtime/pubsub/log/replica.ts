@@ -3,7 +3,10 @@ import { Recent, type RecentLimits } from '../../../core/pubsub/recent.ts'
 import { RecentScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 
-/** The newest of what a subscription was given of a publisher's log: what others may have once the publisher is gone. */
+/**
+ * In-memory replica of the latest entries that a subscription read from a publisher. Peers fetch from it when the
+ * publisher is gone.
+ */
 export class Replica implements ReadableLog {
   readonly #limits: RecentLimits
   #recent: Recent
@@ -23,12 +26,11 @@ export class Replica implements ReadableLog {
     return this.#recent.bytes
   }
 
-  /** Others have to do without what came until now. */
   clear(): void {
     this.#recent.clear(this.last)
   }
 
-  /** Everything that matched from behind `after` up to `to`; where that does not go on from `last`, what was before is forgotten. */
+  /** Appends the matching entries in `(after, to]`. Starts afresh unless that range continues from `last`. */
   extend(epoch: number, after: number, to: number, entries: readonly LogEntry[]): void {
     if (epoch !== this.epoch || after !== this.last) this.#recent = new Recent(this.#limits, after)
     for (const { sequence, time, topic, bytes } of entries) this.#recent.push(sequence, time, topic, bytes)
@@ -40,7 +42,7 @@ export class Replica implements ReadableLog {
     return this.last
   }
 
-  /** Nobody reads it by time. */
+  /** Replicas have no time index. */
   before(): number {
     return this.#recent.base
   }

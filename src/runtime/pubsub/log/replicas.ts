@@ -1,32 +1,33 @@
+/** Limits the total memory of a node's log replicas. */
+
 import type { Replica } from './replica.ts'
 
-/** Bytes that are kept for others of all publishers' logs, as of their streams. A guess. */
-const MOST_KEPT = 16 * 2 ** 20
+const MAX_REPLICA_BYTES = 16 * 2 ** 20
 
-/** Bounds what a node keeps for others: each durable subscription has a replica of each publisher that it ever read. */
+/** Every durable subscription has a replica of every publisher that it reads, so per-replica limits are not enough. */
 export class Replicas {
-  /** With the bytes of each; the one that was extended longest ago first. */
-  readonly #kept = new Map<Replica, number>()
-  readonly #most: number
+  /** The size of each replica, least recently extended first. */
+  readonly #sizes = new Map<Replica, number>()
+  readonly #maxBytes: number
   #bytes = 0
 
-  constructor(most = MOST_KEPT) {
-    this.#most = most
+  constructor(maxBytes = MAX_REPLICA_BYTES) {
+    this.#maxBytes = maxBytes
   }
 
   extended(replica: Replica): void {
     this.forget(replica)
-    this.#kept.set(replica, replica.bytes)
+    this.#sizes.set(replica, replica.bytes)
     this.#bytes += replica.bytes
-    for (const oldest of this.#kept.keys()) {
-      if (this.#bytes <= this.#most) return
+    for (const oldest of this.#sizes.keys()) {
+      if (this.#bytes <= this.#maxBytes) return
       this.forget(oldest)
       oldest.clear()
     }
   }
 
   forget(replica: Replica): void {
-    this.#bytes -= this.#kept.get(replica) ?? 0
-    this.#kept.delete(replica)
+    this.#bytes -= this.#sizes.get(replica) ?? 0
+    this.#sizes.delete(replica)
   }
 }

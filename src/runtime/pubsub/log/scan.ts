@@ -1,10 +1,12 @@
+/** Sequential scans of a publication log, in memory and on disk. */
+
 import { decodeRecord } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { Recent } from '../../../core/pubsub/recent.ts'
 import type { SegmentLog } from '../../storage/segment-log.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
-/** Walks over what is in memory. What was let go of meanwhile is left out: the chunk begins behind it. */
+/** Scans the in-memory tail, skipping entries that have been evicted. */
 export class RecentScan implements LogScan {
   readonly #log: Pick<ReadableLog, 'last'>
   readonly #recent: Recent
@@ -20,7 +22,7 @@ export class RecentScan implements LogScan {
     const after = Math.max(this.at, this.#recent.base)
     const { last } = this.#log
     const entries = this.#recent.between(after, last, bytes)
-    // Where the bytes ran out more may follow, else nothing up to the end.
+    // Unless the byte limit was reached, the chunk covers the rest of the log.
     const more = entries.reduce((total, entry) => total + entry.bytes.length, 0) >= bytes
     const to = Math.max(after, more ? entries.at(-1)!.sequence : last)
     this.at = to
@@ -31,8 +33,8 @@ export class RecentScan implements LogScan {
 }
 
 /**
- * Walks over what is on disk, until what follows is in memory. One walk over the files serves all that lies there; it holds
- * a file open, which keeps one that is dropped meanwhile from giving its room back.
+ * Scans the disk until it reaches the in-memory tail. It keeps a file open between chunks, which delays freeing a
+ * dropped segment.
  */
 export class DiskScan implements LogScan {
   readonly #log: ReadableLog
@@ -40,7 +42,7 @@ export class DiskScan implements LogScan {
   readonly #disk: SegmentLog
   readonly #memory: RecentScan
   #records: AsyncGenerator<readonly [number, Uint8Array]> | undefined
-  /** Read and not given out: it stands behind a record that is missing. */
+  /** An entry after a gap, saved for the next chunk. */
   #ahead: LogEntry | undefined
   #closed = false
 
@@ -77,7 +79,7 @@ export class DiskScan implements LogScan {
       while (size < bytes) {
         const entry = this.#ahead ?? (await this.#entry(to))
         this.#ahead = undefined
-        // A damaged part of the log: what is missing is told by where the next chunk begins.
+        // End the chunk at damage. The start of the next chunk reveals the gap.
         if (entry === undefined || (entry.sequence > to + 1 && entries.length > 0)) {
           this.#ahead = entry
           break
@@ -94,7 +96,7 @@ export class DiskScan implements LogScan {
     } catch (error) {
       this.#records = undefined
       this.#ahead = undefined
-      // Segments that are dropped meanwhile cannot be read to their end.
+      // A read error is expected if retention dropped the segment meanwhile.
       if (this.#log.first - 1 <= to && entries.length === 0) throw error
     }
     this.#memory.at = to
@@ -106,16 +108,16 @@ export class DiskScan implements LogScan {
     return { after: to, to, entries: [] }
   }
 
-  /** What follows `after`; undefined where the files have nothing more. */
+  /** Returns the next entry above `after`, or undefined at the end of the files. */
   async #entry(after: number): Promise<LogEntry | undefined> {
     for (const begun of [this.#records !== undefined, false]) {
-      // A walk begun now would never end.
+      // An iterator opened now would never be closed.
       if (this.#closed) return undefined
       this.#records ??= this.#disk.read(after + 1)
       const { done, value } = await this.#records.next()
       if (!done) return decodeRecord(...value)
       this.#records = undefined
-      // What was appended since a walk began is read by the next one.
+      // An older iterator misses later appends, so retry once with a new one.
       if (!begun) break
     }
     return undefined

@@ -1,3 +1,5 @@
+/** In-memory replica of the latest batches from a publisher's at-least-once stream. */
+
 import { ByteReader } from '../../../../protocols/envelope/bytes.ts'
 import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
 import type { LogEntry, NumberedBatch } from '../../../../protocols/publish-subscribe/messages.ts'
@@ -6,25 +8,28 @@ import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
 interface Kept {
   readonly numbered: NumberedBatch
-  /** Wall-clock ms when it came. */
+  /** Arrival time in wall-clock ms. */
   readonly time: number
 }
 
-/** Numbers that came by a stream are comparable in one life of the publisher only: its disk may lose the newest of them. No log has this epoch. */
+/**
+ * Derives an epoch that no real log uses. Streamed sequence numbers are valid for one incarnation only, because a crash
+ * may lose the latest entries.
+ */
 export function epochOfLife(life: number): number {
   return 2 * life + 1
 }
 
 /**
- * The newest batches that a publisher's stream has brought, as they came: what others may have once the publisher is gone.
+ * Peers fetch from the replica when the publisher is gone.
  *
- * Invariant: it holds all that this node wanted of the publisher's numbers above `base`, up to `last`.
+ * Invariant: it holds every message in `(base, last]` that this node subscribed to.
  */
 export class StreamReplica {
   readonly epoch: number
   readonly #limits: RecentLimits
   readonly #batches: Kept[] = []
-  /** From which number on the publisher knew what this node wants, by the rising numbers of what it announced. */
+  /** For each announcement number, the sequence number from which the publisher honoured it. */
   readonly #interests: { interest: number; base: number }[] = []
   bytes = 0
   base: number
@@ -36,7 +41,7 @@ export class StreamReplica {
     this.base = this.last = base
   }
 
-  /** `numbered` follows what came before; its views are copied. */
+  /** Appends a copy of the next batch. */
   extend(numbered: NumberedBatch, time: number): void {
     const batch = numbered.batch.slice()
     this.#batches.push({ numbered: { ...numbered, numbers: numbered.numbers.slice(), batch }, time })
@@ -45,7 +50,7 @@ export class StreamReplica {
     while (this.bytes > this.#limits.bytes || this.#batches.length > this.#limits.messages) this.drop()
   }
 
-  /** The oldest goes. */
+  /** Evicts the oldest batch. */
   drop(): void {
     const oldest = this.#batches.shift()
     if (oldest === undefined) return
@@ -53,12 +58,12 @@ export class StreamReplica {
     this.base = oldest.numbered.last
   }
 
-  /** Above `base` the publisher knew everything that was announced up to number `interest`. */
+  /** Records that entries above `base` reflect all announcements up to number `interest`. */
   knows(interest: number, base: number): void {
     if (interest > (this.#interests.at(-1)?.interest ?? 0)) this.#interests.push({ interest, base })
   }
 
-  /** What is whole of a pattern that was announced under the number; undefined where the publisher may not have known it. */
+  /** Returns the range that is complete for an announcement, or undefined if the publisher may not have seen it. */
   read(interest: number): ReadableLog | undefined {
     const known = this.#interests.find((one) => one.interest >= interest)
     if (known === undefined) return undefined

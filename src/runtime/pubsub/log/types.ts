@@ -1,27 +1,27 @@
+/** Interfaces shared by publication logs, their replicas and their readers. */
+
 import type { LogEntry, LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { LogPlace } from '../types.ts'
 
-/** Everything in a log from behind `after` up to `to`. */
+/** All entries in `(after, to]`. */
 export interface Chunk {
   after: number
   to: number
   entries: readonly LogEntry[]
 }
 
-/** Walks over a log. */
 export interface LogScan {
-  /** What follows, about so many bytes of it; with `to` = `after` where nothing does. `ERR_STORAGE`. */
+  /** Returns about `bytes` of entries. At the end, `to` equals `after`. Rejects with `ERR_STORAGE`. */
   next(bytes: number): Chunk | Promise<Chunk>
-  /** It goes no further: what it holds of the disk is let go of. */
+  /** Releases any open file. */
   close(): void
 }
 
-/** A log as its readers see it. */
 export interface ReadableLog {
   readonly epoch: number
-  /** The oldest number; `last` + 1 where there is none. */
+  /** The oldest sequence number, or `last + 1` if the log is empty. */
   readonly first: number
-  /** The newest number that may be read. */
+  /** The newest readable sequence number. */
   readonly last: number
   /** The newest readable entry. Undefined for a replica. */
   readonly mark?: LogMark
@@ -29,14 +29,14 @@ export interface ReadableLog {
   readonly began?: number
   /** The newest number assigned, which may not be readable yet. Undefined for a replica. */
   readonly newest?: number
-  /** The newest number that was given until now, once it may be read or is known to be lost. */
+  /** Returns the current end of the log once pending writes have succeeded or failed. */
   end(): number | Promise<number>
-  /** A number that everything published at `time` (wall-clock ms) or later is above. */
+  /** Returns a sequence number below all entries published at or after `time` (wall-clock ms). */
   before(time: number): number
   scan(after: number): LogScan
 }
 
-/** What a subscription sees of what feeds it. */
+/** A subscription's handle on its log readers. */
 export interface Feed {
   readonly ready: Promise<void>
   /** The number of entries known to be in publishers' logs and not yet fetched. */
@@ -44,8 +44,8 @@ export interface Feed {
   settled(place: LogPlace, bytes: number | undefined): void
   close(): Promise<void>
   /**
-   * What is remembered of it goes too, once it is `closed`; until then nobody else gets its name. `ERR_STORAGE`, and
-   * `ERR_ALREADY_REGISTERED` where it was closed before and its name is in use again.
+   * Deletes the stored cursors after `closed`, reserving the name until then. Rejects with `ERR_STORAGE`, or
+   * `ERR_ALREADY_REGISTERED` if another subscription has taken the name.
    */
   forget(closed: Promise<void>): Promise<void>
 }

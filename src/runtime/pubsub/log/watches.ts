@@ -1,7 +1,8 @@
-/** What a reader of the log is for those who wait until it was sent something. */
+/** Notifies a waiting `publish()` when log readers have been sent its message. */
+
 export interface Watched {
   readonly peer: string
-  /** Handed to its link up to here. */
+  /** The last sequence number passed to the link. */
   readonly handed: number
 }
 
@@ -11,11 +12,10 @@ interface Watch<Reader> {
   readonly reached: (peer: string) => void
 }
 
-/** Publishers that want to know when readers of the log were sent a publication. */
 export class Watches<Reader extends Watched> {
   readonly #watches = new Set<Watch<Reader>>()
 
-  /** `reached` is called for each of the readers once, perhaps at once. Returns how to end it. */
+  /** Calls `reached` once per reader, possibly synchronously. Returns a cancel function. */
   begin(readers: readonly Reader[], sequence: number, reached: (peer: string) => void): () => void {
     const watch = { sequence, left: new Set(readers), reached }
     this.#watches.add(watch)
@@ -23,7 +23,7 @@ export class Watches<Reader extends Watched> {
     return () => void this.#watches.delete(watch)
   }
 
-  /** The reader was sent more. */
+  /** Called after the reader was sent more entries. */
   handed(reader: Reader): void {
     for (const watch of this.#watches) this.#look(watch, reader)
   }

@@ -2,7 +2,10 @@ import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
 import type { SequenceMark } from '../../ordering/sequence-reader.ts'
 import type { Store } from '../../storage/types.ts'
 
-/** How far a durable subscription is in the logs of groups: `ordered/<agent>/<name>/<group>` has the index, all up to which is done with. */
+/**
+ * Persists a durable subscription's total-order cursors. `ordered/<agent>/<name>/<group>` holds the log index up to
+ * which all is settled.
+ */
 export class OrderedCursors {
   readonly #store: Store
   readonly #below: string
@@ -12,7 +15,7 @@ export class OrderedCursors {
     this.#below = `ordered/${encodeURIComponent(agent)}/${encodeURIComponent(name)}/`
   }
 
-  /** `ERR_STORAGE`, `ERR_MALFORMED`. */
+  /** Rejects with `ERR_STORAGE` or `ERR_MALFORMED`. */
   async load(group: string): Promise<{ position: number; mark: SequenceMark | undefined } | undefined> {
     const value = await this.#store.get(this.#key(group))
     if (value === undefined) return undefined
@@ -24,7 +27,7 @@ export class OrderedCursors {
     return { position, mark }
   }
 
-  /** `ERR_STORAGE`. */
+  /** Rejects with `ERR_STORAGE`. */
   write(
     positions: Iterable<readonly [group: string, position: number, mark: SequenceMark | undefined]>
   ): Promise<void> {
@@ -36,7 +39,7 @@ export class OrderedCursors {
     return changes.length === 0 ? Promise.resolve() : this.#store.write(changes)
   }
 
-  /** `ERR_STORAGE`. */
+  /** Rejects with `ERR_STORAGE`. */
   async forget(): Promise<void> {
     const changes = []
     for await (const [key] of this.#store.entries(this.#below)) changes.push({ key, value: undefined })

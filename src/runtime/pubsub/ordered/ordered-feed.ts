@@ -1,3 +1,5 @@
+/** Feeds one flow-controlled subscription from the logs of consensus groups and tracks its cursors. */
+
 import { Progress } from '../../../core/ordering/progress.ts'
 import type { Missing } from '../../../core/ordering/sequence-cursor.ts'
 import { matches } from '../../../core/pubsub/pattern.ts'
@@ -16,24 +18,23 @@ export interface OrderedFeedParts {
   readonly clock: Clock
   readonly ordering: PublicationOrdering
   readonly subscription: OrderedSubscription
-  /** Where it begins: at what a group still keeps, or at what is published from now on. */
+  /** Whether to start at the oldest retained publication or at the next one. */
   readonly from: 'start' | 'now'
-  /** Undefined for a subscription that is not durable. */
+  /** Undefined unless the subscription is durable. */
   readonly cursors: OrderedCursors | undefined
-  /** ms between two writes of how far it is. */
+  /** Time between cursor writes, in ms. */
   readonly linger: number
   emit(event: OrderedEvent): void
 }
 
-/** What groups have put in order, for one subscription that takes it at its own pace; and how far that is. */
 export class OrderedFeed implements Settling {
   readonly #c: OrderedFeedParts
   readonly #readers = new Map<string, SequenceReader | undefined>()
   readonly #progress = new Map<string, Progress>()
   /** The last publication read from each group. */
   readonly #marks = new Map<string, SequenceMark | undefined>()
-  /** Of a durable subscription: how far it is in each group. Should it not get there: what is acknowledged next tries again, and so does the end. */
-  readonly #behind: WriteBehind | undefined
+  /** Batches durable cursor writes. A failed write is retried on the next acknowledgement and on close. */
+  readonly #cursorWriter: WriteBehind | undefined
   #closed = false
 
   constructor(parts: OrderedFeedParts) {
@@ -41,15 +42,15 @@ export class OrderedFeed implements Settling {
     const { clock, cursors, linger } = parts
     const at = (group: string) => [group, this.#progress.get(group)!.position, this.#marks.get(group)] as const
     const write = cursors && ((groups: readonly string[]) => cursors.write(groups.map(at)))
-    this.#behind = write && new WriteBehind({ clock, linger, write })
+    this.#cursorWriter = write && new WriteBehind({ clock, linger, write })
     parts.subscription.onRoom = () => {
       for (const reader of this.#readers.values()) reader?.pump()
     }
   }
 
   /**
-   * Reads one more group. Resolves once nothing that it orders later is missed, also by a next life, or it said that it may be; where
-   * that is not `awaited`, what it orders meanwhile is not missed either. `ERR_STORAGE`.
+   * Starts reading a group. Resolves once the start position is known and stored, or after a `sequence-unread` event.
+   * If `awaited` is false, publications ordered during startup are read too. Rejects with `ERR_STORAGE`.
    */
   async read(group: string, awaited = true): Promise<void> {
     const { clock, ordering, subscription, cursors, from } = this.#c
@@ -74,25 +75,25 @@ export class OrderedFeed implements Settling {
       open: () => !subscription.full,
       begins: (next) => {
         this.#progress.set(group, new Progress(next))
-        this.#behind?.changed(group)
+        this.#cursorWriter?.changed(group)
       },
       hand: (sequenced) => {
         if (cursors !== undefined) this.#marks.set(group, markOf(sequenced))
-        this.#hand(group, sequenced)
+        this.#deliver(group, sequenced)
       },
       missing: (missing, index) => this.#missing(group, missing, index),
       passed: (next) => {
         this.#progress.get(group)!.passed(next)
-        this.#behind?.changed(group)
+        this.#cursorWriter?.changed(group)
       }
     })
     this.#readers.set(group, reader)
     const { owner, pattern } = subscription
     await patiently(reader.ready, clock, () => this.#c.emit({ kind: 'sequence-unread', group, owner, pattern }))
-    await this.#behind?.flush()
+    await this.#cursorWriter?.flush()
   }
 
-  #hand(group: string, { number, index, publication }: Sequenced): void {
+  #deliver(group: string, { number, index, publication }: Sequenced): void {
     const { subscription, ordering } = this.#c
     const { topic, bytes, publisher } = publication
     if (!matches(subscription.pattern, topic) || !ordering.admission.hears(publisher, topic, bytes)) return
@@ -109,27 +110,26 @@ export class OrderedFeed implements Settling {
     if (topic !== undefined && !matches(pattern, topic)) return
     emit(gapEvent(group, missing, owner, pattern))
     if (!subscription.tellsGaps) return
-    // It is done with once it was told.
+    // The gap holds the cursor back until the application has seen it.
     this.#progress.get(group)!.handed(index)
     subscription.gapOrdered(() => gapError(group, missing), placeOf(group, index), this)
   }
 
-  /** The subscription is done with a message. */
   settled({ publisher: group, sequence: index }: LogPlace): void {
     this.#progress.get(group)?.settled(index)
-    this.#behind?.changed(group)
+    this.#cursorWriter?.changed(group)
   }
 
-  /** Resolves once how far it is is on disk. `ERR_STORAGE`. */
+  /** Resolves once the cursors are on disk. Rejects with `ERR_STORAGE`. */
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
     this.#c.subscription.onRoom = undefined
     for (const reader of this.#readers.values()) reader?.stop()
-    await this.#behind?.close()
+    await this.#cursorWriter?.close()
   }
 
-  /** `ERR_STORAGE`. */
+  /** Rejects with `ERR_STORAGE`. */
   async forget(): Promise<void> {
     await this.#c.cursors?.forget()
   }

@@ -1,3 +1,5 @@
+/** Entry point for totally ordered publish-subscribe. */
+
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { encodeAcknowledgement } from '../../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
@@ -21,8 +23,8 @@ import type { OrderedSubscription } from './ordered-subscription.ts'
 import { OrderedSubscriptions } from './ordered-subscriptions.ts'
 import type { PublicationOrdering } from './types.ts'
 
-/** ms after which a subscription is announced though no group has said where it begins. A guess: some round trips. */
-const ANNOUNCED = 500
+/** A subscription is announced after this delay even if a group has not supplied its start position. */
+const MAX_ANNOUNCE_DELAY_MS = 500
 
 interface OrderedPublicationsParts {
   readonly self: string
@@ -41,7 +43,7 @@ interface OrderedPublicationsParts {
   emit(event: PubSubEvent): void
 }
 
-/** Publish-subscribe in total order: what is published stands in a group's log, and all who want it read it there. */
+/** Publications are appended to a consensus group's log, from which all subscribers read them. */
 export class OrderedPublications {
   readonly publisher: OrderedPublisher
   readonly #parts: OrderedPublicationsParts
@@ -62,7 +64,7 @@ export class OrderedPublications {
     this.#subscriptions.open(store)
   }
 
-  /** Resolves once a majority has it: whoever wants it will get it. */
+  /** Resolves once the publication is committed. */
   async publish(message: Message, options: PublishOptions): Promise<Evidence> {
     const { publisher, stats } = this.#parts
     const publication = publisher.encode(message)
@@ -74,8 +76,8 @@ export class OrderedPublications {
   }
 
   /**
-   * Resolves once nothing that a group orders later is missed, and what `announce` gave has. Who publishes is told of the
-   * subscription once it reads, and counts on it; or soon in any case: other publications wait for no group.
+   * Resolves once the subscription reads all groups and is announced. Publishers rely on the announcement, so it waits
+   * for the readers, but only briefly: unordered publications must not depend on a group.
    */
   async join(
     subscription: OrderedSubscription,
@@ -85,7 +87,7 @@ export class OrderedPublications {
     const reading = this.#subscriptions.join(subscription, options)
     if (reading === undefined) return announce()
     const { promise: soon, resolve } = Promise.withResolvers<void>()
-    const timer = this.#parts.clock.after(ANNOUNCED, resolve)
+    const timer = this.#parts.clock.after(MAX_ANNOUNCE_DELAY_MS, resolve)
     const announced = Promise.race([reading, soon]).then(announce)
     try {
       await Promise.all([announced, reading])
@@ -106,14 +108,14 @@ export class OrderedPublications {
     this.#subscriptions.stop()
   }
 
-  /** Who wants the topic and has not opened the group reads nothing of it. */
+  /** Reports subscribers that will miss the publication because they have not opened the group. */
   #tellUnread(topic: string, group: string): void {
     const { view, membership, coalescer, emit } = this.#parts
     const entry = groupEntry(group)
     for (const { peer } of [...view.table.match(topic), ...view.assuredOf(topic)]) {
       if (membership.member(peer)?.entries.has(entry) !== false) continue
       coalescer.note(`unread ${group} ${peer}`, 0, (frames) =>
-        emit({ kind: 'undelivered', peer, reason: `it has not opened the group ${group}`, frames })
+        emit({ kind: 'undelivered', peer, reason: `the peer has not opened the group ${group}`, frames })
       )
     }
   }

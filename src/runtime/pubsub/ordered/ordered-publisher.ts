@@ -1,3 +1,5 @@
+/** Proposes totally ordered publications to a consensus group. */
+
 import type { Message } from '../../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { MAX_COMMAND_BYTES } from '../../../../protocols/raft/constants.ts'
@@ -8,13 +10,11 @@ import type { Publication } from '../publisher.ts'
 import type { PublishOptions } from '../types.ts'
 import type { PublicationOrdering } from './types.ts'
 
-/** What else a command has in it: ids, a key, a topic and a PeerId, and room. */
-const OVERHEAD = 16_384
+/** Space reserved in a command for its IDs, key, topic and peer ID. */
+const COMMAND_OVERHEAD_BYTES = 16_384
 
-/** ms, where the caller says nothing: the specification's request time-out. */
-const TIMEOUT = 5_000
+const DEFAULT_TIMEOUT_MS = 5_000
 
-/** Publications in total order: they stand in a group's log, and whoever subscribes reads them there. */
 export class OrderedPublisher {
   /** Proposals made so far, and those still awaiting their result. */
   proposed = 0
@@ -23,7 +23,7 @@ export class OrderedPublisher {
   readonly #ordering: PublicationOrdering
   readonly #unread: (topic: string, group: string) => void
 
-  /** `unread`: told of each publication before it is made, so that it can say who will not get it. */
+  /** `unread` is called before each proposal to report subscribers that will miss it. */
   constructor(self: string, ordering: PublicationOrdering, unread: (topic: string, group: string) => void) {
     this.#self = self
     this.#ordering = ordering
@@ -31,17 +31,21 @@ export class OrderedPublisher {
   }
 
   /**
-   * Resolves with the message's number once a majority of the group has it. `token`: who hands it out is to say to how many.
-   * `ERR_NO_QUORUM`: it may come all the same. `ERR_MESSAGE_TOO_LARGE`.
+   * Resolves with the sequence number once committed. A non-zero `token` requests acknowledgements. Rejects with
+   * `ERR_MESSAGE_TOO_LARGE` or `ERR_NO_QUORUM`; after the latter, the message may still be delivered.
    */
   async publish(message: Message, publication: Publication, token: number, options: PublishOptions): Promise<number> {
     const { topic, bytes } = publication
     const { group = '' } = message.guarantee ?? {}
     const client = this.#ordering.groups.find(group)
-    if (client === undefined) throw new MeshError('ERR_NO_CONSENSUS', `the group ${group} is not open on this node`)
-    if (bytes.length > MAX_COMMAND_BYTES - OVERHEAD) {
-      const most = MAX_COMMAND_BYTES - OVERHEAD
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `${bytes.length} bytes in total order; at most ${most}`)
+    if (client === undefined)
+      throw new MeshError('ERR_NO_CONSENSUS', `Consensus group "${group}" is not open on this node.`)
+    if (bytes.length > MAX_COMMAND_BYTES - COMMAND_OVERHEAD_BYTES) {
+      const limit = MAX_COMMAND_BYTES - COMMAND_OVERHEAD_BYTES
+      throw new MeshError(
+        'ERR_MESSAGE_TOO_LARGE',
+        `The publication has ${bytes.length} bytes; the limit for total order is ${limit}.`
+      )
     }
     const command = {
       next: publicationSequence(topic, message.routing?.key),
@@ -49,7 +53,7 @@ export class OrderedPublisher {
       data: dataOf({ topic, bytes, publisher: this.#self, token })
     }
     this.#unread(topic, group)
-    const { timeout = TIMEOUT, signal } = options
+    const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
     this.proposed++
     this.pending++
     try {

@@ -2,18 +2,18 @@ import type { MeshError } from '../../../../protocols/errors.ts'
 import type { Feed } from '../log/types.ts'
 import type { LogPlace } from '../types.ts'
 
-/** A subscription as what reads a group's log sees it. */
+/** The interface that a subscription offers to total-order readers. */
 export interface OrderedSubscription {
   readonly owner: string
   readonly pattern: string
-  /** It is read for at its own pace: nothing is handed to it while it is `full`. Else what it has no room for is its own matter. */
+  /** If true, reading pauses while the subscription is `full`. Otherwise it handles overflow itself. */
   readonly paced: boolean
   readonly full: boolean
-  /** To be called when it is full no longer. */
+  /** Called when the subscription is no longer full. */
   onRoom: (() => void) | undefined
-  /** False where the message is not wanted. `feed` hears when it is done with. */
+  /** Returns true if the subscription will report the message to `feed` once it is settled. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogPlace, feed: Settling): boolean
-  /** Its loops fail where something is missing; else the event tells. */
+  /** Whether a gap fails its loops in addition to emitting an event. */
   readonly tellsGaps: boolean
 
   gapOrdered(gap: () => MeshError, place: LogPlace, feed: Settling): void

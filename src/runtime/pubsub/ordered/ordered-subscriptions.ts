@@ -1,3 +1,5 @@
+/** Connects local subscriptions to readers of the consensus groups' logs. */
+
 import { validateTopic } from '../../../core/pubsub/topic.ts'
 import { type Sequenced, SequenceReader } from '../../ordering/sequence-reader.ts'
 import { topicOf } from '../../ordering/sequences.ts'
@@ -19,18 +21,17 @@ export interface OrderedSubscriptionsParts {
   readonly ordering: PublicationOrdering
   readonly local: LocalSubscriptions<LocalSubscription>
   readonly stats: PubSubStats
-  /** ms between two writes of how far a durable subscription is. */
+  /** Time between cursor writes, in ms. */
   readonly linger: number
-  /** How many subscriptions of this node want the topic. */
+  /** The number of local subscriptions to the topic. */
   count(topic: string): number
   acknowledge(publisher: string, token: number, subscribers: number): void
   emit(event: OrderedEvent): void
 }
 
 /**
- * What groups have put in order, for the subscriptions of this node. Whatever drops what it has no room for shares one reader
- * of each group; who takes things at its own pace has readers of its own, and holds up nobody. Groups are read while there
- * is anybody to read for.
+ * Subscriptions without backpressure share one reader per group. The others have their own, so that they delay no one
+ * else. Groups are read only while subscriptions exist.
  */
 export class OrderedSubscriptions {
   readonly #c: OrderedSubscriptionsParts
@@ -45,12 +46,15 @@ export class OrderedSubscriptions {
     parts.ordering.groups.onOpened((group) => this.#opened(group))
   }
 
-  /** Where durable subscriptions keep how far they are. */
+  /** Sets the store for cursors. */
   open(store: Store): void {
     this.#store = store
   }
 
-  /** Resolves once nothing that is published later is missed, or it was said that it may be; undefined where there is no group. `ERR_STORAGE`. */
+  /**
+   * Resolves once each group is being read or was reported as `sequence-unread`. Returns undefined if no group is open.
+   * Rejects with `ERR_STORAGE`.
+   */
   join(subscription: OrderedSubscription, { durable, name, from }: SubscribeOptions): Promise<unknown> | undefined {
     const { clock, ordering, linger, emit } = this.#c
     this.#all.add(subscription)
@@ -60,7 +64,7 @@ export class OrderedSubscriptions {
       this.#feeds.set(subscription, new OrderedFeed({ ...parts, from: from === 'start' ? from : 'now' }))
     }
     const { paced, owner, pattern } = subscription
-    // The shared reader answers whoever asks how many were reached, for all.
+    // The shared reader is always needed, because it sends the acknowledgements for all subscriptions.
     const reading = [...ordering.groups.names].flatMap((group) => [
       patiently(this.#share(group).ready, clock, () => {
         if (!paced) emit({ kind: 'sequence-unread', group, owner, pattern })
@@ -70,7 +74,7 @@ export class OrderedSubscriptions {
     return reading.length === 0 ? undefined : Promise.all(reading)
   }
 
-  /** Resolves once how far it was is on disk, where it is durable. `ERR_STORAGE`. */
+  /** Resolves once durable cursors are on disk. Rejects with `ERR_STORAGE`. */
   async leave(subscription: OrderedSubscription): Promise<void> {
     const feed = this.#feeds.get(subscription)
     this.#feeds.delete(subscription)
@@ -79,7 +83,7 @@ export class OrderedSubscriptions {
     await feed?.close()
   }
 
-  /** What is remembered of it. `ERR_STORAGE`. */
+  /** Deletes the stored cursors. Rejects with `ERR_STORAGE`. */
   async forget({ owner }: OrderedSubscription, name: string): Promise<void> {
     await new OrderedCursors(this.#store!, owner, name).forget()
   }
@@ -92,7 +96,7 @@ export class OrderedSubscriptions {
   #opened(group: string): void {
     if (this.#all.size === 0 || this.#stopped) return
     this.#share(group, false)
-    // What cannot be remembered now is tried again with what comes.
+    // A failed cursor write is retried with the next publication.
     for (const feed of this.#feeds.values()) void feed.read(group, false).catch(() => {})
   }
 

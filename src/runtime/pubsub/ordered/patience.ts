@@ -1,12 +1,14 @@
+/** Limits how long a new subscription waits for a consensus group. */
+
 import type { Clock } from '../../ports.ts'
 
-/** ms that a subscription waits for a group that it has to read. A guess: an election's time. Longer would tie every subscription to every group. */
-const PATIENCE = 2_000
+/** About one election. A longer wait would make every subscription depend on every group. */
+const READY_TIMEOUT_MS = 2_000
 
-/** Resolves when `ready` does, which never rejects, or, once `late` was called, when it took too long. */
+/** Resolves with `ready`, which must not reject. On timeout, calls `late` and resolves. */
 export function patiently(ready: Promise<void>, clock: Clock, late: () => void): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>()
-  const timer = clock.after(PATIENCE, () => {
+  const timer = clock.after(READY_TIMEOUT_MS, () => {
     late()
     resolve()
   })
