@@ -1,19 +1,21 @@
+/** Computes the rates that `phoenix top` shows from two snapshots of a node's metrics. */
+
 import type { Metric, Sample } from '../node/observability/metric.ts'
 
-/** What a node and its agents did between two looks: rates are by the second, times ms. */
+/** Rates are per second and times are in ms. */
 export interface Activity {
   readonly node: {
     readonly name: string
-    /** Others that it is connected with. */
+    /** Connected peers. */
     readonly peers: number
     readonly sent: number
     readonly asked: number
     readonly published: number
-    /** Bytes over links, both ways. */
+    /** Bytes sent and received over links. */
     readonly bytes: number
-    /** Messages that wait for an acknowledgement or for somebody to take them. */
+    /** Messages waiting for an acknowledgement or a receiver. */
     readonly outbox: number
-    /** How late the event loop was last, and which share of its time it worked. */
+    /** Latest event loop delay. `busy` is the event loop utilisation. */
     readonly lag: number
     readonly busy: number
   }
@@ -25,25 +27,25 @@ export interface AgentActivity {
   readonly messages: number
   readonly requests: number
   readonly failures: number
-  /** Waiting or being handled. */
+  /** Messages that are queued or being handled. */
   readonly pending: number
-  /** What its handlers took on average; undefined where none ended. */
+  /** Mean handler duration. Undefined if no handler finished. */
   readonly latency: number | undefined
 }
 
-/** `seconds`: between the two. The busiest agents come first. */
+/** `seconds` is the time between the snapshots. The busiest agents come first. */
 export function activityBetween(earlier: readonly Metric[], later: readonly Metric[], seconds: number): Activity {
-  const before = new Reading(earlier)
-  const now = new Reading(later)
-  // Whoever was registered or started anew in between counts from 0 again.
-  const risen = (name: string, labels: Labels): number =>
+  const before = new MetricSnapshot(earlier)
+  const now = new MetricSnapshot(later)
+  // A counter restarts at 0 if its agent was registered again between the snapshots.
+  const increase = (name: string, labels: Labels): number =>
     Math.max(0, now.value(name, labels) - before.value(name, labels))
-  const rate = (name: string, labels: Labels = {}): number => risen(name, labels) / seconds
+  const rate = (name: string, labels: Labels = {}): number => increase(name, labels) / seconds
   const traffic = (name: string): number => Math.max(0, now.total(name) - before.total(name)) / seconds
   const agents = now.samples('phoenix_agent_pending').map(({ labels: { agent = '' }, value: pending }) => {
     const message = { agent, kind: 'message' }
     const request = { agent, kind: 'request' }
-    const both = (name: string): number => risen(name, message) + risen(name, request)
+    const both = (name: string): number => increase(name, message) + increase(name, request)
     const timed = both('phoenix_agent_timed_total')
     return {
       agent,
@@ -72,8 +74,8 @@ export function activityBetween(earlier: readonly Metric[], later: readonly Metr
 
 type Labels = Sample['labels']
 
-/** Metrics as they were at one moment, by their names and labels. */
-class Reading {
+/** Metric values indexed by name and labels. */
+class MetricSnapshot {
   readonly #samples: ReadonlyMap<string, readonly Sample[]>
   readonly #values = new Map<string, number>()
 

@@ -1,3 +1,5 @@
+/** Loads the module given to `phoenix start --agents` and registers its agents. */
+
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
@@ -5,23 +7,17 @@ import type { AgentHandlers } from '../agent/types.ts'
 import type { Node } from '../node/node.ts'
 
 export interface ModuleAgents {
-  /** Of the named exports. */
+  /** Names of the exported agents. */
   names: string[]
-  /** Resolves when the default export has returned, which may be never; rejects with `ERR_CONFIG` where it threw. */
+  /** Settles when the default export returns or throws, which may be never. */
   running: Promise<void>
 }
 
 /**
- * Registers the agents of a TypeScript or JavaScript module. Each named export is an agent of that name, in the form that
- * `node.agent` takes, and so is each member of a default export, which is all that a CommonJS module has. Or that is a function
- * that is given the node, and may go on for as long as that runs.
+ * Each named export is an agent, in the form that `node.agent` takes. The default export is either an object of further
+ * agents, as in CommonJS, or a function that receives the node and may run until the node stops.
  *
- *     export const planner = { handle: { 'plan.make': async (message, ctx) => makePlan(message.data) } }
- *     export const log = { receive: (message) => console.log(message.data) }
- *     export { planner as 'plan-b' }
- *     export default async (node) => { const agent = await node.agent('watcher'); for await (const order of agent.subscribe('orders')) … }
- *
- * Throws `ERR_CONFIG` naming the module, the export that is no agent, or what the default export threw that is no `MeshError`.
+ * Throws `ERR_CONFIG` if the module cannot be imported or an export is not an agent.
  */
 export async function registerAgents(node: Node, path: string): Promise<ModuleAgents> {
   const { default: main, 'module.exports': _, ...named } = await load(path)
@@ -33,7 +29,7 @@ export async function registerAgents(node: Node, path: string): Promise<ModuleAg
     if (!isHandlers(handlers)) throw refusal(path, `its export ${name} must be an object with receive, handle or both`)
   }
   const running = run(node, path, typeof main === 'function' ? (main as Main) : undefined)
-  // Whoever waits for it hears of it.
+  // Avoids an unhandled rejection. The caller still sees the error when it awaits `running`.
   running.catch(() => {})
   for (const [name, handlers] of entries) await node.agent(name, handlers as AgentHandlers)
   return { names: entries.map(([name]) => name), running }
@@ -43,7 +39,7 @@ async function run(node: Node, path: string, main: Main | undefined): Promise<vo
   try {
     await main?.(node)
   } catch (cause) {
-    // What the node refused has its own code; anything else says nothing without the name of the module.
+    // A MeshError keeps its code. Other errors are wrapped to name the module.
     throw cause instanceof MeshError
       ? cause
       : refusal(path, `its default export threw: ${toRemoteShape(cause).message}`, cause)
@@ -60,7 +56,7 @@ async function load(path: string): Promise<Record<string, unknown> & { default?:
   }
 }
 
-/** What else is in it the node looks at. */
+/** `node.agent` validates the rest. */
 function isHandlers(value: unknown): value is AgentHandlers {
   return isObject(value) && ('receive' in value || 'handle' in value)
 }
@@ -71,5 +67,5 @@ function isObject(value: unknown): value is object {
 
 function refusal(path: string, what: string, cause?: unknown): MeshError {
   const details = { key: 'agents', path }
-  return new MeshError('ERR_CONFIG', `the agents of ${path} cannot be loaded: ${what}`, { cause, details })
+  return new MeshError('ERR_CONFIG', `Cannot load agents from ${path}: ${what}`, { cause, details })
 }

@@ -1,3 +1,5 @@
+/** Control operations behind `phoenix auth`. */
+
 import * as v from 'valibot'
 import type { DelegateOptions } from '../agent/delegate.ts'
 import { explain } from '../core/authority/explain.ts'
@@ -14,7 +16,6 @@ const given = v.object({
   options: v.record(v.string(), v.unknown())
 })
 
-/** What the command may ask of rules, whose ever they are. */
 function rulesOperations(rules: () => readonly Rule[]): Operations {
   return { rules, checkAuthority: (params) => explain(rules(), check(asked, params)) }
 }
@@ -29,7 +30,7 @@ export function authorityOperations(node: Node): Operations {
   }
 }
 
-/** The same of a file, without a node. `ERR_CONFIG`. */
+/** Operations on a rules file, without a node. Rejects with `ERR_CONFIG` if the file is invalid. */
 export async function fileOperations(path: string): Promise<Operations> {
   const file = await openRules(path)
   const rules = rulesIn(file.text, path)

@@ -1,7 +1,7 @@
 import type { Readable, Writable } from 'node:stream'
 import type { Command } from 'commander'
 
-/** What a command has of the world. */
+/** The environment and standard streams of a command, injected so that tests can run it in process. */
 export interface Cli {
   readonly env: NodeJS.ProcessEnv
   readonly stdin: Readable
@@ -11,5 +11,5 @@ export interface Cli {
   readonly signal: AbortSignal
 }
 
-/** Adds a command; it reports failure by throwing, and main turns that into text and an exit code. */
+/** Adds a command to the program. A command fails by throwing; `run` prints the error and picks the exit code. */
 export type Register = (program: Command, cli: Cli) => void

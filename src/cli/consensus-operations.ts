@@ -1,3 +1,5 @@
+/** Control operations behind `phoenix consensus`. */
+
 import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 import type { ConsensusGroup } from '../node/consensus/types.ts'
@@ -7,7 +9,7 @@ import { check } from './parameters.ts'
 
 const shape = v.object({ group: v.optional(v.string()), to: v.optional(v.string()) })
 
-/** What the command may ask of a node's groups. Rejects with `ERR_NO_CONSENSUS`, `ERR_CONFIG` where the group is not clear. */
+/** Operations reject with `ERR_NO_CONSENSUS` if the group is not open, or `ERR_CONFIG` if it is ambiguous. */
 export function consensusOperations(node: Node): Operations {
   return {
     consensus: (params) => {
@@ -28,7 +30,7 @@ export function consensusOperations(node: Node): Operations {
   }
 }
 
-/** The group of that name, or the only one. */
+/** Returns the named group, or the only open group if no name is given. */
 function groupOf(node: Node, name: string | undefined): ConsensusGroup {
   const groups = node.consensusGroups()
   const named = name === undefined ? groups : groups.filter((group) => group.name === name)
@@ -39,6 +41,6 @@ function groupOf(node: Node, name: string | undefined): ConsensusGroup {
       `this node has opened ${name === undefined ? 'no group' : `no group ${name}`}`
     )
   }
-  const text = `which group? ${groups.map((group) => group.name).join(', ')}`
+  const text = `Several groups are open. Name one of: ${groups.map((group) => group.name).join(', ')}`
   throw new MeshError('ERR_CONFIG', text, { details: { key: 'group' } })
 }

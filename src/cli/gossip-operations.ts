@@ -20,7 +20,7 @@ const shape = {
 
 const json = (value: unknown): unknown => (value === undefined ? undefined : toJson(value, '$').value)
 
-/** What the command may ask of a node's gossip. A map that it names stays open on the node. */
+/** Control operations behind `phoenix gossip`. A map that a command opens stays open on the node. */
 export function gossipOperations(node: Node): Operations {
   return {
     gossipSpread: (params) => {

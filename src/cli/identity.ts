@@ -1,3 +1,5 @@
+/** Reads, creates and exports the identity in a data folder for `phoenix keys`. */
+
 import { createPublicKey } from 'node:crypto'
 import { lstat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -11,27 +13,27 @@ export type KeyFormat = 'pem' | 'protobuf'
 export interface KeyFacts {
   peerId: string
   type: string
-  /** libp2p's protobuf, in base64. */
+  /** Base64 of libp2p's protobuf encoding. */
   publicKey: string
   file: string
 }
 
-/** The identity of a data folder. Throws `ERR_IDENTITY` where there is none. */
+/** Throws `ERR_IDENTITY` if the folder has no identity. */
 export async function showIdentity(data: string, passphrase?: string): Promise<KeyFacts> {
   return facts(data, await existing(data, passphrase))
 }
 
-/** Makes an identity where there is none. Throws `ERR_IDENTITY` where there is one. */
+/** Throws `ERR_IDENTITY` if the folder already has an identity. */
 export async function makeIdentity(data: string, passphrase?: string): Promise<KeyFacts> {
   if (await present(data)) {
-    const message = `${join(data, IDENTITY_FILE)} is there already: move it away to make another identity`
+    const message = `${join(data, IDENTITY_FILE)} already exists. Move it away to create a new identity.`
     throw new MeshError('ERR_IDENTITY', message, { details: { data } })
   }
   const { security } = resolveConfig({ security: { passphrase } })
   return facts(data, await loadIdentity(data, security.passphrase))
 }
 
-/** PEM as OpenSSL reads it, or libp2p's protobuf in base64. */
+/** Returns SPKI PEM, or base64 of libp2p's protobuf encoding. */
 export async function publicKeyOf(format: KeyFormat, data: string, passphrase?: string): Promise<string> {
   return exported(await existing(data, passphrase), format)
 }
@@ -44,7 +46,7 @@ function facts(data: string, identity: Identity): KeyFacts {
 async function existing(data: string, passphrase: string | undefined): Promise<Identity> {
   const identity = await readIdentity(data, passphrase)
   if (identity !== undefined) return identity
-  const message = `there is no identity in ${data}: make one with phoenix keys generate --data ${data}`
+  const message = `There is no identity in ${data}. Create one with phoenix keys generate --data ${data}`
   throw new MeshError('ERR_IDENTITY', message, { details: { data } })
 }
 

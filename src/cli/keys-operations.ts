@@ -6,7 +6,7 @@ import { check } from './parameters.ts'
 const agent = v.object({ agent: v.string() })
 const key = v.object({ key: v.string() })
 
-/** What the command may ask of the keys of a node's agents. */
+/** Control operations behind `phoenix keys list`, `rotate` and `revoke`. */
 export function keysOperations(node: Node): Operations {
   return {
     keys: () => node.keys.list(),

@@ -1,33 +1,34 @@
 #!/usr/bin/env node
+// Entry point of the `phoenix` executable: checks the Node.js version, handles signals and sets the exit code.
 import module from 'node:module'
 
 if (Number(process.versions.node.split('.')[0]) < 24) {
   process.stderr.write(`ERR_UNSUPPORTED: phoenix needs Node.js 24 or newer, and this is ${process.versions.node}\n`)
   process.exit(1)
 }
-// Loading its modules is most of what a short command does, and a third of that is to compile them.
+// Module loading dominates short commands, and about a third of it is compilation.
 module.enableCompileCache()
-// Not before: an older Node.js cannot even read the rest.
+// Imported after the version check, because older Node.js versions cannot parse it.
 const { run } = await import('./run.ts')
 
 const interruption = new AbortController()
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.on(signal, () => {
-    // The second time somebody means it.
+    // A second signal exits at once.
     if (interruption.signal.aborted) process.exit(1)
     interruption.abort()
   })
 }
-// The reader of a pipe may leave first: `phoenix subscribe … | head -1`.
+// The reader of a pipe may exit first: `phoenix subscribe … | head -1`.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error
   process.exit(0)
 })
 
-// A node's timers keep no process alive, but a command that waits must.
+// A node's timers are unreferenced, so this keeps the process alive while a command waits.
 const awake = setInterval(() => {}, 2 ** 30)
 const { env, stdin, stdout, stderr } = process
 const code = await run(process.argv.slice(2), { env, stdin, stdout, stderr, signal: interruption.signal })
 clearInterval(awake)
-// What was printed leaves first; whatever a module of agents still holds open does not keep the command.
+// Flush the output, then exit even if an agents module still has open handles.
 stdout.write('', () => stderr.write('', () => process.exit(code)))

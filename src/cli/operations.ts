@@ -1,3 +1,5 @@
+/** The operations that CLI commands call on a node, over the control socket or in process. */
+
 import * as v from 'valibot'
 import { toJson } from '../../protocols/envelope/json.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
@@ -17,7 +19,7 @@ import { keysOperations } from './keys-operations.ts'
 import { check } from './parameters.ts'
 import { plain } from './plain.ts'
 
-/** The agent in whose name a command sends, on the node that serves it. */
+/** The agent that sends on behalf of CLI commands. */
 const COMMAND_AGENT = 'phoenix.command'
 
 const text = v.optional(v.string())
@@ -55,13 +57,10 @@ const shape = {
   })
 }
 
-/**
- * What the command may ask of a node, over its control socket or in its own process. Each answer is JSON: what JSON has
- * no form for is in the tagged forms of `protocols/envelope/`.
- */
+/** Every result is JSON. Values that JSON cannot represent use the tagged forms of `protocols/envelope/`. */
 export function operationsOf(node: Node): Operations {
   let agent: Promise<Agent> | undefined
-  /** Made for the first command that needs it, and for all that come meanwhile, whichever is interrupted; a failure is not remembered. */
+  /** Created on first use and shared, so one command's abort does not cancel it. A failure is not cached. */
   const sender = (signal: AbortSignal) => {
     agent ??= node.agent(COMMAND_AGENT).catch((error: unknown) => {
       agent = undefined
@@ -138,14 +137,14 @@ export function operationsOf(node: Node): Operations {
   }
 }
 
-/** Messages as they are handed to the command: then they count as taken, the last one too. */
+/** Yields up to `count` messages and acknowledges each, including the last. */
 async function* taken(subscription: Subscription, count: number): AsyncGenerator<{ kind: string; message: unknown }> {
   const messages = subscription[Symbol.asyncIterator]()
   for (let left = count; left > 0; left--) {
     const { done, value } = await messages.next()
     if (done) return
     if (left === 1) {
-      // Asking for one more acknowledges it; what that brings is given back.
+      // Calling `next()` acknowledges the last message. Closing releases any message that the call fetched.
       void messages.next()
       await subscription.close()
     }

@@ -1,19 +1,20 @@
+/** Flags and argument parsers shared by several commands. */
+
 import { type Command, InvalidArgumentError, Option } from 'commander'
 
-/** What every command that prints has. */
 export function withJson(command: Command): Command {
-  return command.option('--json', 'one JSON value, or one a line for a stream')
+  return command.option('--json', 'print JSON; streams print one value per line')
 }
 
-/** What every command about one data folder has. */
+/** Flags of commands that work on a data folder. */
 export function withData(command: Command): Command {
   return withJson(command).option('--data <folder>', 'the data folder of the node (PHOENIX_DATA, ./data)')
 }
 
-/** What every command that speaks to a mesh has. */
+/** Flags of commands that connect to a mesh. */
 export function withSession(command: Command): Command {
   return withJson(command)
-    .addOption(new Option('--data <folder>', 'speak to the node that runs on this folder (PHOENIX_DATA, ./data)'))
+    .addOption(new Option('--data <folder>', 'use the node running on this folder (PHOENIX_DATA, ./data)'))
     .addOption(
       new Option('--bootstrap <address…>', 'join through this peer, or the peers in this file, for this command only')
         .argParser(collect)
@@ -22,24 +23,28 @@ export function withSession(command: Command): Command {
     .addOption(new Option('--join-timeout <ms>', 'how long joining may take').argParser(milliseconds).default(10_000))
 }
 
-/** Which member of a group a message is for. */
+/** Flags that select the message type and the receiving instance. */
 export function withTarget(command: Command): Command {
   return command
     .option('--type <type>', 'the type of the message')
     .option('--peer <peerId>', 'only the agent on this host')
     .option('--instance <id>', 'only this instance')
-    .option('--key <key>', 'messages with one key go to one member, in order')
+    .option('--key <key>', 'messages with the same key go to the same instance, in order')
 }
 
 export function guarantee(): Option {
-  return new Option('--delivery <mode>', 'the guarantee').choices(['at-most-once', 'at-least-once', 'exactly-once'])
+  return new Option('--delivery <mode>', 'the delivery guarantee').choices([
+    'at-most-once',
+    'at-least-once',
+    'exactly-once'
+  ])
 }
 
 export function priorities(): Option {
   return new Option('--priority <priority>').choices(['low', 'normal', 'high', 'critical'])
 }
 
-/** An option that may be given again and again. */
+/** Collects the values of a repeatable option. */
 export function collect(value: string, previous: string[] = []): string[] {
   return [...previous, value]
 }

@@ -1,13 +1,14 @@
+/** Prints command results and errors as text or JSON. */
+
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import { escapeControls } from '../runtime/telemetry/escape.ts'
 import type { Cli } from './cli.ts'
 
-/** What a person at a terminal can do about it, where the error itself cannot know. */
+/** CLI-specific hints appended to error messages, by code. */
 const ADVICE: Readonly<Record<string, string>> = {
-  ERR_NO_HANDLER: '; --type says what is asked of it'
+  ERR_NO_HANDLER: ' (set the type with --type)'
 }
 
-/** Where a command's answers go: people get text, `--json` one JSON value, or one a line. */
 export class Output {
   readonly json: boolean
   readonly #cli: Cli
@@ -17,12 +18,12 @@ export class Output {
     this.json = json
   }
 
-  /** An answer, or one item of a stream. */
+  /** Prints a result, or one item of a stream, to stdout. */
   value(value: unknown, text: string): void {
     this.#cli.stdout.write(this.json ? `${JSON.stringify(value ?? null)}\n` : `${text}\n`)
   }
 
-  /** What is no answer; not for programs. */
+  /** Prints a diagnostic to stderr. Suppressed by --json. */
   note(text: string): void {
     if (!this.json) this.#cli.stderr.write(`${text}\n`)
   }
@@ -36,7 +37,7 @@ export class Output {
   }
 }
 
-/** Columns as wide as their widest cell. */
+/** Formats rows as aligned columns. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const lines = [head, ...rows]
   const widths = head.map((_, column) => Math.max(...lines.map((line) => line[column]?.length ?? 0)))
@@ -50,7 +51,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
     .join('\n')
 }
 
-/** A value for people: text as it is, everything else as indented JSON. */
+/** Returns strings unchanged and other values as indented JSON. */
 export function shown(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value ?? null, undefined, 2)
 }

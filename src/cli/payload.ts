@@ -1,22 +1,24 @@
+/** Reads a message payload from a command-line argument, a file or standard input. */
+
 import { readFile } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
 import { parseText } from '../../protocols/envelope/json.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Output } from './output.ts'
 
-/** Bytes: the largest message that a node takes by default. */
-const MAX_PAYLOAD = 16 * 2 ** 20
+/** A node's default message size limit. */
+const MAX_PAYLOAD_BYTES = 16 * 2 ** 20
 
-/** The data of a message: an argument, `@file`, or `-` for what is piped in. JSON where it parses, else text. */
+/** `argument` is a literal, `@file` or `-`. The content is parsed as JSON if possible, and is otherwise text. */
 export async function payload(argument: string | undefined, stdin: Readable, output: Output): Promise<unknown> {
   if (argument === undefined) return null
   const text = await textOf(argument, stdin)
   try {
     return parseText(text)
   } catch (error) {
-    // Most likely a shell has eaten its quotes.
+    // The shell probably stripped the quotes.
     if (/^\s*\{/.test(text))
-      output.note(`sent as text, for it is no JSON: ${((error as Error).cause as Error).message}`)
+      output.note(`sent as text because it is not valid JSON: ${((error as Error).cause as Error).message}`)
     return text
   }
 }
@@ -40,8 +42,8 @@ async function drain(stdin: Readable): Promise<string> {
   let length = 0
   for await (const chunk of stdin) {
     length += chunk.length
-    if (length > MAX_PAYLOAD)
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `more than ${MAX_PAYLOAD} bytes were piped in`)
+    if (length > MAX_PAYLOAD_BYTES)
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `more than ${MAX_PAYLOAD_BYTES} bytes were piped in`)
     chunks.push(Buffer.from(chunk))
   }
   return Buffer.concat(chunks).toString('utf8')

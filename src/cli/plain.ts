@@ -6,7 +6,7 @@ const ATTRIBUTES = [
   ...(['trace', 'causality', 'guarantee', 'routing', 'security', 'qos'] as const)
 ]
 
-/** A message's attributes are read lazily on a link: here they become members, and the data JSON. */
+/** Converts a message, whose attributes may be lazy getters, to a plain object that can be serialised as JSON. */
 export function plain(message: Message): Record<string, unknown> {
   const members: Record<string, unknown> = {}
   for (const attribute of ATTRIBUTES) {

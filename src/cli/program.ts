@@ -49,17 +49,17 @@ const COMMANDS: readonly Register[] = [
   completion
 ]
 
-/** The command line. What is wrong with it is thrown, never a reason to end the process here. */
+/** Builds the `phoenix` command-line program. Usage errors are thrown and never exit the process. */
 export function createProgram(cli: Cli): Command {
   const { version } = createRequire(import.meta.url)('phoenix-mesh/package.json') as { version: string }
   const program = new Command('phoenix')
-    .description('a node of a peer-to-peer mesh for agents, and what speaks to one')
+    .description('Run and inspect phoenix-mesh nodes')
     .version(version)
     .exitOverride()
     .showSuggestionAfterError()
     .configureOutput({
       writeOut: (text) => void cli.stdout.write(text),
-      // Errors are thrown and printed once, by main.
+      // `run` prints the thrown error.
       outputError: () => {},
       writeErr: (text) => void cli.stderr.write(text)
     })

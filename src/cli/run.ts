@@ -17,15 +17,15 @@ export async function run(args: string[], cli: Cli): Promise<0 | 1 | 2> {
   }
 }
 
-/** Help and version are thrown too. */
+/** Commander also throws after printing the help or the version. */
 function usage(error: CommanderError, output: Output): 0 | 2 {
   if (error.exitCode === 0) return 0
-  // `phoenix` alone has printed its help already.
+  // Without arguments, the help has already been printed.
   if (error.code !== 'commander.help') output.error(new MeshError('ERR_USAGE', error.message.replace(/^error: /, '')))
   return 2
 }
 
-/** A setting or a topic that is wrong is bad usage, wherever it was written. */
+/** An invalid topic or setting counts as a usage error, whatever the setting's source. */
 function isUsage(error: unknown): boolean {
   if (!(error instanceof MeshError)) return false
   if (error.code === 'ERR_USAGE' || error.code === 'ERR_INVALID_TOPIC') return true

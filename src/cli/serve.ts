@@ -4,9 +4,9 @@ import type { Operations } from '../runtime/control/types.ts'
 import { operationsOf } from './operations.ts'
 
 /**
- * Lets commands speak to a node through its data folder. The folder is claimed before the node is made, because two
- * nodes of one identity would be one peer in two places; commands that come early wait for `answer`.
- * Rejects with `ERR_CONFIG` where another node runs there.
+ * Opens the control socket of a data folder. Call this before creating the node: the socket locks the folder, so two
+ * nodes cannot share an identity. Early commands wait until `answer` is called. Rejects with `ERR_CONFIG` if another
+ * node is running there.
  *
  * @example
  * const door = await openDoor('./data')

@@ -6,7 +6,7 @@ import { bootstrapFile } from '../runtime/membership/bootstrap.ts'
 import type { Cli } from './cli.ts'
 import { operationsOf } from './operations.ts'
 
-/** A node that does what a command asks: one that runs already, or one that joins for as long as the command takes. */
+/** A command's connection to a node: either a running node, or a temporary one that joins for this command. */
 export interface Session extends AsyncDisposable {
   call(name: string, params: unknown): Promise<unknown>
   stream(name: string, params: unknown): AsyncIterable<unknown>
@@ -18,14 +18,12 @@ export interface SessionFlags {
   joinTimeout?: number
 }
 
-/** Where the command's node keeps its data, unless it is told. */
 export const DEFAULT_DATA = './data'
-/** ms to join through the bootstrap peers. A guess: some twenty handshakes. */
-const JOIN_TIMEOUT = 10_000
+const JOIN_TIMEOUT_MS = 10_000
 
 /**
- * `--bootstrap` joins; else the node that runs on the data folder answers; else PHOENIX_BOOTSTRAP joins.
- * Throws `ERR_STOPPED` where there is none of them, `ERR_BOOTSTRAP` where nobody answers there.
+ * Uses the first that applies: `--bootstrap`, the node running on the data folder, PHOENIX_BOOTSTRAP. Throws
+ * `ERR_STOPPED` if none applies, and `ERR_BOOTSTRAP` if no bootstrap peer answers.
  */
 export async function openSession(cli: Cli, flags: SessionFlags): Promise<Session> {
   if (flags.bootstrap !== undefined) return join(cli, flags.bootstrap, flags.joinTimeout)
@@ -60,13 +58,13 @@ async function connect(cli: Cli, data: string): Promise<Session | undefined> {
   }
 }
 
-/** A variable that is empty says nothing. */
+/** An empty PHOENIX_DATA counts as unset. */
 export function dataOf(cli: Cli, flags: { data?: string }): string {
   return flags.data ?? (cli.env.PHOENIX_DATA || DEFAULT_DATA)
 }
 
-async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT): Promise<Session> {
-  // Loaded here, because a command that speaks to a running node needs no libp2p, and starts in a fifth of the time.
+async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT_MS): Promise<Session> {
+  // Imported lazily: commands that use a running node start five times faster without libp2p.
   const { createNode } = await import('../node/create.ts')
   const node = await createNode({
     name: 'phoenix-command',
@@ -75,7 +73,7 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT): Prom
     bootstrap: addressesOrFile(bootstrap),
     start: false
   })
-  // A node waits for its file to be written; a command that was given a wrong name should not.
+  // A node waits for a missing bootstrap file to appear. A command should fail at once.
   if (node.config.bootstrapFile !== undefined) await bootstrapFile(node.config.bootstrapFile)()
   try {
     await node.start()
@@ -83,7 +81,7 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT): Prom
   } catch (cause) {
     await node.stop({ drain: false })
     if (cli.signal.aborted) throw cause
-    const message = `nobody answered within ${timeout} ms at ${bootstrap.join(', ')}; phoenix doctor --bootstrap … says why`
+    const message = `No peer answered within ${timeout} ms at ${bootstrap.join(', ')}. Run phoenix doctor --bootstrap … to find the cause.`
     throw new MeshError('ERR_BOOTSTRAP', message, { cause, details: { bootstrap } })
   }
   return localSession(node, cli.signal)
@@ -92,14 +90,14 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT): Prom
 function localSession(node: Node, signal: AbortSignal): Session {
   const operations = operationsOf(node)
   return {
-    // Through JSON, as over the control socket: both ways print the same.
+    // A JSON round trip makes the result identical to one from the control socket.
     call: async (name, params) => parseText(JSON.stringify((await operations[name]!(params, signal)) ?? null)),
     stream: (name, params) => operations[name]!(params, signal) as AsyncIterable<unknown>,
     [Symbol.asyncDispose]: () => node.stop()
   }
 }
 
-/** One value that is no address is the path of a file of them. */
+/** Unwraps a single value, which the configuration accepts as either an address or a file path. */
 export function addressesOrFile(values: string[]): string | string[] {
   return values.length === 1 ? values[0]! : values
 }

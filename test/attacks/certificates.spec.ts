@@ -81,7 +81,7 @@ describe('attack: who should not get through a TLS handshake', function () {
     const forger = await CertificateAuthority.create(elsewhere.path, 'tests', 30)
     const { cert, key } = await forger.issue('honest', HOSTS, 9)
     const forged = { cert: await readFile(cert, 'utf8'), key: await readFile(key, 'utf8') }
-    await refused(/not believed/, async () => shake({ ...(await credentials('honest')), ...forged }))
+    await refused(/not trusted/, async () => shake({ ...(await credentials('honest')), ...forged }))
   })
 
   it('shows none', () =>

@@ -83,7 +83,7 @@ describe('the command', function () {
       )
       assert.match(
         (await done('keys', 'revoke', id, '--data', 'first')).stdout,
-        /^\S+ is revoked; nobody has to know after 2/
+        /^\S+ is revoked; the revocation is kept until 2/
       )
       const kept = (await json('keys', 'list', '--data', 'first')) as { id: string; agent: string }[]
       assert.ok(kept.length === 1 && kept[0]!.agent === 'planner' && kept[0]!.id !== id)
@@ -330,7 +330,7 @@ describe('the command', function () {
 
     it('explains how a publication would go, and how one went', async () => {
       const { stdout } = await done('explain', '--topic', 'orders.new', '{"total":120}', '--data', 'second')
-      assert.match(stdout, /route +local +no other host[\s\S]*topic +orders\.new +0 hosts want it/)
+      assert.match(stdout, /route +local +no other host[\s\S]*topic +orders\.new +0 hosts subscribe/)
       const { id } = (await json('publish', 'orders.new', '1', '--data', 'second')) as { id: string }
       const sent = await done('explain', '--sent', id, '--data', 'second')
       assert.match(sent.stdout, new RegExp(`message +sent +${id}[\\s\\S]*route +local +0 subscriptions known then`))

@@ -19,7 +19,7 @@ describe('cli: the data of a message', () => {
   it('says so where it was most likely meant as JSON', async () => {
     const { data, said } = await taken('{from:SEA}')
     assert.equal(data, '{from:SEA}')
-    assert.match(said, /^sent as text, for it is no JSON: .*position 1/)
+    assert.match(said, /^sent as text because it is not valid JSON: .*position 1/)
     assert.equal((await taken('{from:SEA}', true)).said, '')
   })
 })

@@ -4,7 +4,7 @@ import { bootstrap, ports, reachability } from './network.ts'
 import { secrets } from './secrets.ts'
 import type { Check } from './types.ts'
 
-/** What `phoenix doctor` looks at, in the order in which a person would. */
+/** The checks that `phoenix doctor` runs, in order. */
 export const checks: readonly Check[] = [
   nodeVersion,
   clock,

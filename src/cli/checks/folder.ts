@@ -1,3 +1,5 @@
+/** `phoenix doctor` checks of the data folder, the identity file and stored data. */
+
 import { access, constants, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { MeshError } from '../../../protocols/errors.ts'
@@ -8,16 +10,17 @@ import { looseMode } from '../../runtime/system/private-file.ts'
 import { type Check, failure, ok, reasonOf, warning } from './types.ts'
 
 export const dataFolder: Check = async ({ dataDir }) => {
-  if (dataDir === undefined) return [warning('data folder', 'none', 'give one with --data: else nothing survives')]
+  if (dataDir === undefined)
+    return [warning('data folder', 'none', 'set one with --data, or all state is lost on restart')]
   try {
     controlPath(dataDir)
     const folder = await nearestExisting(resolve(dataDir))
     await access(folder, constants.R_OK | constants.W_OK | constants.X_OK)
     const there = folder === resolve(dataDir)
-    return [ok('data folder', there ? `${dataDir} is writable` : `${dataDir} can be made`)]
+    return [ok('data folder', there ? `${dataDir} is writable` : `${dataDir} can be created`)]
   } catch (error) {
     return [
-      failure('data folder', reasonOf(error), `give this user the right to write ${dataDir}, or choose another --data`)
+      failure('data folder', reasonOf(error), `give this user write access to ${dataDir}, or choose another --data`)
     ]
   }
 }
@@ -30,19 +33,19 @@ async function nearestExisting(path: string): Promise<string> {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || path === dirname(path)) throw error
     return nearestExisting(dirname(path))
   }
-  throw new Error(`${path} is no folder`)
+  throw new Error(`${path} is not a folder`)
 }
 
 export const identity: Check = async ({ dataDir, security }) => {
   if (dataDir === undefined) return []
   const file = join(dataDir, IDENTITY_FILE)
   const found = await stat(file).catch(() => undefined)
-  if (found === undefined) return [ok('identity', 'none yet: the first start makes one')]
+  if (found === undefined) return [ok('identity', 'none yet: the first start creates one')]
   try {
     const mode = looseMode(found.mode)
     if (mode !== undefined) {
       return [
-        failure('identity', `${file} has mode ${mode}: others can take this node's identity`, `chmod 600 ${file}`)
+        failure('identity', `${file} has mode ${mode}: other users could impersonate this node`, `chmod 600 ${file}`)
       ]
     }
     const known = await readIdentity(dataDir, security.passphrase)

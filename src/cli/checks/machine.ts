@@ -1,9 +1,11 @@
+/** `phoenix doctor` checks of the Node.js version, the clock and the open file limit. */
+
 import { type Check, failure, ok, warning } from './types.ts'
 
 const NODE_MAJOR = 24
-/** Connections to a full mesh of 50, agents' files, and room to spare. A guess. */
-const FILES = 1_024
-/** This check was written after it: a clock before it is wrong. */
+/** Enough for a full mesh of 50 nodes and the agents' own files. */
+const MIN_OPEN_FILES = 1_024
+/** A clock that shows an earlier date is certainly wrong. */
 const EARLIEST = Date.UTC(2025, 0, 1)
 
 export const nodeVersion: Check = () => {
@@ -17,14 +19,16 @@ export const clock: Check = () => {
   const now = Date.now()
   const found = new Date(now).toISOString()
   if (now >= EARLIEST) return [ok('clock', found)]
-  return [failure('clock', found, 'set the clock (NTP): deadlines and records that expire depend on it')]
+  return [failure('clock', found, 'set the clock (NTP): deadlines and record expiry depend on it')]
 }
 
 export const openFiles: Check = () => {
   const limit = softLimit()
   if (limit === undefined) return [ok('open files', 'the limit is not known on this system')]
-  if (limit === 'unlimited' || Number(limit) >= FILES) return [ok('open files', `at most ${limit}`)]
-  return [warning('open files', `at most ${limit}`, `raise it: ulimit -n ${FILES} (each connection takes one)`)]
+  if (limit === 'unlimited' || Number(limit) >= MIN_OPEN_FILES) return [ok('open files', `at most ${limit}`)]
+  return [
+    warning('open files', `at most ${limit}`, `raise it: ulimit -n ${MIN_OPEN_FILES} (each connection takes one)`)
+  ]
 }
 
 interface Report {
@@ -32,7 +36,7 @@ interface Report {
 }
 
 function softLimit(): number | string | undefined {
-  // Without this the report looks every connection's name up.
+  // Otherwise the report does a reverse DNS lookup for every connection.
   const report = process.report as NodeJS.ProcessReport & { excludeNetwork: boolean }
   report.excludeNetwork = true
   return (report.getReport() as Report).userLimits?.open_files?.soft

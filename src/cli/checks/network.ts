@@ -1,3 +1,5 @@
+/** `phoenix doctor` checks of listen ports, reachability and bootstrap peers. */
+
 import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
@@ -8,8 +10,8 @@ import { bootstrapFile } from '../../runtime/membership/bootstrap.ts'
 import type { Reachability } from '../../runtime/ports.ts'
 import { type Check, type Finding, failure, ok, reasonOf, warning } from './types.ts'
 
-/** ms for one bootstrap peer. A guess: a slow handshake over a slow line. */
-const DIAL_TIMEOUT = 5_000
+/** Per bootstrap peer. */
+const DIAL_TIMEOUT_MS = 5_000
 
 interface Endpoint {
   readonly host: string
@@ -17,13 +19,13 @@ interface Endpoint {
   readonly port: number
 }
 
-/** What the node of this data folder says of itself. */
+/** Part of the running node's reply to `info`. */
 interface Running {
   readonly multiaddrs: readonly string[]
   readonly reachability?: Reachability
 }
 
-/** Ports are free, or held by the node of this data folder. */
+/** Checks that each port is free or used by this data folder's node. */
 export const ports: Check = async ({ listen, dataDir }) => {
   const held = (await runningNode(dataDir))?.multiaddrs ?? []
   return Promise.all(listen.map((address) => port(address, held)))
@@ -34,24 +36,24 @@ async function port(address: string, held: readonly string[]): Promise<Finding> 
   const { transport, port } = endpoint
   const check = `port ${port}`
   if (port !== 0 && held.some((other) => other.includes(`/${transport}/${port}/`)))
-    return ok(check, 'held by the node that runs here')
+    return ok(check, "in use by this data folder's node")
   const code = await bind(endpoint)
   if (code === undefined) return ok(check, port === 0 ? 'the system chooses one' : `${address} is free`)
   if (code === 'EADDRINUSE')
     return failure(
       check,
-      `${address} is taken`,
-      `end the program that has it (ss -l${transport[0]}np 'sport = :${port}'), or --listen elsewhere`
+      `${address} is in use`,
+      `stop the program that uses it (ss -l${transport[0]}np 'sport = :${port}'), or change --listen`
     )
-  if (code === 'EACCES') return failure(check, `${address} is not allowed to this user`, 'choose a port above 1023')
+  if (code === 'EACCES') return failure(check, `this user may not listen on ${address}`, 'choose a port above 1023')
   return failure(
     check,
-    `${address} cannot be had (${code})`,
+    `cannot listen on ${address} (${code})`,
     'listen on an address of this machine, for example /ip4/0.0.0.0/tcp/4001'
   )
 }
 
-/** Resolves with the code of the error, if there was one. */
+/** Resolves with the error code, or undefined on success. */
 function bind({ host, transport, port }: Endpoint): Promise<string | undefined> {
   return new Promise((resolve) => {
     const failed = (error: NodeJS.ErrnoException): void => resolve(error.code ?? error.message)
@@ -71,12 +73,12 @@ function endpointOf(address: string): Endpoint {
   return { host: host?.value ?? '', transport: name, port: Number(transport?.value ?? 0) }
 }
 
-/** With `nat`: what peers found when they tried to dial the node that runs here. */
+/** Reports the AutoNAT result of the running node, if `nat` is enabled. */
 export const reachability: Check = async ({ dataDir }) => {
   const known = (await runningNode(dataDir))?.reachability
   if (known === undefined) return []
   if (known.reachable) return [ok('reachability', `peers can dial this node at ${known.addresses.join(', ')}`)]
-  const remedy = 'to be dialled directly, forward the port that it listens on in the router'
+  const remedy = 'to accept direct connections, forward the listen port on the router'
   return [warning('reachability', 'no peer could dial this node: others reach it through relays', remedy)]
 }
 
@@ -90,29 +92,29 @@ async function runningNode(dataDir: string | undefined): Promise<Running | undef
   }
 }
 
-/** Each bootstrap peer is dialled by a node that listens nowhere: address, handshake and PeerId are checked in one go. */
+/** Dials each bootstrap peer from a temporary node, which checks its address, handshake and PeerId. */
 export const bootstrap: Check = async (config, signal) => {
   let addresses: string[]
   try {
     addresses = await addressesOf(config)
   } catch (error) {
-    return [failure('bootstrap', reasonOf(error), 'correct the file of --bootstrap: one multiaddr a line')]
+    return [failure('bootstrap', reasonOf(error), 'correct the --bootstrap file: one multiaddr per line')]
   }
   if (addresses.length === 0) return [ok('bootstrap', 'none: this node is the first of its mesh')]
   const { createNode } = await import('../../node/create.ts')
   const { tcp, quic } = config.transports
   await using node = await createNode({ name: 'phoenix-doctor', logger: false, listen: [], transports: { tcp, quic } })
   const dial = async (address: string): Promise<Finding> => {
-    const bound = AbortSignal.any([signal, AbortSignal.timeout(DIAL_TIMEOUT)])
+    const bound = AbortSignal.any([signal, AbortSignal.timeout(DIAL_TIMEOUT_MS)])
     try {
       const { remotePeer } = await node.libp2p.dial(multiaddr(address), { signal: bound })
       return ok('bootstrap', `${address} answers as ${remotePeer}`)
     } catch (error) {
-      const remedy = 'is the node there running, its port open, and its PeerId the one after /p2p/?'
+      const remedy = 'check that the node is running, its port is open, and its PeerId matches the one after /p2p/'
       return failure('bootstrap', `${address} does not answer (${reasonOf(error)})`, remedy)
     }
   }
-  // Awaited here: the node is gone when this function returns.
+  // The `await` is needed because the node is disposed on return.
   return await Promise.all(addresses.map(dial))
 }
 
@@ -126,6 +128,6 @@ function checkAddress(address: string, file: string): void {
   try {
     multiaddr(address)
   } catch (cause) {
-    throw new MeshError('ERR_BOOTSTRAP', `${file} has a line that is no multiaddr: ${address}`, { cause })
+    throw new MeshError('ERR_BOOTSTRAP', `${file} has a line that is not a multiaddr: ${address}`, { cause })
   }
 }

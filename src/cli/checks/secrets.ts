@@ -5,23 +5,22 @@ import { isPem } from '../../runtime/system/pem.ts'
 import { type Check, type Finding, ok, warning } from './types.ts'
 
 /**
- * Files of secrets that are shared with other programs: a start takes them whatever their mode is. A group may have them, which is
- * how containers are handed their secrets.
+ * `phoenix doctor` check for world-accessible secret files. Other programs share these files, so startup accepts any
+ * mode. Group access is allowed because containers receive their secrets that way.
  */
 export const secrets: Check = async (config) => {
   const findings: Finding[] = []
   for (const [what, file] of filesOf(config)) {
-    // Where it is missing the start says so.
+    // Startup reports a missing file.
     const found = await stat(file).catch(() => undefined)
     if (found === undefined || process.platform === 'win32') continue
     const isOpen = (found.mode & 0o007) !== 0
     if (isOpen) findings.push(warning(what, `${file} is open to every user of this machine`, `chmod o-rwx ${file}`))
-    else findings.push(ok(what, `${file} is closed to others`))
+    else findings.push(ok(what, `${file} is not world-accessible`))
   }
   return findings
 }
 
-/** What each is, and where. */
 function* filesOf({
   transports: { http2, erlang },
   observability

@@ -1,15 +1,15 @@
 import type { NodeConfig } from '../../node/config/config.ts'
 
-/** What was looked at, what was found, and what to do about it. */
+/** One result of a `phoenix doctor` check. */
 export interface Finding {
   check: string
   status: 'ok' | 'warning' | 'failure'
   found: string
-  /** What to do; '' where nothing is to be done. */
+  /** Suggested fix. Empty if none is needed. */
   remedy: string
 }
 
-/** Looks at one thing and never throws for what it looks at. */
+/** Reports problems as findings and does not throw them. */
 export type Check = (config: NodeConfig, signal: AbortSignal) => Finding[] | Promise<Finding[]>
 
 export const ok = (check: string, found: string): Finding => ({ check, status: 'ok', found, remedy: '' })

@@ -1,3 +1,5 @@
+/** `phoenix keys list`, `rotate` and `revoke`: manage the agent keys of a running node. */
+
 import type { Command } from 'commander'
 import type { AgentKey, RevokedKey } from '../../node/agents/keys.ts'
 import type { Cli } from '../cli.ts'
@@ -11,39 +13,38 @@ interface Flags {
   revoked?: boolean
 }
 
-/** The part of `phoenix keys` that asks the node that runs on the data folder: keys of its agents. */
 export function agentKeys(group: Command, cli: Cli): void {
   const call = async (flags: Flags, operation: string, params: object): Promise<unknown> => {
     await using session = await openSession(cli, { data: dataOf(cli, flags) })
     return await session.call(operation, params)
   }
 
-  withData(group.command('list').description('keys of the agents of a running node that are good'))
-    .option('--revoked', 'instead, what the node knows to be revoked, by whomever')
+  withData(group.command('list').description('List the valid agent keys of a running node'))
+    .option('--revoked', 'list all known revocations instead')
     .addHelpText('after', '\nExamples:\n  $ phoenix keys list\n  $ phoenix keys list --revoked --json')
     .action(async (flags: Flags) => {
       const found = await call(flags, flags.revoked ? 'revokedKeys' : 'keys', {})
       const text = flags.revoked ? revokedText(found as RevokedKey[]) : keysText(found as AgentKey[])
       new Output(cli, flags).value(found, text)
     })
-  withData(group.command('rotate').description('give an agent another key; the former stays good for its time'))
+  withData(group.command('rotate').description('Give an agent a new key; the old key stays valid until it expires'))
     .argument('<agent>')
     .addHelpText('after', '\nExample:\n  $ phoenix keys rotate planner')
     .action(async (agent: string, flags: Flags) => {
       const made = (await call(flags, 'rotateKey', { agent })) as AgentKey
-      new Output(cli, flags).value(made, `${agent} has another key: ${made.id}`)
+      new Output(cli, flags).value(made, `${agent} has a new key: ${made.id}`)
     })
-  withData(group.command('revoke').description('take back a key everywhere, or a host with all keys of its agents'))
+  withData(group.command('revoke').description('Revoke a key, or all agent keys of a host, across the mesh'))
     .argument('<key or PeerId>')
     .addHelpText('after', '\nExample:\n  $ phoenix keys revoke 6pPCcOPM7xcGIXVWF0CnYg')
     .action(async (key: string, flags: Flags) => {
       const revoked = (await call(flags, 'revokeKey', { key })) as RevokedKey
-      new Output(cli, flags).value(revoked, `${key} is revoked; nobody has to know after ${date(revoked.until)}`)
+      new Output(cli, flags).value(revoked, `${key} is revoked; the revocation is kept until ${date(revoked.until)}`)
     })
 }
 
 function keysText(keys: AgentKey[]): string {
-  if (keys.length === 0) return 'no agent has a key yet: the first message that needs one makes it'
+  if (keys.length === 0) return 'no agent has a key yet: keys are created on first use'
   const rows = keys.map(({ agent, id, algorithm, from, until, inUse }) => {
     return [agent, id, algorithm, date(from), date(until), inUse ? 'yes' : '-']
   })

@@ -1,3 +1,5 @@
+/** `phoenix agents`: lists agent instances and their hosts. */
+
 import type { AgentLocation } from '../../node/routing/atlas.ts'
 import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
@@ -5,7 +7,12 @@ import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
 export const agents: Register = (program, cli) => {
-  withSession(program.command('agents').description('where agents live').argument('[name]', 'only agents of this name'))
+  withSession(
+    program
+      .command('agents')
+      .description('List agents and their hosts')
+      .argument('[name]', 'list only agents with this name')
+  )
     .addHelpText('after', '\nExamples:\n  $ phoenix agents\n  $ phoenix agents planner --json')
     .action(async (name: string | undefined, flags: SessionFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)

@@ -1,3 +1,5 @@
+/** `phoenix auth`: lists and tests access rules, and issues delegations. */
+
 import { Argument, type Command, Option } from 'commander'
 import type { AuthorityExplanation } from '../../core/authority/explain.ts'
 import { ACTIONS, type Rule } from '../../core/authority/types.ts'
@@ -22,7 +24,7 @@ interface DelegateFlags extends SessionFlags {
 }
 
 export const auth: Register = (program, cli) => {
-  const group = program.command('auth').description('who may do what, by the rules of a node or of a file')
+  const group = program.command('auth').description('Show the access rules of a node or a file')
   const examples = '\nExamples:\n  $ phoenix auth\n  $ phoenix auth --rules ./authority.yaml'
   withRules(group)
     .addHelpText('after', examples)
@@ -30,13 +32,13 @@ export const auth: Register = (program, cli) => {
       const rules = (await ask(cli, flags, 'rules', {})) as Rule[]
       new Output(cli, flags).value(rules, rules.length === 0 ? 'no rules: everything is allowed' : listed(rules))
     })
-  const check = group.command('check').description('whether something would be allowed, and why')
-  check.argument('<from>', 'an agent’s name, a PeerId, the id of a key, or the name in a certificate or of a token')
+  const check = group.command('check').description('Explain whether an action would be allowed')
+  check.argument('<from>', 'an agent name, PeerId, key id, certificate name or token name')
   check.addArgument(new Argument('<action>').choices(ACTIONS))
   check.argument('<to>', 'an agent, a topic, or a group, map or pipeline')
   withRules(check)
-    .option('--type <type>', 'of the message')
-    .option('--zone <zone>', 'where the host of <from> says that it stands')
+    .option('--type <type>', 'the message type')
+    .option('--zone <zone>', 'the zone that the host of <from> declares')
     .addHelpText('after', '\nExample:\n  $ phoenix auth check planner request ledger --type balance.read')
     .action(async (from: string, action: string, to: string, _: Flags, command: Command) => {
       const flags = command.optsWithGlobals<Flags>()
@@ -44,14 +46,17 @@ export const auth: Register = (program, cli) => {
       const explanation = await ask(cli, flags, 'checkAuthority', { from, action, to, type, zone })
       new Output(cli, flags).value(explanation, text(explanation as AuthorityExplanation))
     })
-  const delegate = group.command('delegate').description('let another agent do some of what one of this node may')
-  delegate.argument('<agent>', 'whose right it is').argument('<holder>').argument('<peerId>', 'the host of the holder')
-  delegate.argument('<to>', 'whom it may reach')
+  const delegate = group.command('delegate').description("Delegate a local agent's permission to another agent")
+  delegate
+    .argument('<agent>', 'the agent that has the permission')
+    .argument('<holder>')
+    .argument('<peerId>', 'the host of the holder')
+  delegate.argument('<to>', 'the target that the holder may reach')
   withSession(delegate)
     .addOption(new Option('--action <action>').choices(['request', 'send', 'publish', 'pipeline']).default('request'))
-    .option('--type <type>', 'of the messages; else any')
-    .option('--ttl <ms>', 'for which it holds; else an hour', count)
-    .option('--delegation <text>', 'what <agent> was given itself, to be given on')
+    .option('--type <type>', 'the permitted message type (default: any)')
+    .option('--ttl <ms>', 'how long the delegation is valid (default: one hour)', count)
+    .option('--delegation <text>', 'a delegation that <agent> holds and is passing on')
     .addHelpText('after', '\nExample:\n  $ phoenix auth delegate planner helper 12D3Koo… ledger --type balance.read')
     .action(async (agent: string, name: string, peer: string, to: string, _: DelegateFlags, command: Command) => {
       const flags = command.optsWithGlobals<DelegateFlags>()
@@ -68,10 +73,10 @@ export const auth: Register = (program, cli) => {
 }
 
 function withRules(command: Command): Command {
-  return withSession(command).option('--rules <file>', 'a file of rules, instead of those of a node')
+  return withSession(command).option('--rules <file>', 'read the rules from this file instead of a node')
 }
 
-/** Of the file without any node. */
+/** With --rules, runs the operation on the file and needs no node. */
 async function ask(cli: Cli, flags: Flags, operation: 'rules' | 'checkAuthority', params: object): Promise<unknown> {
   if (flags.rules !== undefined) {
     const { fileOperations } = await import('../authority-operations.ts')
@@ -92,6 +97,6 @@ function listed(rules: readonly Rule[]): string {
 function text({ allowed, reason, change, matching, hosts }: AuthorityExplanation): string {
   const parts = [`${allowed ? 'allowed' : 'refused'}: ${reason}`, change]
   if (matching.length > 0) parts.push(`\nrules that match:\n${listed(matching)}`)
-  if (hosts.length > 0) parts.push(`\nwhose agent of that name it is:\n${listed(hosts)}`)
+  if (hosts.length > 0) parts.push(`\nhosts allowed to use this agent name:\n${listed(hosts)}`)
   return parts.join('\n')
 }

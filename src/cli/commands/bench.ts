@@ -1,10 +1,11 @@
+/** `phoenix bench`: measures throughput and latency between two local nodes through the public API. */
+
 import { InvalidArgumentError } from 'commander'
 import type { Agent } from '../../agent/agent.ts'
 import type { Register } from '../cli.ts'
 import { milliseconds, withJson } from '../options.ts'
 import { Output, table } from '../output.ts'
 
-/** One measurement, through nothing but the public API. */
 interface Measured {
   case: string
   unit: string
@@ -16,14 +17,13 @@ interface Flags {
   duration: number
 }
 
-/** Sends in flight at once, where more than one is. */
+/** Sends in flight in the throughput cases. */
 const WINDOW = 256
 const DATA = 'x'.repeat(128)
-/** ms before anything is measured. A guess: some ten thousand messages. */
-const WARM_UP = 300
+const WARM_UP_MS = 300
 
 export const bench: Register = (program, cli) => {
-  withJson(program.command('bench').description('a short measurement of this machine: two nodes over loopback'))
+  withJson(program.command('bench').description('Run a short benchmark between two nodes on loopback'))
     .option('--duration <ms>', 'how long each case takes', duration, 1_000)
     .addHelpText('after', `\n${CAVEAT}\n\nExample:\n  $ phoenix bench --duration 3000 --json`)
     .action(async (flags: Flags) => {
@@ -46,7 +46,7 @@ export const bench: Register = (program, cli) => {
 }
 
 const CAVEAT =
-  'Two nodes in one process over TCP, Noise and Yamux on loopback, 128 bytes of data a message: both ends share one core, so two processes do better.'
+  'Two nodes in one process over TCP, Noise and Yamux on loopback, with 128-byte payloads. Both share one core, so two processes are faster.'
 
 async function measure(
   source: Agent,
@@ -58,8 +58,8 @@ async function measure(
     const { count, seconds } = await flood(once, duration, signal)
     return { case: name, unit, value: count / seconds }
   }
-  // What runs first would measure the compiler.
-  await flood(() => source.send('sink', DATA, { delivery: 'at-least-once' }), Math.min(duration, WARM_UP), signal)
+  // Warm up the JIT compiler.
+  await flood(() => source.send('sink', DATA, { delivery: 'at-least-once' }), Math.min(duration, WARM_UP_MS), signal)
   const unacknowledged = await oneWay(source, counter, duration, signal)
   return [
     unacknowledged,
@@ -71,11 +71,11 @@ async function measure(
 
 function duration(text: string): number {
   const given = milliseconds(text)
-  if (given === 0) throw new InvalidArgumentError('In no time nothing is measured.')
+  if (given === 0) throw new InvalidArgumentError('It must be greater than 0.')
   return given
 }
 
-/** Counted where they arrive. */
+/** Counts messages at the receiver. */
 async function oneWay(
   source: Agent,
   counter: { received: number },
@@ -84,15 +84,15 @@ async function oneWay(
 ): Promise<Measured> {
   const before = counter.received
   const { count, began } = await flood(() => source.send('sink', DATA, { delivery: 'at-most-once' }), duration, signal)
-  const patience = performance.now() + 5_000
-  while (counter.received - before < count && performance.now() < patience && !signal.aborted) {
+  const deadline = performance.now() + 5_000
+  while (counter.received - before < count && performance.now() < deadline && !signal.aborted) {
     await new Promise((resolve) => setTimeout(resolve, 1))
   }
   const seconds = (performance.now() - began) / 1_000
   return { case: 'one-way, at-most-once', unit: 'messages/s', value: (counter.received - before) / seconds }
 }
 
-/** Keeps a window of calls in flight for a while. Rejects with what the first failing call threw. */
+/** Keeps `WINDOW` calls in flight for `duration` ms. Rejects with the first error. */
 async function flood(once: () => Promise<unknown>, duration: number, signal: AbortSignal) {
   const began = performance.now()
   let count = 0

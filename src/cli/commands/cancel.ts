@@ -1,3 +1,5 @@
+/** `phoenix cancel`: cancels a message that was sent with `phoenix send`. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { escapeControls } from '../../runtime/telemetry/escape.ts'
 import type { Register } from '../cli.ts'
@@ -6,7 +8,7 @@ import { Output } from '../output.ts'
 import { openRunningSession } from '../session.ts'
 
 export const cancel: Register = (program, cli) => {
-  withData(program.command('cancel').description('cancel a scheduled, queued or running message of phoenix send'))
+  withData(program.command('cancel').description('Cancel a scheduled, queued or running message of phoenix send'))
     .argument('<id>', 'the id that phoenix send printed, or was given with --id')
     .addHelpText(
       'after',

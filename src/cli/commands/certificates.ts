@@ -1,3 +1,5 @@
+/** `phoenix certificates`: creates a certificate authority, and issues and revokes TLS certificates. */
+
 import { type Command, InvalidArgumentError } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Register } from '../cli.ts'
@@ -11,15 +13,15 @@ interface Flags {
   json?: boolean
 }
 
-/** Of an authority, and of what it issues: a guess, and what public authorities have come to. */
+/** Default validity periods, in line with public certificate authorities. */
 const DAYS = { authority: 3_650, certificate: 90 }
 
 export const certificates: Register = (program, cli) => {
   const group = program
     .command('certificates')
-    .description('a small certificate authority, for HTTP/2 and Erlang over TLS')
-  withFolder(group.command('create').description('make an authority; never replaces one'), DAYS.authority)
-    .option('--name <name>', 'what it is called', 'phoenix')
+    .description('Manage TLS certificates for the HTTP/2 and Erlang gateways')
+  withFolder(group.command('create').description('Create a certificate authority; fails if one exists'), DAYS.authority)
+    .option('--name <name>', "the authority's common name", 'phoenix')
     .addHelpText('after', '\nExample:\n  $ phoenix certificates create --folder ./certificates')
     .action(async (flags: Flags) => {
       const { AUTHORITY, CertificateAuthority } = await import('../../runtime/tls/authority.ts')
@@ -27,21 +29,19 @@ export const certificates: Register = (program, cli) => {
       const { cert, crl } = AUTHORITY
       new Output(cli, flags).value({ folder: flags.folder, cert, crl }, `${flags.folder}: ${cert}, ${crl}`)
     })
-  withFolder(
-    group.command('issue').description('a certificate and its key, or new ones in their place'),
-    DAYS.certificate
-  )
-    .argument('<file>', 'what the two files are called')
-    .argument('<names...>', 'hosts, addresses or URIs that it is for')
+  withFolder(group.command('issue').description('Issue or renew a certificate and its key'), DAYS.certificate)
+    .argument('<file>', 'base name of the .crt and .key files')
+    .argument('<names...>', 'host names, IP addresses or URIs to certify')
     .addHelpText('after', '\nExample:\n  $ phoenix certificates issue gateway localhost 127.0.0.1')
     .action(async (file: string, names: string[], flags: Flags) => {
-      if (!/^[\w.-]+$/.test(file)) throw new MeshError('ERR_USAGE', `${file} is no name of a file`)
+      if (!/^[\w.-]+$/.test(file))
+        throw new MeshError('ERR_USAGE', `${file} is not a valid file name. Use letters, digits, ".", "_" and "-".`)
       const { CertificateAuthority } = await import('../../runtime/tls/authority.ts')
       const issued = await (await CertificateAuthority.open(flags.folder)).issue(file, names, flags.days)
       new Output(cli, flags).value(issued, `${issued.cert}\n${issued.key}`)
     })
-  withFolder(group.command('revoke').description('take a certificate back: nodes that read the list refuse it'))
-    .argument('<certificate>', 'its file')
+  withFolder(group.command('revoke').description('Add a certificate to the revocation list'))
+    .argument('<certificate>', 'the certificate file')
     .addHelpText('after', '\nExample:\n  $ phoenix certificates revoke ./certificates/shop.crt')
     .action(async (certificate: string, flags: Flags) => {
       const { CertificateAuthority } = await import('../../runtime/tls/authority.ts')
@@ -51,8 +51,8 @@ export const certificates: Register = (program, cli) => {
 }
 
 function withFolder(command: Command, days?: number): Command {
-  withJson(command).option('--folder <folder>', 'of the authority', './certificates')
-  return days === undefined ? command : command.option('--days <days>', 'that it is good for', wholeDays, days)
+  withJson(command).option('--folder <folder>', "the authority's folder", './certificates')
+  return days === undefined ? command : command.option('--days <days>', 'the validity period', wholeDays, days)
 }
 
 function wholeDays(text: string): number {

@@ -1,3 +1,5 @@
+/** `phoenix completion`: generates shell completion scripts from the registered commands. */
+
 import { Argument, type Command } from 'commander'
 import type { Register } from '../cli.ts'
 
@@ -6,7 +8,7 @@ type Shell = 'bash' | 'zsh' | 'fish'
 export const completion: Register = (program, cli) => {
   program
     .command('completion')
-    .description('a script that completes commands and options')
+    .description('Print a shell completion script')
     .addArgument(new Argument('<shell>').choices(['bash', 'zsh', 'fish']))
     .addHelpText(
       'after',
@@ -21,7 +23,7 @@ interface Words {
   words: string[]
 }
 
-/** What may follow each command: its options and its own commands. */
+/** The options and subcommands of each command. */
 function wordsOf(program: Command): Words[] {
   return program.commands.map((command) => ({
     name: command.name(),

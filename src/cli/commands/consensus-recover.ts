@@ -1,3 +1,5 @@
+/** `phoenix consensus recover`: rebuilds a Raft group from one stopped survivor. */
+
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -22,7 +24,7 @@ Examples:
   $ phoenix consensus recover config --data ./data --yes`
 
 export function consensusRecover(parent: Command, cli: Cli): void {
-  withData(parent.command('recover').description('rebuild a group that lost its majority from this stopped node'))
+  withData(parent.command('recover').description('Rebuild a group that lost its majority from this stopped node'))
     .argument('<group>')
     .option('--dry-run', "show this node's log position and change nothing")
     .option('-y, --yes', 'confirm that writes which this node lacks are lost')

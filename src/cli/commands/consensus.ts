@@ -1,3 +1,5 @@
+/** `phoenix consensus`: inspects and administers a node's Raft groups. */
+
 import { type Command, Option } from 'commander'
 import type { ConsensusStatus } from '../../node/consensus/types.ts'
 import type { Cli, Register } from '../cli.ts'
@@ -8,22 +10,22 @@ import { consensusRecover } from './consensus-recover.ts'
 
 type Flags = SessionFlags & { json?: boolean; to?: string }
 
-/** A group as the node's control socket gives it. */
+/** A group's status as returned over the control socket. */
 type PrintedStatus = ConsensusStatus & { group: string }
 
-/** What a session answers as values and as text. */
+/** A result in its JSON and text forms. */
 type Printed = [value: unknown, text: string]
 
 export const consensus: Register = (program, cli) => {
-  const group = program.command('consensus').description('groups of hosts that agree, as a node sees them')
+  const group = program.command('consensus').description('Inspect and administer consensus groups')
   const withGroup = (name: string, what: string, isDefault = false): Command =>
     withSession(group.command(name, { isDefault }).description(what).argument('[group]'))
 
-  action(cli, withGroup('status', 'who leads, and how far the log is', true), async (call) => {
+  action(cli, withGroup('status', 'Show the leader and log position', true), async (call) => {
     const found = (await call('consensus')) as PrintedStatus[]
     return [found, found.length === 0 ? 'no group is open' : table(STATUS, found.map(statusRow))]
   })
-  action(cli, withGroup('members', 'voters and learners, and how far each is'), async (call) => {
+  action(cli, withGroup('members', 'List voters and learners with their replication progress'), async (call) => {
     const rows = ((await call('consensus')) as PrintedStatus[]).flatMap(membersOf)
     const cells = rows.map((row) => [
       row.group,
@@ -34,15 +36,15 @@ export const consensus: Register = (program, cli) => {
     ])
     return [rows, rows.length === 0 ? 'no group is open' : table(MEMBERS, cells)]
   })
-  const transfer = withGroup('transfer', 'let another voter lead')
-  transfer.addOption(new Option('--to <peerId>', 'who; else the one that has most of the log'))
+  const transfer = withGroup('transfer', 'Transfer leadership to another voter')
+  transfer.addOption(new Option('--to <peerId>', 'the new leader (default: the most up-to-date voter)'))
   action(cli, transfer, async (call) => {
     const done = (await call('transferLeadership')) as { group: string }
-    return [done, `handed over ${done.group}`]
+    return [done, `transferred leadership of ${done.group}`]
   })
-  action(cli, withGroup('snapshot', 'write down what the group holds, and compact its log'), async (call) => {
+  action(cli, withGroup('snapshot', 'Take a snapshot and compact the log'), async (call) => {
     const taken = (await call('snapshot')) as { group: string; index: number; term: number }
-    return [taken, `${taken.group}: all up to ${taken.index} of term ${taken.term}`]
+    return [taken, `${taken.group}: snapshot at index ${taken.index}, term ${taken.term}`]
   })
   consensusRecover(group, cli)
 }
@@ -74,7 +76,7 @@ interface Member {
   peer: string
   part: 'voter' | 'learner'
   leads: boolean
-  /** As its leader sees it: known where this node leads. */
+  /** Replication state. Known only on the leader. */
   state: string | undefined
   match: number | undefined
 }

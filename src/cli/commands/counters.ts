@@ -1,12 +1,12 @@
+/** `phoenix counters`: prints a node's flow-control counters. */
+
 import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
 export const counters: Register = (program, cli) => {
-  withSession(
-    program.command('counters').description('how many messages a node dropped, refused, spilled, sent on or shed')
-  )
+  withSession(program.command('counters').description('Count messages dropped, refused, spilled, redirected or shed'))
     .addHelpText('after', '\nExamples:\n  $ phoenix counters --data ./data\n  $ phoenix counters --json')
     .action(async (flags: SessionFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)

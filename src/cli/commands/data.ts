@@ -1,3 +1,5 @@
+/** `phoenix data`: backs up, restores, verifies and repairs a data folder. */
+
 import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts'
 import { escapeControls } from '../../runtime/telemetry/escape.ts'
 import type { Cli, Register } from '../cli.ts'

@@ -1,3 +1,5 @@
+/** `phoenix dead-letters`: lists, shows, replays and deletes dead letters. */
+
 import type { Receipt } from '../../agent/types.ts'
 import type { Letter } from '../../node/delivery/dead-letters.ts'
 import type { Register } from '../cli.ts'
@@ -7,13 +9,13 @@ import { openSession, type SessionFlags } from '../session.ts'
 
 type Flags = SessionFlags & { json?: boolean; agent?: string }
 
-/** A letter as the node's control socket gives it. */
+/** A dead letter as returned over the control socket. */
 type PrintedLetter = Omit<Letter, 'message'>
 
 export const deadLetters: Register = (program, cli) => {
-  const group = program.command('dead-letters').description('messages that a node has given up')
-  withSession(group.command('list', { isDefault: true }).description('those that it keeps, oldest first'))
-    .option('--agent <name>', 'only those for this agent')
+  const group = program.command('dead-letters').description('Inspect and replay messages that could not be delivered')
+  withSession(group.command('list', { isDefault: true }).description('List dead letters, oldest first'))
+    .option('--agent <name>', 'list only messages addressed to this agent')
     .addHelpText(
       'after',
       '\nExamples:\n  $ phoenix dead-letters list\n  $ phoenix dead-letters list --agent worker --json'
@@ -28,7 +30,7 @@ export const deadLetters: Register = (program, cli) => {
       }
       if (!output.json) output.value(letters, letters.length === 0 ? 'no dead letters' : table(HEAD, letters.map(row)))
     })
-  withSession(group.command('show').description('one of them, with its data').argument('<id>'))
+  withSession(group.command('show').description('Show a dead letter and its data').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters show 0190b0a2-…')
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
@@ -36,7 +38,7 @@ export const deadLetters: Register = (program, cli) => {
       const letter = (await session.call('deadLetter', { id })) as PrintedLetter
       output.value(letter, described(letter))
     })
-  withSession(group.command('replay').description('send one again').argument('<id>'))
+  withSession(group.command('replay').description('Send a dead letter again').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters replay 0190b0a2-…')
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)
@@ -44,7 +46,7 @@ export const deadLetters: Register = (program, cli) => {
       const receipt = (await session.call('replayDeadLetter', { id })) as Receipt | null
       output.value(receipt, receipt === null ? `processed ${id}` : `${receipt.status} ${receipt.id}`)
     })
-  withSession(group.command('drop').description('forget one').argument('<id>'))
+  withSession(group.command('drop').description('Delete a dead letter').argument('<id>'))
     .addHelpText('after', '\nExample:\n  $ phoenix dead-letters drop 0190b0a2-…')
     .action(async (id: string, flags: Flags) => {
       const output = new Output(cli, flags)

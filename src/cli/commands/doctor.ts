@@ -1,3 +1,5 @@
+/** `phoenix doctor`: runs the checks in ../checks and prints their findings. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Finding } from '../checks/types.ts'
 import type { Register } from '../cli.ts'
@@ -6,10 +8,10 @@ import type { NodeFlags } from '../settings/flags.ts'
 import { withNodeFlags } from './start.ts'
 
 export const doctor: Register = (program, cli) => {
-  withNodeFlags(program.command('doctor').description('what would keep a node from running here, and what to do'))
+  withNodeFlags(program.command('doctor').description('Check that a node can run here, and suggest fixes'))
     .addHelpText(
       'after',
-      '\nTakes the flags, variables and files that start takes. Exit code 1 where something fails.\n\nExample:\n  $ phoenix doctor --listen /ip4/0.0.0.0/tcp/4001 --bootstrap ./peers.txt'
+      '\nReads the same flags, variables and files as start. Exits with 1 if a check fails.\n\nExample:\n  $ phoenix doctor --listen /ip4/0.0.0.0/tcp/4001 --bootstrap ./peers.txt'
     )
     .action(async (flags: NodeFlags & { json?: boolean }) => {
       const output = new Output(cli, flags)

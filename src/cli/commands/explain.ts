@@ -1,3 +1,5 @@
+/** `phoenix explain`: prints the route, transport and format chosen for a message, with reasons. */
+
 import { Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Choice } from '../../core/selection/choice.ts'
@@ -24,18 +26,16 @@ interface Flags extends SessionFlags {
 }
 
 export const explain: Register = (program, cli) => {
-  const command = program
-    .command('explain')
-    .description('how a message would travel now, and why (nothing is sent), or how one has travelled')
-  command.argument('[agent]').argument('[data]', 'JSON or text; @file reads a file, - what is piped in')
+  const command = program.command('explain').description('Explain how a message would be or was routed; sends nothing')
+  command.argument('[agent]').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
   withSession(withTarget(command))
     .addOption(guarantee())
     .addOption(priorities())
     .addOption(new Option('--consistency <degree>').choices(['eventual', 'causal', 'strong']))
-    .addOption(new Option('--latency <class>', 'how soon it is wanted').choices(['realtime', 'interactive', 'batch']))
-    .option('--size <bytes>', 'text of so many bytes, instead of data', count)
-    .option('--topic <topic>', 'what is published to it, instead of a message to an agent')
-    .option('--sent <id>', 'one of the last messages that the node has sent or published, by its id')
+    .addOption(new Option('--latency <class>', 'the latency requirement').choices(['realtime', 'interactive', 'batch']))
+    .option('--size <bytes>', 'assume a text payload of this size', count)
+    .option('--topic <topic>', 'explain a publication to this topic')
+    .option('--sent <id>', 'explain a message that the node recently sent or published')
     .addHelpText(
       'after',
       '\nExamples:\n  $ phoenix explain planner\n  $ phoenix explain planner --latency realtime --size 200\n  $ phoenix explain --topic orders.eu.created\n  $ phoenix explain --sent 0197b2f0-…'
@@ -46,10 +46,7 @@ export const explain: Register = (program, cli) => {
       const [agent, argument] = topic === undefined ? [first, second] : [undefined, first]
       const isTooMuch = topic !== undefined && (second ?? peer ?? instance) !== undefined
       if (isTooMuch || [agent, topic, sent].filter((one) => one !== undefined).length !== 1) {
-        throw new MeshError(
-          'ERR_USAGE',
-          'explain takes the name of an agent, or --topic, or --sent and the id of a message'
-        )
+        throw new MeshError('ERR_USAGE', 'explain needs exactly one of: an agent name, --topic <topic> or --sent <id>')
       }
       const data = size === undefined ? await payload(argument, cli.stdin, output) : 'x'.repeat(size)
       const options = { type, key, priority, consistency, latency, delivery }
@@ -90,7 +87,7 @@ function text(explanation: Explanation): string {
 function rowsOf({ topic, hosts, readers, runnersUp }: PublicationExplanation): string[][] {
   return [
     ...runnersUp.map(({ chosen, reason }) => ['not taken', chosen, reason]),
-    ['topic', topic, hosts === 1 ? '1 host wants it' : `${hosts} hosts want it`],
+    ['topic', topic, hosts === 1 ? '1 host subscribes' : `${hosts} hosts subscribe`],
     ...readers.map(({ peer, subscribers, delivery, path, reason }) => {
       const many = subscribers === 1 ? '1 subscription' : `${subscribers} subscriptions`
       return ['reader', peer, `${many}, ${delivery}, ${path}: ${reason}`]

@@ -1,3 +1,5 @@
+/** `phoenix gather`: sends a request to every instance of an agent. */
+
 import { meshErrorOf } from '../../../protocols/errors.ts'
 import { escapeControls } from '../../runtime/telemetry/escape.ts'
 import type { Register } from '../cli.ts'
@@ -20,7 +22,7 @@ interface Answer {
 }
 
 export const gather: Register = (program, cli) => {
-  const command = program.command('gather').description('ask every instance of an agent and print the replies')
+  const command = program.command('gather').description('Ask every instance of an agent and print the replies')
   command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
   withSession(command)
     .option('--type <type>', 'the type of the request')

@@ -1,3 +1,5 @@
+/** `phoenix gossip`: spreads and prints rumours, and reads and writes replicated maps. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Cli, Register } from '../cli.ts'
@@ -27,13 +29,13 @@ interface Entry {
 }
 
 export const gossip: Register = (program, cli) => {
-  const group = program.command('gossip').description('rumours for every node, and maps that nodes share')
+  const group = program.command('gossip').description('Work with rumours and replicated maps')
 
-  withSession(group.command('spread').description('tell every node'))
+  withSession(group.command('spread').description('Spread a rumour to every node'))
     .argument('<topic>')
-    .argument('[data]', 'JSON or text; @file reads a file, - what is piped in')
-    .option('--ttl <ms>', 'how long it lives, 30,000 by default', milliseconds)
-    .option('--fanout <nodes>', 'how many others each node compares itself with', count)
+    .argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
+    .option('--ttl <ms>', "the rumour's lifetime (default: 30000)", milliseconds)
+    .option('--fanout <nodes>', 'how many peers each node gossips with', count)
     .addHelpText('after', `\nExamples:\n  $ phoenix gossip spread config.changed '{"limit":40}'`)
     .action(async (topic: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)
@@ -44,9 +46,9 @@ export const gossip: Register = (program, cli) => {
       output.value(told, `spread ${told.id} to ${topic}`)
     })
 
-  withSession(group.command('listen').description('print rumours, those first that live already, until Ctrl-C'))
-    .argument('<pattern>', '* is one token, a trailing > one or more')
-    .option('--count <rumours>', 'end after so many', count)
+  withSession(group.command('listen').description('Print current and new rumours until Ctrl-C'))
+    .argument('<pattern>', '* matches one token, a trailing > matches one or more')
+    .option('--count <rumours>', 'exit after this many rumours', count)
     .addHelpText(
       'after',
       `\nExamples:\n  $ phoenix gossip listen 'config.*'\n  $ phoenix gossip listen '>' --count 1 --json`
@@ -60,21 +62,22 @@ export const gossip: Register = (program, cli) => {
       })
     })
 
-  withSession(group.command('map').description('print a map, read a key, or write it'))
+  withSession(group.command('map').description('Print a map, or read or write one key'))
     .argument('<name>')
     .argument('[key]')
-    .argument('[value]', 'JSON or text; @file reads a file, - what is piped in')
-    .option('--delete', 'take the key away')
-    .option('--watch', 'print what changes, until Ctrl-C')
+    .argument('[value]', 'JSON or text; @file reads a file, - reads standard input')
+    .option('--delete', 'delete the key')
+    .option('--watch', 'print changes until Ctrl-C')
     .addHelpText(
       'after',
       '\nExamples:\n  $ phoenix gossip map flags\n  $ phoenix gossip map flags dark-mode true\n  $ phoenix gossip map flags dark-mode --delete'
     )
     .action(async (name: string, key: string | undefined, argument: string | undefined, flags: Flags) => {
       if (flags.delete && (key === undefined || argument !== undefined)) {
-        throw new MeshError('ERR_USAGE', '--delete takes a key and no value')
+        throw new MeshError('ERR_USAGE', '--delete needs a key and cannot be used with a value')
       }
-      if (flags.watch && key !== undefined) throw new MeshError('ERR_USAGE', '--watch takes no key')
+      if (flags.watch && key !== undefined)
+        throw new MeshError('ERR_USAGE', '--watch follows the whole map and cannot be used with a key')
       const value = argument === undefined ? undefined : await payload(argument, cli.stdin, new Output(cli, flags))
       await using session = await openSession(cli, flags)
       if (flags.watch) await watch(cli, flags, session, name)
@@ -97,7 +100,7 @@ async function print<T>(cli: Cli, flags: Flags, items: AsyncIterable<T>, text: (
   try {
     for await (const item of items) output.value(item, text(item))
   } catch (error) {
-    // Ctrl-C is how it ends.
+    // Ctrl-C is the normal way to exit.
     if (!cli.signal.aborted) throw error
   }
 }

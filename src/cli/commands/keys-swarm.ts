@@ -3,10 +3,10 @@ import type { Cli } from '../cli.ts'
 import { withJson } from '../options.ts'
 import { Output } from '../output.ts'
 
-/** Adds `keys swarm` to the group of commands about keys. */
+/** `phoenix keys swarm`: generates the pre-shared key of a private network. */
 export function keysSwarm(group: Command, cli: Cli): void {
   withJson(group.command('swarm'))
-    .description('make the key of a private network, for a file that all its nodes have')
+    .description('Generate the pre-shared key for a private network')
     .addHelpText(
       'after',
       '\nExample:\n  $ (umask 077; phoenix keys swarm > swarm.key)\n  $ PHOENIX_PRIVATE_NETWORK=./swarm.key phoenix start'

@@ -1,3 +1,5 @@
+/** `phoenix keys`: shows, generates and exports a node's identity. */
+
 import { Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Register } from '../cli.ts'
@@ -15,24 +17,24 @@ interface Flags {
 }
 
 export const keys: Register = (program, cli) => {
-  const group = program.command('keys').description('the identity of the node of a data folder, and keys of its agents')
+  const group = program.command('keys').description('Manage the node identity and agent keys')
   const folder = (flags: Flags): [string, string | undefined] => [
     dataOf(cli, flags),
     cli.env.PHOENIX_PASSPHRASE || undefined
   ]
-  withData(group.command('show', { isDefault: true }).description('PeerId, public key and file')).action(
-    async (flags: Flags) => {
-      const { showIdentity } = await import('../identity.ts')
-      show(new Output(cli, flags), await showIdentity(...folder(flags)))
-    }
-  )
-  withData(group.command('generate').description('make an identity where there is none; never replaces one'))
+  withData(
+    group.command('show', { isDefault: true }).description('Show the PeerId, public key and identity file')
+  ).action(async (flags: Flags) => {
+    const { showIdentity } = await import('../identity.ts')
+    show(new Output(cli, flags), await showIdentity(...folder(flags)))
+  })
+  withData(group.command('generate').description('Generate an identity; fails if one exists'))
     .addHelpText('after', '\nExample:\n  $ phoenix keys generate --data ./data')
     .action(async (flags: Flags) => {
       const { makeIdentity } = await import('../identity.ts')
       show(new Output(cli, flags), await makeIdentity(...folder(flags)))
     })
-  withData(group.command('export').description('the public key, for those who verify what this node signs'))
+  withData(group.command('export').description("Export the public key, to verify this node's signatures"))
     .argument('<what>', 'public')
     .addOption(new Option('--format <format>').choices(['pem', 'protobuf']).default('pem'))
     .addHelpText('after', '\nExample:\n  $ phoenix keys export public > node.pem')

@@ -1,3 +1,5 @@
+/** `phoenix peers`: lists the other members of the mesh. */
+
 import type { Peer } from '../../node/node.ts'
 import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
@@ -5,7 +7,7 @@ import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
 export const peers: Register = (program, cli) => {
-  withSession(program.command('peers').description('the other hosts of the mesh'))
+  withSession(program.command('peers').description('List the other nodes in the mesh'))
     .addHelpText(
       'after',
       '\nExamples:\n  $ phoenix peers\n  $ phoenix peers --json --bootstrap /ip4/192.0.2.5/tcp/4001/p2p/12D3KooW…'

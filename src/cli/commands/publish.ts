@@ -1,3 +1,5 @@
+/** `phoenix publish`: publishes one message to a topic. */
+
 import type { Evidence } from '../../runtime/pubsub/types.ts'
 import type { Register } from '../cli.ts'
 import { count, milliseconds, withSession } from '../options.ts'
@@ -14,13 +16,13 @@ interface Flags extends SessionFlags {
 }
 
 export const publish: Register = (program, cli) => {
-  const command = program.command('publish').description('publish to whoever subscribes to the topic')
-  command.argument('<topic>').argument('[data]', 'JSON or text; @file reads a file, - what is piped in')
+  const command = program.command('publish').description('Publish a message to a topic')
+  command.argument('<topic>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
   withSession(command)
     .option('--type <type>', 'the type of the message')
-    .option('--wait-for <subscriptions>', 'resolve once so many were reached', count)
-    .option('--timeout <ms>', 'how long to wait for them', milliseconds)
-    .option('--durable', 'resolve once it is on the node’s disk, for durable subscriptions')
+    .option('--wait-for <subscriptions>', 'wait until this many subscriptions have received it', count)
+    .option('--timeout <ms>', 'the time limit for --wait-for', milliseconds)
+    .option('--durable', "store it on the node's disk for durable subscriptions")
     .addHelpText(
       'after',
       `\nExamples:\n  $ phoenix publish orders.eu.created '{"total":120}'\n  $ phoenix publish config.changed @config.json --wait-for 2 --json`

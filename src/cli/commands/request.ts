@@ -1,3 +1,5 @@
+/** `phoenix request`: sends a request and prints the reply or the stream of replies. */
+
 import type { Register } from '../cli.ts'
 import { milliseconds, withSession, withTarget } from '../options.ts'
 import { Output, shown } from '../output.ts'
@@ -15,11 +17,11 @@ interface Flags extends SessionFlags {
 }
 
 export const request: Register = (program, cli) => {
-  const command = program.command('request').description('ask an agent and print its reply')
-  command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - what is piped in')
+  const command = program.command('request').description('Send a request to an agent and print the reply')
+  command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
   withSession(withTarget(command))
-    .option('--timeout <ms>', 'how long the reply may take (5000; a stream has no bound)', milliseconds)
-    .option('--stream', 'print each reply of a stream of them')
+    .option('--timeout <ms>', 'how long the reply may take (default: 5000; no limit for a stream)', milliseconds)
+    .option('--stream', 'print each part of a streamed reply')
     .addHelpText('after', EXAMPLES)
     .action(async (agent: string, argument: string | undefined, flags: Flags) => {
       const output = new Output(cli, flags)

@@ -1,3 +1,5 @@
+/** `phoenix send`: sends a one-way message and prints its receipt. */
+
 import { Option } from 'commander'
 import type { Receipt } from '../../agent/types.ts'
 import type { Register } from '../cli.ts'
@@ -24,17 +26,17 @@ interface Flags extends SessionFlags {
 }
 
 export const send: Register = (program, cli) => {
-  const command = program.command('send').description('send a message to an agent and print its receipt')
-  command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - what is piped in')
+  const command = program.command('send').description('Send a message to an agent and print its receipt')
+  command.argument('<agent>').argument('[data]', 'JSON or text; @file reads a file, - reads standard input')
   withSession(withTarget(command))
     .addOption(guarantee())
-    .option('--durable', 'keep it on disk until it is settled; resolves when it is there')
-    .option('--id <id>', 'a name of your own: sent again it is the same message')
+    .option('--durable', 'keep it on disk until it is settled; return once it is stored')
+    .option('--id <id>', 'an idempotency key: sends with the same id count as one message')
     .addOption(priorities())
-    .option('--all', 'to each member of the group, with a receipt for each')
+    .option('--all', 'send to every instance and print a receipt for each')
     .option('--delay <ms>', 'send it later, such as 1500, 90s or 2h; add --durable to survive restarts', duration)
     .addOption(new Option('--at <time>', 'send it at this ISO 8601 time').argParser(dateTime).conflicts('delay'))
-    .option('--ttl <ms>', 'after which the message is worthless', milliseconds)
+    .option('--ttl <ms>', 'the time after which the message expires', milliseconds)
     .option('--timeout <ms>', 'how long to wait for the receipt', milliseconds)
     .addHelpText(
       'after',

@@ -1,3 +1,5 @@
+/** `phoenix start`: runs a node with a control socket, and drains it on SIGINT or SIGTERM. */
+
 import { type Command, Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Node } from '../../node/node.ts'
@@ -20,7 +22,7 @@ interface Flags extends NodeFlags {
 const DRAIN_TIMEOUT_MS = 25_000
 
 export const start: Register = (program, cli) => {
-  withNodeFlags(program.command('start').description('run a node until Ctrl-C'))
+  withNodeFlags(program.command('start').description('Run a node until Ctrl-C'))
     .addOption(
       new Option(
         '--drain-timeout <ms>',
@@ -30,35 +32,35 @@ export const start: Register = (program, cli) => {
         .default(DRAIN_TIMEOUT_MS, '25s')
     )
     .option('--log-level <level>', 'debug, info (default), warn, error or silent')
-    .option('--print-config', 'show each value and where it came from, and end')
+    .option('--print-config', 'print each setting and its source, then exit')
     .addHelpText('after', EXAMPLES)
     .action(async (flags: Flags) => {
       const output = new Output(cli, flags)
       const { readSettings } = await import('../settings/settings.ts')
       const { unknown, ...settings } = await readSettings(flags, cli.env)
-      for (const variable of unknown) output.note(`${variable} names no setting and is left alone`)
+      for (const variable of unknown) output.note(`${variable} is not a known setting and is ignored`)
       if (flags.printConfig) printConfig(output, settings)
       else await run(cli, output, settings, flags.drainTimeout)
     })
 }
 
-/** The flags that say what node to run; `doctor` examines the same. */
+/** Adds the node configuration flags that `start` and `doctor` share. */
 export function withNodeFlags(command: Command): Command {
   return withJson(command)
     .option('--listen <multiaddr>', 'where to listen, for example /ip4/0.0.0.0/tcp/4001; repeatable', collect)
-    .option('--bootstrap <address>', 'a peer to join through, or a file of them; repeatable', collect)
-    .option('--data <folder>', 'where identity and control socket are kept (./data)')
-    .option('--name <name>', 'a label for people')
-    .option('--region <region>', 'where the node stands')
-    .option('--zone <zone>', 'and where within it')
+    .option('--bootstrap <address>', 'a peer to join through, or a file of addresses; repeatable', collect)
+    .option('--data <folder>', 'the folder for the identity, stored data and control socket (./data)')
+    .option('--name <name>', 'a display name for the node')
+    .option('--region <region>', "the node's region")
+    .option('--zone <zone>', "the node's zone within its region")
     .option('--agents <module>', 'a TypeScript or JavaScript module that exports agents by name')
     .option('--voter <peerId>', 'a voter of the control plane, the same list on every node; repeatable', collect)
-    .option('--config <file>', 'settings in YAML or JSON (./phoenix.yaml where there is one)')
-    .option('--debug', 'log what the node decides')
+    .option('--config <file>', 'a YAML or JSON settings file (./phoenix.yaml if it exists)')
+    .option('--debug', "log the node's decisions")
 }
 
-/** ms that the default export of a module of agents is given to register its own, before the node is said to run. A guess. */
-const PATIENCE = 2_000
+/** Time that the agents module's default export gets to register agents before the node is reported as running. */
+const REGISTRATION_WAIT_MS = 2_000
 
 async function run(
   cli: Cli,
@@ -67,7 +69,7 @@ async function run(
   drainTimeout: number
 ): Promise<void> {
   if (config.dataDir === undefined) throw new MeshError('ERR_NO_DATA_DIR', 'phoenix start needs a data folder: --data')
-  await using door = await openDoor(config.dataDir)
+  await using control = await openDoor(config.dataDir)
   const { createNode } = await import('../../node/create.ts')
   const { jsonLogger, textLogger } = await import('../../runtime/telemetry/log.ts')
   const logger = config.logger ?? (output.json || config.debug ? jsonLogger : textLogger)(cli.stderr)
@@ -79,8 +81,12 @@ async function run(
   })
   const { names, running } = agents === undefined ? NO_AGENTS : await registerAgents(node, agents)
   const displaced = displacement(node)
-  await Promise.race([running, interrupted, new Promise((resolve) => setTimeout(resolve, PATIENCE).unref())])
-  door.answer(node)
+  await Promise.race([
+    running,
+    interrupted,
+    new Promise((resolve) => setTimeout(resolve, REGISTRATION_WAIT_MS).unref())
+  ])
+  control.answer(node)
   announce(output, node, names)
   const error = await Promise.race([interrupted, running.then(() => interrupted), displaced])
   if (error !== undefined) throw error
@@ -131,5 +137,5 @@ The module of --agents:
   export const log = { receive: (message) => console.log(message.data) }
   export default async (node) => { await node.agent('watcher') }
 
-Settings: flags beat PHOENIX_* variables, which beat the file, which beats the defaults. Keys of the file are those of
-createNode's options, besides agents; a variable is the key in capitals: PHOENIX_LIMITS_MESSAGE_BYTES, PHOENIX_DATA.`
+Precedence: flags, then PHOENIX_* variables, then the file, then defaults. The file takes the options of createNode,
+plus agents. A variable is the option path in upper case: PHOENIX_LIMITS_MESSAGE_BYTES, PHOENIX_DATA.`

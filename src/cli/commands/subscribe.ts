@@ -1,3 +1,5 @@
+/** `phoenix subscribe`: prints publications that match a pattern. */
+
 import { InvalidArgumentError, Option } from 'commander'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Cli, Register } from '../cli.ts'
@@ -21,26 +23,26 @@ type From = 'now' | 'start' | { sequence: number } | { time: number }
 type Item = { kind: 'ready' } | { kind: 'message'; message: Message }
 
 export const subscribe: Register = (program, cli) => {
-  withSession(program.command('subscribe').description('print what is published, until Ctrl-C'))
-    .argument('<pattern>', '* is one token, a trailing > one or more')
-    .option('--count <messages>', 'end after so many', count)
+  withSession(program.command('subscribe').description('Print publications until Ctrl-C'))
+    .argument('<pattern>', '* matches one token, a trailing > matches one or more')
+    .option('--count <messages>', 'exit after this many messages', count)
     .addOption(
-      new Option('--overflow <policy>', 'when this terminal is slow').choices(['drop-oldest', 'drop-newest', 'reject'])
+      new Option('--overflow <policy>', 'what to do when the output falls behind').choices([
+        'drop-oldest',
+        'drop-newest',
+        'reject'
+      ])
     )
     .addOption(
-      new Option('--delivery <guarantee>', 'at-least-once: whoever publishes waits for this terminal').choices([
+      new Option('--delivery <guarantee>', 'with at-least-once, a slow reader slows the publishers').choices([
         'at-most-once',
         'at-least-once'
       ])
     )
     .option('--queue <name>', 'join a queue group: each publication goes to one of its members')
-    .option('--durable', 'resume behind what the last one of this --name was handed')
-    .option('--name <name>', 'what the durable subscription is called')
-    .option(
-      '--from <place>',
-      'now, start, a number in the publishers’ logs, or a time such as 2026-01-31T12:00:00Z',
-      place
-    )
+    .option('--durable', 'resume where the last subscription with this --name stopped')
+    .option('--name <name>', 'the name of the durable subscription')
+    .option('--from <position>', 'now, start, a sequence number, or a time such as 2026-01-31T12:00:00Z', parseFrom)
     .addHelpText(
       'after',
       `\nExamples:\n  $ phoenix subscribe 'orders.*.created'\n  $ phoenix subscribe 'orders.>' --count 10 --json\n  $ phoenix subscribe 'orders.>' --durable --name audit --from start\n  $ phoenix subscribe 'jobs.>' --queue workers --delivery at-least-once`
@@ -72,16 +74,16 @@ async function follow(cli: Cli, session: Session, pattern: string, flags: Flags)
       if (--left === 0) return
     }
   } catch (error) {
-    // Ctrl-C is how a subscription ends.
+    // Ctrl-C is the normal way to exit.
     if (!cli.signal.aborted) throw error
   }
 }
 
-/** What JSON can say of where to begin. */
-function place(text: string): From {
+/** Parses --from into a form that can be sent as JSON. */
+function parseFrom(text: string): From {
   if (text === 'now' || text === 'start') return text
   if (/^[1-9]\d{0,14}$/.test(text)) return { sequence: Number(text) }
-  // `Date.parse` takes 0, -1 and 1.5 for days of some year.
+  // `Date.parse` would accept 0, -1 and 1.5 as dates.
   const time = /^\d{4}-/.test(text) ? Date.parse(text) : Number.NaN
   if (Number.isNaN(time)) throw new InvalidArgumentError('It must be now, start, a whole number from 1, or a time.')
   return { time }

@@ -1,3 +1,5 @@
+/** `phoenix top`: shows live message rates for a node and its agents. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Metric } from '../../node/observability/metric.ts'
 import { type Activity, type AgentActivity, activityBetween } from '../activity.ts'
@@ -11,21 +13,20 @@ interface Flags extends SessionFlags {
   count?: number
 }
 
-/** ms between two looks. */
-const INTERVAL = 1_000
-/** Moves to the upper left corner of a terminal, and clears what is behind. */
-const AGAIN = '\x1b[H\x1b[J'
+const REFRESH_MS = 1_000
+/** Moves the cursor to the top left and clears the screen. */
+const CLEAR_SCREEN = '\x1b[H\x1b[J'
 
 export const top: Register = (program, cli) => {
-  withSession(program.command('top').description('what a node and its agents do now, anew each second until Ctrl-C'))
-    .option('--count <times>', 'end after so many', count)
+  withSession(program.command('top').description('Show node and agent activity every second until Ctrl-C'))
+    .option('--count <times>', 'exit after this many updates', count)
     .addHelpText('after', '\nExamples:\n  $ phoenix top --data ./data\n  $ phoenix top --count 1 --json')
     .action(async (flags: Flags) => {
       await using session = await openSession(cli, flags)
       try {
         await watch(cli, session, flags)
       } catch (error) {
-        // Ctrl-C is how it ends.
+        // Ctrl-C is the normal way to exit.
         if (!cli.signal.aborted) throw error
       }
     })
@@ -34,13 +35,13 @@ export const top: Register = (program, cli) => {
 async function watch(cli: Cli, session: Session, flags: Flags): Promise<void> {
   const output = new Output(cli, flags)
   const isScreen = 'isTTY' in cli.stdout && cli.stdout.isTTY === true
-  const look = async () => ({ metrics: (await session.call('metrics', {})) as Metric[], at: performance.now() })
-  let before = await look()
+  const sample = async () => ({ metrics: (await session.call('metrics', {})) as Metric[], at: performance.now() })
+  let before = await sample()
   for (let left = flags.count ?? Number.POSITIVE_INFINITY; left > 0; left--) {
-    await sleep(INTERVAL, undefined, { signal: cli.signal })
-    const now = await look()
+    await sleep(REFRESH_MS, undefined, { signal: cli.signal })
+    const now = await sample()
     const activity = activityBetween(before.metrics, now.metrics, (now.at - before.at) / 1_000)
-    output.value(activity, `${isScreen ? AGAIN : ''}${textOf(activity)}${isScreen ? '' : '\n'}`)
+    output.value(activity, `${isScreen ? CLEAR_SCREEN : ''}${textOf(activity)}${isScreen ? '' : '\n'}`)
     before = now
   }
 }

@@ -1,12 +1,14 @@
+/** Reads node settings from `PHOENIX_*` environment variables. */
+
 import { node } from '../../node/config/schema.ts'
 import { settingsIn } from '../../node/config/shape.ts'
 import type { Layer } from './layers.ts'
 
-/** Names that people expect, where the rule would give another. */
+/** Short names that replace the derived ones. */
 const SHORT: Record<string, string> = { dataDir: 'PHOENIX_DATA', 'security.passphrase': 'PHOENIX_PASSPHRASE' }
-/** Variables that are no settings of a node. */
+/** Known variables that are not node settings. */
 const OTHERS = ['PHOENIX_CONFIG']
-/** Where the schema does not say it: a list or the name of a file, and what is the command's own. */
+/** Types that cannot be derived from the schema. */
 const KINDS = [
   ['bootstrap', 'array'],
   ['agents', 'string']
@@ -14,7 +16,7 @@ const KINDS = [
 
 interface Setting {
   readonly key: string
-  /** As the schema calls what it takes. */
+  /** The schema's type name. */
   readonly kind: string | undefined
 }
 
@@ -29,14 +31,14 @@ function variables(): Map<string, Setting> {
     ...Array.from(settingsIn(node), ([key, { type }]) => [key, type] as const),
     ...KINDS
   ])
-  // What has names of its own, such as peers, is for the file.
+  // Records with user-chosen keys, such as peers, can only be set in the file.
   const settable = [...kinds].filter(([, kind]) => kind !== 'record')
   return new Map(settable.map(([key, kind]) => [variableOf(key), { key, kind }]))
 }
 
 /**
- * The settings in `PHOENIX_*` variables: lists are separated by commas. `unknown` are variables of that prefix that
- * name no setting; they may be another program's, so they are worth a word and no more.
+ * Lists are comma-separated. `unknown` holds the `PHOENIX_*` variables that match no setting. They may belong to
+ * another program, so they cause only a warning.
  */
 export function environmentLayer(env: NodeJS.ProcessEnv): Layer & { unknown: string[] } {
   const known = variables()
@@ -50,7 +52,7 @@ export function environmentLayer(env: NodeJS.ProcessEnv): Layer & { unknown: str
   return { settings, source: variableOf, unknown }
 }
 
-/** What does not parse stays text, for the configuration to refuse by its name. */
+/** A value that does not parse stays a string, so that validation rejects it and names the key. */
 function settingOf({ key, kind }: Setting, text: string): unknown {
   if (kind === 'array') return listOf(key, text)
   if (kind === 'string') return text

@@ -7,8 +7,8 @@ const DEFAULT_FILE = './phoenix.yaml'
 const MAX_FILE = 2 ** 20
 
 /**
- * The settings in a file of YAML, or JSON, which is YAML too. The default file may be missing; one that was asked for
- * may not. Throws `ERR_CONFIG` naming the file.
+ * Reads node settings from a YAML or JSON file. Only the default file may be missing. Throws `ERR_CONFIG` naming the
+ * file.
  */
 export async function fileLayer(asked: string | undefined): Promise<Layer> {
   const path = asked ?? DEFAULT_FILE

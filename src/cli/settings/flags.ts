@@ -15,7 +15,7 @@ export interface NodeFlags {
   logLevel?: string
 }
 
-/** Flags that are not called as what they set. */
+/** Flags whose names differ from their settings. */
 const NAMES: Record<string, string> = { dataDir: '--data', logLevel: '--log-level', 'controlPlane.voters': '--voter' }
 
 export function flagLayer(flags: NodeFlags): Layer {
@@ -26,7 +26,7 @@ export function flagLayer(flags: NodeFlags): Layer {
   return { settings, source: (key) => NAMES[key] ?? `--${key}` }
 }
 
-/** Where the command differs from the library: its nodes keep their data, so that other commands find them. */
+/** Unlike the library, the CLI has a default data folder, so that other commands can find the node. */
 export const commandDefaults: Layer = {
   settings: new Map([['dataDir', DEFAULT_DATA]]),
   source: () => 'default'

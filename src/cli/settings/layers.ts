@@ -1,52 +1,52 @@
+/** Merges settings from flags, variables and files by precedence, and records the source of each value. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { configProblems, isSecret, type NodeConfig, type NodeOptions, resolveConfig } from '../../node/config/config.ts'
 
-/** Settings from one place: `{ 'limits.messageBytes': 1024 }`, each key a path into the node's options. */
+/** Settings from one source, keyed by option path: `{ 'limits.messageBytes': 1024 }`. */
 export interface Layer {
   settings: ReadonlyMap<string, unknown>
-  /** What a person would have to change: `--listen`, `PHOENIX_LISTEN`, `./phoenix.yaml`. */
+  /** Where the user set the key: `--listen`, `PHOENIX_LISTEN` or `./phoenix.yaml`. */
   source(key: string): string
 }
 
 export interface Settings {
-  /** What `createNode` is given. */
+  /** The options to pass to `createNode`. */
   options: NodeOptions
-  /** The same, checked and filled in. */
+  /** The validated options, with defaults. */
   config: NodeConfig
   /** Path of the module with the agents. */
   agents: string | undefined
-  /** Each value that counts and where it came from. */
+  /** Each effective value and its source. */
   origins: Map<string, { value: unknown; source: string }>
 }
 
-/** Stands for a dot within a name, such as `https://dc2.example:8443`: those between names are dots. */
+/** Escapes a dot inside one path segment, such as `https://dc2.example:8443`. */
 const DOT = '\0'
 const shownKey = (key: string): string => key.replaceAll(DOT, '.')
 
-/** The command's own keys, beside those of `NodeOptions`. */
+/** Keys that the CLI accepts in addition to `NodeOptions`. */
 const COMMAND_KEYS = ['agents']
 
-/**
- * One configuration of many layers, the strongest first. Throws `ERR_CONFIG`; `details` has the key and its source.
- */
+/** Earlier layers take precedence. Throws `ERR_CONFIG` with the key and its source in `details`. */
 export function resolveLayers(layers: readonly Layer[]): Settings {
   const given = new Map<string, { value: unknown; source: string }>()
-  // Also what is said of a whole, `overlay: auto`, goes before what a weaker layer says of its parts, and the reverse.
-  const isSaid = (key: string) =>
-    given.keys().some((said) => said === key || said.startsWith(`${key}.`) || key.startsWith(`${said}.`))
+  // A key also overrides its ancestors and descendants in later layers: `overlay: auto` hides `overlay.*`.
+  const isSet = (key: string) =>
+    given.keys().some((other) => other === key || other.startsWith(`${key}.`) || key.startsWith(`${other}.`))
   for (const { settings, source } of layers) {
     for (const [key, value] of settings) {
-      if (!isSaid(key)) given.set(key, { value, source: source(key) })
+      if (!isSet(key)) given.set(key, { value, source: source(key) })
     }
   }
   const agents = agentsPath(given.get('agents'))
   const options: Record<string, unknown> = Object.create(null)
   for (const [key, { value }] of given) {
-    if (!COMMAND_KEYS.includes(key)) place(options, key, value)
+    if (!COMMAND_KEYS.includes(key)) setPath(options, key, value)
   }
   const config = resolve(options, given)
   const origins = new Map<string, { value: unknown; source: string }>()
-  // A file of addresses is a value of `bootstrap`, as it was given.
+  // Show a bootstrap file under `bootstrap`, where the user set it.
   const { bootstrapFile, ...shown } = config
   for (const [key, value] of leaves({ ...shown, bootstrap: bootstrapFile ?? shown.bootstrap, agents })) {
     const hidden = typeof value === 'string' && isSecret(key, value)
@@ -55,7 +55,7 @@ export function resolveLayers(layers: readonly Layer[]): Settings {
   return { options, config, agents, origins }
 }
 
-/** The settings in a tree of options; lists are values. */
+/** Flattens nested options into dotted paths. Arrays are leaves. */
 export function leaves(tree: object, prefix = ''): Map<string, unknown> {
   const found = new Map<string, unknown>()
   for (const [name, value] of Object.entries(tree)) {
@@ -67,8 +67,8 @@ export function leaves(tree: object, prefix = ''): Map<string, unknown> {
   return found
 }
 
-/** Without prototypes, so that a key such as `__proto__` is a key like any other. */
-function place(options: Record<string, unknown>, key: string, value: unknown): void {
+/** Uses null-prototype objects, so that `__proto__` is an ordinary key. */
+function setPath(options: Record<string, unknown>, key: string, value: unknown): void {
   const path = key.split('.').map(shownKey)
   let branch = options
   for (const step of path.slice(0, -1)) {

@@ -3,7 +3,7 @@ import { fileLayer } from './file.ts'
 import { commandDefaults, flagLayer, type NodeFlags } from './flags.ts'
 import { resolveLayers, type Settings } from './layers.ts'
 
-/** Flags beat variables, which beat the file, which beats the defaults. `unknown`: variables that name no setting. */
+/** Reads a node's settings. Precedence: flags, environment, file, defaults. `unknown` lists unrecognised variables. */
 export async function readSettings(
   flags: NodeFlags & { config?: string },
   env: NodeJS.ProcessEnv

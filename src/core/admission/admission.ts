@@ -1,60 +1,62 @@
+/** Per-subnet limits on inbound connections, concurrent handshakes and connection rate. */
+
 import { Allowance } from './allowance.ts'
 import type { AdmissionLimits } from './options.ts'
 
-/** A range of addresses that one party is likely to have, and how many times the limits it may use. */
+/** An address range that one party is likely to control. `share` multiplies its limits. */
 export interface Subnet {
   readonly name: string
   readonly share: number
 }
 
-/** Seconds for which a subnet has to wait at most until it may connect again. A guess: long against what a peer can cost until it is shut out. */
-const DEBT = 10
+/** The longest that penalties can block a subnet. */
+const MAX_DEBT_SECONDS = 10
 
 interface Use {
   open: number
-  /** Of those, connections that have not proved yet who they are. */
+  /** Open connections that have not completed the handshake. */
   pending: number
 }
 
 /**
- * Counts what comes in by where it comes from, so that whoever has few addresses cannot have all places, nor all of the
- * processor. The caller tells of each connection that was let in when it has proved who it is, and when it has ended.
+ * Stops a party with few addresses from taking every connection slot or all the CPU. The caller reports each admitted
+ * connection's handshake with `proved` and its close with `ended`.
  */
 export class Admission {
   readonly #limits: AdmissionLimits
   readonly #uses = new Map<string, Use>()
-  readonly #pace: Allowance
+  readonly #rate: Allowance
 
   constructor(limits: AdmissionLimits, now: number) {
     this.#limits = limits
     const { perSecond, handshakes } = limits
-    this.#pace = new Allowance({ burst: handshakes, perSecond }, now)
+    this.#rate = new Allowance({ burst: handshakes, perSecond }, now)
   }
 
-  /** What there is too much of for another connection; undefined where it can come in. `now`: monotonic ms. */
+  /** Describes the limit that another connection would exceed, if any. `now` is monotonic time in ms. */
   surplus(subnets: readonly Subnet[], now: number): string | undefined {
     const { perSubnet, handshakes } = this.#limits
     for (const { name, share } of subnets) {
       const { open, pending } = this.#uses.get(name) ?? NONE
       if (open >= perSubnet * share) return `${open} connections from ${name}`
-      if (pending >= handshakes * share) return `${pending} handshakes under way from ${name}`
+      if (pending >= handshakes * share) return `${pending} handshakes in progress from ${name}`
     }
     for (const { name, share } of subnets) {
-      if (this.#pace.left(name, now) < 1 / share) return `too many new connections a second from ${name}`
+      if (this.#rate.left(name, now) < 1 / share) return `too many new connections a second from ${name}`
     }
     return undefined
   }
 
-  /** One for which there was no surplus comes in. */
+  /** Admits a connection that passed the limit check. */
   enter(subnets: readonly Subnet[], now: number): void {
     this.stay(subnets)
     for (const { name, share } of subnets) {
-      this.#pace.take(name, 1 / share, now)
+      this.#rate.take(name, 1 / share, now)
       this.#uses.get(name)!.pending++
     }
   }
 
-  /** One comes in whose handshake costs next to nothing: only its place counts. */
+  /** Counts a connection with a cheap handshake against the open connection limit only. */
   stay(subnets: readonly Subnet[]): void {
     for (const { name } of subnets) {
       const use = this.#uses.get(name)
@@ -74,11 +76,11 @@ export class Admission {
     }
   }
 
-  /** The subnet pays for what one of its peers has cost, in new connections, and may come to owe those of `DEBT` seconds. */
+  /** Charges a penalty, measured in new connections. The debt is capped at `MAX_DEBT_SECONDS` of refill. */
   charge(subnets: readonly Subnet[], connections: number, now: number): void {
-    const most = DEBT * this.#limits.perSecond
+    const maxDebt = MAX_DEBT_SECONDS * this.#limits.perSecond
     for (const { name, share } of subnets) {
-      this.#pace.charge(name, Math.min(connections / share, this.#pace.left(name, now) + most), now)
+      this.#rate.charge(name, Math.min(connections / share, this.#rate.left(name, now) + maxDebt), now)
     }
   }
 }

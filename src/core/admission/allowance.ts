@@ -1,38 +1,39 @@
+/** Per-peer token buckets, which stop one peer from exhausting a shared resource. */
+
 import { KeyedBuckets } from '../flow/keyed-buckets.ts'
 
 export interface Rate {
-  /** Taken at once at most. */
+  /** Bucket capacity. */
   readonly burst: number
-  /** Given back each second. */
+  /** Refill rate. */
   readonly perSecond: number
 }
 
-/** Peers that are kept in mind. Past it the one that rested longest is forgotten; while none has rested, a new one has nothing. */
-const REMEMBERED = 65_536
+/** At this limit the longest-idle peer is evicted. If none is idle, new peers get no tokens. */
+const MAX_PEERS = 65_536
 
-/** How much of something each peer may have, so that none has what is there for all. */
 export class Allowance {
   readonly #buckets: KeyedBuckets
 
   /** Times are monotonic ms. */
   constructor({ burst, perSecond }: Rate, now: number) {
-    this.#buckets = new KeyedBuckets({ capacity: burst, refillRate: perSecond, burst: 0 }, REMEMBERED, now)
+    this.#buckets = new KeyedBuckets({ capacity: burst, refillRate: perSecond, burst: 0 }, MAX_PEERS, now)
     this.#buckets.reshare(1, 1)
   }
 
-  /** False where that is more than is left to the peer: then nothing is taken. */
+  /** Returns false and takes nothing if the peer has too few tokens. */
   take(peer: string, amount: number, now: number): boolean {
     this.#buckets.advance(now)
     return this.#buckets.take(peer, amount)
   }
 
-  /** Taken whether or not it is left: the peer has nothing until that much has come in again. */
+  /** Takes tokens even if that puts the peer in debt. */
   charge(peer: string, amount: number, now: number): void {
     this.#buckets.advance(now)
     this.#buckets.charge(peer, amount)
   }
 
-  /** Below 0 where it owes. */
+  /** Negative if the peer is in debt. */
   left(peer: string, now: number): number {
     this.#buckets.advance(now)
     return this.#buckets.level(peer)

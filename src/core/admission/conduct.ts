@@ -1,64 +1,68 @@
+/** Temporarily bans peers after repeated protocol violations. */
+
 import { Allowance } from './allowance.ts'
 
-/** Peers that are shut out, at most. */
-const REMEMBERED = 4_096
+const MAX_BANS = 4_096
 
 export interface ConductLimits {
-  /** Refusals that a peer may earn in a row before it is shut out; it gets a hundredth back each second. Default 256 (a guess). */
+  /** Violations allowed in a burst before a ban. 1% of this budget is restored per second. Default 256. */
   readonly refusals: number
-  /** ms for which it is shut out. Default 60,000 (a guess). */
+  /** Ban duration in ms. Default 60,000. */
   readonly shutOut: number
 }
 
-/** Peers that can be as bad as they may at once, of those that share an address. Past it each of them is shut out for its next refusal. */
-const NEIGHBOURS = 4
+/** An address has the budget of this many peers. Once it is spent, any violation from that address causes a ban. */
+const PEERS_PER_ADDRESS = 4
 
 export const CONDUCT_DEFAULTS: ConductLimits = { refusals: 256, shutOut: 60_000 }
 
 /**
- * One mistake costs a peer its stream. Refusing costs us something too, so whoever makes hundreds of them is shut out for a
- * while: the price of a flood is bounded by what a new identity costs.
+ * A single violation only closes a stream. Rejecting input also costs CPU, so a peer that floods the node is banned and
+ * has to pay for a new identity and handshake.
  */
 export class Conduct {
   readonly #limits: ConductLimits
-  readonly #patience: Allowance
-  /** With all from one address: new identities cost nothing. */
-  readonly #shared: Allowance
-  /** Monotonic ms until which each is shut out, the earliest first. */
-  readonly #out = new Map<string, number>()
+  readonly #perPeer: Allowance
+  /** Budget per address, because new identities are free. */
+  readonly #perAddress: Allowance
+  /** Monotonic end time of each ban, earliest first. */
+  readonly #bans = new Map<string, number>()
 
   constructor(limits: ConductLimits, now: number) {
     this.#limits = limits
     const { refusals } = limits
     const rate = { burst: refusals, perSecond: refusals / 100 }
-    this.#patience = new Allowance(rate, now)
-    this.#shared = new Allowance({ burst: NEIGHBOURS * rate.burst, perSecond: NEIGHBOURS * rate.perSecond }, now)
+    this.#perPeer = new Allowance(rate, now)
+    this.#perAddress = new Allowance(
+      { burst: PEERS_PER_ADDRESS * rate.burst, perSecond: PEERS_PER_ADDRESS * rate.perSecond },
+      now
+    )
   }
 
   /**
-   * Something of the peer's was refused. True where that was once too often: it is shut out from now on. `from`: its address, where
-   * that has bounds; `now`: monotonic ms.
+   * Records a violation, and returns true if it starts a ban. `from` is the peer's address, unless that is exempt from
+   * limits. `now` is monotonic time in ms.
    */
   refused(peer: string, from: string | undefined, now: number): boolean {
     if (this.isOut(peer, now)) return false
-    const borne = from === undefined || this.#shared.take(from, 1, now)
-    if (this.#patience.take(peer, 1, now) && borne) return false
-    for (const [other, until] of this.#out) {
-      if (until > now && this.#out.size < REMEMBERED) break
-      this.#out.delete(other)
+    const withinAddressBudget = from === undefined || this.#perAddress.take(from, 1, now)
+    if (this.#perPeer.take(peer, 1, now) && withinAddressBudget) return false
+    for (const [other, until] of this.#bans) {
+      if (until > now && this.#bans.size < MAX_BANS) break
+      this.#bans.delete(other)
     }
-    this.#out.set(peer, now + this.#limits.shutOut)
+    this.#bans.set(peer, now + this.#limits.shutOut)
     return true
   }
 
-  /** How many it has earned that are not forgotten yet; as many as there can be while it is shut out. */
+  /** The peer's count of recent violations. It stays at the maximum during a ban. */
   refusals(peer: string, now: number): number {
     const { refusals } = this.#limits
-    return this.isOut(peer, now) ? refusals : refusals - this.#patience.left(peer, now)
+    return this.isOut(peer, now) ? refusals : refusals - this.#perPeer.left(peer, now)
   }
 
   isOut(peer: string, now: number): boolean {
-    const until = this.#out.get(peer)
+    const until = this.#bans.get(peer)
     return until !== undefined && until > now
   }
 }

@@ -1,24 +1,27 @@
-/** How many connections come in. All but the first are for each *subnet*: an IPv4 address or an IPv6 /64; a /24 may have four times as much, a /48 eight times. */
+/**
+ * Limits on inbound connections. All but `perPeer` apply per subnet: one IPv4 address or an IPv6 /64. A /24 gets four
+ * times these limits and a /48 eight times.
+ */
 export interface AdmissionLimits {
-  /** Of one peer open at once. Default 8 (go-libp2p's: as many as it dials at once; we need a few, one for each transport). */
+  /** Open connections per peer. Default 8, the number that go-libp2p dials at once. */
   readonly perPeer: number
-  /** Of one subnet open at once, all peers. Default 256: a quarter of what a node holds (a guess: hosts behind one NAT are many). */
+  /** Open connections per subnet. Default 256, which allows for many hosts behind one NAT. */
   readonly perSubnet: number
-  /** Handshakes of one subnet under way. Default 128 (a guess: 100 nodes that start together; each costs 20 ms of processor time). */
+  /** Concurrent handshakes per subnet. Default 128, so that 100 nodes can start together. */
   readonly handshakes: number
-  /** New ones of one subnet a second, beyond a burst of `handshakes`. Default 10: a fifth of one processor (measured: 20 ms each). */
+  /** New connections per second and subnet, after a burst of `handshakes`. Default 10, about 20% of one core. */
   readonly perSecond: number
 }
 
 export const ADMISSION_DEFAULTS: AdmissionLimits = { perPeer: 8, perSubnet: 256, handshakes: 128, perSecond: 10 }
 
-/** Who may connect: peers by PeerId, and hosts by IP address or subnet (`'10.0.0.0/8'`, `'2001:db8::/32'`). */
+/** Allow and deny lists. Entries are PeerIds, IP addresses or subnets (`'10.0.0.0/8'`, `'2001:db8::/32'`). */
 export interface GateRules {
-  /** Only these are connected with, whoever dials whom; undefined: everybody. */
+  /** If set, only these may connect or be dialled. */
   readonly allow?: readonly string[] | undefined
-  /** These never are, whatever `allow` says. */
+  /** These may never connect or be dialled. Overrides `allow`. */
   readonly deny: readonly string[]
-  /** Addresses and subnets for which the bounds of a subnet do not hold: where many honest hosts share one. */
+  /** Addresses and subnets that are exempt from subnet limits, such as a NAT shared by many trusted hosts. */
   readonly unlimited: readonly string[]
 }
 

@@ -1,19 +1,21 @@
+/** Rate limiter for gossip traffic whose budget grows with the number of valid broadcasts. */
+
 import { Allowance, type Rate } from './allowance.ts'
 
 export interface RepetitionLimits {
-  /** What a peer may say of itself. */
+  /** Base rate per peer. */
   readonly own: Rate
-  /** What all may that share an address. */
+  /** Base rate per address. */
   readonly shared: Rate
-  /** What each may say more for a message that was heard. */
+  /** Extra budget that each peer earns per valid message. */
   readonly perMessage: number
-  /** Of that, how much it may be behind with. */
+  /** Cap on a peer's unused extra budget. */
   readonly behind: number
 }
 
 /**
- * Bounds what peers say where each passes on what one has published. How much that is nobody knows before, but an honest peer says much only
- * while much is heard, and each thing once. The rest is upkeep, which is little.
+ * A fixed rate would not work, because broadcast volume depends on the application. An honest peer forwards each
+ * message once and otherwise sends only a little control traffic.
  */
 export class Repetition {
   readonly #limits: RepetitionLimits
@@ -27,14 +29,14 @@ export class Repetition {
     this.#shared = new Allowance(limits.shared, now)
   }
 
-  /** A message is new and genuine: all may say it again. */
+  /** Records a new, valid message, which every peer may forward. */
   heard(): void {
     this.#heard++
   }
 
   /**
-   * A peer begins to speak: tells of each of its words, by its weight, whether it may say that. `from`: its address, where that has bounds. What it may
-   * repeat begins at nothing, so to begin anew gains nothing.
+   * Returns a function that admits or rejects a peer's RPCs by weight. `from` is the peer's address, unless that is
+   * exempt from limits. The extra budget starts at zero, so reopening the stream gains nothing.
    */
   listen(peer: string, from: string | undefined): (weight: number, now: number) => boolean {
     const { perMessage, behind } = this.#limits

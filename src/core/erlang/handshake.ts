@@ -1,29 +1,31 @@
+/** State machine for both sides of the Erlang distribution handshake, version 6. */
+
 import { NEEDED } from '../../../protocols/distributed-erlang/constants.ts'
 import type { HandshakeMessage, Identity } from '../../../protocols/distributed-erlang/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 
-/** What a node knows of the others when one of them connects. */
+/** The local connection state for a node that is connecting. */
 export interface Acquaintance {
-  /** A connection to it is up, perhaps one that broke without a word. */
+  /** A connection already exists, though it may have failed silently. */
   readonly connected: boolean
-  /** This node is connecting to it at the same time. */
+  /** This node is dialling the peer at the same time. */
   readonly dialling: boolean
 }
 
 export interface HandshakeOptions {
   readonly self: Identity
-  /** The node that was dialled; undefined where the other side began. */
+  /** The dialled node's name. Undefined for an inbound connection. */
   readonly dialled?: string | undefined
   /** 32 random bits. */
   readonly challenge: number
-  /** The MD5 of the cookie and a challenge: what proves that one knows the cookie. */
+  /** MD5 of the cookie and a challenge, which proves knowledge of the cookie. */
   digest(challenge: number): Uint8Array
   acquaintance(node: string): Acquaintance
 }
 
 /**
- * The handshake of two Erlang nodes, version 6, from either side: takes the other's messages and says what to answer. Each proves by
- * an answer to the other's challenge that it knows the cookie; who dialled does so first. A breach throws, and costs the connection.
+ * Takes the peer's messages and returns the replies. Each side answers the other's challenge, the dialler first. A
+ * protocol violation throws, and the caller closes the connection.
  */
 export class Handshake {
   readonly #options: HandshakeOptions
@@ -36,12 +38,12 @@ export class Handshake {
     this.#expected = options.dialled === undefined ? 'name' : 'status'
   }
 
-  /** Who is there, once both have proved it. */
+  /** The peer's identity, once both sides are authenticated. */
   get peer(): Identity | undefined {
     return this.#done ? this.#peer : undefined
   }
 
-  /** The other side was told this node's name. */
+  /** Whether this node initiated the connection. */
   get dialled(): boolean {
     return this.#options.dialled !== undefined
   }
@@ -51,16 +53,16 @@ export class Handshake {
   }
 
   handle(message: HandshakeMessage): HandshakeMessage[] {
-    if (message.kind !== this.#expected) throw breach(`${message.kind} where ${this.#expected} was to come`)
+    if (message.kind !== this.#expected) throw protocolError(`received ${message.kind}, expected ${this.#expected}`)
     switch (message.kind) {
       case 'name':
-        return this.#named(message)
+        return this.#onName(message)
       case 'status':
-        return this.dialled ? this.#judged(message.status) : this.#confirmed(message.status)
+        return this.dialled ? this.#onStatus(message.status) : this.#onAliveReply(message.status)
       case 'challenge':
-        return this.#challenged(message)
+        return this.#onChallenge(message)
       case 'reply':
-        return this.#answered(message)
+        return this.#onReply(message)
       case 'acknowledgement':
         this.#check(message.digest)
         this.#done = true
@@ -68,21 +70,22 @@ export class Handshake {
     }
   }
 
-  #named(peer: Identity): HandshakeMessage[] {
-    this.#meet(peer)
+  #onName(peer: Identity): HandshakeMessage[] {
+    this.#setPeer(peer)
     const { connected, dialling } = this.#options.acquaintance(peer.node)
     if (connected) {
       this.#expected = 'status'
       return [{ kind: 'status', status: 'alive' }]
     }
-    // Both dial at once: the connection of the greater name counts.
-    if (dialling && peer.node < this.#options.self.node) throw refusal('nok', `${peer.node} is being connected to`)
+    // On a simultaneous connect, the connection from the greater name wins.
+    if (dialling && peer.node < this.#options.self.node)
+      throw refusal('nok', `A connection to ${peer.node} is already being set up`)
     return this.#challenge(dialling ? 'ok_simultaneous' : 'ok')
   }
 
-  /** It says whether the connection that this node believes in is gone. */
-  #confirmed(status: string): HandshakeMessage[] {
-    if (status !== 'true') throw breach('a node that is connected already, and says so')
+  /** Handles the reply to `alive`, which says whether to replace the existing connection. */
+  #onAliveReply(status: string): HandshakeMessage[] {
+    if (status !== 'true') throw protocolError('the node is already connected')
     return this.#challenge(undefined)
   }
 
@@ -93,30 +96,30 @@ export class Handshake {
     return status === undefined ? [question] : [{ kind: 'status', status }, question]
   }
 
-  #judged(status: string): HandshakeMessage[] {
+  #onStatus(status: string): HandshakeMessage[] {
     this.#expected = 'challenge'
     if (status === 'ok' || status === 'ok_simultaneous') return []
-    // It believes in a connection that this node no longer has.
+    // The peer still holds a connection that this node has lost.
     if (status === 'alive') return [{ kind: 'status', status: 'true' }]
-    throw new MeshError('ERR_PEER_UNREACHABLE', `${this.#options.dialled} refuses the connection: ${status}`)
+    throw new MeshError('ERR_PEER_UNREACHABLE', `${this.#options.dialled} refused the connection: ${status}`)
   }
 
-  #challenged(peer: { challenge: number } & Identity): HandshakeMessage[] {
+  #onChallenge(peer: { challenge: number } & Identity): HandshakeMessage[] {
     const { dialled, digest, challenge } = this.#options
-    if (peer.node !== dialled) throw breach(`${peer.node} where ${dialled} should be`)
-    this.#meet(peer)
+    if (peer.node !== dialled) throw protocolError(`reached ${peer.node}, expected ${dialled}`)
+    this.#setPeer(peer)
     this.#expected = 'acknowledgement'
     return [{ kind: 'reply', challenge, digest: digest(peer.challenge) }]
   }
 
-  #answered({ challenge, digest }: { challenge: number; digest: Uint8Array }): HandshakeMessage[] {
+  #onReply({ challenge, digest }: { challenge: number; digest: Uint8Array }): HandshakeMessage[] {
     this.#check(digest)
     this.#done = true
     return [{ kind: 'acknowledgement', digest: this.#options.digest(challenge) }]
   }
 
-  #meet({ node, flags, creation }: Identity): void {
-    if (!/^[^@]+@[^@]+$/.test(node)) throw breach('a name that is none')
+  #setPeer({ node, flags, creation }: Identity): void {
+    if (!/^[^@]+@[^@]+$/.test(node)) throw protocolError('the node name is not of the form name@host')
     if ((flags & NEEDED) !== NEEDED) throw refusal('not_allowed', `${node} is older than OTP 23`)
     this.#peer = { node, flags, creation }
   }
@@ -125,15 +128,15 @@ export class Handshake {
     const own = this.#options.digest(this.#options.challenge)
     let difference = 0
     for (const [i, byte] of own.entries()) difference |= byte ^ digest[i]!
-    if (difference !== 0) throw new MeshError('ERR_UNTRUSTED', `${this.#peer?.node} has another cookie`)
+    if (difference !== 0) throw new MeshError('ERR_UNTRUSTED', `${this.#peer?.node} uses a different cookie`)
   }
 }
 
-/** `details.status` is what the other side is told before the connection is closed. */
+/** `details.status` is sent to the peer before the connection closes. */
 function refusal(status: string, message: string): MeshError {
   return new MeshError('ERR_PEER_UNREACHABLE', message, { details: { status } })
 }
 
-function breach(what: string): MeshError {
-  return new MeshError('ERR_PROTOCOL', `the handshake of an Erlang node has ${what}`)
+function protocolError(what: string): MeshError {
+  return new MeshError('ERR_PROTOCOL', `Erlang handshake failed: ${what}`)
 }

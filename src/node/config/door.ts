@@ -1,8 +1,8 @@
 import * as v from 'valibot'
 
-/** What the doors have in common by which programs outside the mesh get in: where they are, and the secret that opens them. */
+/** Schemas for the listen addresses and bearer tokens of gateways. */
 
-/** `host:port`, taken apart. */
+/** Schema that parses `host:port`. */
 export function hostAndPort(example: string) {
   const rule = `must be host:port, such as ${example}`
   return v.pipe(
@@ -16,7 +16,7 @@ export function hostAndPort(example: string) {
   )
 }
 
-export const TOKEN = 'must be a text of 16 to 4096 printable characters'
+export const TOKEN = 'must be a string of 16 to 4096 printable characters'
 
 export const token = v.pipe(v.string(TOKEN), v.regex(/^[\x21-\x7e]{16,4096}$/, TOKEN))
 

@@ -1,26 +1,31 @@
 import * as v from 'valibot'
 
-/** `transports.erlang`: this node as one among Erlang nodes. */
+/** Options under `transports.erlang`, which makes this node a member of an Erlang cluster. */
 export interface ErlangOptions {
-  /** `name@host`, by which Erlang nodes find it; the host must lead here. Default `'phoenix@127.0.0.1'`: those of this host. */
+  /**
+   * The Erlang node name, `name@host`. The host must resolve to this machine. Default `'phoenix@127.0.0.1'`, which only
+   * local nodes can reach.
+   */
   name?: string | undefined
-  /** The secret that all nodes of the cluster share. Default: what is in `cookieFile`. */
+  /** The cluster's shared secret. Default: the content of `cookieFile`. */
   cookie?: string | undefined
-  /** Default `~/.erlang.cookie`, as of Erlang itself. */
+  /** Default `~/.erlang.cookie`. */
   cookieFile?: string | undefined
-  /** Where to listen for them. Default: the system chooses; the port mapper tells others. */
+  /** The listen port, which is registered with epmd. Default: a free port. */
   port?: number | undefined
-  /** Of the port mappers (epmd) of all hosts. Default: the variable `ERL_EPMD_PORT`, else 4369. */
+  /** The epmd port on every host. Default: `ERL_EPMD_PORT`, or 4369. */
   epmdPort?: number | undefined
   /**
-   * For nodes that run with `-proto_dist inet_tls`: PEM texts or file names. With `ca` only those get in, and are connected to, that it
-   * signed for the host in their name. Default: no TLS, and nobody from other hosts. `false` lets them in without: the cookie then keeps
-   * strangers out, but nobody who is on the way from reading along and meddling.
+   * TLS for clusters that run with `-proto_dist inet_tls`, as PEM strings or file paths. With `ca`, every peer needs a
+   * certificate for the host in its node name.
+   *
+   * Default: no TLS, and local nodes only. `false` allows remote nodes without TLS. The cookie then authenticates
+   * peers, but traffic can be read and modified in transit.
    */
   tls?: ErlangTlsOptions | false | undefined
-  /** ms of silence after which a node counts as gone: the same on all. Default 60,000 (Erlang's `net_ticktime`). */
+  /** Silence in ms after which a peer counts as down. Must match the cluster's `net_ticktime`. Default 60,000. */
   tickTime?: number | undefined
-  /** Nodes to stay connected to, by name. All others are reached too, by whoever names them. */
+  /** Nodes to stay connected to, by name. Other known nodes are connected on demand. */
   peers?: Readonly<Record<string, ErlangPeerOptions>> | undefined
 }
 
@@ -28,14 +33,14 @@ export interface ErlangTlsOptions {
   cert: string
   key: string
   ca?: string | undefined
-  /** Lists of what each authority in `ca` has revoked. */
+  /** Certificate revocation lists, one for each authority in `ca`. */
   crl?: string | undefined
 }
 
 export interface ErlangPeerOptions {
-  /** Registered processes that agents find by their names alone. Default none. */
+  /** Registered processes that agents can address by name alone. Default: none. */
   agents?: readonly string[] | undefined
-  /** Where it stands, for routing by topology. Default: elsewhere. */
+  /** The peer's location, for topology-aware routing. By default it counts as remote. */
   region?: string | undefined
   zone?: string | undefined
 }
@@ -45,7 +50,7 @@ const PORT = 'must be a port'
 const TICK = 'must be a whole number of ms from 1,000 to 3,600,000'
 
 const name = v.pipe(v.string(NAME), v.regex(/^[\w-]{1,100}@[\w.:-]{1,150}$/, NAME))
-const text = v.pipe(v.string('must be a text'), v.minLength(1, 'must not be empty'))
+const text = v.pipe(v.string('must be a string'), v.minLength(1, 'must not be empty'))
 const port = v.pipe(v.number(PORT), v.integer(PORT), v.minValue(0, PORT), v.maxValue(65_535, PORT))
 
 const peer = v.strictObject(
@@ -76,5 +81,5 @@ export const erlang = v.strictObject(
   'must be an object'
 )
 
-/** The options as they are used: checked, with every default filled in. */
+/** The validated options, with defaults. */
 export type ErlangConfig = v.InferOutput<typeof erlang>

@@ -1,3 +1,5 @@
+/** The Erlang gateway: a hidden Erlang node whose registered processes are the agents of the mesh. */
+
 import { EPMD_PORT } from '../../../protocols/distributed-erlang/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { agentOf } from '../../agent/source.ts'
@@ -18,34 +20,33 @@ import type { ErlangConfig } from './config.ts'
 import { Guest } from './guest.ts'
 import { Presence } from './presence.ts'
 
-/** ms between two looks at the nodes of this host, and at those to stay connected to. A guess. */
-const LOOK = 2_000
-/** Codes by which a node has sent what nobody may send. */
-const BREACHES = new Set(['ERR_MALFORMED', 'ERR_PROTOCOL'])
+/** How often to discover local nodes and redial configured peers. */
+const POLL_MS = 2_000
+/** Error codes that indicate a protocol violation by the peer. */
+const VIOLATION_CODES = new Set(['ERR_MALFORMED', 'ERR_PROTOCOL'])
 
 export interface ErlangGatewayOptions {
   config: ErlangConfig
   dice: Dice
-  /** Bytes of one message. */
+  /** Maximum message size. */
   messageBytes: number
 }
 
-interface Known {
+interface PeerEntry {
   readonly neighbour: Neighbour
   readonly guest: Guest
 }
 
-/** This node among Erlang nodes: a hidden one, whose registered processes are the agents of the mesh. */
 export class ErlangGateway implements Gateway {
   readonly #options: ErlangGatewayOptions
-  readonly #known = new Map<string, Known>()
+  readonly #known = new Map<string, PeerEntry>()
   readonly #ended = new AbortController()
   readonly #calls = new CallsInFlight()
   readonly #mapper: PortMapper
   #distribution!: Distribution
   #processes!: Processes
   #presence!: Presence
-  #inside!: Inside
+  #components!: Inside
   #turn!: Turn
   #losses!: Coalescer
   #refusals!: Refusals
@@ -57,60 +58,60 @@ export class ErlangGateway implements Gateway {
     this.#mapper = new PortMapper(options.config.epmdPort ?? Number(process.env['ERL_EPMD_PORT'] ?? EPMD_PORT))
   }
 
-  async start(inside: Inside): Promise<void> {
+  async start(components: Inside): Promise<void> {
     const { config, dice } = this.#options
-    const { clock } = inside
-    this.#inside = inside
+    const { clock } = components
+    this.#components = components
     this.#turn = new Turn(clock)
     this.#losses = new Coalescer(clock)
-    this.#refusals = new Refusals(inside, 'erlang')
-    this.#presence = new Presence(inside, (agent) => this.#gone(agent))
+    this.#refusals = new Refusals(components, 'erlang')
+    this.#presence = new Presence(components, (agent) => this.#gone(agent))
     if (config.tls) {
-      this.#certificates = new Certificates(config.tls, 'transports.erlang.tls', clock, inside.emit)
+      this.#certificates = new Certificates(config.tls, 'transports.erlang.tls', clock, components.emit)
       await this.#certificates.start()
     }
     const listen = await interfaceFor(config.name, config.tls)
-    // Whom this node connects with is told no less than who connects with it.
+    // Outbound connections have the same TLS requirement as inbound ones.
     for (const peer of Object.keys(config.peers)) await interfaceFor(peer, config.tls)
     this.#distribution = new Distribution({
       ...{ name: config.name, listen, port: config.port ?? 0, mapper: this.#mapper, clock, dice },
       cookie: config.cookie ?? (await readCookie(config.cookieFile)),
       tls: this.#certificates,
-      gate: inside.gate,
-      adopt: (socket, peer, rest) => this.#at(peer.node).neighbour.adopt(socket, peer, rest),
+      gate: components.gate,
+      adopt: (socket, peer, rest) => this.#peerEntry(peer.node).neighbour.adopt(socket, peer, rest),
       connected: (node) => this.#known.get(node)?.neighbour.connected === true,
       refused: (address, error) => this.#refusals.note(address, error)
     })
     await this.#distribution.start()
     this.#processes = new Processes(config.name, this.#distribution.identity.creation, agentOf)
     void this.#presence.follow(this.#ended.signal)
-    await this.#look()
+    await this.#poll()
   }
 
-  /** The nodes of this host can be written to before they have connected, and `peers` are connected to. */
-  async #look(): Promise<void> {
+  /** Makes local Erlang nodes addressable before they connect, and dials disconnected `peers`. */
+  async #poll(): Promise<void> {
     const { name, peers } = this.#options.config
     const host = name.slice(name.indexOf('@'))
     const here = await this.#mapper.names().catch(() => [])
     if (this.#ended.signal.aborted) return
     const there = new Set([...here.map((node) => node.name + host), ...Object.keys(peers)])
     there.delete(name)
-    for (const peer of there) this.#at(peer)
+    for (const peer of there) this.#peerEntry(peer)
     for (const [peer, { neighbour }] of this.#known) {
       if (neighbour.connected) continue
       if (Object.hasOwn(peers, peer)) void this.#distribution.dial(peer).catch(() => {})
       else if (!there.has(peer)) this.#forget(peer)
     }
-    this.#timer = this.#inside.clock.after(LOOK, () => void this.#look())
+    this.#timer = this.#components.clock.after(POLL_MS, () => void this.#poll())
   }
 
-  #at(peer: string): Known {
+  #peerEntry(peer: string): PeerEntry {
     const known = this.#known.get(peer)
     if (known !== undefined) return known
     const { config, messageBytes } = this.#options
-    const { clock, hosts } = this.#inside
+    const { clock, hosts } = this.#components
     const { agents = [], region, zone } = config.peers[peer] ?? {}
-    const guest = new Guest(this.#inside, peer, this.#presence, this.#losses, this.#calls)
+    const guest = new Guest(this.#components, peer, this.#presence, this.#losses, this.#calls)
     const neighbour = new Neighbour({
       ...{ peer, region, zone, clock, messageBytes, turn: this.#turn, tickTime: config.tickTime },
       ...{ processes: this.#processes, flags: this.#distribution.identity.flags, residents: guest },
@@ -121,7 +122,7 @@ export class ErlangGateway implements Gateway {
       },
       down: (error) => {
         for (const agent of agents) hosts.withdraw(peer, agent)
-        if (error instanceof MeshError && BREACHES.has(error.code)) this.#refusals.note(peer, error)
+        if (error instanceof MeshError && VIOLATION_CODES.has(error.code)) this.#refusals.note(peer, error)
       }
     })
     this.#known.set(peer, { neighbour, guest })
@@ -132,7 +133,7 @@ export class ErlangGateway implements Gateway {
   #forget(peer: string): void {
     this.#known.get(peer)?.guest.close()
     this.#known.delete(peer)
-    this.#inside.hosts.down(peer)
+    this.#components.hosts.down(peer)
   }
 
   #gone(agent: string): void {
@@ -143,7 +144,7 @@ export class ErlangGateway implements Gateway {
   async drain(): Promise<void> {
     await this.#calls.drain()
     // The last reply is written after its call has ended.
-    await new Promise<void>((resolve) => this.#inside.clock.after(0, resolve))
+    await new Promise<void>((resolve) => this.#components.clock.after(0, resolve))
   }
 
   async stop(): Promise<void> {

@@ -1,3 +1,5 @@
+/** Forwards one Erlang node's messages and calls into the mesh, through a proxy agent named after that node. */
+
 import type { Said } from '../../../protocols/distributed-erlang/mail.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
@@ -7,25 +9,24 @@ import type { CallsInFlight } from '../gateway/calls-in-flight.ts'
 import type { Inside } from '../gateway/gateway.ts'
 import type { Presence } from './presence.ts'
 
-/** As Erlang sends: once, in order, and to whoever is there. */
+/** Erlang sends are neither acknowledged nor retried. */
 const ONCE = { delivery: 'at-most-once', ordering: 'none' } as const
 
-/** The agents of the mesh for one Erlang node, which speaks to them as a guest of its own name. */
 export class Guest implements Residents {
-  readonly #inside: Inside
+  readonly #components: Inside
   readonly #peer: string
   readonly #presence: Presence
   readonly #losses: Coalescer
   readonly #calls: CallsInFlight
   readonly #agent: Agent
 
-  constructor(inside: Inside, peer: string, presence: Presence, losses: Coalescer, calls: CallsInFlight) {
+  constructor(components: Inside, peer: string, presence: Presence, losses: Coalescer, calls: CallsInFlight) {
     this.#calls = calls
-    this.#inside = inside
+    this.#components = components
     this.#peer = peer
     this.#presence = presence
     this.#losses = losses
-    this.#agent = inside.guest(peer)
+    this.#agent = components.guest(peer)
   }
 
   has(agent: string): boolean {
@@ -40,12 +41,12 @@ export class Guest implements Residents {
       const { code, message } = toRemoteShape(error)
       const peer = this.#peer
       this.#losses.note(`${code} ${peer} ${agent}`, 0, (count) => {
-        this.#inside.emit({ kind: 'dropped', agent, peer, code, message, count })
+        this.#components.emit({ kind: 'dropped', agent, peer, code, message, count })
       })
     }
   }
 
-  /** Erlang's own timeout ends it, or the end of whoever asked: `signal` tells. */
+  /** Has no timeout of its own. `signal` aborts when the Erlang caller times out or exits. */
   async ask(agent: string, { type, data }: Said, signal: AbortSignal): Promise<unknown> {
     if (data instanceof MeshError) throw data
     this.#calls.begin()

@@ -1,21 +1,21 @@
 import type { Inside } from '../gateway/gateway.ts'
 
-/** Which names somebody in the mesh has: looked up once, until one goes. */
+/** Caches which agent names exist in the mesh, and reports names that disappear. */
 export class Presence {
-  readonly #inside: Pick<Inside, 'agents' | 'changes' | 'clock'>
+  readonly #components: Pick<Inside, 'agents' | 'changes' | 'clock'>
   readonly #names = new Set<string>()
   readonly #gone: (agent: string) => void
   #due = false
 
-  /** `gone`: nobody has a name any longer that `has` found. */
-  constructor(inside: Pick<Inside, 'agents' | 'changes' | 'clock'>, gone: (agent: string) => void) {
-    this.#inside = inside
+  /** `gone` is called when a name that `has` found loses its last instance. */
+  constructor(components: Pick<Inside, 'agents' | 'changes' | 'clock'>, gone: (agent: string) => void) {
+    this.#components = components
     this.#gone = gone
   }
 
   has(agent: string): boolean {
     if (this.#names.has(agent)) return true
-    for (const _ of this.#inside.agents(agent)) {
+    for (const _ of this.#components.agents(agent)) {
       this.#names.add(agent)
       return true
     }
@@ -23,17 +23,17 @@ export class Presence {
   }
 
   async follow(signal: AbortSignal): Promise<void> {
-    for await (const { kind } of this.#inside.changes(signal)) {
+    for await (const { kind } of this.#components.changes(signal)) {
       if (kind !== 'agent-down' || this.#due) continue
       this.#due = true
-      this.#inside.clock.after(0, () => this.#review())
+      this.#components.clock.after(0, () => this.#review())
     }
   }
 
-  /** Of many that go at once only the last changes are told, and each look goes through all agents: so one look for all names. */
+  /** Checks all names in one pass, because a burst can drop change events and each lookup scans all agents. */
   #review(): void {
     this.#due = false
-    const there = new Set(Array.from(this.#inside.agents(), ({ name }) => name))
+    const there = new Set(Array.from(this.#components.agents(), ({ name }) => name))
     for (const name of this.#names) {
       if (!there.has(name) && this.#names.delete(name)) this.#gone(name)
     }

@@ -1,3 +1,5 @@
+/** The interface between a node and its gateways. */
+
 import type { Agent } from '../../agent/agent.ts'
 import type { ForeignHosts } from '../../runtime/foreign/types.ts'
 import type { Clock, Gatekeeper } from '../../runtime/ports.ts'
@@ -5,45 +7,44 @@ import type { AgentChange, NodeEventBody } from '../events.ts'
 import type { Metric } from '../observability/metric.ts'
 import type { AgentLocation } from '../routing/atlas.ts'
 
-/** What a gateway knows of where a guest's messages come from. */
+/** The origin of messages that a gateway's proxy agent sends. */
 export interface Origin {
-  /** What their sender calls their source: it stands behind the guest's own. */
+  /** The source that the external sender declared. It is appended to the proxy agent's source. */
   readonly source?: string | undefined
-  /** Hosts that they have crossed. */
+  /** Number of hosts already crossed. */
   readonly hops?: number | undefined
 }
 
-/** What a node lets a gateway do. */
+/** The node services that a gateway can use. */
 export interface Inside {
   /** The node's PeerId and label. */
   readonly peer: string
   readonly name: string
   readonly clock: Clock
-  /** Who may connect; undefined where nobody from outside can. */
+  /** Connection admission. Undefined if the network has no external access. */
   readonly gate: Gatekeeper | undefined
-  /** For those outside that agents of this node are to reach. */
+  /** Registry of external hosts that local agents can send to. */
   readonly hosts: ForeignHosts
-  /** For those outside that reach in: an agent that nobody finds, under the name that its owner has proved to be. */
+  /** Creates an unlisted proxy agent for an external caller, under the caller's authenticated name. */
   guest(name: string, origin?: Origin): Agent
-  /** The agents that may be asked for by somebody outside: those of the mesh, none that are outside themselves. */
+  /** The agents that external callers can reach. Excludes agents on external hosts. */
   agents(name?: string): Iterable<AgentLocation>
-  /** Who of them comes and goes, from now on. */
+  /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
   emit(event: NodeEventBody): void
-  /** Counts somebody outside who was not let in, or sent what nobody may send. */
+  /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
-  /** All that the node measures. */
   metrics(): Metric[]
 }
 
-/** A way out of the mesh and into it, by another protocol than the links'. */
+/** Connects the mesh to an external protocol. */
 export interface Gateway {
-  /** Where those outside get in, once it has started; undefined where nobody does. */
+  /** The listen URL after `start`, if the gateway has one. */
   readonly endpoint?: string | undefined
-  /** Resolves when who is outside can get in. Rejects with `ERR_LISTEN`, and the node does not start. */
+  /** Resolves once clients can connect. A rejection, such as `ERR_LISTEN`, fails the node's start. */
   start(inside: Inside): Promise<void>
   /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
   drain?(): Promise<void>
-  /** Bounded by itself; safe in any state. */
+  /** Finishes in bounded time, and is safe to call in any state. */
   stop(): Promise<void>
 }

@@ -5,7 +5,7 @@ import { Http2Gateway } from '../http2/gateway.ts'
 import { MetricsGateway } from '../observability/gateway.ts'
 import type { Gateway } from './gateway.ts'
 
-/** The ways out of the mesh that a configuration asks for. */
+/** Creates the gateways that the configuration enables. */
 export function gatewaysOf(
   { transports: { http2, erlang }, observability, limits }: NodeConfig,
   dice: Dice

@@ -2,7 +2,9 @@ import type { MeshError } from '../../../protocols/errors.ts'
 import { Coalescer } from '../../runtime/telemetry/coalesce.ts'
 import type { Inside } from './gateway.ts'
 
-/** Counts and tells who was refused at a gateway. Whoever knocks without end is told of once a second, with how often. */
+/**
+ * Counts clients that a gateway rejects and emits `refused` events. Repeats are coalesced into one event per second.
+ */
 export class Refusals {
   readonly #emit: Inside['emit']
   readonly #refused: Inside['refused']
@@ -16,7 +18,7 @@ export class Refusals {
     this.#repeated = new Coalescer(clock)
   }
 
-  /** `peer`: its name, or its address, perhaps with the port that it dialled from, which is another each time. */
+  /** `peer` is a name or an address. The port is ephemeral, so it is ignored when coalescing. */
   note(peer: string, { code, message }: MeshError, protocol = this.#protocol): void {
     this.#refused(protocol)
     this.#repeated.note(`${code} ${peer.replace(/:\d+$/, '')} ${protocol}`, 0, (count) => {

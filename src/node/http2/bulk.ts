@@ -14,18 +14,18 @@ import { preferencesOf, requestOptionsOf, targetOf } from './options.ts'
 const NOTHING = new Uint8Array(0)
 
 /**
- * Requests whose reply is written as it is made, and whose data is the body as it comes, unless that is JSON or an event.
- * Nothing is held but what is under way: a slow agent slows the client, and a slow client the agent.
+ * Serves streaming HTTP requests. The reply is always streamed, and so is the request body unless it is JSON or an
+ * event. Backpressure applies in both directions.
  */
 export class Bulk {
   readonly #clock: Clock
-  readonly #guests: Guests
+  readonly #proxies: Guests
   readonly #maxBytes: number
 
-  /** `maxBytes`: of one element. */
-  constructor(clock: Clock, guests: Guests, maxBytes: number) {
+  /** `maxBytes` limits one stream element. */
+  constructor(clock: Clock, proxies: Guests, maxBytes: number) {
     this.#clock = clock
-    this.#guests = guests
+    this.#proxies = proxies
     this.#maxBytes = maxBytes
   }
 
@@ -35,21 +35,22 @@ export class Bulk {
     const now = this.#clock.now()
     const whole = isWhole(type) ? await exchange.body(this.#maxBytes) : undefined
     const [event, ...more] = whole === undefined ? [fromBinary(headers, NOTHING, now)] : fromHttp(headers, whole, now)
-    if (event === undefined || more.length > 0) throw new MeshError('ERR_INVALID_MESSAGE', 'a request is one event')
+    if (event === undefined || more.length > 0)
+      throw new MeshError('ERR_INVALID_MESSAGE', 'A request must contain exactly one event')
     const gone = new AbortController()
     exchange.onGone = () => gone.abort()
     const options = { ...requestOptionsOf(event, preferencesOf(headers), now), signal: gone.signal }
     const data = whole === undefined ? this.#valuesOf(exchange, type) : event.data
-    const guest = this.#guests.as(caller, event.source)
+    const proxy = this.#proxies.as(caller, event.source)
     await copy(
       exchange,
-      inTrace(event, () => guest.stream(targetOf(agent, event), data, options))
+      inTrace(event, () => proxy.stream(targetOf(agent, event), data, options))
     )
   }
 
   #valuesOf(exchange: Exchange, type: string | undefined): AsyncIterable<unknown> {
     const reader = readerFor(type, this.#maxBytes)
-    // Between agents and bytes as they come there is nothing to do.
+    // Raw bytes need no parsing.
     return reader === BYTES
       ? Object.assign(exchange.chunks(), { [UNSHARED]: true })
       : valuesOf(exchange.chunks(), reader)
@@ -74,7 +75,7 @@ async function copy(exchange: Exchange, parts: AsyncIterable<{ data: unknown }>)
     exchange.end()
   } catch (error) {
     if (writer === undefined) throw error
-    breakOff(exchange, writer, error)
+    abortResponse(exchange, writer, error)
   }
 }
 
@@ -84,8 +85,8 @@ function begin(exchange: Exchange, first: unknown): PartWriter {
   return writer
 }
 
-/** What was begun must not look complete. */
-function breakOff(exchange: Exchange, writer: PartWriter, error: unknown): void {
+/** Ends a failed response so that the client cannot mistake it for a complete one. */
+function abortResponse(exchange: Exchange, writer: PartWriter, error: unknown): void {
   const last = writer.fail(problemOf(error))
   if (last === undefined) exchange.reset()
   else {

@@ -1,41 +1,43 @@
 import * as v from 'valibot'
 import { hostAndPort, isLoopback, token } from '../config/door.ts'
 
-/** `transports.http2`: what others reach this node by over HTTP/2, and whom it reaches so. */
+/** Options under `transports.http2`: the HTTP/2 server, and the remote nodes to call over HTTP/2. */
 export interface Http2Options {
   /**
-   * `host:port` to serve on; port 0 lets the system choose (`node.endpoints`). Left out: nobody is served. Anything but loopback
-   * needs `mutual` or `tokens`.
+   * The `host:port` to serve on. Port 0 picks a free port; see `node.endpoints`. An address other than loopback
+   * requires `mutual` or `tokens`. Default: no server.
    */
   listen?: string | undefined
-  /** The server's certificate and key, and what it believes in: PEM texts or file names. */
+  /** The server's certificate, key and trusted authorities, as PEM strings or file paths. */
   cert?: string | undefined
   key?: string | undefined
   ca?: string | undefined
-  /** Lists of what each authority in `ca` has revoked: PEM text or file name. */
+  /** Certificate revocation lists, one for each authority in `ca`, as a PEM string or file path. */
   crl?: string | undefined
-  /** Only who shows a certificate of `ca` gets in; its alternative name is the caller's. Default false. */
+  /**
+   * Requires a client certificate signed by `ca`. Its subject alternative name identifies the caller. Default false.
+   */
   mutual?: boolean | undefined
-  /** What callers are called by the token that each of them sends (`authorization: Bearer …`), 16 characters or more. */
+  /** Bearer tokens by caller name. Each needs at least 16 characters. */
   tokens?: Readonly<Record<string, string>> | undefined
-  /** Clients connected at one time. Default 1,000 (the specification). */
+  /** Maximum concurrent connections. Default 1,000. */
   connections?: number | undefined
-  /** Requests of one client under way. Default 100 (the specification). */
+  /** Maximum concurrent requests per connection. Default 100. */
   streams?: number | undefined
-  /** ms that a client may let this node wait, for the rest of a body or for room, or be idle. Default 30,000 (the specification). */
+  /** Time in ms that a client may stay idle, or stall while sending or reading a body. Default 30,000. */
   timeout?: number | undefined
-  /** Meshes and nodes elsewhere, by their `https://host:port`. */
+  /** Remote nodes, keyed by `https://host:port`. */
   peers?: Readonly<Record<string, Http2PeerOptions>> | undefined
 }
 
 /** A node that is reached over HTTP/2. */
 export interface Http2PeerOptions {
-  /** The agents there that are found by their names alone. Default: all that the peer lists. */
+  /** The peer's agents that can be addressed by name alone. Default: all that it lists. */
   agents?: readonly string[] | undefined
-  /** Where it stands, for routing by topology. Default: elsewhere. */
+  /** The peer's location, for topology-aware routing. By default it counts as remote. */
   region?: string | undefined
   zone?: string | undefined
-  /** What proves who this node is, and whom it believes there. */
+  /** TLS credentials for this peer. They default to the server's. */
   cert?: string | undefined
   key?: string | undefined
   ca?: string | undefined
@@ -43,11 +45,11 @@ export interface Http2PeerOptions {
   token?: string | undefined
 }
 
-const PEM = 'must be a PEM text or the name of a file of it'
+const PEM = 'must be a PEM string or the path of a PEM file'
 const PEER = 'must be named by its address, such as https://dc2.example:8443'
 
 const pem = v.optional(v.pipe(v.string(PEM), v.minLength(1, PEM)))
-const label = v.optional(v.pipe(v.string('must be a text'), v.minLength(1, 'must not be empty')))
+const label = v.optional(v.pipe(v.string('must be a string'), v.minLength(1, 'must not be empty')))
 const count = (of: string, fallback: number, most: number) => {
   const rule = `must be a whole number of ${of} from 1 to ${most}`
   return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(1, rule), v.maxValue(most, rule)), fallback)
@@ -100,7 +102,7 @@ export const http2 = v.pipe(
   v.forward(
     v.check(
       ({ mutual, ca }) => !mutual || ca !== undefined,
-      'must be given with mutual: whose certificates are let in'
+      'must be given with mutual, to verify client certificates'
     ),
     ['ca']
   ),
@@ -108,16 +110,16 @@ export const http2 = v.pipe(
     v.check(
       ({ listen, mutual, tokens }) =>
         listen === undefined || isLoopback(listen.host) || mutual || Object.keys(tokens).length > 0,
-      'reaches the network, where whoever connects could call any agent: give tokens, or mutual with ca, or listen on 127.0.0.1'
+      'would let anyone on the network call any agent: set tokens, or mutual with ca, or listen on 127.0.0.1'
     ),
     ['listen']
   )
 )
 
-/** The options as they are used: checked, with every default filled in. */
+/** The validated options, with defaults. */
 export type Http2Config = v.InferOutput<typeof http2>
 
-/** As the peer is named in targets and receipts: one text for one peer. */
+/** Requires the canonical form, because the origin identifies the peer in targets and receipts. */
 function isOrigin(text: string): boolean {
   return text.startsWith('https://') && URL.canParse(text) && new URL(text).origin === text
 }

@@ -1,3 +1,5 @@
+/** Routes the HTTP/2 gateway's requests and turns them into sends, requests, publications and subscriptions. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
@@ -24,36 +26,36 @@ import {
 } from './options.ts'
 import { Reading } from './reading.ts'
 
-/** Methods. */
+/** Allowed methods by resource. */
 const TOPIC = ['GET', 'POST']
 const AGENT = ['POST']
 const STATE = ['GET', 'HEAD']
 const JSON_BODY = { 'content-type': Media.json }
 const PLAIN = { 'accept-encoding': 'identity' }
-/** Paths whose meaning is remembered, and their characters. Guesses. */
-const KEPT = 4_096
-const SHORT = 256
+/** Limits of the cache of parsed paths. */
+const MAX_CACHED_PATHS = 4_096
+const MAX_CACHED_PATH_LENGTH = 256
 
-/** Answers HTTP requests: each is what an agent of this node would do, done as a guest named after the caller. */
+/** Each request runs through a proxy agent named after the authenticated caller. */
 export class Door {
-  readonly #inside: Inside
+  readonly #components: Inside
   readonly #refusals: Refusals
-  readonly #guests: Guests
-  readonly #bulk: Bulk
+  readonly #proxies: Guests
+  readonly #streaming: Bulk
   readonly #listing: Listing
   readonly #maxBytes: number
   readonly #calls = new CallsInFlight()
   readonly #callEnded = (): void => this.#calls.end()
   readonly #paths = new Map<string, Resource>()
 
-  /** `maxBytes`: of one body, and of one element of a stream. */
-  constructor(inside: Inside, refusals: Refusals, maxBytes: number) {
-    this.#inside = inside
+  /** `maxBytes` limits one body or one stream element. */
+  constructor(components: Inside, refusals: Refusals, maxBytes: number) {
+    this.#components = components
     this.#refusals = refusals
-    this.#guests = new Guests(inside)
+    this.#proxies = new Guests(components)
     this.#maxBytes = maxBytes
-    this.#listing = new Listing(inside)
-    this.#bulk = new Bulk(inside.clock, this.#guests, maxBytes)
+    this.#listing = new Listing(components)
+    this.#streaming = new Bulk(components.clock, this.#proxies, maxBytes)
   }
 
   readonly asked = (exchange: Exchange): void => {
@@ -73,11 +75,11 @@ export class Door {
   #answer(exchange: Exchange): Promise<void> | undefined {
     const { ':method': method = '', ':path': path = '' } = exchange.headers
     const resource = this.#resourceOf(path)
-    if (resource === undefined) return refuse(exchange, wrongCall(404, `there is nothing at ${path}`))
+    if (resource === undefined) return refuse(exchange, usageProblem(404, `No resource at ${path}`))
     const allowed = resource.kind === 'topic' ? TOPIC : 'agent' in resource ? AGENT : STATE
     if (!allowed.includes(method)) {
       const allow = allowed.join(', ')
-      return refuse(exchange, wrongCall(405, `${path} takes ${allow}`), { allow })
+      return refuse(exchange, usageProblem(405, `${path} accepts only ${allow}`), { allow })
     }
     if (resource.kind === 'health') {
       this.#calls.assertAccepting()
@@ -85,34 +87,34 @@ export class Door {
       return undefined
     }
     const { caller } = exchange
-    if (caller === undefined) return this.#refuseStranger(exchange)
+    if (caller === undefined) return this.#refuseUnauthenticated(exchange)
     if (exchange.headers['content-encoding'] !== undefined) {
-      // A few compressed bytes could be any number, and a body is what it is long. So it is to come plain (RFC 9110 §15.5.16).
-      return refuse(exchange, wrongCall(415, 'a body must not be compressed'), PLAIN)
+      // A compressed body could expand past the size limit, so it is refused (RFC 9110 §15.5.16).
+      return refuse(exchange, usageProblem(415, 'a body must not be compressed'), PLAIN)
     }
     if (resource.kind === 'agents') return void this.#listing.answer(exchange)
     if (resource.kind === 'topic' && method === 'GET')
-      return new Reading(this.#inside, exchange, resource.topic).run(caller)
+      return new Reading(this.#components, exchange, resource.topic).run(caller)
     this.#calls.begin()
     exchange.onClosed = this.#callEnded
     switch (resource.kind) {
       case 'requests':
         return this.#request(exchange, caller, resource.agent)
       case 'messages':
-        return this.#each(exchange, caller, (guest, event, prefer, now) =>
-          guest.send(targetOf(resource.agent, event), event.data, sendOptionsOf(event, prefer, now))
+        return this.#each(exchange, caller, (proxy, event, prefer, now) =>
+          proxy.send(targetOf(resource.agent, event), event.data, sendOptionsOf(event, prefer, now))
         )
       case 'topic':
-        return this.#each(exchange, caller, (guest, event, { async }, now) =>
-          guest.publish(resource.topic, event.data, { ...publishOptionsOf(event, now), durable: async })
+        return this.#each(exchange, caller, (proxy, event, { async }, now) =>
+          proxy.publish(resource.topic, event.data, { ...publishOptionsOf(event, now), durable: async })
         )
       case 'streams':
-        return this.#bulk.answer(exchange, caller, resource.agent)
+        return this.#streaming.answer(exchange, caller, resource.agent)
     }
   }
 
-  #refuseStranger(exchange: Exchange): undefined {
-    const error = new MeshError('ERR_UNTRUSTED', 'neither a token nor a certificate that is known here')
+  #refuseUnauthenticated(exchange: Exchange): undefined {
+    const error = new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token or client certificate')
     this.#refusals.note(exchange.visitor.address, error)
     return refuse(exchange, problemOf(error))
   }
@@ -121,24 +123,25 @@ export class Door {
     const known = this.#paths.get(path)
     if (known !== undefined) return known
     const resource = resourceOf(path)
-    if (resource === undefined || path.length > SHORT) return resource
-    if (this.#paths.size >= KEPT) this.#paths.clear()
+    if (resource === undefined || path.length > MAX_CACHED_PATH_LENGTH) return resource
+    if (this.#paths.size >= MAX_CACHED_PATHS) this.#paths.clear()
     this.#paths.set(path, resource)
     return resource
   }
 
   async #request(exchange: Exchange, caller: string, agent: string): Promise<void> {
     const { headers } = exchange
-    const now = this.#inside.clock.now()
+    const now = this.#components.clock.now()
     const events = fromHttp(headers, await exchange.body(this.#maxBytes), now)
     const [event] = events
-    if (event === undefined || events.length > 1) throw new MeshError('ERR_INVALID_MESSAGE', 'a request is one event')
+    if (event === undefined || events.length > 1)
+      throw new MeshError('ERR_INVALID_MESSAGE', 'A request must contain exactly one event')
     const options = requestOptionsOf(event, preferencesOf(headers), now)
     const departure = new Cancellation()
-    exchange.onGone = () => departure.abort(new Error('the client is gone'))
+    exchange.onGone = () => departure.abort(new Error('The client disconnected'))
     options.signal = departure as unknown as AbortSignal
-    const guest = this.#guests.as(caller, event.source)
-    const reply = await inTrace(event, () => guest.request(targetOf(agent, event), event.data, options))
+    const proxy = this.#proxies.as(caller, event.source)
+    const reply = await inTrace(event, () => proxy.request(targetOf(agent, event), event.data, options))
     const structured = headers.accept?.includes(Media.event) || modeOf(headers) === 'structured'
     const { headers: described, body } = structured
       ? toHttp(reply, 'structured')
@@ -146,19 +149,19 @@ export class Door {
     exchange.answer(200, described, body)
   }
 
-  /** 202 and a receipt for each event; where some were not taken, 207 and what became of each. */
+  /** Responds 202 with a receipt per event, or 207 with each event's outcome if part of a batch failed. */
   async #each(
     exchange: Exchange,
     caller: string,
-    take: (guest: Agent, event: Message, prefer: Preferences, now: number) => Promise<unknown>
+    take: (proxy: Agent, event: Message, prefer: Preferences, now: number) => Promise<unknown>
   ): Promise<void> {
     const { headers } = exchange
-    const now = this.#inside.clock.now()
+    const now = this.#components.clock.now()
     const events = fromHttp(headers, await exchange.body(this.#maxBytes), now)
     const prefer = preferencesOf(headers)
     const taken = events.map((event) => {
-      const guest = this.#guests.as(caller, event.source)
-      return inTrace(event, () => take(guest, event, prefer, now))
+      const proxy = this.#proxies.as(caller, event.source)
+      return inTrace(event, () => take(proxy, event, prefer, now))
     })
     if (modeOf(headers) !== 'batch') {
       exchange.answer(202, JSON_BODY, JSON.stringify(await taken[0]))
@@ -175,6 +178,6 @@ function refuse(exchange: Exchange, problem: Problem, headers: Record<string, st
   exchange.answer(problem.status, { 'content-type': Media.problem, ...challenge, ...headers }, JSON.stringify(problem))
 }
 
-function wrongCall(status: number, detail: string): Problem {
+function usageProblem(status: number, detail: string): Problem {
   return { ...problemOf(new MeshError('ERR_USAGE', detail)), status }
 }

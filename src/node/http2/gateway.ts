@@ -1,3 +1,5 @@
+/** The HTTP/2 gateway: serves external clients and connects to the agents of remote meshes. */
+
 import { USER_AGENT } from '../../../protocols/http2/constants.ts'
 import { Http2Peer } from '../../runtime/http2/client/peer.ts'
 import { Http2Server } from '../../runtime/http2/server.ts'
@@ -10,14 +12,14 @@ import type { Http2Config } from './config.ts'
 import { Door } from './door.ts'
 import { Outside } from './outside.ts'
 
-/** ms that requests under way have to be answered when the node stops. A guess. */
-const FAREWELL = 1_000
-/** Bodies of the largest size that are held at one time. A guess. */
-const MOST_BODIES = 16
+/** Time that requests in flight get to finish when the node stops. */
+const STOP_GRACE_MS = 1_000
+/** Memory budget for buffered bodies, in multiples of the maximum message size. */
+const MAX_BUFFERED_BODIES = 16
 
 export interface Http2GatewayOptions {
   config: Http2Config
-  /** Bytes of one message's data. */
+  /** Maximum payload size. */
   messageBytes: number
   handshakeTimeout: number
   dice: Dice
@@ -25,13 +27,12 @@ export interface Http2GatewayOptions {
 
 type Http2PeerConfig = Http2Config['peers'][string]
 
-/** HTTP/2: agents of any language that call in, and nodes elsewhere whose agents are reached from here. */
 export class Http2Gateway implements Gateway {
   readonly #options: Http2GatewayOptions
   #server: Http2Server | undefined
-  #door: Door | undefined
+  #handler: Door | undefined
   #refusals: Refusals | undefined
-  #outside: readonly Outside[] = []
+  #monitors: readonly Outside[] = []
   readonly #certificates: Certificates[] = []
 
   constructor(options: Http2GatewayOptions) {
@@ -44,22 +45,22 @@ export class Http2Gateway implements Gateway {
 
   async start(inside: Inside): Promise<void> {
     const { config } = this.#options
-    const own = await this.#lookAfter(inside, 'transports.http2', config)
+    const own = await this.#watchCertificates(inside, 'transports.http2', config)
     const outside: Outside[] = []
     for (const [origin, options] of Object.entries(config.peers)) {
-      // What proves who this node is to its callers does so to those it calls. A list says nothing of another authority.
+      // Peers inherit the server's credentials. The revocation list is not inherited if a peer has its own `ca`.
       const { cert, key, ca, crl } = { ...config, ...(options.ca !== undefined && { crl: undefined }), ...options }
       const isOwn = cert === config.cert && key === config.key && ca === config.ca && crl === config.crl
       const at = `transports.http2.peers.${origin}`
-      const certificates = isOwn ? own : await this.#lookAfter(inside, at, { cert, key, ca, crl })
+      const certificates = isOwn ? own : await this.#watchCertificates(inside, at, { cert, key, ca, crl })
       outside.push(this.#follow(inside, origin, options, certificates))
     }
     if (config.listen !== undefined) await this.#serve(inside, config.listen, own)
-    this.#outside = outside
+    this.#monitors = outside
     for (const each of outside) each.start()
   }
 
-  async #lookAfter(inside: Inside, at: string, { cert, key, ca, crl }: Credentials): Promise<Certificates> {
+  async #watchCertificates(inside: Inside, at: string, { cert, key, ca, crl }: Credentials): Promise<Certificates> {
     const certificates = new Certificates({ cert, key, ca, crl }, at, inside.clock, inside.emit)
     this.#certificates.push(certificates)
     await certificates.start()
@@ -89,17 +90,24 @@ export class Http2Gateway implements Gateway {
     const { mutual, tokens } = config
     const open = !mutual && Object.keys(tokens).length === 0
     const refusals = new Refusals(inside, 'http2')
-    const door = new Door(inside, refusals, messageBytes)
-    this.#door = door
+    const handler = new Door(inside, refusals, messageBytes)
+    this.#handler = handler
     this.#refusals = refusals
     const server = new Http2Server(
       {
         ...config,
-        ...{ certificates, gate: inside.gate, host, port, handshakeTimeout, heldBytes: MOST_BODIES * messageBytes },
+        ...{
+          certificates,
+          gate: inside.gate,
+          host,
+          port,
+          handshakeTimeout,
+          heldBytes: MAX_BUFFERED_BODIES * messageBytes
+        },
         anonymous: open ? 'anonymous' : undefined
       },
       {
-        asked: door.asked,
+        asked: handler.asked,
         refused: (address, error) => refusals.note(address, error)
       },
       inside.clock
@@ -109,12 +117,12 @@ export class Http2Gateway implements Gateway {
   }
 
   async drain(): Promise<void> {
-    await this.#door?.drain()
+    await this.#handler?.drain()
   }
 
   async stop(): Promise<void> {
-    for (const outside of this.#outside) outside.stop()
-    await this.#server?.stop(FAREWELL)
+    for (const outside of this.#monitors) outside.stop()
+    await this.#server?.stop(STOP_GRACE_MS)
     for (const certificates of this.#certificates) certificates.stop()
     this.#refusals?.stop()
   }

@@ -1,55 +1,58 @@
+/** Bounded cache of the proxy agents that send on behalf of HTTP callers. */
+
 import type { Agent } from '../../agent/agent.ts'
 import type { Inside } from '../gateway/gateway.ts'
 
-/** Guests kept. A guess: callers times the sources of what they send. */
-const KEPT = 1_024
-/** Events for which one is kept: it remembers to whom it has spoken and of what, and who calls may make up both. A guess. */
-const RETIRES = 16_384
+const MAX_PROXIES = 1_024
+/** A proxy agent is replaced after this many events, because it caches targets and types that the caller controls. */
+const MAX_EVENTS_PER_PROXY = 16_384
 
-interface Guest {
+interface ProxyEntry {
   readonly caller: string
   readonly source: string
   readonly agent: Agent
   left: number
 }
 
-/**
- * The agents as which callers speak: one for each source that a caller's events have, so that an id has to be its own
- * among the events of one source only, as CloudEvents has it.
- */
+/** There is one agent per caller and event source, because CloudEvents ids are unique only within a source. */
 export class Guests {
-  readonly #inside: Pick<Inside, 'guest'>
-  readonly #guests = new Map<string, Guest>()
-  /** Who spoke last: mostly who speaks next. */
-  #last: Guest | undefined
+  readonly #components: Pick<Inside, 'guest'>
+  readonly #entries = new Map<string, ProxyEntry>()
+  /** The most recently used entry, which is usually the next one needed. */
+  #last: ProxyEntry | undefined
 
-  constructor(inside: Pick<Inside, 'guest'>) {
-    this.#inside = inside
+  constructor(components: Pick<Inside, 'guest'>) {
+    this.#components = components
   }
 
   as(caller: string, source: string): Agent {
     const last = this.#last
     const isLast = last !== undefined && last.source === source && last.caller === caller
-    const guest = isLast ? last : this.#guestOf(caller, source)
-    if (--guest.left > 0) this.#last = guest
+    const entry = isLast ? last : this.#entryOf(caller, source)
+    if (--entry.left > 0) this.#last = entry
     else {
       this.#last = undefined
-      this.#guests.delete(keyOf(caller, source))
+      this.#entries.delete(keyOf(caller, source))
     }
-    return guest.agent
+    return entry.agent
   }
 
-  #guestOf(caller: string, source: string): Guest {
+  #entryOf(caller: string, source: string): ProxyEntry {
     const key = keyOf(caller, source)
-    const known = this.#guests.get(key)
+    const known = this.#entries.get(key)
     if (known !== undefined) return known
-    if (this.#guests.size >= KEPT) {
-      const [oldest] = this.#guests.keys()
-      this.#guests.delete(oldest!)
+    if (this.#entries.size >= MAX_PROXIES) {
+      const [oldest] = this.#entries.keys()
+      this.#entries.delete(oldest!)
     }
-    const guest = { caller, source, agent: this.#inside.guest(caller, { source, hops: 1 }), left: RETIRES }
-    this.#guests.set(key, guest)
-    return guest
+    const entry = {
+      caller,
+      source,
+      agent: this.#components.guest(caller, { source, hops: 1 }),
+      left: MAX_EVENTS_PER_PROXY
+    }
+    this.#entries.set(key, entry)
+    return entry
   }
 }
 

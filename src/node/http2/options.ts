@@ -1,12 +1,14 @@
+/** Maps an HTTP request's CloudEvent and `Prefer` header to send, request and publish options. */
+
 import type { DeliveryGuarantee, Message } from '../../../protocols/envelope/message.ts'
 import type { Headers } from '../../../protocols/http2/events.ts'
 import type { RequestOptions, SendOptions, Target } from '../../agent/types.ts'
 
-/** What a client prefers (RFC 7240). */
+/** The parsed `Prefer` header (RFC 7240). */
 export interface Preferences {
-  /** An answer as soon as the message is safe, not when it was handled. */
+  /** Respond once the message is stored, without waiting for the handler. */
   readonly async: boolean
-  /** ms that it will wait. */
+  /** How long the client will wait, in ms. */
   readonly wait: number | undefined
 }
 
@@ -22,7 +24,6 @@ export function preferencesOf(headers: Headers): Preferences {
   }
 }
 
-/** The agent, and the one instance that the event asks for. */
 export function targetOf(name: string, { routing }: Message): Target {
   return routing?.instance === undefined ? name : { name, instance: routing.instance }
 }
@@ -35,7 +36,7 @@ export function requestedGuarantee({ lease, durable: _, timeout, ...rest }: Deli
   return lease === true || timeout === undefined ? rest : { ...rest, timeout }
 }
 
-/** What an event asks for, as its sender would have said it here. `now`: wall-clock ms. */
+/** `now` is wall-clock time in ms. */
 export function sendOptionsOf(event: Message, { async, wait }: Preferences, now: number): SendOptions {
   const { guarantee } = event
   const { mode, ordering, group, ...rest } = guarantee ? requestedGuarantee(guarantee) : { mode: undefined }
@@ -56,7 +57,7 @@ export function requestOptionsOf(event: Message, { wait }: Preferences, now: num
   return options
 }
 
-/** Of a publication: who subscribes decides how it is delivered. */
+/** The delivery mode is left unset, because subscribers choose it. */
 export function publishOptionsOf(event: Message, now: number) {
   const { ordering, group } = event.guarantee ?? {}
   return {

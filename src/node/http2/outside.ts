@@ -1,30 +1,30 @@
+/** Long-polls a remote HTTP/2 node for its agents, and tracks its health and round-trip time. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
 import type { Timer } from '../../runtime/ports.ts'
 import type { Inside } from '../gateway/gateway.ts'
 import { RemoteHost, type RemoteHostParts } from './remote-host.ts'
 
-/** ms that the peer may hold back a list in which nothing has changed; it is also how soon its silence is noticed, and a little more. */
-const PATIENCE = 10_000
-const GRACE = 5_000
-/** ms between two questions at least. A guess. */
-const PACE = 100
-/** ms between two looks at a peer that does not answer: doubling, with full jitter. A guess. */
-const FIRST = 250
-const SLOWEST = 10_000
-/** Bytes of a list of names: some 100,000. */
-const MAX_LIST = 2 ** 22
+/** How long the peer may hold a poll. An unresponsive peer is detected after this time plus the grace period. */
+const LONG_POLL_MS = 10_000
+const GRACE_MS = 5_000
+const MIN_POLL_INTERVAL_MS = 100
+/** Exponential backoff with full jitter after a failed poll. */
+const BACKOFF_BASE_MS = 250
+const BACKOFF_MAX_MS = 10_000
+/** Enough for about 100,000 names. */
+const MAX_LIST_BYTES = 2 ** 22
 
 export interface OutsideParts extends RemoteHostParts {
-  /** Names to find there, where not all that it lists are wanted. */
+  /** If set, only these of the peer's agents are announced. */
   agents: readonly string[] | undefined
   inside: Inside
   random: () => number
 }
 
 /**
- * Follows a peer: which agents it has, how far away it is, and whether it answers. One that does not has no agents, until it
- * does again; whoever names it is told by what it meets there.
+ * The agents of an unresponsive peer are withdrawn until it answers again. Sends that name the peer are still tried.
  */
 export class Outside {
   readonly #parts: OutsideParts
@@ -55,15 +55,15 @@ export class Outside {
   async #follow(): Promise<void> {
     while (!this.#stopped) {
       try {
-        await this.#look()
+        await this.#poll()
         this.#failures = 0
-        // One that holds nothing back is not to be asked without end.
-        await this.#pause(this.#etag === undefined ? PATIENCE : PACE)
+        // A peer that sends no ETag cannot hold a poll, so it is polled slowly.
+        await this.#pause(this.#etag === undefined ? LONG_POLL_MS : MIN_POLL_INTERVAL_MS)
       } catch (error) {
-        // One that has as much to do as it takes is there: who calls meanwhile hears that it is busy, not that nobody has the name.
+        // A saturated peer keeps its agents, so that callers see backpressure and not a missing agent.
         if (!(error instanceof MeshError && error.code === 'ERR_BACKPRESSURE')) this.#announce([])
         this.#etag = undefined
-        await this.#pause(Math.min(SLOWEST, FIRST * 2 ** this.#failures++) * this.#parts.random())
+        await this.#pause(Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures++) * this.#parts.random())
       }
     }
   }
@@ -74,21 +74,22 @@ export class Outside {
     })
   }
 
-  /** Resolves when the peer has told what is new, or that nothing is. */
-  async #look(): Promise<void> {
+  /** Performs one long poll. */
+  async #poll(): Promise<void> {
     const { peer, inside, origin, agents } = this.#parts
     const rtt = await peer.ping()
     if (rtt !== undefined) inside.hosts.measured(origin, rtt)
-    const known = this.#etag === undefined ? {} : { 'if-none-match': this.#etag, prefer: `wait=${PATIENCE / 1_000}` }
+    const known =
+      this.#etag === undefined ? {} : { 'if-none-match': this.#etag, prefer: `wait=${LONG_POLL_MS / 1_000}` }
     const response = await peer.ask({
       headers: { ':method': 'GET', ':path': '/agents', ...known },
       body: '',
-      timeout: PATIENCE + GRACE,
+      timeout: LONG_POLL_MS + GRACE_MS,
       cancellable: (cancel) => {
         this.#cancel = cancel
       }
     })
-    const body = await response.body(MAX_LIST)
+    const body = await response.body(MAX_LIST_BYTES)
     if (response.status === 304) return
     if (response.status !== 200) throw errorOf(response.status, body)
     const listed = namesIn(body)
@@ -108,5 +109,5 @@ export class Outside {
 function namesIn(body: Uint8Array): string[] {
   const { agents } = JSON.parse(Buffer.from(body).toString('utf8')) as { agents?: unknown }
   if (Array.isArray(agents) && agents.every((name) => typeof name === 'string' && name !== '')) return agents
-  throw new MeshError('ERR_PROTOCOL', 'the peer has no list of agents')
+  throw new MeshError('ERR_PROTOCOL', "The peer's response to GET /agents is not a list of agent names")
 }

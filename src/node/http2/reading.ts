@@ -1,3 +1,5 @@
+/** Streams a topic to one HTTP client as server-sent events. */
+
 import { toCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PLACES, Media } from '../../../protocols/http2/constants.ts'
@@ -9,42 +11,42 @@ import type { Timer } from '../../runtime/ports.ts'
 import type { LogPlace, Subscription } from '../../runtime/pubsub/types.ts'
 import type { Inside } from '../gateway/gateway.ts'
 
-/** ms between two signs of life. A guess: half of the shortest idle time that proxies are known for. */
-const HEARTBEATS = 15_000
-/** What waits here for one reader: the rest stays in the publishers' logs. */
-const ROOM = { messages: 256, bytes: 2 ** 20 }
+/** Half of the shortest common proxy idle timeout. */
+const HEARTBEAT_MS = 15_000
+/** Queue limit per client. The backlog stays in the publishers' logs. */
+const MAX_QUEUE = { messages: 256, bytes: 2 ** 20 }
 
 /**
- * One client that reads a topic as server-sent events. It reads the publishers' logs at its own pace: nobody waits for it, and
- * no more is held for it than `ROOM`. The id of an event says how far it is with each publisher, and is where it resumes.
+ * The client reads the publishers' logs at its own pace and never slows a publisher. Each event id encodes its offset
+ * in every log, so it can resume with `Last-Event-ID`.
  */
 export class Reading {
-  readonly #inside: Inside
+  readonly #components: Inside
   readonly #exchange: Exchange
   readonly #pattern: string
-  /** By publisher; whom it heard last comes last. */
-  readonly #places = new Map<string, Place>()
+  /** Offsets by publisher, least recently updated first. */
+  readonly #offsets = new Map<string, Place>()
   #since: number
   #id = ''
   #timer: Timer | undefined
 
-  constructor(inside: Inside, exchange: Exchange, pattern: string) {
-    this.#inside = inside
+  constructor(components: Inside, exchange: Exchange, pattern: string) {
+    this.#components = components
     this.#exchange = exchange
     this.#pattern = pattern
-    this.#since = Math.floor(inside.clock.now())
+    this.#since = Math.floor(components.clock.now())
   }
 
-  /** Resolves when the reader has left. */
+  /** Resolves when the client disconnects. */
   async run(caller: string): Promise<void> {
     const { headers } = this.#exchange
     const last = headers['last-event-id']
     const resumed = typeof last === 'string' && last !== ''
     if (resumed) this.#resume(last)
-    const guest = this.#inside.guest(caller, { hops: 1 })
+    const guest = this.#components.guest(caller, { hops: 1 })
     try {
-      const from = resumed ? { after: [...this.#places.values()], time: this.#since } : 'now'
-      const subscription = guest.subscribe(this.#pattern, { from, maxQueue: ROOM })
+      const from = resumed ? { after: [...this.#offsets.values()], time: this.#since } : 'now'
+      const subscription = guest.subscribe(this.#pattern, { from, maxQueue: MAX_QUEUE })
       this.#exchange.onGone = () => void subscription.close()
       await subscription.ready
       this.#exchange.open(200, { 'content-type': Media.events, 'cache-control': 'no-store' })
@@ -61,16 +63,16 @@ export class Reading {
   #resume(id: string): void {
     const { since, places } = parseProgress(id)
     this.#since = since
-    for (const place of places) this.#places.set(place.publisher, place)
+    for (const place of places) this.#offsets.set(place.publisher, place)
     this.#id = id
   }
 
-  /** Ends with the subscription, or with the news of a gap, behind which the next call goes on. */
+  /** Returns when the subscription ends or after reporting a gap. The next call continues after the gap. */
   async #copy(subscription: Subscription): Promise<void> {
     const exchange = this.#exchange
     try {
       for await (const message of subscription) {
-        if (subscription.position !== undefined) this.#passed(subscription.position)
+        if (subscription.position !== undefined) this.#advance(subscription.position)
         exchange.write(serverSentEvent(this.#id, JSON.stringify(toCloudEvent(message))))
         const room = exchange.room()
         if (room !== undefined) await room
@@ -82,16 +84,16 @@ export class Reading {
     }
   }
 
-  #passed({ publisher, epoch, sequence }: LogPlace): void {
-    this.#places.delete(publisher)
-    // Of whom it has forgotten, it is given again what came since it began.
-    if (this.#places.size >= MAX_PLACES) this.#places.delete(this.#places.keys().next().value!)
-    this.#places.set(publisher, { publisher, epoch, sequence })
-    this.#id = formatProgress({ since: this.#since, places: [...this.#places.values()] })
+  #advance({ publisher, epoch, sequence }: LogPlace): void {
+    this.#offsets.delete(publisher)
+    // On resume, an evicted publisher's messages are replayed from the time that the client first subscribed.
+    if (this.#offsets.size >= MAX_PLACES) this.#offsets.delete(this.#offsets.keys().next().value!)
+    this.#offsets.set(publisher, { publisher, epoch, sequence })
+    this.#id = formatProgress({ since: this.#since, places: [...this.#offsets.values()] })
   }
 
   #beat(): void {
     if (this.#exchange.room() === undefined) this.#exchange.write(HEARTBEAT)
-    this.#timer = this.#inside.clock.after(HEARTBEATS, () => this.#beat())
+    this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat())
   }
 }

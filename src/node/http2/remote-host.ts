@@ -1,3 +1,5 @@
+/** Delivers messages, requests and streams to the agents of a remote node over HTTP/2. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { attributesOf } from '../../../protocols/envelope/validate.ts'
@@ -23,14 +25,13 @@ export interface RemoteHostParts {
   region: string | undefined
   zone: string | undefined
   clock: Clock
-  /** Bytes of one message. */
+  /** Maximum message size. */
   maxBytes: number
 }
 
-/** ms for a message that nobody waits for: the specification's. */
-const TIMEOUT = 30_000
+/** Applies to messages that have no timeout of their own. */
+const DEFAULT_TIMEOUT_MS = 30_000
 
-/** A node that is reached over HTTP/2, as the host of its agents. */
 export class RemoteHost implements ForeignHost {
   readonly transport = 'http2'
   readonly peer: string
@@ -58,7 +59,7 @@ export class RemoteHost implements ForeignHost {
     answered.catch((error: unknown) => call.fail(error, error instanceof RemoteError && error.thrown))
   }
 
-  async #send({ message, target, timeout = TIMEOUT }: Inbound): Promise<void> {
+  async #send({ message, target, timeout = DEFAULT_TIMEOUT_MS }: Inbound): Promise<void> {
     refuseReturn(message, target)
     const { headers, body } = toHttp(triedOnce(message), 'binary')
     const response = await this.#parts.peer.ask({
@@ -106,7 +107,7 @@ export class RemoteHost implements ForeignHost {
     body: Parameters<Http2Peer['ask']>[0]['body']
   ): Promise<Response> {
     const left = call.deadline === undefined ? undefined : Math.max(0, call.deadline - this.#parts.clock.monotonic())
-    // In whole seconds (RFC 7240 §4.3): who waits no longer says so.
+    // Rounded up to whole seconds (RFC 7240 §4.3). The caller cancels at the exact deadline.
     const prefer = left === undefined ? {} : { prefer: `wait=${Math.ceil(left / 1_000)}` }
     const response = await this.#parts.peer.ask({
       headers: { ...this.#headersOf(call.message, pathOf(kind, call.target)), ...prefer, ...headers },
@@ -133,7 +134,7 @@ export class RemoteHost implements ForeignHost {
 
 const FRAMED = { 'content-type': Media.parts }
 
-/** The parts as they come, at the pace of whoever reads them; or the one reply that was asked for. */
+/** Forwards response parts with backpressure, or the single reply if the call is not a stream. */
 async function copy(response: Response, reader: PartReader, call: ServedCall, source: string): Promise<void> {
   const attributes = { source, type: `${call.message.type}.reply` }
   const replies: unknown[] = []
@@ -142,7 +143,10 @@ async function copy(response: Response, reader: PartReader, call: ServedCall, so
       for (let room = call.room(); room !== undefined; room = call.room()) await room
       if (call.stream) call.part(attributes, value)
       else if (replies.push(value) > 1) {
-        throw new MeshError('ERR_UNSUPPORTED', `${call.message.type} answers with a stream: ask for one`)
+        throw new MeshError(
+          'ERR_UNSUPPORTED',
+          `${call.message.type} replies with a stream. Use stream() instead of request().`
+        )
       }
     }
   }
@@ -156,14 +160,14 @@ async function* framed(values: AsyncIterable<unknown>): AsyncGenerator<readonly 
   for await (const value of values) yield FRAMES.write(value)
 }
 
-/** That a peer has one instance of each agent is said on this side only: over there nobody knows it. */
+/** Removes the placeholder instance id, which has no meaning to the remote node. */
 function addressed(message: Message): Message {
   const { instance, ...routing } = message.routing ?? {}
   if (instance !== FOREIGN_INSTANCE) return message
   return { ...(attributesOf(message) as unknown as Message), routing }
 }
 
-/** Whoever sent it tries again, if anybody. */
+/** Disables retries on the remote node. The original sender retries. */
 function triedOnce(message: Message): Message {
   const attributes = attributesOf(addressed(message)) as unknown as Message
   const { guarantee } = attributes
@@ -176,12 +180,12 @@ function withoutData(message: Message): Message {
   return { ...attributes, data: undefined, datacontenttype: undefined }
 }
 
-/** What somebody outside sent is not sent out again: two meshes that know each other would pass it to and fro. */
+/** Messages from outside are never forwarded out again, because they could loop between two meshes. */
 function refuseReturn({ routing }: Message, target: string): void {
   if ((routing?.hops ?? 0) > 0) throw new MeshError('ERR_NO_RESPONDERS', `no agent named ${target} is in this mesh`)
 }
 
-/** Who answers with no event is no node, but something on the way. */
+/** A response without an event comes from an intermediary such as a proxy. */
 function replyIn({ headers, status }: Response, body: Uint8Array, now: number): Message {
   let cause: unknown
   try {

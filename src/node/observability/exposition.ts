@@ -1,23 +1,25 @@
+/** Renders metrics in the Prometheus and OpenMetrics text formats. */
+
 import { type Metric as Collected, collectDefaultMetrics, Registry, type RegistryContentType } from 'prom-client'
 import type { Metric } from './metric.ts'
 
-/** What is to be said of the process: once, for all of its nodes. */
+/** Process metrics, shared by all nodes in the process. */
 const ofProcess = new Registry()
 collectDefaultMetrics({ register: ofProcess })
 
-/** Labels that all values share. The registry would make an object for each of them, and remember it. */
+/** One empty object for `sharedLabels`. The registry would otherwise allocate and cache one per value. */
 const NONE = {}
 
-/** The type that is preferred of those that a client takes: OpenMetrics for whoever names it, else Prometheus' own text. */
+/** Picks OpenMetrics if the Accept header lists it, and the Prometheus text format otherwise. */
 export function typeFor(accept: string): RegistryContentType {
   return /\bapplication\/openmetrics-text\b/.test(accept)
     ? Registry.OPENMETRICS_CONTENT_TYPE
     : Registry.PROMETHEUS_CONTENT_TYPE
 }
 
-/** The node's metrics and those of its process, as text. */
+/** Renders the node's metrics together with the process metrics. */
 export async function expose(metrics: readonly Metric[], type: RegistryContentType): Promise<string> {
-  // One for each answer: a registry renames counters for OpenMetrics, and would tell them to Prometheus by those names.
+  // A new registry per response, because rendering OpenMetrics renames its counters in place.
   const registry = new Registry<RegistryContentType>()
   registry.setContentType(type)
   for (const metric of [...metrics, ...(await ofProcess.getMetricsAsJSON())]) {

@@ -1,3 +1,5 @@
+/** Serves the node's metrics to Prometheus at /metrics. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { readSecret } from '../../runtime/system/secret-file.ts'
 import { type Page, PageServer } from '../../runtime/telemetry/page-server.ts'
@@ -12,16 +14,15 @@ export interface MetricsGatewayOptions {
   tokenFile?: string | undefined
 }
 
-/** An answer is good for so many times what it took to make: whoever asks without end for one format has a tenth of the processor at most. */
-const REST = 9
+/** A response is cached for this multiple of its render time, which caps scraping at 10% of a core per format. */
+const CACHE_FACTOR = 9
 
 interface Answer {
   readonly page: Promise<Page>
-  /** Monotonic ms until which it is good. */
+  /** Monotonic expiry time. */
   until: number
 }
 
-/** Tells Prometheus what the node measures. */
 export class MetricsGateway implements Gateway {
   readonly #options: MetricsGatewayOptions
   readonly #answers = new Map<string, Answer>()
@@ -36,18 +37,18 @@ export class MetricsGateway implements Gateway {
     return this.#server?.url
   }
 
-  async start(inside: Inside): Promise<void> {
+  async start(components: Inside): Promise<void> {
     const { host, port } = this.#options
     const token = await this.#token()
-    // Whoever does not ask for it need not wait until it is loaded.
+    // Imported lazily, so that nodes without this gateway start faster.
     const { expose, typeFor } = await import('./exposition.ts')
-    const refusals = new Refusals(inside, 'metrics')
+    const refusals = new Refusals(components, 'metrics')
     const server = new PageServer(
-      { gate: inside.gate, host, port, path: '/metrics', token },
+      { gate: components.gate, host, port, path: '/metrics', token },
       {
         page: (accept) => {
           const type = typeFor(accept)
-          return this.#answer(inside, type, async () => ({ type, body: await expose(inside.metrics(), type) }))
+          return this.#answer(components, type, async () => ({ type, body: await expose(components.metrics(), type) }))
         },
         refused: (address, error) => refusals.note(address, error)
       }
@@ -70,7 +71,7 @@ export class MetricsGateway implements Gateway {
     throw new MeshError('ERR_CONFIG', `${TOKEN_FILE}: ${tokenFile} ${TOKEN}`, { details: { key: TOKEN_FILE } })
   }
 
-  /** The last one of that type while it is good. */
+  /** Returns the cached response for a content type, or renders a new one. */
   #answer({ clock }: Inside, type: string, make: () => Promise<Page>): Promise<Page> {
     const began = clock.monotonic()
     const last = this.#answers.get(type)
@@ -79,7 +80,7 @@ export class MetricsGateway implements Gateway {
     this.#answers.set(type, answer)
     const made = (): void => {
       const now = clock.monotonic()
-      answer.until = now + REST * (now - began)
+      answer.until = now + CACHE_FACTOR * (now - began)
     }
     answer.page.then(made, made)
     return answer.page

@@ -1,3 +1,5 @@
+/** Locks a data folder by binding a Unix socket in it. */
+
 import { chmodSync } from 'node:fs'
 import { lstat, unlink } from 'node:fs/promises'
 import { createConnection, createServer, type Server } from 'node:net'
@@ -8,9 +10,8 @@ import { makeFolder } from '../system/folder.ts'
 import { checkOwner } from './ownership.ts'
 
 /**
- * Makes the server listen on a Unix socket that only this user may open, which also claims the data folder. The socket
- * of a process that is gone refuses connections, and is replaced. Throws `ERR_CONFIG` where a live one answers, or where
- * the folder cannot be made, or is not this user's alone.
+ * Listens on a socket that only this user can open, replacing a stale one. Throws `ERR_CONFIG` if a live process holds
+ * the socket, or if the folder cannot be created or other users control it.
  */
 export async function claim(server: Server, path: string): Promise<void> {
   await makeFolder(dirname(path)).catch(({ code }: NodeJS.ErrnoException) => {
@@ -21,36 +22,36 @@ export async function claim(server: Server, path: string): Promise<void> {
 }
 
 /**
- * False where somebody alive has it. Two that find the same dead socket must not both take it away, for the second would take that of the
- * first: so who may is decided by a socket in its turn, which only a process that was killed at that moment leaves.
+ * Returns false if a live process holds the socket. If two processes removed the same stale socket, the second could
+ * remove the first one's new socket. Removal is therefore guarded by another socket lock, taken recursively.
  */
 async function take(server: Server, path: string): Promise<boolean> {
   if (await bind(server, path)) return true
   if (await answers(path)) return false
-  const right = createServer((socket) => socket.destroy())
-  if (!(await take(right, besides(path)))) return false
+  const removalLock = createServer((socket) => socket.destroy())
+  if (!(await take(removalLock, siblingPath(path)))) return false
   try {
     if (await answers(path)) return false
     await removeStale(path)
     return await bind(server, path)
   } finally {
-    await new Promise((closed) => right.close(closed))
+    await new Promise((closed) => removalLock.close(closed))
   }
 }
 
-/** A path beside it that is no longer, since that of a socket may not be: `claim.socl` for `claim.sock`. */
-function besides(path: string): string {
+/** A sibling path of the same length, because socket paths are limited: `claim.socl` for `claim.sock`. */
+function siblingPath(path: string): string {
   return path.slice(0, -1) + String.fromCharCode(path.charCodeAt(path.length - 1) + 1)
 }
 
-/** False where there is a socket, dead or alive. */
+/** Returns false if the path exists, even as a stale socket. */
 async function bind(server: Server, path: string): Promise<boolean> {
   const code = await listen(server, path)
   if (code !== undefined && code !== 'EADDRINUSE') throw unwritable('written', path, code)
   return code === undefined
 }
 
-/** Resolves with the code of the error, if there was one. */
+/** Resolves with the error code, or undefined on success. */
 function listen(server: Server, path: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const settle = (error?: NodeJS.ErrnoException) => {
@@ -58,7 +59,7 @@ function listen(server: Server, path: string): Promise<string | undefined> {
       resolve(error === undefined ? undefined : (error.code ?? error.message))
     }
     server.once('listening', settle).once('error', settle)
-    // The socket is bound within this call: it never exists with wider rights, not even for a moment.
+    // `listen` binds synchronously, so the socket never exists with wider permissions.
     const mask = isMainThread ? process.umask(0o177) : undefined
     try {
       // Without `exclusive`, node:cluster gives every worker the same socket, and each would hold the lock.
@@ -66,16 +67,16 @@ function listen(server: Server, path: string): Promise<string | undefined> {
     } finally {
       if (mask !== undefined) process.umask(mask)
     }
-    // A worker may not change what is the whole process's: there the rights are taken away at once.
+    // Worker threads cannot change the umask, so restrict the mode right after binding.
     if (mask === undefined && server.listening) chmodSync(path, 0o600)
   })
 }
 
-/** Takes away the socket of a process that is gone, never anything else. */
+/** Refuses to remove anything but a socket. */
 async function removeStale(path: string): Promise<void> {
   const there = await lstat(path).catch(() => undefined)
   if (there !== undefined && !there.isSocket())
-    throw refusal('is taken by a file that is no socket: move it away', path)
+    throw refusal('is taken by a file that is not a socket: move it away', path)
   await unlink(path).catch(({ code }: NodeJS.ErrnoException) => {
     if (code !== 'ENOENT') throw unwritable('written', path, code)
   })
@@ -88,18 +89,18 @@ function answers(path: string): Promise<boolean> {
       socket.destroy()
       resolve(true)
     })
-    // A queue of connections that is full belongs to somebody alive; so does a socket of another user.
+    // A full backlog or a permission error also counts as a live owner.
     socket.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'ECONNREFUSED' && code !== 'ENOENT'))
   })
 }
 
 const REMEDIES: Readonly<Record<string, string>> = {
   EROFS: 'its file system is mounted read-only: mount it writable',
-  EACCES: 'this user may not write there: give it the right to',
-  EPERM: 'this user may not write there: give it the right to',
-  ENOSPC: 'its disk is full: make room',
-  EEXIST: 'a file is in its way: move that away',
-  ENOTDIR: 'a file is in its way: move that away'
+  EACCES: 'this user may not write there: grant write access',
+  EPERM: 'this user may not write there: grant write access',
+  ENOSPC: 'its disk is full: free some space',
+  EEXIST: 'a file is in its way: move the file',
+  ENOTDIR: 'a file is in its way: move the file'
 }
 
 function unwritable(what: 'made' | 'written', path: string, code = 'no reason given'): MeshError {

@@ -1,3 +1,5 @@
+/** The CLI's client for a running node's control socket. */
+
 import { createConnection, type Socket } from 'node:net'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { LineReader } from './lines.ts'
@@ -5,8 +7,8 @@ import { checkOwner } from './ownership.ts'
 import { controlPath } from './path.ts'
 import { type ErrorShape, MAX_LINE, type Request, type Response } from './types.ts'
 
-/** Items that wait for a reader before the socket is paused. A guess. */
-const WAITING = 64
+/** The socket is paused when a call has more unread items than this. */
+const MAX_UNREAD_ITEMS = 64
 
 interface Call {
   items: unknown[]
@@ -14,7 +16,6 @@ interface Call {
   wake: () => void
 }
 
-/** The command's side of one connection to a running node. */
 export class ControlClient implements AsyncDisposable {
   readonly #socket: Socket
   readonly #calls = new Map<number, Call>()
@@ -34,7 +35,7 @@ export class ControlClient implements AsyncDisposable {
     socket.once('close', () => this.#fail(closed()))
   }
 
-  /** Resolves with the result; rejects with the error that the node answered, or `ERR_LINK_CLOSED`, `ERR_ABORTED`. */
+  /** Rejects with the node's error, `ERR_LINK_CLOSED` or `ERR_ABORTED`. */
   async call(name: string, params: unknown, signal?: AbortSignal): Promise<unknown> {
     const items = this.stream(name, params, signal)
     for (;;) {
@@ -43,7 +44,7 @@ export class ControlClient implements AsyncDisposable {
     }
   }
 
-  /** The items as they come; leaving the loop cancels the call. Returns the result of a call that has no items. */
+  /** Yields the call's items and returns its result. Leaving the loop cancels the call. */
   async *stream(name: string, params: unknown, signal?: AbortSignal): AsyncGenerator<unknown, unknown> {
     const id = ++this.#id
     const call: Call = { items: [], end: this.#socket.destroyed ? { error: closed() } : undefined, wake: () => {} }
@@ -87,12 +88,12 @@ export class ControlClient implements AsyncDisposable {
       this.#end(call, { done: response.done })
     } else {
       call.items.push(response.item)
-      if (call.items.length > WAITING) this.#socket.pause()
+      if (call.items.length > MAX_UNREAD_ITEMS) this.#socket.pause()
       call.wake()
     }
   }
 
-  /** -1: the node could not make out what we said, and ends the connection. */
+  /** Id -1 means that the node could not parse a request and is closing the connection. */
   #refused(id: number, error: Error): void {
     if (id === -1) this.#fail(error)
   }
@@ -112,7 +113,10 @@ export class ControlClient implements AsyncDisposable {
   }
 }
 
-/** Connects to the node that runs on a data folder: undefined where none does. Throws `ERR_CONFIG` (no right to, or another user's socket). */
+/**
+ * Returns undefined if no node runs on the folder. Throws `ERR_CONFIG` if the socket is inaccessible or belongs to
+ * another user.
+ */
 export async function connectControl(dataDir: string): Promise<ControlClient | undefined> {
   const path = controlPath(dataDir)
   await checkOwner(path)
@@ -135,7 +139,7 @@ function result(end: { done: unknown } | { error: Error }): unknown {
   return end.done
 }
 
-/** The node's error as it was there, its details included. */
+/** Rebuilds the node's error, including its details. */
 function rebuilt(shape: ErrorShape): Error {
   const error = new RemoteError(shape)
   return shape.details === undefined ? error : Object.defineProperty(error, 'details', { value: shape.details })

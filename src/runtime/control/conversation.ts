@@ -3,7 +3,7 @@ import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { LineReader } from './lines.ts'
 import { type ErrorShape, MAX_CALLS, MAX_LINE, type Operations, type Request, type Response } from './types.ts'
 
-/** The node's side of one connection. Its end cancels every call that is under way. */
+/** Serves calls on one control socket connection. Closing it cancels all calls in flight. */
 export class Conversation {
   readonly #socket: Socket
   readonly #operations: Operations | Promise<Operations>
@@ -25,11 +25,11 @@ export class Conversation {
     })
     this.#socket.on('error', () => this.#socket.destroy())
     this.#socket.once('close', () => {
-      for (const call of this.#calls.values()) call.abort(new MeshError('ERR_ABORTED', 'the caller is gone'))
+      for (const call of this.#calls.values()) call.abort(new MeshError('ERR_ABORTED', 'The caller disconnected'))
     })
   }
 
-  /** What is no request ends the connection: its next line cannot be trusted either. */
+  /** An invalid request closes the connection, because later lines cannot be trusted either. */
   #refuse(error: unknown): void {
     this.#write({ id: -1, error: shapeOf(error) })
     this.#socket.destroySoon()
@@ -43,9 +43,12 @@ export class Conversation {
       this.#calls.get(id)?.abort(new MeshError('ERR_ABORTED', 'the caller cancelled'))
       return
     }
-    if (this.#calls.has(id)) throw new MeshError('ERR_PROTOCOL', `call ${id} is under way already`)
+    if (this.#calls.has(id)) throw new MeshError('ERR_PROTOCOL', `Call id ${id} is already in use`)
     if (this.#calls.size >= MAX_CALLS) {
-      this.#write({ id, error: shapeOf(new MeshError('ERR_LIMIT', `more than ${MAX_CALLS} calls are under way`)) })
+      this.#write({
+        id,
+        error: shapeOf(new MeshError('ERR_LIMIT', `The connection already has ${MAX_CALLS} calls in flight`))
+      })
       return
     }
     const controller = new AbortController()
@@ -98,7 +101,7 @@ function requestOf(value: unknown): Request {
       if (typeof call === 'string') return { id: id as number, call, params }
     }
   }
-  throw new MeshError('ERR_PROTOCOL', 'a line is no request')
+  throw new MeshError('ERR_PROTOCOL', 'A control request needs an integer "id" and either "call" or "cancel"')
 }
 
 function isStream(value: unknown): value is AsyncIterable<unknown> {

@@ -3,7 +3,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 
 const NEWLINE = 0x0a
 
-/** Cuts a stream of bytes into lines of at most `limit` bytes, and reads each as JSON. A push parser: no reads, no waits. */
+/** Push parser for newline-delimited JSON, with lines of at most `limit` bytes. */
 export class LineReader {
   readonly #limit: number
   readonly #line: (value: unknown) => void
@@ -15,7 +15,7 @@ export class LineReader {
     this.#line = line
   }
 
-  /** Throws `ERR_LIMIT` for a line that is too long, `ERR_MALFORMED` for one that is no JSON. */
+  /** Throws `ERR_LIMIT` if a line is too long and `ERR_MALFORMED` if it is not JSON. */
   push(chunk: Uint8Array): void {
     let rest = chunk
     for (let end = rest.indexOf(NEWLINE); end !== -1; end = rest.indexOf(NEWLINE)) {
@@ -40,6 +40,6 @@ function parse(text: string): unknown {
   try {
     return parseText(text)
   } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', 'a line is no JSON', { cause })
+    throw new MeshError('ERR_MALFORMED', 'A line on the control socket is not valid JSON', { cause })
   }
 }

@@ -1,3 +1,5 @@
+/** The control socket server, through which CLI commands reach a running node. */
+
 import { createServer, type Socket } from 'node:net'
 import { claim } from './claim.ts'
 import { Conversation } from './conversation.ts'
@@ -6,13 +8,13 @@ import type { Operations } from './types.ts'
 
 export interface ControlServer extends AsyncDisposable {
   readonly path: string
-  /** Cancels what is under way and takes the socket away. */
+  /** Cancels calls in flight and removes the socket. */
   close(): Promise<void>
 }
 
 /**
- * Answers commands on `<dataDir>/control.sock`, for this user only. Rejects with `ERR_CONFIG` where another node runs
- * on the folder, or its path is too long for a socket. Operations may come later: calls wait for them.
+ * Listens on `<dataDir>/control.sock` for this user only. Calls wait until `operations` resolves. Rejects with
+ * `ERR_CONFIG` if another node runs on the folder or the path is too long.
  *
  * @example
  * await using control = await serveControl('./data', { peers: () => node.peers() })

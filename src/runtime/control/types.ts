@@ -1,8 +1,8 @@
 /**
- * What a command and a running node say to each other: one JSON value a line, over a Unix socket in the data folder.
+ * The control protocol between the CLI and a node: newline-delimited JSON over a Unix socket.
  *
- *     → { id, call, params }      ← { id, item } …  then  { id, done: result }  or  { id, error }
- *     → { id, cancel: true }      or the end of the connection, which cancels whatever it had asked for
+ * - `{ id, call, params }` is answered by any number of `{ id, item }`, then `{ id, done }` or `{ id, error }`.
+ * - `{ id, cancel: true }` cancels one call. Closing the connection cancels all of them.
  */
 export type Request = { id: number; call: string; params: unknown } | { id: number; cancel: true }
 
@@ -18,14 +18,14 @@ export interface ErrorShape {
 }
 
 /**
- * Answers one call: with a value, or with a stream of items. `params` is whatever the caller sent: check it. What
- * comes out must be JSON. `signal` aborts when the caller cancels or is gone.
+ * Handles one call, returning a JSON value or a stream of them. `params` is unvalidated. `signal` aborts when the
+ * caller cancels or disconnects.
  */
 export type Operation = (params: unknown, signal: AbortSignal) => unknown | Promise<unknown> | AsyncIterable<unknown>
 
 export type Operations = Readonly<Record<string, Operation>>
 
-/** Bytes of one line: a message of 16 MiB and its JSON quoting. */
+/** Line limit in bytes, enough for a 16 MiB message after JSON escaping. */
 export const MAX_LINE = 64 * 2 ** 20
-/** Calls that one connection may have under way: a command has one. */
+/** Maximum calls in flight per connection. */
 export const MAX_CALLS = 256

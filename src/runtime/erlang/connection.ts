@@ -1,3 +1,5 @@
+/** An authenticated connection to an Erlang node: framing, write batching, backpressure and ticks. */
+
 import type { Duplex } from 'node:stream'
 import { AtomCache } from '../../../protocols/distributed-erlang/atom-cache.ts'
 import { Header, PASS_THROUGH } from '../../../protocols/distributed-erlang/constants.ts'
@@ -17,31 +19,30 @@ import type { Clock, Timer } from '../ports.ts'
 export interface ConnectionOptions {
   socket: Duplex
   peer: Identity
-  /** What this node can do. */
+  /** This node's capability flags. */
   flags: bigint
   clock: Clock
   turn: Turn
-  /** ms of silence after which the peer counts as gone: OTP's `net_ticktime`. */
+  /** Silence in ms after which the peer counts as down (OTP's `net_ticktime`). */
   tickTime: number
-  /** Bytes of the largest message, and of all that arrives in fragments at one time. */
+  /** Size limit for one message, and for all incomplete fragmented messages together. */
   messageBytes: number
-  /** Takes a signal; the message that one of kind 'send' brings is next in `input`. What it throws ends the connection. */
+  /** Handles a signal. For kind 'send', `input` is positioned at the message. Throwing closes the connection. */
   signal: (signal: Signal, input: TermInput) => void
   /** Called once. */
   closed: (error: Error | undefined) => void
 }
 
-/** Bytes of a batch beyond which it leaves before the turn ends. A guess. */
-const BATCH = 2 ** 20
-/** ms for what was written to leave, once the connection ends. A guess. */
-const FAREWELL = 1_000
-/** What a control message and its head may take beside the largest message. */
+/** A larger batch is flushed at once, without waiting for the end of the event loop iteration. */
+const MAX_BATCH_BYTES = 2 ** 20
+/** Time allowed for flushing on close. */
+const CLOSE_TIMEOUT_MS = 1_000
+/** Allowance for the header and control message, on top of the message size limit. */
 const CONTROL_BYTES = 2 ** 16
 
-/** Signals between this node and one other, over a socket on which both have proved who they are. */
 export class Connection implements Flushable {
   readonly peer: Identity
-  /** What both can do. */
+  /** Capabilities that both sides support. */
   readonly flags: bigint
   readonly out = new TermOutput(undefined, 0, writeMarked)
   readonly #signals: SignalWriter
@@ -53,16 +54,16 @@ export class Connection implements Flushable {
   #scheduled = false
   #lastFlush = -1
   #drained: PromiseWithResolvers<void> | undefined
-  #heard: number
-  #spoke = false
+  #lastReadAt: number
+  #wroteSinceTick = false
   #tick: Timer | undefined
   #paused = false
-  /** What was written waits for a peer that does not read: until it does, it is not read either. */
+  /** Too much output is unsent. Reading is paused until the peer catches up. */
   #clogged = false
-  /** Bytes that waited at the last look, and monotonic ms when they were last seen to become fewer. */
+  /** Unsent bytes at the last tick, and the monotonic time at which they last decreased. */
   #unsent = 0
-  #takenAt: number
-  #over = false
+  #lastProgressAt: number
+  #closed = false
 
   constructor(options: ConnectionOptions) {
     const { socket, peer, flags, clock, messageBytes } = options
@@ -72,7 +73,7 @@ export class Connection implements Flushable {
     this.#signals = new SignalWriter(this.out, this.flags)
     this.#frames = new FrameSplitter(4, messageBytes + CONTROL_BYTES)
     this.#fragments = new Fragments(messageBytes + CONTROL_BYTES)
-    this.#heard = this.#takenAt = clock.monotonic()
+    this.#lastReadAt = this.#lastProgressAt = clock.monotonic()
     this.out.begin()
     socket.on('drain', () => this.#drain())
     socket.on('error', (error) => this.close(error))
@@ -80,19 +81,19 @@ export class Connection implements Flushable {
     this.#watch()
   }
 
-  /** Begins to read, with what came behind the handshake. */
+  /** Starts reading. `rest` holds bytes that arrived after the handshake. */
   read(rest: Buffer): void {
     if (rest.length > 0) this.#read(rest)
     this.#options.socket.on('data', this.#read).resume()
   }
 
-  /** Writes control messages, which leave with the batch. */
+  /** Writer for control messages. Accessing it schedules a flush. */
   get signals(): SignalWriter {
     this.#schedule()
     return this.#signals
   }
 
-  /** Begins a message behind `head`, which names sender and receiver; `end` or `cut` is to follow, with what this returns. */
+  /** Starts a message. `head` encodes sender and receiver. Pass the result to `end` or `cut`. */
   begin(head: Uint8Array): number {
     const start = this.out.written
     this.out.word(0)
@@ -102,11 +103,11 @@ export class Connection implements Flushable {
 
   end(start: number): void {
     this.out.patch(start, this.out.written - start - 4)
-    if (this.out.written > BATCH) this.flush()
+    if (this.out.written > MAX_BATCH_BYTES) this.flush()
     else this.#schedule()
   }
 
-  /** The message cannot be written: it was never begun. */
+  /** Discards a partly written message. */
   cut(start: number): void {
     this.out.cut(start)
   }
@@ -119,23 +120,23 @@ export class Connection implements Flushable {
 
   flush(): void {
     this.#scheduled = false
-    if (this.#over || this.out.written === 0) return
+    if (this.#closed || this.out.written === 0) return
     this.#lastFlush = this.#options.turn.number
-    this.#spoke = true
+    this.#wroteSinceTick = true
     const batch = this.out.end()
     this.out.begin()
     const { socket, messageBytes } = this.#options
     if (socket.write(batch)) return
     this.#drained ??= Promise.withResolvers()
-    // Answers and what signals bring about have no sender here who could be slowed.
-    if (this.#clogged || socket.writableLength <= BATCH + 2 * messageBytes) return
+    // Replies have no local sender to slow down, so stop reading the requests that cause them.
+    if (this.#clogged || socket.writableLength <= MAX_BATCH_BYTES + 2 * messageBytes) return
     this.#clogged = true
     this.#unsent = socket.writableLength
-    this.#takenAt = this.#options.clock.monotonic()
+    this.#lastProgressAt = this.#options.clock.monotonic()
     socket.pause()
   }
 
-  /** Undefined while the socket takes more. */
+  /** Resolves when the socket has drained. Undefined if it is writable now. */
   room(): Promise<void> | undefined {
     return this.#drained?.promise
   }
@@ -148,7 +149,7 @@ export class Connection implements Flushable {
     this.#listen()
   }
 
-  /** Stops reading: whoever writes there is slowed. */
+  /** Stops reading, which applies backpressure to the peer. */
   pause(): void {
     if (this.#paused) return
     this.#paused = true
@@ -162,55 +163,55 @@ export class Connection implements Flushable {
   }
 
   #listen(): void {
-    if (this.#paused || this.#clogged || this.#over) return
-    this.#heard = this.#options.clock.monotonic()
+    if (this.#paused || this.#clogged || this.#closed) return
+    this.#lastReadAt = this.#options.clock.monotonic()
     this.#options.socket.resume()
   }
 
-  /** In good order what was written still leaves. */
+  /** Without an error, pending output is flushed first. */
   close(error?: Error): void {
-    if (this.#over) return
+    if (this.#closed) return
     const { socket } = this.#options
     if (error === undefined) this.flush()
-    this.#over = true
+    this.#closed = true
     this.#tick?.cancel()
-    if (error === undefined) this.#leave()
+    if (error === undefined) this.#endSocket()
     else socket.destroy()
     this.#drain()
     this.#options.closed(error)
   }
 
-  /** A peer that reads no more must not keep the socket, and the process with it. */
-  #leave(): void {
+  /** The timeout stops a peer that does not read from keeping the socket and the process alive. */
+  #endSocket(): void {
     const { socket, clock } = this.#options
-    const late = clock.after(FAREWELL, () => socket.destroy())
+    const late = clock.after(CLOSE_TIMEOUT_MS, () => socket.destroy())
     socket.once('close', () => late.cancel()).end(() => socket.destroy())
   }
 
-  /** Says something where nothing was said for a quarter of the time, as OTP does. */
+  /** Checks the peer's liveness, and sends a tick after a quarter of the tick time without output, as OTP does. */
   #watch(): void {
     const { clock, tickTime, socket } = this.#options
     this.#tick = clock.after(tickTime / 4, () => {
       const now = clock.monotonic()
-      // what is not read may be there all the same
-      if (!this.#paused && !this.#clogged && now - this.#heard > tickTime) {
+      // Silence proves nothing while reading is paused.
+      if (!this.#paused && !this.#clogged && now - this.#lastReadAt > tickTime) {
         this.close(new MeshError('ERR_PEER_UNREACHABLE', `${this.peer.node} was silent for ${tickTime} ms`))
         return
       }
-      if (this.#clogged && socket.writableLength >= this.#unsent && now - this.#takenAt > tickTime) {
-        this.close(new MeshError('ERR_PEER_UNREACHABLE', `${this.peer.node} took nothing for ${tickTime} ms`))
+      if (this.#clogged && socket.writableLength >= this.#unsent && now - this.#lastProgressAt > tickTime) {
+        this.close(new MeshError('ERR_PEER_UNREACHABLE', `${this.peer.node} read nothing for ${tickTime} ms`))
         return
       }
-      if (socket.writableLength < this.#unsent) this.#takenAt = now
+      if (socket.writableLength < this.#unsent) this.#lastProgressAt = now
       this.#unsent = socket.writableLength
-      if (!this.#spoke && this.#drained === undefined) socket.write(TICK)
-      this.#spoke = false
+      if (!this.#wroteSinceTick && this.#drained === undefined) socket.write(TICK)
+      this.#wroteSinceTick = false
       this.#watch()
     })
   }
 
   readonly #read = (chunk: Buffer): void => {
-    this.#heard = this.#options.clock.monotonic()
+    this.#lastReadAt = this.#options.clock.monotonic()
     try {
       this.#frames.push(chunk, this.#frame)
     } catch (error) {
@@ -225,7 +226,7 @@ export class Connection implements Flushable {
     const first = input.byte()
     if (first === PASS_THROUGH) this.#signal(input, false)
     else if (first === VERSION) this.#headed(input, input.byte())
-    else throw malformed('another version than 131')
+    else throw malformed('a version other than 131')
   }
 
   #headed(input: TermInput, header: number): void {

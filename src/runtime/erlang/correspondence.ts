@@ -1,3 +1,5 @@
+/** Sends agents' messages and calls to the processes of one Erlang node, and matches the replies. */
+
 import { inspect } from 'node:util'
 import { type Said, writeCall, writeCast } from '../../../protocols/distributed-erlang/mail.ts'
 import { parsePid } from '../../../protocols/distributed-erlang/marks.ts'
@@ -17,40 +19,39 @@ import type { Clock } from '../ports.ts'
 import type { Connection } from './connection.ts'
 import type { Processes } from './processes.ts'
 
-/** Processes that are watched at one time; the oldest is watched anew when it is written to again. A guess. */
-const MOST_WATCHED = 4_096
-/** Bits of a reference's first word that count. */
+/** At this limit the oldest monitor is removed. It is set again on the next send to that process. */
+const MAX_MONITORS = 4_096
+/** Only 18 bits of a reference's first word are significant. */
 const FIRST_WORD = 2 ** 18
 
-/** A process there that somebody here writes to. It is monitored, so that what it never gets is known. */
-interface Addressed {
+/** A remote target process. It is monitored to detect undeliverable messages. */
+interface RemoteProcess {
   readonly name: string
   readonly to: Pid | string
-  /** What stands in front of each message to it. */
+  /** The encoded control message that precedes each send. */
   readonly head: Uint8Array
   readonly watch: number
-  /** Why it is gone. */
+  /** The exit reason, once the process is down. */
   gone: unknown
 }
 
-/** Something that ends with an answer, or with its process. */
-interface Awaited extends Numbered {
-  readonly process: Addressed
+/** A pending call. It ends with a reply or when its process exits. */
+interface PendingCall extends Numbered {
+  readonly process: RemoteProcess
   answered(data: unknown): void
   failed(error: MeshError): void
 }
 
-/** What agents here say to processes on one other node, over one connection. */
 export class Correspondence {
   readonly #connection: Connection
   readonly #processes: Processes
   readonly #clock: Clock
   readonly #measured: (rtt: number) => void
-  readonly #addressed = new Map<string, Addressed>()
-  readonly #watches = new Map<number, Addressed>()
-  readonly #awaited: NumberedTable<Awaited>
+  readonly #addressed = new Map<string, RemoteProcess>()
+  readonly #watches = new Map<number, RemoteProcess>()
+  readonly #awaited: NumberedTable<PendingCall>
   #numbers = 0
-  #unconfirmed: { inbound: Inbound; process: Addressed }[] = []
+  #unconfirmed: { inbound: Inbound; process: RemoteProcess }[] = []
 
   constructor(connection: Connection, processes: Processes, clock: Clock, measured: (rtt: number) => void) {
     this.#connection = connection
@@ -60,12 +61,12 @@ export class Correspondence {
     this.#awaited = new NumberedTable(connection.peer.creation)
   }
 
-  /** Somebody here waits for an answer from there. */
+  /** Whether any call is waiting for a reply. */
   get waits(): boolean {
     return this.#awaited.size > 0
   }
 
-  /** `Process ! Data`, or a cast where the message has a type of its own. */
+  /** Sends `Process ! Data`, or a cast if the message has an explicit type. */
   deliver(inbound: Inbound): void {
     const process = this.#process(inbound.target)
     if (process === undefined) {
@@ -88,7 +89,7 @@ export class Correspondence {
     else this.#confirm(inbound, process)
   }
 
-  /** Nobody waits for its end, but its sender is slowed by it. */
+  /** Completes an unacknowledged send once the socket has capacity. */
   #handed(inbound: Inbound): void {
     const room = this.#connection.room()
     if (room === undefined) inbound.done()
@@ -96,10 +97,10 @@ export class Correspondence {
   }
 
   /**
-   * Erlang acknowledges nothing, but signals on a connection are handled in order: once the kernel there answers a question
-   * that was asked behind a message, that is in its process's mailbox, or a `down` has come.
+   * Erlang has no acknowledgements, but handles a connection's signals in order. Once `net_kernel` answers a later
+   * call, the message is in the target's mailbox or a `down` signal has arrived.
    */
-  #confirm(inbound: Inbound, process: Addressed): void {
+  #confirm(inbound: Inbound, process: RemoteProcess): void {
     if (this.#unconfirmed.push({ inbound, process }) === 1) queueMicrotask(() => this.#ask())
   }
 
@@ -124,7 +125,7 @@ export class Correspondence {
     })
   }
 
-  /** `gen_server:call(Process, Said)`, for as long as somebody waits. */
+  /** Performs `gen_server:call`. The caller's cancellation is the only timeout. */
   serve(call: ServedCall): void {
     call.release()
     // The call may have been cancelled while the connection was being set up.
@@ -132,7 +133,7 @@ export class Correspondence {
     const { message, target } = call
     const said = saidBy(message)
     if (isStream(said.data)) {
-      call.fail(new MeshError('ERR_UNSUPPORTED', 'an Erlang process takes no stream'))
+      call.fail(new MeshError('ERR_UNSUPPORTED', 'A stream cannot be sent to an Erlang process'))
       return
     }
     const process = this.#process(target)
@@ -158,7 +159,7 @@ export class Correspondence {
     }
   }
 
-  #call(process: Addressed, pid: Pid, said: Said, end: Omit<Awaited, 'number' | 'process'>): number {
+  #call(process: RemoteProcess, pid: Pid, said: Said, end: Omit<PendingCall, 'number' | 'process'>): number {
     const number = ++this.#numbers
     const start = this.#connection.begin(process.head)
     try {
@@ -173,7 +174,7 @@ export class Correspondence {
     return number
   }
 
-  /** A process there has answered. What nobody waits for any longer is nothing. */
+  /** Handles a reply. Replies to cancelled calls are ignored. */
   replied({ words }: Reference, data: unknown): void {
     const awaited = this.#awaited.get(numberOf(words))
     if (awaited === undefined) return
@@ -182,7 +183,7 @@ export class Correspondence {
     else awaited.answered(data)
   }
 
-  /** A process that is watched is gone. */
+  /** Fails the pending calls to a monitored process that has exited. */
   down({ words }: Reference, reason: unknown): void {
     const process = this.#watches.get(numberOf(words))
     if (process === undefined) return
@@ -195,7 +196,7 @@ export class Correspondence {
     }
   }
 
-  /** The connection is gone, and whatever it carried. */
+  /** Fails all pending calls and unconfirmed messages. */
   close(error: MeshError): void {
     for (const awaited of this.#awaited.values()) {
       this.#awaited.delete(awaited.number)
@@ -204,13 +205,13 @@ export class Correspondence {
     for (const { inbound } of this.#unconfirmed.splice(0)) inbound.refuse(error)
   }
 
-  /** Undefined for a name that no process there can have: it could not be written, or the other node would end the connection. */
-  #process(name: string): Addressed | undefined {
+  /** Returns undefined for an invalid atom, or for a pid of another node, which would make the peer disconnect. */
+  #process(name: string): RemoteProcess | undefined {
     const known = this.#addressed.get(name)
     if (known !== undefined) return known
     const to = parsePid(name) ?? name
     if (typeof to === 'string' ? !isAtom(to) : to.node !== this.#connection.peer.node) return undefined
-    if (this.#addressed.size >= MOST_WATCHED) this.#unwatch()
+    if (this.#addressed.size >= MAX_MONITORS) this.#unwatch()
     const { self } = this.#processes
     const out = new TermOutput()
     out.begin()
@@ -228,7 +229,7 @@ export class Correspondence {
     this.#connection.signals.demonitor(this.#processes.self, oldest!.to, this.#reference(oldest!.watch))
   }
 
-  #forget({ name, watch }: Addressed): void {
+  #forget({ name, watch }: RemoteProcess): void {
     this.#addressed.delete(name)
     this.#watches.delete(watch)
   }
@@ -247,7 +248,7 @@ function numberOf(words: readonly number[]): number {
   return words[0]! + words[1]! * FIRST_WORD
 }
 
-/** The default type says nothing, and so nobody there is told of it. */
+/** The default message type is not sent to Erlang. */
 function saidBy({ type, data }: Message): Said {
   return { type: type === DEFAULT_TYPE ? undefined : type, data }
 }
@@ -260,7 +261,7 @@ function absent(name: string): MeshError {
   return new MeshError('ERR_NO_RESPONDERS', `there is no process ${name}`)
 }
 
-/** What it was asked may have been the cause. */
+/** Reported as a handler error, because the call may have caused the exit. */
 function ended(name: string, reason: unknown): MeshError {
   return new MeshError(
     'ERR_HANDLER',
@@ -268,7 +269,7 @@ function ended(name: string, reason: unknown): MeshError {
   )
 }
 
-/** As what an Erlang process answers comes. */
+/** The CloudEvents source of an Erlang process's replies. */
 function sourceOf(node: string, process: string): string {
   return `erlang://${node}/${encodeURIComponent(process)}`
 }

@@ -1,3 +1,5 @@
+/** Registers with epmd, and accepts and dials connections to Erlang nodes. */
+
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
@@ -14,40 +16,39 @@ import { greet } from './greeting.ts'
 import type { PortMapper } from './port-mapper.ts'
 import { secureServer, secureSocket, speaksFor } from './secure.ts'
 
-/** Connections that are shaking hands. A guess: four times what one address may have, so that none can keep out all others by saying nothing. */
-const MOST_GREETINGS = 1_024
-/** ms until a node tries to be known again whose port mapper went away. A guess. */
-const AGAIN = 2_000
-/** ms for a connection to come up, as OTP's `net_setuptime`. */
-const PATIENCE = 7_000
+/** Four times the per-address connection limit, so that one silent address cannot take every handshake slot. */
+const MAX_HANDSHAKES = 1_024
+/** Delay before registering again after losing epmd. */
+const REGISTER_RETRY_MS = 2_000
+/** OTP's `net_setuptime`. */
+const SETUP_TIMEOUT_MS = 7_000
 
 export interface DistributionOptions {
   /** `name@host` */
   name: string
   cookie: string
-  /** The address to listen on; undefined for all of this host's. */
+  /** The listen address. Undefined means all interfaces. */
   listen: string | undefined
-  /** 0: the system chooses. */
+  /** 0 picks a free port. */
   port: number
-  /** Started. Left out: what is said can be read and changed by whoever is between, as by default among Erlang nodes. */
+  /** Must be started. Undefined means plain TCP, as is Erlang's default. */
   tls: Certificates | undefined
   gate: Gatekeeper | undefined
   mapper: PortMapper
   clock: Clock
   dice: Dice
-  /** Both sides have proved who they are; a former connection of that node counts no longer. */
+  /** Receives an authenticated socket, which replaces any earlier connection to that node. */
   adopt: (socket: Socket, peer: Identity, rest: Buffer) => void
   connected: (node: string) => boolean
-  /** Somebody did not get in. */
+  /** Called when an inbound connection is rejected. */
   refused: (address: string, error: MeshError) => void
 }
 
-/** This node among Erlang nodes: known by the port mapper, found by them, connecting to them. */
 export class Distribution {
   readonly #options: DistributionOptions
   readonly #backOff: BackOff
   readonly #dialling = new Map<string, Promise<void>>()
-  readonly #greeting = new Set<Socket>()
+  readonly #handshaking = new Set<Socket>()
   #server: Server | undefined
   #registration: Socket | undefined
   #creation = 0
@@ -62,12 +63,14 @@ export class Distribution {
     return { node: this.#options.name, flags: OURS, creation: this.#creation }
   }
 
-  /** Resolves when it can be found. Rejects with `ERR_LISTEN`. */
+  /** Resolves once the node is registered with epmd. Rejects with `ERR_LISTEN`. */
   async start(): Promise<void> {
     const { tls, gate, port, listen, refused } = this.#options
     const accept = (socket: Socket): void => void this.#accept(socket)
     const server =
-      tls === undefined ? createServer(accept) : secureServer(tls, { handshakeTimeout: PATIENCE }, accept, refused)
+      tls === undefined
+        ? createServer(accept)
+        : secureServer(tls, { handshakeTimeout: SETUP_TIMEOUT_MS }, accept, refused)
     gate?.attend(server)
     server.on('connection', (socket: Socket) => gate?.guest(socket))
     this.#server = server
@@ -81,7 +84,7 @@ export class Distribution {
     await this.#register()
   }
 
-  /** Known until the port mapper goes: then known again once there is another. */
+  /** Registers with epmd, and again whenever epmd restarts. */
   async #register(): Promise<void> {
     const { mapper, name, clock } = this.#options
     const { port } = this.#server!.address() as AddressInfo
@@ -89,7 +92,7 @@ export class Distribution {
     this.#creation ||= creation
     this.#registration = socket
     const again = (): void => {
-      if (!this.#stopped) clock.after(AGAIN, () => void this.#register().catch(again))
+      if (!this.#stopped) clock.after(REGISTER_RETRY_MS, () => void this.#register().catch(again))
     }
     socket.once('close', again)
     if (this.#stopped) socket.destroy()
@@ -98,21 +101,21 @@ export class Distribution {
   async #accept(socket: Socket): Promise<void> {
     const { refused } = this.#options
     const address = socket.remoteAddress ?? ''
-    // Before the port mapper has answered, this life of the node has no number to tell.
-    if (this.#stopped || this.#creation === 0 || this.#greeting.size >= MOST_GREETINGS) {
+    // The handshake needs the creation number that epmd assigns.
+    if (this.#stopped || this.#creation === 0 || this.#handshaking.size >= MAX_HANDSHAKES) {
       socket.destroy()
       return
     }
     try {
-      await this.#greet(socket, undefined)
+      await this.#handshake(socket, undefined)
     } catch (error) {
       refused(address, error as MeshError)
     }
   }
 
-  async #greet(socket: Socket, dialled: string | undefined): Promise<void> {
+  async #handshake(socket: Socket, dialled: string | undefined): Promise<void> {
     const { dice, cookie, connected, adopt } = this.#options
-    this.#greeting.add(socket)
+    this.#handshaking.add(socket)
     try {
       const handshake = new Handshake({
         self: this.identity,
@@ -127,11 +130,14 @@ export class Distribution {
       if (isOther) throw new MeshError('ERR_UNTRUSTED', `${peer.node} showed a certificate for another host`)
       if (!this.#stopped) adopt(socket, peer, rest)
     } finally {
-      this.#greeting.delete(socket)
+      this.#handshaking.delete(socket)
     }
   }
 
-  /** Resolves when the node is connected, by whomever. Rejects with `ERR_PEER_UNREACHABLE`, `ERR_UNTRUSTED`, `ERR_PROTOCOL`. */
+  /**
+   * Resolves once connected in either direction. Rejects with `ERR_PEER_UNREACHABLE`, `ERR_UNTRUSTED` or
+   * `ERR_PROTOCOL`.
+   */
   dial(node: string): Promise<void> {
     const known = this.#dialling.get(node)
     if (known !== undefined) return known
@@ -146,10 +152,10 @@ export class Distribution {
       const [name, host] = node.split('@') as [string, string]
       const port = await this.#options.mapper.port(host, name, this.#options.gate)
       if (port === undefined) throw new MeshError('ERR_PEER_UNREACHABLE', `${host} has no Erlang node ${name}`)
-      await this.#greet(await this.#connect(host, port), node)
+      await this.#handshake(await this.#connect(host, port), node)
       this.#backOff.open(node)
     } catch (error) {
-      // Both dialled at once, and the other's connection counts.
+      // Both sides dialled at once, and the peer's connection won.
       if (this.#options.connected(node)) return
       this.#backOff.failed(node)
       throw error
@@ -162,14 +168,14 @@ export class Distribution {
       tls === undefined ? connect(target) : secureSocket(tls, target)
     )
     try {
-      const signal = AbortSignal.timeout(PATIENCE)
+      const signal = AbortSignal.timeout(SETUP_TIMEOUT_MS)
       await once(socket, tls === undefined ? 'connect' : 'secureConnect', { signal })
       if (socket instanceof TLSSocket && tls?.admit(socket) === false) throw new Error('its certificate is revoked')
       return socket
     } catch (cause) {
       socket.destroy()
       if (cause instanceof MeshError) throw cause
-      throw new MeshError('ERR_PEER_UNREACHABLE', `nobody answers at ${host}:${port}`, { cause })
+      throw new MeshError('ERR_PEER_UNREACHABLE', `Cannot connect to the Erlang node at ${host}:${port}`, { cause })
     }
   }
 
@@ -177,6 +183,6 @@ export class Distribution {
     this.#stopped = true
     this.#registration?.destroy()
     this.#server?.close()
-    for (const socket of this.#greeting) socket.destroy()
+    for (const socket of this.#handshaking) socket.destroy()
   }
 }

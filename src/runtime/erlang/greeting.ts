@@ -1,3 +1,5 @@
+/** Runs the Erlang handshake state machine over a socket. */
+
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { MAX_HANDSHAKE } from '../../../protocols/distributed-erlang/constants.ts'
@@ -7,31 +9,31 @@ import type { HandshakeMessage, Identity } from '../../../protocols/distributed-
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Handshake } from '../../core/erlang/handshake.ts'
 
-/** ms for the whole handshake: OTP's `net_setuptime`. */
-const PATIENCE = 7_000
+/** OTP's `net_setuptime`. */
+const HANDSHAKE_TIMEOUT_MS = 7_000
 
-/** Shakes hands over a socket. `rest` is what the peer sent behind its last word. */
+/** `rest` holds bytes that arrived after the last handshake message. */
 export function greet(socket: Socket, handshake: Handshake): Promise<{ peer: Identity; rest: Buffer }> {
   const { promise, resolve, reject } = Promise.withResolvers<{ peer: Identity; rest: Buffer }>()
   const lengthBytes = socket instanceof TLSSocket ? 4 : 2
   const frames = new FrameSplitter(lengthBytes, MAX_HANDSHAKE)
-  const say = (message: HandshakeMessage): unknown => socket.write(encodeHandshake(message, lengthBytes))
-  const timer = setTimeout(() => fail(new Error('it took too long')), PATIENCE)
-  const leave = (): void => {
+  const send = (message: HandshakeMessage): unknown => socket.write(encodeHandshake(message, lengthBytes))
+  const timer = setTimeout(() => fail(new Error('The handshake timed out')), HANDSHAKE_TIMEOUT_MS)
+  const cleanUp = (): void => {
     clearTimeout(timer)
     socket.off('data', read).off('error', fail).off('close', closed)
   }
   const fail = (cause: Error): void => {
-    leave()
+    cleanUp()
     const status = cause instanceof MeshError ? cause.details?.['status'] : undefined
-    if (typeof status === 'string') say({ kind: 'status', status })
+    if (typeof status === 'string') send({ kind: 'status', status })
     socket.on('error', () => {}).end(() => socket.destroy())
     reject(
       cause instanceof MeshError
         ? cause
         : new MeshError(
             'ERR_PEER_UNREACHABLE',
-            'an Erlang node broke the handshake off: perhaps its cookie is another',
+            'The Erlang node did not complete the handshake. Check that both nodes use the same cookie.',
             { cause }
           )
     )
@@ -41,7 +43,7 @@ export function greet(socket: Socket, handshake: Handshake): Promise<{ peer: Ide
     try {
       frames.push(chunk, (bytes, from, to) => {
         const message = decodeHandshake(bytes.subarray(from, to), handshake.dialled)
-        for (const answer of handshake.handle(message)) say(answer)
+        for (const answer of handshake.handle(message)) send(answer)
         return handshake.peer === undefined
       })
     } catch (error) {
@@ -49,11 +51,11 @@ export function greet(socket: Socket, handshake: Handshake): Promise<{ peer: Ide
       return
     }
     if (handshake.peer === undefined) return
-    leave()
+    cleanUp()
     socket.pause()
     resolve({ peer: handshake.peer, rest: frames.rest() })
   }
   socket.on('data', read).on('error', fail).on('close', closed)
-  for (const message of handshake.begin()) say(message)
+  for (const message of handshake.begin()) send(message)
   return promise
 }

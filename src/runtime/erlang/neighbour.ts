@@ -1,3 +1,5 @@
+/** One remote Erlang node as a routing target. It is dialled on first use unless it has already connected. */
+
 import type { Socket } from 'node:net'
 import type { Identity } from '../../../protocols/distributed-erlang/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -29,14 +31,13 @@ export interface NeighbourOptions {
   down: (error: Error | undefined) => void
 }
 
-/** One connection, and what goes over it both ways. */
+/** A connection with its outbound and inbound signal handlers. */
 interface Contact {
   readonly connection: Connection
   readonly correspondence: Correspondence
   readonly visit: Visit
 }
 
-/** An Erlang node as a host outside the mesh: connected to when somebody writes there, or by itself. */
 export class Neighbour implements ForeignHost {
   readonly peer: string
   readonly transport = 'erlang'
@@ -44,7 +45,7 @@ export class Neighbour implements ForeignHost {
   readonly zone: string | undefined
   readonly #options: NeighbourOptions
   #contact: Contact | undefined
-  /** What waits for a connection, in its order; bounded by its senders' windows. */
+  /** Sends waiting for a connection, in order. The senders' windows bound this queue. */
   #waiting: ((contact: Contact | MeshError) => void)[] = []
 
   constructor(options: NeighbourOptions) {
@@ -81,12 +82,13 @@ export class Neighbour implements ForeignHost {
     let cause: unknown
     try {
       await this.#options.dial()
-      // Those who waited were served when the connection came up. It may have broken since, and others wait now.
+      // `adopt` has flushed the queue. If the connection has failed since, newer entries fail below.
       if (this.#contact !== undefined) return
     } catch (error) {
       cause = error
     }
-    const broken = (): MeshError => new MeshError('ERR_LINK_CLOSED', `the connection to ${this.peer} broke`, { cause })
+    const broken = (): MeshError =>
+      new MeshError('ERR_LINK_CLOSED', `The connection to ${this.peer} was lost`, { cause })
     this.#settle(cause instanceof MeshError ? cause : broken())
   }
 
@@ -94,10 +96,10 @@ export class Neighbour implements ForeignHost {
     for (const use of this.#waiting.splice(0)) use(contact)
   }
 
-  /** Takes over a socket on which the node has proved who it is. */
+  /** Takes ownership of an authenticated socket. */
   adopt(socket: Socket, peer: Identity, rest: Buffer): void {
     const { clock, processes, residents, measured, up } = this.#options
-    this.#contact?.connection.close(new MeshError('ERR_LINK_CLOSED', `${this.peer} has connected anew`))
+    this.#contact?.connection.close(new MeshError('ERR_LINK_CLOSED', `${this.peer} reconnected`))
     const connection: Connection = new Connection({
       ...this.#options,
       ...{ socket, peer },
@@ -116,16 +118,16 @@ export class Neighbour implements ForeignHost {
   }
 
   #closed(contact: Contact, cause: Error | undefined): void {
-    const error = new MeshError('ERR_LINK_CLOSED', `the connection to ${this.peer} broke`, { cause })
+    const error = new MeshError('ERR_LINK_CLOSED', `The connection to ${this.peer} was lost`, { cause })
     const current = this.#contact === contact
-    // First, since what fails now may be sent again at once.
+    // Cleared first, because the sends that fail below may be retried synchronously.
     if (current) this.#contact = undefined
     contact.correspondence.close(error)
     contact.visit.close()
     if (current) this.#options.down(cause)
   }
 
-  /** Nobody in the mesh has that name any longer. */
+  /** Called when the last instance of an agent has left the mesh. */
   gone(agent: string): void {
     this.#contact?.visit.gone(agent)
   }

@@ -1,3 +1,5 @@
+/** Client for the Erlang Port Mapper Daemon (epmd), which maps a host's node names to ports. */
+
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import {
@@ -13,12 +15,10 @@ import { type ErrorCode, MeshError } from '../../../protocols/errors.ts'
 import { gatedConnect } from '../gated-connect.ts'
 import type { Gatekeeper } from '../ports.ts'
 
-/** ms that a port mapper may take for an answer. A guess: it looks into a list. */
-const PATIENCE = 5_000
-/** Bytes of an answer: some thousand nodes on one host. */
-const MOST = 2 ** 18
+const TIMEOUT_MS = 5_000
+/** Enough for several thousand nodes on one host. */
+const MAX_RESPONSE_BYTES = 2 ** 18
 
-/** The port mappers (EPMD) of all hosts: each knows where the Erlang nodes of its own listen. */
 export class PortMapper {
   readonly #port: number
 
@@ -27,18 +27,17 @@ export class PortMapper {
   }
 
   /**
-   * Makes the node known on this host until the socket closes. Rejects with `ERR_LISTEN` where nobody maps ports here, or the name
-   * is taken.
+   * Registers the node until the socket closes. Rejects with `ERR_LISTEN` if epmd is not running or the name is taken.
    */
   async register(registration: Registration): Promise<{ creation: number; socket: Socket }> {
     const socket = await this.#ask('127.0.0.1', encodeAlive(registration), 'ERR_LISTEN')
     try {
       for (let reply = Buffer.alloc(0); ; ) {
-        const [more] = await once(socket, 'data', { signal: AbortSignal.timeout(PATIENCE) })
+        const [more] = await once(socket, 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) })
         reply = Buffer.concat([reply, more as Buffer])
         const creation = decodeAlive(reply)
         if (creation === undefined) continue
-        // It is read on, so that its end is noticed.
+        // Keep reading to detect the close.
         socket.resume().unref()
         return { creation, socket }
       }
@@ -46,7 +45,7 @@ export class PortMapper {
       socket.destroy()
       throw cause instanceof MeshError
         ? cause
-        : new MeshError('ERR_LISTEN', 'the port mapper gives no answer', { cause })
+        : new MeshError('ERR_LISTEN', 'The port mapper (epmd) did not answer the registration', { cause })
     }
   }
 
@@ -55,26 +54,30 @@ export class PortMapper {
     return decodePort(await this.#answer(host, encodePortPlease(name), gate))
   }
 
-  /** The nodes of this host. */
+  /** Lists the nodes registered on this host. */
   async names(): Promise<Registration[]> {
     return decodeNames(await this.#answer('127.0.0.1', encodeNames()))
   }
 
-  /** All that it says before it closes. */
+  /** Sends a request and reads until epmd closes the connection. */
   async #answer(host: string, request: Uint8Array, gate?: Gatekeeper): Promise<Buffer> {
     const socket = await this.#ask(host, request, 'ERR_PEER_UNREACHABLE', gate)
-    const timer = setTimeout(() => socket.destroy(new Error('it does not answer')), PATIENCE)
+    const timer = setTimeout(() => socket.destroy(new Error('The request timed out')), TIMEOUT_MS)
     const chunks: Buffer[] = []
     let size = 0
     try {
       for await (const chunk of socket) {
         chunks.push(chunk)
         size += chunk.length
-        if (size > MOST) throw new Error('it does not end')
+        if (size > MAX_RESPONSE_BYTES) throw new Error('The response is too large')
       }
       return Buffer.concat(chunks)
     } catch (cause) {
-      throw new MeshError('ERR_PEER_UNREACHABLE', `the port mapper of ${host} gives no answer`, { cause })
+      throw new MeshError(
+        'ERR_PEER_UNREACHABLE',
+        `The port mapper (epmd) on ${host} did not send a complete response`,
+        { cause }
+      )
     } finally {
       clearTimeout(timer)
       socket.destroy()
@@ -84,11 +87,11 @@ export class PortMapper {
   async #ask(host: string, request: Uint8Array, code: ErrorCode, gate?: Gatekeeper): Promise<Socket> {
     const socket = gatedConnect(gate, { host, port: this.#port }, (target) => connect(target))
     try {
-      await once(socket, 'connect', { signal: AbortSignal.timeout(PATIENCE) })
+      await once(socket, 'connect', { signal: AbortSignal.timeout(TIMEOUT_MS) })
     } catch (cause) {
       socket.destroy()
       if (cause instanceof MeshError) throw cause
-      const remedy = '`epmd -daemon` starts one, and so does any Erlang node'
+      const remedy = 'start one with `epmd -daemon`'
       throw new MeshError(code, `no port mapper (epmd) answers at ${host}:${this.#port}: ${remedy}`, { cause })
     }
     socket.on('error', () => {})

@@ -1,20 +1,22 @@
+/** Maps agent names to Erlang pids and back. */
+
 import { Pid } from '../../../protocols/envelope/erlang-term/terms.ts'
 
-/** Agents that have a pid at one time; the oldest loses its own to a new one. A guess. */
-const MOST = 65_536
-/** Numbers of a pid; what is beyond goes into its serial. */
-const NUMBERS = 2 ** 28
+/** At this limit the oldest pid is released. */
+const MAX_PIDS = 65_536
+/** Range of a pid's id field. Higher bits go into its serial. */
+const ID_RANGE = 2 ** 28
 
-/** The agents of this node as processes: each that has to do with an Erlang node gets a pid, until it goes. */
+/** An agent gets a pid on first use and keeps it until it leaves. */
 export class Processes {
-  /** The node itself, as the sender of what needs none. */
+  /** The sender of signals that belong to no agent. */
   readonly self: Pid
   readonly #pids = new Map<string, Pid>()
   readonly #names = new Map<number, string>()
   readonly #agentOf: (source: string) => string
   #last = 1
 
-  /** `agentOf`: the name of the agent that a message's source is. */
+  /** `agentOf` extracts the agent name from a message source. */
   constructor(node: string, creation: number, agentOf: (source: string) => string) {
     this.self = new Pid(node, 1, 0, creation)
     this.#agentOf = agentOf
@@ -27,24 +29,24 @@ export class Processes {
   pid(agent: string): Pid {
     const known = this.#pids.get(agent)
     if (known !== undefined) return known
-    if (this.#pids.size >= MOST) this.end(this.#pids.keys().next().value!)
+    if (this.#pids.size >= MAX_PIDS) this.end(this.#pids.keys().next().value!)
     const { node, creation } = this.self
     const number = ++this.#last
-    const pid = new Pid(node, number % NUMBERS, Math.floor(number / NUMBERS), creation)
+    const pid = new Pid(node, number % ID_RANGE, Math.floor(number / ID_RANGE), creation)
     this.#pids.set(agent, pid)
     this.#names.set(number, agent)
     return pid
   }
 
-  /** Undefined where the pid is of an agent that is gone, or of another life of this node. */
+  /** Undefined if the agent has left or the pid is from an earlier incarnation of this node. */
   name({ id, serial, creation }: Pid): string | undefined {
-    return creation === this.self.creation ? this.#names.get(serial * NUMBERS + id) : undefined
+    return creation === this.self.creation ? this.#names.get(serial * ID_RANGE + id) : undefined
   }
 
   end(agent: string): void {
     const pid = this.#pids.get(agent)
     if (pid === undefined) return
     this.#pids.delete(agent)
-    this.#names.delete(pid.serial * NUMBERS + pid.id)
+    this.#names.delete(pid.serial * ID_RANGE + pid.id)
   }
 }

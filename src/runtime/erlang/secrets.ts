@@ -2,10 +2,10 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { readSecret } from '../system/secret-file.ts'
 
-/** Where Erlang itself keeps its cookie. */
+/** Erlang's default cookie file. */
 export const COOKIE_FILE = join(homedir(), '.erlang.cookie')
 
-/** The cookie in a file. Rejects with `ERR_CONFIG`. */
+/** Rejects with `ERR_CONFIG` if the file is unreadable or empty. */
 export function readCookie(file: string = COOKIE_FILE): Promise<string> {
   return readSecret(file, 'transports.erlang.cookieFile')
 }

@@ -1,3 +1,5 @@
+/** TLS sockets for Erlang distribution (`inet_tls`). */
+
 import { isIP, type Socket } from 'node:net'
 import { connect, createServer, type Server, TLSSocket, type TlsOptions } from 'node:tls'
 import type { MeshError } from '../../../protocols/errors.ts'
@@ -5,7 +7,7 @@ import type { ConnectTarget } from '../gated-connect.ts'
 import type { Certificates } from '../tls/certificates.ts'
 import { refusalOf } from '../tls/refusal.ts'
 
-/** With a `ca` each side shows who it is, and only those that it signed are let in. */
+/** Requires mutual TLS if a `ca` is configured. */
 export function secureServer(
   tls: Certificates,
   own: TlsOptions,
@@ -24,7 +26,9 @@ export function secureSocket(tls: Certificates, target: ConnectTarget): TLSSocke
   return connect({ ...tls.secure, rejectUnauthorized: tls.secure.ca !== undefined, ...target })
 }
 
-/** Whether a node that has connected is on the host that its certificate is for: otherwise one that was broken into could be any. */
+/**
+ * Checks that the certificate covers the host in the node name, so that a compromised node cannot impersonate others.
+ */
 export function speaksFor(socket: Socket, node: string): boolean {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return true
   const host = node.slice(node.indexOf('@') + 1)
@@ -32,7 +36,7 @@ export function speaksFor(socket: Socket, node: string): boolean {
   try {
     return (isIP(host) > 0 ? certificate?.checkIP(host) : certificate?.checkHost(host)) !== undefined
   } catch {
-    // The names of nodes can have what those of hosts cannot.
+    // Node names can contain characters that are invalid in host names.
     return false
   }
 }

@@ -1,15 +1,17 @@
+/** Tracks the monitors and links that one Erlang node's processes hold on agents. */
+
 import type { SignalWriter } from '../../../protocols/distributed-erlang/signal-writer.ts'
 import type { Pid, Reference } from '../../../protocols/envelope/erlang-term/terms.ts'
 
-/** Monitors and links of one node. A guess, and as many as calls can be under way. */
-const MOST = 65_536
+/** Applies to monitors and links separately. Each call in flight uses a monitor. */
+const MAX_ENTRIES = 65_536
 
 interface Monitor {
   readonly from: Pid
   readonly to: Pid | string
   readonly agent: string
   readonly reference: Reference
-  /** Of the call that it was made for: nobody waits for the answer any longer. */
+  /** Cancels the call that this monitor belongs to. */
   onEnd: (() => void) | undefined
 }
 
@@ -19,14 +21,13 @@ interface Link {
   readonly agent: string
 }
 
-/** Who on one other node is to hear when an agent here goes: processes that monitor it or are linked to it. */
 export class Ties {
   readonly #monitors = new Map<string, Monitor>()
   readonly #links = new Map<string, Link>()
 
-  /** False where there is no room. */
+  /** Returns false if the table is full. */
   monitor(agent: string, from: Pid, to: Pid | string, reference: Reference): boolean {
-    if (this.#monitors.size >= MOST) return false
+    if (this.#monitors.size >= MAX_ENTRIES) return false
     this.#monitors.set(keyOf(reference.words), { agent, from, to, reference, onEnd: undefined })
     return true
   }
@@ -38,14 +39,14 @@ export class Ties {
     monitor?.onEnd?.()
   }
 
-  /** A call's monitor has the reference by which its answer is recognised. */
+  /** Attaches a call to its monitor. `gen_server:call` uses the monitor reference as the reply tag. */
   called(reference: Reference, onEnd: (() => void) | undefined): void {
     const monitor = this.#monitors.get(keyOf(reference.words))
     if (monitor !== undefined) monitor.onEnd = onEnd
   }
 
   link(agent: string, from: Pid, to: Pid): boolean {
-    if (this.#links.size >= MOST) return false
+    if (this.#links.size >= MAX_ENTRIES) return false
     this.#links.set(pairOf(from, to), { agent, from, to })
     return true
   }
@@ -71,7 +72,7 @@ export class Ties {
     }
   }
 
-  /** The other node is gone, and with it whoever waits for an answer. */
+  /** Cancels all calls after the connection has closed. */
   close(): void {
     for (const { onEnd } of this.#monitors.values()) onEnd?.()
     this.#monitors.clear()

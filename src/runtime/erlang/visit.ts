@@ -1,3 +1,5 @@
+/** Handles the signals that arrive from one Erlang node: messages, calls, monitors and links. */
+
 import {
   type Client,
   type Mail,
@@ -18,18 +20,17 @@ import type { Correspondence } from './correspondence.ts'
 import type { Processes } from './processes.ts'
 import { Ties } from './ties.ts'
 
-/** The agents, as those who come from an Erlang node find them. */
+/** The mesh's agents, as seen by an Erlang node. */
 export interface Residents {
-  /** Whether anybody has that name. */
   has(agent: string): boolean
-  /** Resolves when more may come; what is lost, also what cannot be read, it tells of itself. */
+  /** Resolves when there is capacity for more. Reports lost and undecodable messages itself. */
   tell(agent: string, said: Said): Promise<unknown>
-  /** Resolves with what the agent answers. */
+  /** Resolves with the agent's reply. */
   ask(agent: string, said: Said, signal: AbortSignal): Promise<unknown>
 }
 
-/** Messages of one node that are on their way to agents: beyond that it is not read. A guess. */
-const MOST_UNDER_WAY = 1_024
+/** Reading pauses when this many of a node's messages are in flight. */
+const MAX_IN_FLIGHT = 1_024
 /** The process that answers `net_adm:ping`. */
 const KERNEL = 'net_kernel'
 
@@ -40,17 +41,16 @@ interface VisitParts {
   correspondence: Correspondence
 }
 
-/** What processes of one other node do to agents here, over one connection. */
 export class Visit {
   readonly #parts: VisitParts
-  readonly #ties = new Ties()
-  #underWay = 0
+  readonly #monitors = new Ties()
+  #inFlight = 0
 
   constructor(parts: VisitParts) {
     this.#parts = parts
   }
 
-  /** The message that a signal brings is next in `input`. Throws `ERR_MALFORMED`. */
+  /** For a 'send' signal, `input` is positioned at the message. Throws `ERR_MALFORMED`. */
   signal(signal: Signal, input: TermInput): void {
     const { correspondence } = this.#parts
     switch (signal.kind) {
@@ -61,7 +61,7 @@ export class Visit {
         this.#monitored(signal)
         break
       case 'demonitor':
-        this.#ties.demonitor(signal.reference)
+        this.#monitors.demonitor(signal.reference)
         break
       case 'down':
         correspondence.down(signal.reference, signal.reason)
@@ -70,16 +70,16 @@ export class Visit {
         this.#linked(signal)
         break
       case 'unlink':
-        this.#ties.unlink(signal.from, signal.to)
+        this.#monitors.unlink(signal.from, signal.to)
         this.#parts.connection.signals.unlinked(signal.id, signal.to, signal.from)
         break
       case 'exit':
-        this.#ties.unlink(signal.from, signal.to)
+        this.#monitors.unlink(signal.from, signal.to)
         break
     }
   }
 
-  /** Answers come to pids and aliases: what is sent to a name is for the agent, whatever it looks like. */
+  /** Replies arrive only at pids and aliases. A message to a registered name always goes to the agent. */
   #sent(to: Addressee, input: TermInput): void {
     const { processes, correspondence } = this.#parts
     const mail = readMail(input, typeof to === 'string' ? undefined : processes.self.node)
@@ -94,7 +94,7 @@ export class Visit {
     else this.#told(to, mail.kind === 'cast' ? mail : { type: undefined, data: mail.data })
   }
 
-  /** `{is_auth, Node}` asks whether the cookies agree, of which the handshake is the proof. */
+  /** `{is_auth, Node}` asks whether the cookies match, which the handshake has already proved. */
   #kernel(mail: Mail): void {
     if (mail.kind === 'call') this.#answer(mail.client, mail.type === 'is_auth' ? { $atom: 'yes' } : { $atom: 'error' })
   }
@@ -107,7 +107,7 @@ export class Visit {
   async #called(agent: string, client: Client, said: Said): Promise<void> {
     const gone = new AbortController()
     const reference = referenceOf(client)
-    if (reference !== undefined) this.#ties.called(reference, () => gone.abort())
+    if (reference !== undefined) this.#monitors.called(reference, () => gone.abort())
     this.#enter()
     try {
       this.#answer(client, await this.#parts.residents.ask(agent, said, gone.signal))
@@ -115,7 +115,7 @@ export class Visit {
       if (gone.signal.aborted) return
       this.#answer(client, failure(error))
     } finally {
-      if (reference !== undefined) this.#ties.called(reference, undefined)
+      if (reference !== undefined) this.#monitors.called(reference, undefined)
       this.#leave()
     }
   }
@@ -135,51 +135,51 @@ export class Visit {
     connection.end(start)
   }
 
-  /** An agent that is slow since it waits for an answer from there must get it, so then it is read on. */
+  /** Keeps reading while a reply is expected. A busy agent may be waiting for it, and pausing would deadlock. */
   #enter(): void {
     const { connection, correspondence } = this.#parts
-    if (++this.#underWay >= MOST_UNDER_WAY && !correspondence.waits) connection.pause()
+    if (++this.#inFlight >= MAX_IN_FLIGHT && !correspondence.waits) connection.pause()
   }
 
   #leave(): void {
-    if (--this.#underWay === MOST_UNDER_WAY >> 1) this.#parts.connection.resume()
+    if (--this.#inFlight === MAX_IN_FLIGHT >> 1) this.#parts.connection.resume()
   }
 
   #monitored({ from, to, reference }: Extract<Signal, { kind: 'monitor' | 'demonitor' }>): void {
-    const agent = this.#resident(to)
-    if (agent !== undefined && this.#ties.monitor(agent, from, to, reference)) return
+    const agent = this.#agentName(to)
+    if (agent !== undefined && this.#monitors.monitor(agent, from, to, reference)) return
     this.#parts.connection.signals.down(to, from, reference, agent === undefined ? 'noproc' : 'system_limit')
   }
 
   #linked({ from, to }: { from: Pid; to: Pid }): void {
-    const agent = this.#resident(to)
-    if (agent !== undefined && this.#ties.link(agent, from, to)) return
+    const agent = this.#agentName(to)
+    if (agent !== undefined && this.#monitors.link(agent, from, to)) return
     this.#parts.connection.signals.exit(to, from, agent === undefined ? 'noproc' : 'system_limit')
   }
 
-  #resident(process: Pid | string): string | undefined {
+  #agentName(process: Pid | string): string | undefined {
     const name = process instanceof Pid ? this.#parts.processes.name(process) : process
     return name !== undefined && (name === KERNEL || this.#parts.residents.has(name)) ? name : undefined
   }
 
-  /** Nobody has that name any longer. */
+  /** Called when the last instance of an agent has left the mesh. */
   gone(agent: string): void {
-    this.#ties.gone(agent, () => this.#parts.connection.signals)
+    this.#monitors.gone(agent, () => this.#parts.connection.signals)
   }
 
   close(): void {
-    this.#ties.close()
+    this.#monitors.close()
   }
 }
 
-/** `{error, {Code, Message}}`, whatever was thrown: there is always a term for it. */
+/** Converts any error to an encodable `{error, {Code, Message}}`. */
 function failure(error: unknown): unknown {
   const { code, message } = toRemoteShape(error)
   const name = code.slice(0, MAX_ATOM).toWellFormed()
   return { $tuple: [{ $atom: 'error' }, { $tuple: [{ $atom: name }, message.toWellFormed()] }] }
 }
 
-/** The monitor that `gen_server:call` made, which is its tag, alone or in an alias. */
+/** Extracts the monitor reference from a `gen_server:call` tag, which may wrap it in an alias. */
 function referenceOf({ tag }: Client): Reference | undefined {
   const inner = Array.isArray(tag) ? tag[0] : tag
   const reference = inner instanceof ImproperList ? inner.tail : inner

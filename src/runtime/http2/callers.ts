@@ -1,20 +1,21 @@
+/** Authenticates HTTP clients by bearer token or client certificate. */
+
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 
-/** Who may call, and by which name what they send is known in the mesh. */
 export interface CallersOptions {
-  /** Secrets by the names that they give. */
+  /** Tokens by caller name. */
   tokens: Readonly<Record<string, string>>
-  /** The name of whoever shows neither token nor certificate; undefined where nobody may. */
+  /** The name for clients without credentials. Undefined rejects them. */
   anonymous: string | undefined
 }
 
-/** Alternative names of a certificate, the most telling first: a SPIFFE id is a URI. */
+/** Subject alternative name types in order of preference. URI is first because SPIFFE ids are URIs. */
 const KINDS = ['URI', 'DNS', 'email', 'IP Address']
-/** Node.js quotes a name that has anything in it which could make it look like two. */
+/** Node.js quotes names that contain separator characters. */
 const NAMES = /(URI|DNS|email|IP Address):("(?:[^"\\]|\\.)*"|[^,]+)/g
 
-/** Names callers by their token, else by the certificate that the handshake has verified. */
+/** A token takes precedence over a certificate. */
 export class Callers {
   readonly #tokens: readonly (readonly [name: string, digest: Buffer])[]
   readonly #anonymous: string | undefined
@@ -24,7 +25,7 @@ export class Callers {
     this.#anonymous = anonymous
   }
 
-  /** Undefined for whoever may not call. */
+  /** Returns undefined if authentication fails. */
   nameOf(authorization: string | undefined, socket: Pick<TLSSocket, 'authorized' | 'getPeerX509Certificate'>) {
     if (authorization !== undefined) return this.#byToken(authorization)
     return (
@@ -33,7 +34,7 @@ export class Callers {
     )
   }
 
-  /** Takes as long whoever is right, and how much of a token is. */
+  /** Compares against every token in constant time. */
   #byToken(authorization: string): string | undefined {
     const given = digestOf(/^Bearer +(.*)$/i.exec(authorization)?.[1] ?? '')
     let found: string | undefined

@@ -1,3 +1,5 @@
+/** One request and its response on the HTTP/2 server. */
+
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import { MeshError } from '../../../protocols/errors.ts'
 import { joinCrumbs } from '../../../protocols/framing/frame-reader.ts'
@@ -8,44 +10,43 @@ import type { Visitor } from './visitor.ts'
 
 export type ResponseHeaders = Readonly<Record<string, string>>
 
-/** What an exchange asks of its server. */
+/** The server facilities that an exchange uses. */
 export interface ExchangeHost {
-  /** Monotonic ms of the next look at who makes this node wait: nobody is found late before his time. */
+  /** Monotonic time of the next timeout sweep. Used as a cheap timestamp that never causes an early timeout. */
   readonly next: number
-  /** Bytes of whole bodies may be held: false where there are too many. */
+  /** Accounts for buffered body bytes. Returns false if the server is over its budget. */
   hold(bytes: number): boolean
   release(bytes: number): void
   ended(exchange: Exchange): void
 }
 
 /**
- * A request and its response. Invariant: it is answered once, by `answer`, or by `open` and what follows, unless it is over
- * before. A client that lets it wait too long loses the stream: see `waitingSince`.
+ * Responds at most once, with `answer` or with `open`, `write` and `end`. The server resets the stream of a client that
+ * stalls; see `waitingSince`.
  */
 export class Exchange implements Enlisted, StreamOwner {
   readonly headers: IncomingHttpHeaders
   readonly visitor: Visitor
-  /** Called when nobody waits for the answer any longer. */
+  /** Called if the stream closes before the response has ended. */
   onGone: (() => void) | undefined
   /** Called when the stream has closed: the whole response was written, or the client is gone. */
   onClosed: (() => void) | undefined
-  /** Monotonic ms since when the client is waited for; infinite while it is not. */
+  /** Monotonic time since which the server has been waiting for the client, or infinity. */
   waitingSince = Number.POSITIVE_INFINITY
   place = -1
-  /** It was broken off. */
   isReset = false
   readonly #stream: ServerHttp2Stream
   readonly #host: ExchangeHost
   #held = 0
   #ended = false
-  /** All of the request is here. */
+  /** The whole request has arrived. */
   #whole = false
   #room: PromiseWithResolvers<void> | undefined
-  /** Of the whole body, while somebody waits for it. */
+  /** Chunks collected for a pending `body()` call. */
   #chunks: Uint8Array[] | undefined
-  #most = 0
+  #maxBytes = 0
   #reader: PromiseWithResolvers<Uint8Array> | undefined
-  /** Of the body as it comes. */
+  /** Set by `chunks()`. */
   #inflow: Inflow | undefined
 
   constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, visitor: Visitor, host: ExchangeHost) {
@@ -56,23 +57,23 @@ export class Exchange implements Enlisted, StreamOwner {
     own(stream, this)
   }
 
-  /** Who calls, as it was authenticated; undefined for whoever may not. */
+  /** The authenticated caller, or undefined if authentication fails. */
   get caller(): string | undefined {
     return this.visitor.nameOf(this.headers.authorization)
   }
 
-  /** The client is gone, or was answered. */
+  /** Whether the response has ended or the client has disconnected. */
   get over(): boolean {
     return this.#ended || this.#stream.destroyed || this.#stream.closed
   }
 
-  /** The whole body. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_OVERLOADED`, `ERR_ABORTED` (it ended before its end). */
+  /** Buffers the body. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_OVERLOADED`, or `ERR_ABORTED` if it is truncated. */
   body(maxBytes: number): Promise<Uint8Array> {
     if (Number(this.headers['content-length'] ?? 0) > maxBytes) return Promise.reject(tooLarge(maxBytes))
     const reader = Promise.withResolvers<Uint8Array>()
     this.#reader = reader
     this.#chunks = []
-    this.#most = maxBytes
+    this.#maxBytes = maxBytes
     this.waitingSince = this.#host.next
     receive(this.#stream)
     return reader.promise
@@ -84,14 +85,16 @@ export class Exchange implements Enlisted, StreamOwner {
     if (chunks === undefined) return true
     this.#held += chunk.length
     const room = this.#host.hold(chunk.length)
-    if (room && this.#held <= this.#most) {
+    if (room && this.#held <= this.#maxBytes) {
       chunks.push(chunk)
       joinCrumbs(chunks)
       return true
     }
     this.#chunks = undefined
     this.#reader!.reject(
-      room ? tooLarge(this.#most) : new MeshError('ERR_OVERLOADED', 'this node is receiving too much')
+      room
+        ? tooLarge(this.#maxBytes)
+        : new MeshError('ERR_OVERLOADED', "The node's buffer for request bodies is full. Retry later.")
     )
     return true
   }
@@ -107,7 +110,7 @@ export class Exchange implements Enlisted, StreamOwner {
     this.#reader!.resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks))
   }
 
-  /** The body as it comes. Its reader hears `ERR_ABORTED` where it ended before its end. */
+  /** Streams the body. Throws `ERR_ABORTED` if it is truncated. */
   chunks(): AsyncIterable<Uint8Array> {
     this.#inflow = new Inflow({
       brokenOff,
@@ -120,7 +123,7 @@ export class Exchange implements Enlisted, StreamOwner {
     return this.#inflow
   }
 
-  /** The whole response; of one that was opened before the rest cannot be had, and its reader is to see that. */
+  /** Sends a complete response. If headers were already sent, resets the stream so that the client sees the failure. */
   answer(status: number, headers: ResponseHeaders, body: Uint8Array | string): void {
     if (this.over) return
     const stream = this.#stream
@@ -136,21 +139,21 @@ export class Exchange implements Enlisted, StreamOwner {
     this.#answered()
   }
 
-  /** Begins a response whose body follows by `write`. */
+  /** Sends the headers of a streamed response. */
   open(status: number, headers: ResponseHeaders): void {
     if (this.over) return
     this.#stream.on('drain', () => this.#drained())
     this.#stream.respond({ ':status': status, ...headers })
   }
 
-  /** Takes the bytes whatever `room` says, which is for the caller to heed. */
+  /** Always accepts the bytes. The caller must await `room()` for backpressure. */
   write(bytes: Uint8Array | string): void {
     if (this.over || this.#stream.write(bytes)) return
     this.waitingSince = this.#host.next
     this.#room ??= Promise.withResolvers()
   }
 
-  /** Undefined where more may be written now; else resolves once that is so, or nobody reads any longer. */
+  /** Resolves when the stream drains or closes. Undefined if it is writable now. */
   room(): Promise<void> | undefined {
     return this.#room?.promise
   }
@@ -165,16 +168,16 @@ export class Exchange implements Enlisted, StreamOwner {
     const stream = this.#stream
     this.#ended = true
     this.waitingSince = this.#host.next
-    // What is still to come of the request is not wanted (RFC 9113 §8.1), nor held until the response has left.
+    // Discard the rest of the request (RFC 9113 §8.1) without buffering it.
     if (!this.#whole && !stream.readableEnded && !stream.endAfterHeaders)
       stream.on('finish', () => stream.close()).resume()
   }
 
-  /** Breaks it off: whoever reads the response sees that it is not whole. */
+  /** Resets the stream, which tells the client that the response is incomplete. */
   reset(code: number = constants.NGHTTP2_INTERNAL_ERROR): void {
     this.#stream.close(code)
     this.isReset = true
-    // For it to take the news.
+    // The client gets another timeout period to read the reset.
     this.waitingSince = this.#host.next
   }
 
@@ -200,9 +203,12 @@ export class Exchange implements Enlisted, StreamOwner {
 const EMPTY = { endStream: true }
 
 function brokenOff(): MeshError {
-  return new MeshError('ERR_ABORTED', 'the client broke off')
+  return new MeshError('ERR_ABORTED', 'The client aborted the request')
 }
 
 function tooLarge(maxBytes: number): MeshError {
-  return new MeshError('ERR_MESSAGE_TOO_LARGE', `a body of more than ${maxBytes} bytes; send larger data as a stream`)
+  return new MeshError(
+    'ERR_MESSAGE_TOO_LARGE',
+    `The body exceeds the limit of ${maxBytes} bytes; send larger data as a stream`
+  )
 }

@@ -1,21 +1,22 @@
+/** Async iterator over an HTTP/2 body, with backpressure. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { StreamOwner } from './owned-stream.ts'
 
-/** Bytes that wait for their reader before the sender is stopped: a quarter of a stream's window. */
-const MOST = 2 ** 18
-/** What a chunk counts for at least: however few bytes it has, it keeps all that was read with it. A guess. */
-const LEAST = 1_024
+/** A quarter of the stream window. */
+const HIGH_WATER_BYTES = 2 ** 18
+/** Even a tiny chunk retains the buffer that it was read into, so it counts for at least this much. */
+const MIN_CHUNK_BYTES = 1_024
 
 interface InflowOptions {
-  /** What the reader hears where the body ends before its end. */
+  /** Creates the error for a truncated body. */
   brokenOff: () => MeshError
-  /** There is room again, after `received` said that there is none. */
+  /** Called when there is capacity again after `received` returned false. */
   resume: () => void
-  /** Told when the reader begins to wait for the sender, and when that is over. */
+  /** Called when the reader starts or stops waiting for data. */
   waits?: (waiting: boolean) => void
 }
 
-/** A body as it comes, no faster than it is read. */
 export class Inflow implements AsyncIterableIterator<Uint8Array, void>, StreamOwner {
   readonly #options: InflowOptions
   #chunks: Uint8Array[] = []
@@ -32,28 +33,28 @@ export class Inflow implements AsyncIterableIterator<Uint8Array, void>, StreamOw
 
   received(chunk: Uint8Array): boolean {
     if (this.#ended) return false
-    const reader = this.#waited()
+    const reader = this.#takeReader()
     if (reader !== undefined) {
       reader.resolve({ done: false, value: plain(chunk) })
       return true
     }
     this.#chunks.push(chunk)
     this.#bytes += weightOf(chunk)
-    this.#full = this.#bytes >= MOST
+    this.#full = this.#bytes >= HIGH_WATER_BYTES
     return !this.#full
   }
 
   complete(): void {
     if (this.#ended) return
     this.#ended = true
-    this.#waited()?.resolve({ done: true, value: undefined })
+    this.#takeReader()?.resolve({ done: true, value: undefined })
   }
 
   closed(): void {
     if (this.#ended) return
     this.#ended = true
     this.#failure = this.#options.brokenOff()
-    this.#waited()?.reject(this.#failure)
+    this.#takeReader()?.reject(this.#failure)
   }
 
   next(): Promise<IteratorResult<Uint8Array, void>> {
@@ -66,7 +67,6 @@ export class Inflow implements AsyncIterableIterator<Uint8Array, void>, StreamOw
     return this.#reader.promise
   }
 
-  /** Nobody reads on. */
   return(): Promise<IteratorResult<Uint8Array, void>> {
     this.#ended = true
     this.#chunks = []
@@ -90,8 +90,8 @@ export class Inflow implements AsyncIterableIterator<Uint8Array, void>, StreamOw
     return plain(chunk)
   }
 
-  /** The reader who waits, now no longer. */
-  #waited(): PromiseWithResolvers<IteratorResult<Uint8Array, void>> | undefined {
+  /** Removes and returns the pending read. */
+  #takeReader(): PromiseWithResolvers<IteratorResult<Uint8Array, void>> | undefined {
     const reader = this.#reader
     if (reader === undefined) return undefined
     this.#reader = undefined
@@ -101,10 +101,10 @@ export class Inflow implements AsyncIterableIterator<Uint8Array, void>, StreamOw
 }
 
 function weightOf({ length }: Uint8Array): number {
-  return Math.max(LEAST, length)
+  return Math.max(MIN_CHUNK_BYTES, length)
 }
 
-/** No Buffer. */
+/** Views a Buffer as a plain Uint8Array. */
 function plain(chunk: Uint8Array): Uint8Array {
   return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)
 }

@@ -1,10 +1,11 @@
+/** Passes a Node.js HTTP/2 stream's events to an owner object, bypassing the Readable queue for speed. */
+
 import { constants, type Http2Stream } from 'node:http2'
 
-/** Who is told what becomes of a stream. */
 export interface StreamOwner {
-  /** Part of the body that it asked for by `receive`. False: no more for now, until `resume`. */
+  /** Takes a body chunk. Returning false pauses the stream until `resume`. */
   received(chunk: Uint8Array): boolean
-  /** All of that body is here. */
+  /** The whole body has arrived. */
   complete(): void
   closed(): void
 }
@@ -14,8 +15,8 @@ const NOTHING = new Uint8Array(0)
 type Owned = Http2Stream & { [OWNER]?: StreamOwner | undefined }
 
 /**
- * Node.js keeps each stream until all memory is looked through, long after its end. So nothing hangs on it: its listeners are those
- * of all streams, and it forgets its owner when it closes.
+ * Node.js retains closed streams until a full garbage collection. So that they retain nothing else, listeners are
+ * shared functions and the owner is cleared on close.
  */
 export function own(stream: Http2Stream, owner: StreamOwner): void {
   ;(stream as Owned)[OWNER] = owner
@@ -23,13 +24,13 @@ export function own(stream: Http2Stream, owner: StreamOwner): void {
 }
 
 /**
- * Has the body told to the stream's owner. It is taken where Node.js hands it to the stream, for two reasons, both measured. A stream that knows
- * its end takes the last write of a response for failed, and makes an error with its stack that nobody sees: a fifth
- * of the time of a request. And its own queue costs a task for each frame: as much of the time of a large body.
+ * Delivers the body to the owner by overriding `push`. This avoids two costs of about 20% each. A stream that has seen
+ * its end creates an unused error, with a stack trace, on the last response write. The Readable queue also schedules a
+ * task per frame.
  */
 export function receive(stream: Http2Stream): void {
   stream.on('end', end)
-  // What came with the handshake, or before anybody could ask for it.
+  // Data that was buffered before this call.
   const early: Uint8Array | null = stream.readableLength > 0 ? stream.read() : null
   stream.push = push
   if (early === null || push.call(stream, early)) stream.read(0)
@@ -37,7 +38,7 @@ export function receive(stream: Http2Stream): void {
 
 export function resume(stream: Http2Stream): void {
   if (stream.destroyed) return
-  // It takes itself for one that is being read, until it is told that nothing came.
+  // An empty push clears the stream's `reading` flag, so that `read` asks for more.
   Object.getPrototypeOf(stream).push.call(stream, NOTHING)
   stream.read(0)
 }
@@ -49,7 +50,7 @@ function push(this: Owned, chunk: Uint8Array | null): boolean {
   return true
 }
 
-/** Node.js ends what breaks off like what is complete; of a stream that was written to its end `aborted` never tells. */
+/** Node.js also emits 'end' for a reset stream, and does not set `aborted` once the writable side has ended. */
 function end(this: Owned): void {
   if (!this.aborted && this.rstCode === constants.NGHTTP2_NO_ERROR) this[OWNER]?.complete()
 }

@@ -1,3 +1,5 @@
+/** HTTP/2 server over TLS with limits on connections, buffered bytes and slow clients. */
+
 import { once } from 'node:events'
 import {
   constants,
@@ -22,48 +24,48 @@ import { Exchange, type ExchangeHost } from './exchange.ts'
 import { Visitor } from './visitor.ts'
 
 export interface Http2ServerOptions extends CallersOptions {
-  /** Started; what it shows, and whom it believes. */
+  /** The server certificate and trusted authorities. Must be started. */
   certificates: Certificates
   gate: Gatekeeper | undefined
   host: string
-  /** 0: the system chooses. */
+  /** 0 picks a free port. */
   port: number
-  /** Whoever has no certificate of `ca` is refused by the handshake. */
+  /** Requires a trusted client certificate in the handshake. */
   mutual: boolean
   connections: number
-  /** Of one session at a time. */
+  /** Maximum concurrent streams per session. */
   streams: number
-  /** ms that a client may let the server wait, and that a session may be idle. */
+  /** Time in ms that a client may stall or stay idle. */
   timeout: number
-  /** ms for the TLS handshake. */
+  /** TLS handshake timeout in ms. */
   handshakeTimeout: number
-  /** Bytes of bodies that are held at one time, of all clients. */
+  /** Budget for buffered request bodies across all clients. */
   heldBytes: number
 }
 
 export interface Http2ServerEvents {
-  /** Takes a request, which it has to answer. */
+  /** Handles a request, and must respond to it. */
   asked(exchange: Exchange): void
-  /** A client broke a rule and lost a stream, or its session. */
+  /** Called when a client's stream or session is closed for a violation. */
   refused(address: string, error: MeshError): void
 }
 
-/** Bytes of a body that may come before they are read: of a stream as for a stream of parts, of a session as for a link. */
+/** Flow-control windows in bytes. They match the credit windows of reply streams and links. */
 const STREAM_WINDOW = 2 ** 20
 const SESSION_WINDOW = 2 ** 22
-/** Streams that a client may reset at once, and each second: what a reset costs us is worth an attack (CVE-2023-44487). */
+/** Rate limit against the HTTP/2 rapid reset attack (CVE-2023-44487). */
 const RESETS = { streamResetBurst: 200, streamResetRate: 50 }
-const SWEEP = 1_000
+const SWEEP_MS = 1_000
 
-/** An HTTP/2 server over TLS. Whatever a client does costs it its own streams or its session, and no memory beyond the bounds. */
+/** A misbehaving client loses only its own streams or session, and its memory use is bounded. */
 export class Http2Server implements ExchangeHost {
   readonly #options: Http2ServerOptions
   readonly #events: Http2ServerEvents
   readonly #clock: Clock
-  readonly #callers: Callers
-  readonly #visitors = new Map<ServerHttp2Session, Visitor>()
+  readonly #authenticator: Callers
+  readonly #sessions = new Map<ServerHttp2Session, Visitor>()
   readonly #exchanges = new Roster<Exchange>()
-  /** All connections, also those that have said nothing yet. */
+  /** Includes sockets that have not completed the handshake. */
   readonly #sockets = new Set<Socket>()
   #server: Http2SecureServer | undefined
   readonly #rounds: Rounds
@@ -73,8 +75,8 @@ export class Http2Server implements ExchangeHost {
     this.#options = options
     this.#events = events
     this.#clock = clock
-    this.#callers = new Callers(options)
-    this.#rounds = new Rounds(clock, SWEEP, (now) => this.#sweep(now))
+    this.#authenticator = new Callers(options)
+    this.#rounds = new Rounds(clock, SWEEP_MS, (now) => this.#sweep(now))
   }
 
   get next(): number {
@@ -102,9 +104,9 @@ export class Http2Server implements ExchangeHost {
     server.prependListener('secureConnection', (secured: TLSSocket) => {
       socket = secured
     })
-    // Told while the other event still is.
-    server.on('session', (session) => this.#visit(session, socket))
-    server.on('stream', (stream, headers) => this.#ask(stream, headers))
+    // Emitted synchronously during 'secureConnection', so `socket` belongs to this session.
+    server.on('session', (session) => this.#onSession(session, socket))
+    server.on('stream', (stream, headers) => this.#onStream(stream, headers))
     server.on('tlsClientError', (error, socket) =>
       this.#events.refused(socket.remoteAddress ?? '', refusalOf(socket, error))
     )
@@ -115,7 +117,7 @@ export class Http2Server implements ExchangeHost {
     } catch (cause) {
       throw new MeshError('ERR_LISTEN', `cannot listen on ${host}:${port}: ${(cause as Error).message}`, { cause })
     }
-    // A connection that the system could not hand over, for want of descriptors: nobody else would take the error.
+    // Accept errors, such as running out of file descriptors, would otherwise be unhandled.
     server.on('error', (error) => this.#refuse('', error))
     this.#rounds.start()
   }
@@ -129,7 +131,7 @@ export class Http2Server implements ExchangeHost {
       requestCert: mutual || certificates.secure.ca !== undefined,
       rejectUnauthorized: mutual,
       handshakeTimeout,
-      // A client that waits for an answer may have gone without a word.
+      // Detects clients that vanish while waiting for a response.
       keepAlive: true,
       keepAliveInitialDelay: timeout,
       maxHeaderListPairs: 128,
@@ -147,22 +149,22 @@ export class Http2Server implements ExchangeHost {
     return server
   }
 
-  #visit(session: ServerHttp2Session, socket: TLSSocket): void {
-    const visitor = new Visitor(session, socket, this.#callers, this.next)
+  #onSession(session: ServerHttp2Session, socket: TLSSocket): void {
+    const visitor = new Visitor(session, socket, this.#authenticator, this.next)
     if (!this.#options.certificates.admit(socket)) {
       visitor.cutOff()
       return
     }
-    this.#visitors.set(session, visitor)
+    this.#sessions.set(session, visitor)
     session.setLocalWindowSize(SESSION_WINDOW)
     session.on('error', (error) => this.#refuse(visitor.address, error))
-    session.on('close', () => this.#visitors.delete(session))
+    session.on('close', () => this.#sessions.delete(session))
   }
 
-  #ask(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    const visitor = this.#visitors.get(stream.session as ServerHttp2Session)
+  #onStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+    const visitor = this.#sessions.get(stream.session as ServerHttp2Session)
     if (visitor === undefined) {
-      // Its session was closed in the same turn.
+      // The session closed in this event loop iteration.
       stream.on('error', () => {}).close()
       return
     }
@@ -189,8 +191,8 @@ export class Http2Server implements ExchangeHost {
   }
 
   /**
-   * Whoever makes the server wait, or has had nothing to ask for long, makes room for others. Who has not taken the news of it after
-   * as long again reads nothing at all, and loses the connection.
+   * Resets stalled streams and closes idle sessions. Destroys the connection if that has had no effect after a second
+   * timeout period.
    */
   #sweep(now: number): void {
     const late = now - this.#options.timeout
@@ -203,7 +205,7 @@ export class Http2Server implements ExchangeHost {
         exchange.reset(constants.NGHTTP2_ENHANCE_YOUR_CALM)
       }
     }
-    for (const visitor of this.#visitors.values()) {
+    for (const visitor of this.#sessions.values()) {
       if (visitor.open > 0 || visitor.quietSince >= late) continue
       if (visitor.quietSince >= lost) visitor.session.close()
       else this.#cutOff(visitor)
@@ -216,23 +218,23 @@ export class Http2Server implements ExchangeHost {
   }
 
   #slow(): MeshError {
-    return new MeshError('ERR_LIMIT', `it let this node wait for more than ${this.#options.timeout} ms`)
+    return new MeshError('ERR_LIMIT', `The client stalled for more than ${this.#options.timeout} ms`)
   }
 
   #refuse(address: string, cause: Error): void {
     this.#events.refused(address, new MeshError('ERR_PROTOCOL', cause.message, { cause }))
   }
 
-  /** Takes no more requests; those under way have `timeout` ms to be answered. */
+  /** Stops accepting requests. Those in flight get `timeout` ms to finish. */
   async stop(timeout: number): Promise<void> {
     this.#rounds.stop()
     const server = this.#server
     if (server === undefined) return
     const closed = once(server, 'close')
     server.close()
-    for (const session of this.#visitors.keys()) session.close()
+    for (const session of this.#sessions.keys()) session.close()
     const timer = this.#clock.after(timeout, () => {
-      for (const visitor of this.#visitors.values()) visitor.cutOff()
+      for (const visitor of this.#sessions.values()) visitor.cutOff()
       for (const socket of this.#sockets) socket.destroy()
     })
     await closed

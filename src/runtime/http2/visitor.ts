@@ -2,17 +2,17 @@ import type { ServerHttp2Session } from 'node:http2'
 import type { TLSSocket } from 'node:tls'
 import type { Callers } from './callers.ts'
 
-/** A client's session: who it is, and since when it has had nothing to say. */
+/** An inbound HTTP/2 session, with its caller's identity and idle time. */
 export class Visitor {
   readonly session: ServerHttp2Session
   readonly address: string
-  /** Exchanges under way. */
+  /** Requests in flight. */
   open = 0
-  /** Monotonic ms of its last one's end, or of its beginning. */
+  /** Monotonic time at which the last request ended or the session opened. */
   quietSince: number
   readonly #callers: Callers
   readonly #socket: TLSSocket
-  /** Of the last request: most are the same caller's as the one before. */
+  /** Caches the last authentication, since consecutive requests usually carry the same credentials. */
   #authorization: string | undefined
   #name: string | undefined
   #known = false
@@ -25,13 +25,13 @@ export class Visitor {
     this.address = `${socket.remoteAddress}:${socket.remotePort}`
   }
 
-  /** Ends the connection at once. A session alone waits until the client has read what is on its way, for ever where it does not. */
+  /** Also destroys the socket, because the session would wait indefinitely for the client to read pending data. */
   cutOff(): void {
     this.session.destroy()
     this.#socket.destroy()
   }
 
-  /** The name of whoever sends with these credentials; undefined where that may not be. */
+  /** Returns the caller's name, or undefined if authentication fails. */
   nameOf(authorization: string | undefined): string | undefined {
     if (this.#known && authorization === this.#authorization) return this.#name
     this.#name = this.#callers.nameOf(authorization, this.#socket)

@@ -1,7 +1,11 @@
+/** Encrypts private keys with a passphrase, as PKCS #8 with scrypt. */
+
 import { createCipheriv, createPrivateKey, type KeyObject, randomBytes, scrypt } from 'node:crypto'
 import { promisify } from 'node:util'
 
-/** scrypt (RFC 7914) with 16 MiB, five times over: what OWASP recommends, and OpenSSL reads without being told to. 0.2 s. */
+/**
+ * scrypt (RFC 7914) parameters that OWASP recommends and that fit OpenSSL's default memory limit: 16 MiB, about 0.2 s.
+ */
 const COST = { N: 2 ** 14, r: 8, p: 5 }
 const SALT_BYTES = 16
 const IV_BYTES = 16
@@ -15,8 +19,8 @@ const OID = {
 }
 
 /**
- * A private key under a passphrase, as PKCS #8 has it (RFC 5958, RFC 8018 with RFC 7914 §7): `openssl pkey -in FILE` reads it. Node's own
- * export derives the key by PBKDF2 with 2,048 rounds, which a graphics card tries a million times a second.
+ * Writes PEM that `openssl pkey -in FILE` can read (RFC 5958, RFC 8018, RFC 7914 §7). Node's own export uses PBKDF2
+ * with 2,048 rounds, which is too cheap to resist GPU guessing.
  */
 export async function encryptKey(key: KeyObject, passphrase: string): Promise<string> {
   const salt = randomBytes(SALT_BYTES)
@@ -36,12 +40,12 @@ export function isEncryptedKey(pem: string): boolean {
   return pem.includes(`-----BEGIN ${LABEL}-----`)
 }
 
-/** Throws where the passphrase is another, or the text is damaged: nobody can tell which. */
+/** Throws for a wrong passphrase or damaged input. The two cases are indistinguishable. */
 export function decryptKey(pem: string, passphrase: string): KeyObject {
   return createPrivateKey({ key: pem, format: 'pem', passphrase })
 }
 
-// ---- DER, as far as the above needs it: contents below 256 bytes, numbers below 2¹⁵ -------------------------------
+// Minimal DER encoding: contents under 256 bytes and integers under 2¹⁵.
 
 function tagged(tag: number, content: Uint8Array): Buffer {
   const head = content.length < 128 ? [tag, content.length] : [tag, 0x81, content.length]

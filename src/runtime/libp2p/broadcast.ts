@@ -1,3 +1,5 @@
+/** Implements the Broadcast port on gossipsub. */
+
 import { type GossipSub, gossipsub, type TopicValidatorFn, TopicValidatorResult } from '@libp2p/gossipsub'
 import type { Libp2p } from '@libp2p/interface'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -8,9 +10,8 @@ import type { HostLimits } from './limits.ts'
 import { scores } from './scores.ts'
 
 /**
- * Unsigned: the layer above signs its batches, and one signature for each message was measured at 600 to 1,200 deliveries/s
- * against 1,600 to 4,300 without, 20 nodes in one process. An id is bound to its payload, but for the byte that counts hops, so
- * that nobody who passes one on can use up the id of another's with something else.
+ * Gossipsub signing is off because the layer above signs whole batches, which is about three times faster. The message
+ * id hashes the payload without the hop count, so a forwarder cannot suppress a message by reusing its id.
  */
 export function gossip(limits: HostLimits, refusals: (peer: string) => number) {
   return gossipsub({
@@ -42,7 +43,9 @@ export class GossipBroadcast implements Broadcast {
   readonly #refused: (peer: string) => void
   readonly expect: () => void
 
-  /** `refused` is told who brought what nobody can have published, `expect` is called for each message that others will bring too. */
+  /**
+   * `refused` receives peers that forward forged messages. `expect` is called for each message that peers will echo.
+   */
   constructor(
     libp2p: Libp2p,
     gossip: GossipSub,
@@ -55,7 +58,7 @@ export class GossipBroadcast implements Broadcast {
     this.#limits = limits
     this.#refused = refused
     this.expect = expect
-    // Gossipsub takes subscriptions only while it runs: what was joined before is subscribed at the start.
+    // Gossipsub accepts subscriptions only while running, so earlier joins are applied on start.
     libp2p.addEventListener('start', () => {
       for (const channel of this.#joined) gossip.subscribe(channel)
     })
@@ -63,7 +66,7 @@ export class GossipBroadcast implements Broadcast {
 
   join(channel: string): void {
     this.#joined.add(channel)
-    this.#gossip.topicValidators.set(channel, this.#judge)
+    this.#gossip.topicValidators.set(channel, this.#validate)
     if (this.#libp2p.status === 'started') this.#gossip.subscribe(channel)
   }
 
@@ -73,12 +76,12 @@ export class GossipBroadcast implements Broadcast {
     if (this.#libp2p.status === 'started') this.#gossip.unsubscribe(channel)
   }
 
-  /** Gossipsub passes on what was accepted, and nothing else: so a forgery gets no farther than to those whom its author knows. */
-  readonly #judge: TopicValidatorFn = async (from, { topic, data }) => {
+  /** Gossipsub forwards only accepted messages, so a forgery stops at its author's neighbours. */
+  readonly #validate: TopicValidatorFn = async (from, { topic, data }) => {
     const payload = data.subarray(0, -1)
     let verdict: Verdict = 'forged'
     if (payload.length > 0) {
-      // Each host counts itself in the bytes that it passes on.
+      // Increment the hop count in place, in the bytes that gossipsub will forward.
       const hops = Math.min(data[payload.length]! + 1, 255)
       data[payload.length] = hops
       verdict = await this.onMessage(topic, payload, hops)
@@ -93,7 +96,7 @@ export class GossipBroadcast implements Broadcast {
     if (bytes.length > this.#limits.broadcastBytes || bytes.length === 0) {
       throw new MeshError(
         'ERR_MESSAGE_TOO_LARGE',
-        `A broadcast has 1 to ${this.#limits.broadcastBytes} bytes, not ${bytes.length}`
+        `A broadcast must have 1 to ${this.#limits.broadcastBytes} bytes, not ${bytes.length}`
       )
     }
     // The last byte counts hops.

@@ -6,11 +6,10 @@ import { thriftyWindow } from './thrifty-window.ts'
 const ignore = (): void => {}
 
 /**
- * A libp2p stream as a Channel. What is unread waits in the stream, bounded by its window, and what a pause interrupted
- * here, bounded by the same; what is unsent is bounded by the owner, who honours `write() === false`.
+ * Adapts a libp2p stream to the Channel port. The stream's window bounds unread data. The owner bounds unsent data by
+ * honouring `write() === false`.
  *
- * Reading begins when `onBytes` is set, so that nothing which came earlier is lost; an end which came earlier is told
- * as soon as `onClose` is set.
+ * Reading starts when `onBytes` is set, so early data is not lost. An early close is reported once `onClose` is set.
  */
 export class StreamChannel implements Channel {
   readonly peer: string
@@ -24,18 +23,18 @@ export class StreamChannel implements Channel {
   #onClose: ((error?: Error) => void) | undefined
   #reading = false
   #paused = false
-  /** Inside the stream's `resume`, which hands out bytes: a pause then is carried out once that has returned. */
+  /** True inside `stream.resume()`, which emits data synchronously. A pause is deferred until it returns. */
   #resuming = false
-  /** Pieces that the stream handed out together with the one at which the owner paused. */
+  /** Chunks that the stream had already emitted when the owner paused. */
   #held: Uint8Array[] = []
-  /** `write` has returned false and `onDrain` is owed. */
+  /** `write` returned false, so `onDrain` is due. */
   #full = false
-  /** The peer has said that it sends no more: an end after this is in good order. */
+  /** The peer closed its write side, so a later close is graceful. */
   #peerFinished: boolean
-  /** Closed before it was ours: no event will say so. */
-  readonly #stillborn: boolean
+  /** The stream was already closed at construction and will emit no close event. */
+  readonly #closedAtStart: boolean
   #closing: Promise<void> | undefined
-  #over: { error: Error | undefined; told: boolean } | undefined
+  #ended: { error: Error | undefined; told: boolean } | undefined
 
   constructor(
     stream: Stream,
@@ -52,7 +51,7 @@ export class StreamChannel implements Channel {
     this.protocol = stream.protocol
     this.direction = stream.direction
     this.#peerFinished = stream.remoteWriteStatus === 'closed' && stream.status !== 'reset'
-    this.#stillborn = stream.status === 'closed'
+    this.#closedAtStart = stream.status === 'closed'
     stream.addEventListener('drain', this.#drained)
     stream.addEventListener('close', this.#closed)
     stream.addEventListener('remoteCloseWrite', this.#finished)
@@ -77,38 +76,38 @@ export class StreamChannel implements Channel {
 
   set onClose(tell: (error?: Error) => void) {
     this.#onClose = tell
-    if (this.#over !== undefined) queueMicrotask(() => this.#tell())
+    if (this.#ended !== undefined) queueMicrotask(() => this.#notifyClose())
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.#over !== undefined || this.#closing !== undefined) return true
+    if (this.#ended !== undefined || this.#closing !== undefined) return true
     try {
       if (this.#stream.send(bytes)) return true
       this.#full = true
       return false
     } catch (error) {
-      // The stream was closed under us: its own close event tells the owner.
+      // The stream has closed. Its close event notifies the owner.
       this.#stream.abort(error as Error)
       return true
     }
   }
 
   pause(): void {
-    if (this.#over !== undefined) return
+    if (this.#ended !== undefined) return
     this.#paused = true
     if (!this.#resuming && this.#stream.readStatus === 'readable') this.#stream.pause()
   }
 
   resume(): void {
-    if (!this.#paused || this.#over !== undefined) return
+    if (!this.#paused || this.#ended !== undefined) return
     this.#paused = false
-    this.#handOut(this.#held.splice(0))
+    this.#deliver(this.#held.splice(0))
     if (this.#paused || this.#resuming) return
     if (this.#stream.readStatus === 'paused') this.#resumeStream()
     this.#closeWhenRead()
   }
 
-  /** The stream grants its sender a new window even where its reader pauses meanwhile: so it is paused again, after. */
+  /** `resume()` grants a new window even if the reader pauses during the call, so the pause is applied afterwards. */
   #resumeStream(): void {
     this.#resuming = true
     try {
@@ -132,26 +131,26 @@ export class StreamChannel implements Channel {
   }
 
   async #closeBothWays(): Promise<void> {
-    if (this.#over !== undefined) return
+    if (this.#ended !== undefined) return
     const signal = AbortSignal.timeout(this.#closeTimeout)
     try {
-      // A paused reader would never see the peer's end, and its owner wants no more bytes.
+      // Resume and discard input, because a paused stream would never see the peer's close.
       this.#onBytes = ignore
       this.#reading = true
       this.#stream.addEventListener('message', ignore)
       this.resume()
       await this.#stream.close({ signal })
-      await this.#untilOver(signal)
-      // One that was closed when it was handed to us, its connection gone while it was negotiated, tells nobody any more.
-      if (this.#stillborn) this.#finish(this.#lost())
+      await this.#untilEnded(signal)
+      // The connection was lost during protocol negotiation, so no close event will follow.
+      if (this.#closedAtStart) this.#finish(this.#lost())
     } catch (error) {
       this.#stream.abort(error as Error)
       this.#finish(error as Error)
     }
   }
 
-  #untilOver(signal: AbortSignal): Promise<void> {
-    if (this.#over !== undefined || this.#stream.status !== 'open') return Promise.resolve()
+  #untilEnded(signal: AbortSignal): Promise<void> {
+    if (this.#ended !== undefined || this.#stream.status !== 'open') return Promise.resolve()
     return new Promise((resolve, reject) => {
       const done = () => {
         signal.removeEventListener('abort', late)
@@ -167,24 +166,24 @@ export class StreamChannel implements Channel {
     const data = event.data
     if (this.#paused) this.#held.push(...(data instanceof Uint8Array ? [data] : data))
     else if (data instanceof Uint8Array) this.#onBytes(data)
-    else this.#handOut([...data])
+    else this.#deliver([...data])
     if (this.#peerFinished) queueMicrotask(this.#closeWhenRead)
   }
 
-  #handOut(pieces: Uint8Array[]): void {
+  #deliver(pieces: Uint8Array[]): void {
     let given = 0
-    while (given < pieces.length && !this.#paused && this.#over === undefined) this.#onBytes(pieces[given++]!)
+    while (given < pieces.length && !this.#paused && this.#ended === undefined) this.#onBytes(pieces[given++]!)
     if (given < pieces.length) this.#held = [...pieces.slice(given), ...this.#held]
   }
 
-  /** The stream's own listener goes on sending what it holds in a microtask that was queued before ours. */
+  /** Deferred so that the stream's own drain listener can flush its buffer first. */
   readonly #drained = (): void => {
-    if (this.#full) queueMicrotask(this.#drainedWholly)
+    if (this.#full) queueMicrotask(this.#checkDrained)
   }
 
-  readonly #drainedWholly = (): void => {
+  readonly #checkDrained = (): void => {
     const busy = this.#stream.writableNeedsDrain || this.#stream.writeBufferLength > 0
-    if (!this.#full || busy || this.#over !== undefined) return
+    if (!this.#full || busy || this.#ended !== undefined) return
     this.#full = false
     this.onDrain()
   }
@@ -195,12 +194,12 @@ export class StreamChannel implements Channel {
   }
 
   /**
-   * The peer is done and everything that it sent was handed out: we are done too. The stream's own 'end' event says
-   * the same, but too early where the peer was done before the protocol was negotiated.
+   * Closes once the peer has finished and all its data is delivered. The stream's 'end' event is not used because it
+   * fires too early if the peer finished before protocol negotiation did.
    */
   readonly #closeWhenRead = (): void => {
     const unread = this.#held.length > 0 || this.#stream.readBufferLength > 0
-    if (this.#peerFinished && !unread && this.#over === undefined) void this.close()
+    if (this.#peerFinished && !unread && this.#ended === undefined) void this.close()
   }
 
   readonly #closed = (event: StreamCloseEvent): void => {
@@ -211,20 +210,20 @@ export class StreamChannel implements Channel {
 
   #lost(cause?: Error): Error {
     if (cause instanceof MeshError) return cause
-    const why = cause === undefined ? 'the connection is gone' : cause.message
-    return new MeshError('ERR_LINK_CLOSED', `The stream ${this.protocol} with ${this.peer} broke: ${why}`, { cause })
+    const why = cause === undefined ? 'the connection closed' : cause.message
+    return new MeshError('ERR_LINK_CLOSED', `The stream ${this.protocol} with ${this.peer} failed: ${why}`, { cause })
   }
 
   #finish(error: Error | undefined): void {
-    if (this.#over !== undefined) return
-    this.#over = { error, told: false }
+    if (this.#ended !== undefined) return
+    this.#ended = { error, told: false }
     this.#held = []
-    this.#tell()
+    this.#notifyClose()
   }
 
-  #tell(): void {
-    if (this.#over === undefined || this.#over.told || this.#onClose === undefined) return
-    this.#over.told = true
-    this.#onClose(this.#over.error)
+  #notifyClose(): void {
+    if (this.#ended === undefined || this.#ended.told || this.#onClose === undefined) return
+    this.#ended.told = true
+    this.#onClose(this.#ended.error)
   }
 }

@@ -1,3 +1,5 @@
+/** ChaCha20-Poly1305 for Noise: WebAssembly for small messages and node:crypto for larger ones. */
+
 import {
   type Cipheriv,
   createCipheriv,
@@ -10,29 +12,28 @@ import type { ICryptoInterface } from '@chainsafe/libp2p-noise'
 import { asCrypto } from '@chainsafe/libp2p-noise/crypto'
 import { Uint8ArrayList } from 'uint8arraylist'
 
-/** Noise brings an older release of the list than we do; they know each other's by a shared symbol. */
+/** Noise depends on an older Uint8ArrayList. The versions recognise each other through a shared symbol. */
 type Bytes = Parameters<ICryptoInterface['chaCha20Poly1305Encrypt']>[0]
 
 const ALGORITHM = 'chacha20-poly1305'
 const TAG_BYTES = 16
 const OPTIONS = { authTagLength: TAG_BYTES }
-/** Bytes up to which joining the pieces costs less than a call of the cipher for each. A guess, a few pages. */
-const JOINED = 16_384
+/** Up to this size, concatenating chunks is cheaper than one cipher call per chunk. */
+const MAX_CONCAT_BYTES = 16_384
 
-/** The key object of each key in use; a key lives as long as its connection. */
+/** Cached for the lifetime of the connection's key. */
 const keyObjects = new WeakMap<Uint8Array, KeyObject>()
 
-/** Bytes from which Node's cipher costs less than WebAssembly: they break even near 600. */
-const NATIVE = 512
+/** From about this size, node:crypto is faster than WebAssembly. */
+const MIN_NATIVE_BYTES = 512
 
 /**
- * Noise's cipher: WebAssembly for what is small, Node's for the rest. Noise itself changes over at 1,200 bytes, since
- * Node's cipher made from raw key bytes costs 12 µs before the first byte; made from a key object it costs 3. For 150
- * bytes WebAssembly takes 1.7 µs and Node 3.2, for 1,200 it is 7.0 and 4.7, for 64 KiB 285 and 27 (measured).
+ * The Noise package switches at 1,200 bytes because creating a native cipher from raw key bytes takes about 12 µs. With
+ * a cached KeyObject it takes about 3 µs, so the native cipher pays off earlier.
  */
 export const cipher: Pick<ICryptoInterface, 'chaCha20Poly1305Encrypt' | 'chaCha20Poly1305Decrypt'> = {
   chaCha20Poly1305Encrypt(plaintext, nonce, ad, k) {
-    if (plaintext.byteLength < NATIVE) return asCrypto.chaCha20Poly1305Encrypt(plaintext, nonce, ad, k)
+    if (plaintext.byteLength < MIN_NATIVE_BYTES) return asCrypto.chaCha20Poly1305Encrypt(plaintext, nonce, ad, k)
     const sealing = createCipheriv(ALGORITHM, keyObject(k), nonce, OPTIONS)
     if (ad.length > 0) sealing.setAAD(ad, { plaintextLength: plaintext.byteLength })
     const sealed = update(sealing, plaintext)
@@ -42,7 +43,7 @@ export const cipher: Pick<ICryptoInterface, 'chaCha20Poly1305Encrypt' | 'chaCha2
   },
 
   chaCha20Poly1305Decrypt(ciphertext, nonce, ad, k) {
-    if (ciphertext.byteLength < NATIVE) return asCrypto.chaCha20Poly1305Decrypt(ciphertext, nonce, ad, k)
+    if (ciphertext.byteLength < MIN_NATIVE_BYTES) return asCrypto.chaCha20Poly1305Decrypt(ciphertext, nonce, ad, k)
     const end = ciphertext.byteLength - TAG_BYTES
     const decipher = createDecipheriv(ALGORITHM, keyObject(k), nonce, OPTIONS)
     if (ad.length > 0) decipher.setAAD(ad, { plaintextLength: end })
@@ -54,10 +55,10 @@ export const cipher: Pick<ICryptoInterface, 'chaCha20Poly1305Encrypt' | 'chaCha2
   }
 }
 
-/** A few pieces stay pieces: a cipher's next call costs less than joining. */
 function update(cipher: Cipheriv | Decipheriv, bytes: Bytes): Uint8ArrayList {
   const updated = new Uint8ArrayList()
-  if (bytes instanceof Uint8Array || bytes.byteLength <= JOINED) updated.append(cipher.update(bytes.subarray()))
+  if (bytes instanceof Uint8Array || bytes.byteLength <= MAX_CONCAT_BYTES)
+    updated.append(cipher.update(bytes.subarray()))
   else for (const piece of bytes) updated.append(cipher.update(piece))
   return updated
 }

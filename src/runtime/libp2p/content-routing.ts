@@ -1,3 +1,5 @@
+/** Implements the ContentRouting port on libp2p's Kademlia DHT. */
+
 import type { KadDHT } from '@libp2p/kad-dht'
 import { CID } from 'multiformats/cid'
 import * as raw from 'multiformats/codecs/raw'
@@ -25,10 +27,10 @@ export class KademliaRouting implements ContentRouting {
         if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') told++
       }
     })
-    if (told === 0) throw new MeshError('ERR_PEER_UNREACHABLE', `No peer took the provider record for ${key}`)
+    if (told === 0) throw new MeshError('ERR_PEER_UNREACHABLE', `No peer accepted the provider record for ${key}`)
   }
 
-  /** Forgets that we provide: what others hold ends with its lifetime. */
+  /** Stops republishing. Records on other peers remain until they expire. */
   async withdraw(key: string): Promise<void> {
     await this.#dht.cancelReprovide(await cidOf(key))
   }
@@ -73,7 +75,7 @@ export class KademliaRouting implements ContentRouting {
         }
       })
     } catch (error) {
-      // The table also corrects peers that hold an older value, and fails as a whole where one of them is gone by then.
+      // The DHT also repairs peers with stale values, and fails the whole query if one of them has left.
       if (seen.length === 0 || options.signal?.aborted === true) throw error
     }
     return best ?? seen[this.#choose(key, seen)]
@@ -122,7 +124,7 @@ async function cidOf(key: string): Promise<CID> {
   return CID.createV1(raw.code, await sha256.digest(bytesOf(key)))
 }
 
-/** Validators are found by the first segment of the key, without its slashes. */
+/** libp2p looks up validators by the key's first segment, without slashes. */
 function bare(prefix: string): string {
   return prefix.replaceAll('/', '')
 }

@@ -1,18 +1,20 @@
+/** Rate-limited background search for overlay paths to peers that cannot be dialled. */
+
 import type { Host } from '../ports.ts'
 import type { DetourConnector } from './detour.ts'
 
-/** ms until a way to the same peer is looked for again, and peers for which that is remembered. Guesses: most are dead. */
-const INTERVAL = 30_000
-const MAX_SOUGHT = 256
-/** Ways that are looked for at once: where half of a mesh dies everybody misses dozens, and each search asks dozens of peers. */
+/** Minimum time between searches for one peer. Most unreachable peers are simply down. */
+const SEARCH_INTERVAL_MS = 30_000
+const MAX_RECENT_PEERS = 256
+/** Kept low because each search queries dozens of peers, and a mass failure makes many peers unreachable at once. */
 const MAX_SEARCHES = 2
 
-/** Connects peers that cannot be dialled, in the background: whoever could not reach one finds it connected when it tries again. */
+/** The failed dial does not wait for the search. Its retry finds the connection open. */
 export class DetourSearch {
   readonly #connector: DetourConnector
-  /** ms that a search and the connection may take. */
+  /** Limit in ms for the search and the handshake together. */
   readonly #timeout: number
-  readonly #sought = new Set<string>()
+  readonly #recent = new Set<string>()
   #searches = 0
 
   constructor(connector: DetourConnector, timeout: number) {
@@ -21,10 +23,10 @@ export class DetourSearch {
   }
 
   begin(peer: string, detour: NonNullable<Host['detour']>): void {
-    if (this.#sought.has(peer) || this.#sought.size >= MAX_SOUGHT || this.#searches >= MAX_SEARCHES) return
-    this.#sought.add(peer)
+    if (this.#recent.has(peer) || this.#recent.size >= MAX_RECENT_PEERS || this.#searches >= MAX_SEARCHES) return
+    this.#recent.add(peer)
     this.#searches++
-    setTimeout(() => this.#sought.delete(peer), INTERVAL).unref()
+    setTimeout(() => this.#recent.delete(peer), SEARCH_INTERVAL_MS).unref()
     const signal = AbortSignal.timeout(this.#timeout)
     detour(peer, { signal })
       .then((channel) => this.#connector.connect(channel, peer, signal))

@@ -9,7 +9,7 @@ export interface DetourComponents {
   logger: ComponentLogger
 }
 
-/** Makes connections, secured end to end, of channels that lead over other peers. */
+/** Upgrades a channel that is relayed through overlay peers to an end-to-end encrypted libp2p connection. */
 export class DetourConnector {
   readonly #components: DetourComponents
 
@@ -25,7 +25,7 @@ export class DetourConnector {
     return this.#components.upgrader.upgradeInbound(this.#wire(channel, peer, 'inbound'), { signal })
   }
 
-  /** To libp2p it is a circuit: second to any direct connection. */
+  /** The circuit address makes libp2p prefer any direct connection. */
   #wire(channel: Channel, peer: string, direction: 'inbound' | 'outbound'): ChannelConnection {
     return new ChannelConnection(channel, {
       direction,
@@ -35,7 +35,7 @@ export class DetourConnector {
   }
 }
 
-/** A channel as libp2p's wire. */
+/** Adapts a Channel to libp2p's MultiaddrConnection. */
 class ChannelConnection extends AbstractMultiaddrConnection {
   readonly #channel: Channel
 
@@ -48,7 +48,7 @@ class ChannelConnection extends AbstractMultiaddrConnection {
   }
 
   sendData(data: Uint8ArrayList): SendResult {
-    // The list gives its memory to others once this returns.
+    // Copy, because the list's memory is reused after this returns.
     return { sentBytes: data.byteLength, canSendMore: this.#channel.write(data.slice()) }
   }
 

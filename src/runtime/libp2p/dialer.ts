@@ -7,7 +7,9 @@ import { unreachable, untilAborted } from './failure.ts'
 import type { HostLimits } from './limits.ts'
 import { bestOf, transportOf } from './transports.ts'
 
-/** Reaches peers. Invariant: one dial in flight for each target, because overlapping dials to one peer share one fate. */
+/**
+ * Dials peers, with one dial in flight per target. Callers share it, because overlapping libp2p dials fail together.
+ */
 export class Dialer {
   readonly #libp2p: Libp2p
   readonly #limits: HostLimits
@@ -18,15 +20,15 @@ export class Dialer {
     this.#limits = limits
   }
 
-  /** The best open connection, or one of the transport asked for; dials where there is none. */
+  /** Returns the best open connection, optionally of one transport, and dials if there is none. */
   async reach(peer: string, { signal, transport }: OpenOptions = {}): Promise<Connection> {
     const id = parsePeer(peer)
     const open = this.connection(id, transport)
     if (open !== undefined) return open
     const flight =
       transport === undefined
-        ? this.#fly(peer, (until) => this.#toPeer(id, until))
-        : this.#fly(`${peer} over ${transport}`, (until) => this.#over(id, transport, until))
+        ? this.#singleFlight(peer, (until) => this.#toPeer(id, until))
+        : this.#singleFlight(`${peer} over ${transport}`, (until) => this.#over(id, transport, until))
     return untilAborted(flight, `Dialling ${peer}`, signal)
   }
 
@@ -34,8 +36,8 @@ export class Dialer {
   async dial(target: string, { signal }: WaitOptions = {}): Promise<string> {
     if (!target.startsWith('/')) return (await this.reach(target, { signal })).remotePeer.toString()
     const address = parseAddress(target)
-    const flight = this.#fly(target, async (until) => {
-      // Of a peer's addresses that are dialled in one turn libp2p begins with what it hears of first.
+    const flight = this.#singleFlight(target, async (until) => {
+      // libp2p tries concurrently dialled addresses in call order. Yield so that TCP goes first.
       if (transportOf(target) !== 'tcp') await Promise.resolve()
       return this.#libp2p.dial(address, { signal: until })
     })
@@ -43,12 +45,11 @@ export class Dialer {
     return connection.remotePeer.toString()
   }
 
-  /** Undefined where none is open. */
   connection(id: PeerId, transport?: ConnectionTransport): Connection | undefined {
     return bestOf(this.#libp2p.getConnections(id), transport)
   }
 
-  #fly(key: string, dial: (signal: AbortSignal) => Promise<Connection>): Promise<Connection> {
+  #singleFlight(key: string, dial: (signal: AbortSignal) => Promise<Connection>): Promise<Connection> {
     const flying = this.#flights.get(key)
     if (flying !== undefined) return flying
     const flight = dial(AbortSignal.timeout(this.#limits.dialTimeout))
@@ -61,15 +62,15 @@ export class Dialer {
   }
 
   /**
-   * A peer without an address is looked up before it is dialled: whoever dials one of its addresses meanwhile would join
-   * libp2p's dial of the peer, in which the new address does not count, and wait in vain for what the lookup finds.
+   * Looks up an unknown peer before calling libp2p's dial. Otherwise a concurrent dial by address would join that dial,
+   * lose its address and wait for the lookup.
    */
   async #toPeer(id: PeerId, signal: AbortSignal): Promise<Connection> {
     if (!(await this.#hasAddress(id))) await this.#lookUp(id, signal)
     return this.connection(id) ?? this.#libp2p.dial(id, { signal })
   }
 
-  /** Beside whatever connections there are. */
+  /** Opens an additional connection over a specific transport. */
   async #over(id: PeerId, transport: ConnectionTransport, signal: AbortSignal): Promise<Connection> {
     if (!(await this.#hasAddress(id))) await this.#lookUp(id, signal)
     const { addresses } = await this.#libp2p.peerStore.get(id)
@@ -77,11 +78,11 @@ export class Dialer {
       .map(({ multiaddr }) => multiaddr)
       .filter((address) => transportOf(address.toString()) === transport)
       .map((address) => (address.toString().endsWith(`/p2p/${id}`) ? address : address.encapsulate(`/p2p/${id}`)))
-    if (offered.length === 0) throw new Error(`no ${transport} address is known of it`)
+    if (offered.length === 0) throw new Error(`it has no known ${transport} address`)
     for (;;) {
       signal.throwIfAborted()
       const connection = await this.#libp2p.dial(offered, { signal, force: true })
-      // libp2p joins a dial of the peer that is under way, which may have ended at another of its addresses.
+      // libp2p may have joined a concurrent dial that connected over another transport.
       if (transportOf(connection.remoteAddr.toString()) === transport) return connection
     }
   }
@@ -90,12 +91,12 @@ export class Dialer {
     try {
       return (await this.#libp2p.peerStore.get(id)).addresses.length > 0
     } catch {
-      // It was never heard of.
+      // The peer is not in the peer store.
       return false
     }
   }
 
-  /** Resolves when an address was found and is in the address book, or when somebody has connected it meanwhile. */
+  /** Resolves once the peer's address is in the peer store or the peer has connected. */
   async #lookUp(id: PeerId, signal: AbortSignal): Promise<void> {
     const found = new AbortController()
     const connected = (event: CustomEvent<PeerId>): void => {
@@ -116,7 +117,7 @@ export function parsePeer(peer: string): PeerId {
   try {
     return peerIdFromString(peer)
   } catch (cause) {
-    throw new MeshError('ERR_PEER_UNREACHABLE', `'${peer}' is no PeerId`, { cause, details: { peer } })
+    throw new MeshError('ERR_PEER_UNREACHABLE', `'${peer}' is not a valid PeerId`, { cause, details: { peer } })
   }
 }
 
@@ -133,6 +134,6 @@ function parseAddress(target: string): ReturnType<typeof multiaddr> {
   try {
     return multiaddr(target)
   } catch (cause) {
-    throw new MeshError('ERR_CONFIG', `'${target}' is no multiaddr`, { cause, details: { address: target } })
+    throw new MeshError('ERR_CONFIG', `'${target}' is not a valid multiaddr`, { cause, details: { address: target } })
   }
 }

@@ -1,6 +1,7 @@
+/** Converts libp2p errors to MeshErrors, so that callers never depend on libp2p's error names. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 
-/** What a call of libp2p threw, said in the mesh's own dialect: callers never see libp2p's names. */
 export function unreachable(peer: string, cause: unknown): MeshError {
   if (cause instanceof MeshError) return cause
   return new MeshError('ERR_PEER_UNREACHABLE', `Peer ${peer} cannot be reached: ${textOf(cause)}`, {
@@ -29,7 +30,7 @@ export function textOf(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause)
 }
 
-/** Settles with `work`, or rejects with `ERR_ABORTED` as soon as the caller's signal fires; `work` goes on for others. */
+/** Settles with `work`, or rejects with `ERR_ABORTED` when `signal` aborts. The work itself continues. */
 export async function untilAborted<T>(work: Promise<T>, what: string, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work
   if (signal.aborted) {

@@ -6,9 +6,8 @@ import { release } from '../release.ts'
 import { beforeUpgrades } from './upgrades.ts'
 
 /**
- * libp2p's TCP, with one system call where it makes four. What leaves is a list (a length, a Yamux header, the data, a
- * tag), and `@libp2p/tcp` writes each piece by itself: 4.0 writes for a lone 141-byte request, 1.0 here. Measured
- * on loopback as `echo` in `npm run bench`.
+ * libp2p's TCP transport with coalesced writes. `@libp2p/tcp` writes the length, Yamux header, data and authentication
+ * tag separately. This wrapper uses one system call.
  */
 export function gatheringTcp(
   options: { shared?: boolean; attend?: (server: Server) => void; lookup?: LookupFunction } = {}
@@ -27,7 +26,7 @@ export function gatheringTcp(
       return listener
     }
     return beforeUpgrades(transport, (connection, { initiator }) => {
-      // Of two that dialled each other one has to number its streams as if it had been dialled.
+      // In a simultaneous open, one side must use the listener's stream numbering.
       if (initiator === false) connection.direction = 'inbound'
       gather(connection as unknown as SocketConnection)
     })
@@ -35,8 +34,8 @@ export function gatheringTcp(
 }
 
 /**
- * Lets another connection come from the same port later, which hole punching rests on: the system allows that among sockets
- * that were bound, not among those that just connect. The options are passed on to `net.connect`.
+ * Binds outbound sockets explicitly, which lets hole punching reuse their local port later. The options reach
+ * `net.connect`.
  */
 function sharePorts(transport: Transport): void {
   const dial = transport.dial.bind(transport)
@@ -51,7 +50,7 @@ interface SocketConnection {
   sendData(data: Uint8ArrayList): { sentBytes: number; canSendMore: boolean }
 }
 
-/** Bytes up to which one copy is cheaper than a vector of pieces: a guess, a few pages. */
+/** Up to this size, one copy is cheaper than a vectored write. */
 const COPIED = 16_384
 
 function gather(connection: SocketConnection): void {
@@ -66,7 +65,7 @@ function gather(connection: SocketConnection): void {
     socket.cork()
     for (let i = 0; i < last; i++) socket.write(pieces[i]!)
     const canSendMore = socket.write(pieces[last]!, (error) => {
-      // What is written here is sealed, and nobody else's. After an error the system may still read it.
+      // Nothing else references this ciphertext. After an error the system may still be reading it.
       if (error == null) pieces.forEach(release)
     })
     socket.uncork()

@@ -1,3 +1,5 @@
+/** Rate-limits each peer's gossipsub RPCs before they are decoded. */
+
 import type { GossipSub } from '@libp2p/gossipsub'
 import type { PeerId, Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
@@ -8,7 +10,7 @@ import { Repetition } from '../../core/admission/repetition.ts'
 import { systemClock } from '../system/clock.ts'
 import { thriftyWindow } from './thrifty-window.ts'
 
-/** What gossipsub's interface keeps to itself. */
+/** Private members of gossipsub. */
 interface Reader {
   createInboundStream(peer: PeerId, stream: Stream): void
   pipePeerReadStream(peer: PeerId, rpcs: AsyncIterable<Uint8ArrayList | Uint8Array>): Promise<void>
@@ -16,20 +18,20 @@ interface Reader {
 
 /** What the guard needs of the gate. */
 export interface Expelling {
-  /** The address whose bounds hold for a peer. */
+  /** The address whose limits apply to a peer. */
   addressOf(peer: string): string | undefined
-  /** Ends the peer's connections for what it did. */
+  /** Disconnects an abusive peer. */
   expel(peer: string, protocol: string, error: MeshError): void
 }
 
-/** Field of an RPC that has a message. */
+/** Protobuf tag of a published message in an RPC. */
 const MESSAGE = (2 << 3) | 2
-/** Bytes of announcements, grafts and the like that take as long as a short RPC does, 25 µs. Measured. */
-const BYTES = 256
+/** This much control data takes as long to decode as one short RPC, about 25 µs. */
+const BYTES_PER_UNIT = 256
 
 const cursor = new Cursor()
 
-/** What an RPC takes to read, in short ones: itself, its messages, and what else it has by its length. */
+/** Estimates an RPC's decoding cost, in units of one short RPC. */
 export function weightOf(rpc: Uint8Array): number {
   let messages = 0
   let rest = rpc.length
@@ -38,7 +40,7 @@ export function weightOf(rpc: Uint8Array): number {
     while (cursor.position < rpc.length) {
       const tag = cursor.varint()
       const length = cursor.varint()
-      // Nothing in an RPC is a plain number.
+      // Every field of a valid RPC is length-delimited.
       if ((tag & 7) !== 2) break
       cursor.position += length
       if (tag !== MESSAGE) continue
@@ -46,14 +48,14 @@ export function weightOf(rpc: Uint8Array): number {
       rest -= length
     }
   } catch {
-    // Gossipsub will not read it either.
+    // Gossipsub will reject the malformed RPC.
   }
-  return 1 + messages + Math.floor(Math.max(0, rest) / BYTES)
+  return 1 + messages + Math.floor(Math.max(0, rest) / BYTES_PER_UNIT)
 }
 
 /**
- * Bounds what one peer may say on gossipsub, before that reads it: it has bounds for what it does about announcements and grafts, but none for
- * reading them. 64 KiB of empty RPCs took 0.27 s (measured). Returns what to call for each message that was heard.
+ * Gossipsub limits how it acts on control messages but not their decoding: 64 KiB of empty RPCs costs about 0.27 s.
+ * Returns a function to call for each valid message.
  */
 export function guardGossip(gossip: GossipSub, gate: Expelling): () => void {
   const repetition = new Repetition(GOSSIP_LIMITS, systemClock.monotonic())
@@ -71,7 +73,7 @@ export function guardGossip(gossip: GossipSub, gate: Expelling): () => void {
       for await (const list of rpcs) {
         const rpc = list.subarray()
         if (!may(weightOf(rpc), systemClock.monotonic())) {
-          return gate.expel(peer, 'gossipsub', new MeshError('ERR_LIMIT', `${peer} says too much that nobody needs`))
+          return gate.expel(peer, 'gossipsub', new MeshError('ERR_LIMIT', `${peer} exceeded the gossipsub rate limit`))
         }
         yield rpc
       }

@@ -1,3 +1,5 @@
+/** Implements the Host port on a libp2p node: connections, streams, addresses and signatures. */
+
 import { type Connection, KEEP_ALIVE, type Libp2p, type Stream } from '@libp2p/interface'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -20,19 +22,18 @@ import type { HostLimits } from './limits.ts'
 import { stopWholly } from './stopping.ts'
 import { Offers, roundTripOf, transportOf } from './transports.ts'
 
-/** What one call of `learn` may add: a peer with more addresses than this is misconfigured or hostile. */
+/** Addresses accepted per call of `learn`. A peer with more is misconfigured or hostile. */
 const MAX_LEARNED = 16
-/** Circuit addresses told to others: each relay has several addresses, and a record is not a phone book. */
+/** Keeps host records small, since each relay has several addresses. */
 const MAX_CIRCUIT_ADDRESSES = 4
-/** What a connection is used for by libp2p itself: streams of the relay, and the tag of a peer that we relay for. */
+/** Protocol prefix and peer tag that mark a connection as needed for relaying. */
 const RELAY_PROTOCOLS = '/libp2p/circuit/relay/'
 const RELAYED_TAG = 'circuit-relay-source'
-/** The Host port over a libp2p node. */
 export class Libp2pHost implements Host {
   readonly peer: string
   onConnect: (peer: string) => void = () => {}
   onDisconnect: (peer: string) => void = () => {}
-  /** `addresses()` is no longer what it was: a relay took us in, or has gone. */
+  /** Called when `addresses()` changes, for example after a relay reservation starts or ends. */
   onAddresses: () => void = () => {}
   roundTrip: (peer: string) => number | undefined = () => undefined
   isMember: (peer: string) => boolean = () => false
@@ -40,7 +41,7 @@ export class Libp2pHost implements Host {
   onReachability: (reachability: Reachability) => void = () => {}
   reachability: Reachability | undefined
   detour?: (peer: string, options: WaitOptions) => Promise<Channel>
-  #told = ''
+  #announced = ''
   readonly #libp2p: Libp2p
   readonly #identity: Identity
   readonly #limits: HostLimits
@@ -48,10 +49,10 @@ export class Libp2pHost implements Host {
   readonly #detours: DetourConnector
   readonly #search: DetourSearch
   readonly #handled = new Set<string>()
-  /** What `transportTo` found since the peer's connections last changed: it is asked for each message. */
+  /** Cache for `transportTo`, which runs per message. Invalidated when the peer's connections change. */
   readonly #transports = new Map<string, ConnectionTransport>()
   readonly #offers: Offers
-  /** As libp2p has them, which writes out each PeerId anew whenever it is asked. */
+  /** Mirrors libp2p's list to avoid converting every PeerId to a string on each call. */
   readonly #connected = new Set<string>()
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
@@ -82,7 +83,7 @@ export class Libp2pHost implements Host {
       this.#connected.delete(peer)
       this.onDisconnect(peer)
     })
-    libp2p.addEventListener('self:peer:update', () => this.#tellAddresses())
+    libp2p.addEventListener('self:peer:update', () => this.#announceAddresses())
   }
 
   judged(reachability: Reachability): void {
@@ -116,14 +117,16 @@ export class Libp2pHost implements Host {
 
   handle(protocol: string, accept: (channel: Channel) => void): void {
     if (this.#handled.has(protocol)) {
-      throw new MeshError('ERR_ALREADY_REGISTERED', `Protocol ${protocol} has a handler`, { details: { protocol } })
+      throw new MeshError('ERR_ALREADY_REGISTERED', `Protocol ${protocol} already has a handler`, {
+        details: { protocol }
+      })
     }
     this.#handled.add(protocol)
     const { streamsPerProtocol } = this.#limits
-    // The handler is in place when this returns; what follows only tells the address book.
+    // The handler is registered synchronously. The promise only covers the peer store update.
     this.#libp2p
       .handle(protocol, (stream, connection) => accept(this.#channel(stream, connection)), {
-        // Links are counted, and refused, by their own table: what libp2p refuses before that nobody hears of.
+        // Higher than the link table's own limit, because libp2p rejects streams without reporting them.
         maxInboundStreams: 4 * streamsPerProtocol,
         maxOutboundStreams: streamsPerProtocol,
         runOnLimitedConnection: true
@@ -146,7 +149,7 @@ export class Libp2pHost implements Host {
       const stream = await untilAborted(opening, `Opening ${protocol} to ${peer}`, options.signal)
       return this.#channel(stream, connection)
     } catch (cause) {
-      // Nobody waits for it any more: should it open after all, it is reset.
+      // Reset the stream if it opens after the caller has given up.
       opening.then((stream) => stream.abort(cause as Error)).catch(() => {})
       throw streamRefused(peer, protocol, cause)
     }
@@ -157,7 +160,7 @@ export class Libp2pHost implements Host {
     this.#detours.accept(channel, peer, signal).catch((error: unknown) => channel.abort(error as Error))
   }
 
-  // `async`: a host that was stopped rejects as any other dial does, and never throws at whoever only looks for a rejection.
+  // Async so that a stopped host rejects and does not throw synchronously.
   async dial(target: string, options: WaitOptions = {}): Promise<string> {
     this.#mustRun()
     return this.#dialer.dial(target, options)
@@ -234,17 +237,17 @@ export class Libp2pHost implements Host {
     }
   }
 
-  /** Libp2p counts it among its connections once all listeners have heard of it. */
+  /** Reports a relayed peer's first direct connection. Deferred until libp2p has added it to its connection list. */
   #opened({ direct, remotePeer, id }: Connection): void {
     const others = this.#libp2p.getConnections(remotePeer).filter((other) => other.id !== id && other.status === 'open')
     if (!direct || others.length === 0 || others.some((other) => other.direct)) return
     queueMicrotask(() => this.onDirect(remotePeer.toString()))
   }
 
-  #tellAddresses(): void {
+  #announceAddresses(): void {
     const now = this.addresses().join(' ')
-    if (now === this.#told || now === '') return
-    this.#told = now
+    if (now === this.#announced || now === '') return
+    this.#announced = now
     this.onAddresses()
   }
 
@@ -263,7 +266,7 @@ export class Libp2pHost implements Host {
     const late = new Promise<void>((resolve) => {
       timer = setTimeout(resolve, this.#limits.stopTimeout)
     })
-    // libp2p ignores a stop while it starts, and would run for ever.
+    // libp2p ignores `stop` while it is starting, so wait for the start first.
     const down = (async () => {
       await this.#starting?.catch(() => {})
       await stopWholly(this.#libp2p)
@@ -277,7 +280,7 @@ export class Libp2pHost implements Host {
   }
 }
 
-/** libp2p lists `<address>: <error with its stack>`, one below the other, under a heading about its own options. */
+/** Extracts the `<address>: <error>` lines from libp2p's listen error, without its heading and stack traces. */
 function failedAddresses(cause: unknown): string {
   const text = textOf(cause)
   const listed = [...text.matchAll(/^\s*(\/\S+): (?:Error: )?(.*)$/gm)].map(([, address, why]) => `${address}: ${why}`)

@@ -1,3 +1,5 @@
+/** Loads, creates and optionally encrypts the node's Ed25519 identity file. */
+
 import { readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import {
@@ -21,20 +23,21 @@ export interface Identity {
   readonly peer: string
 }
 
-/** The name of the key's file inside `dataDir`. */
+/** File name within `dataDir`. */
 export const IDENTITY_FILE = 'identity.key'
 
-/** A key has 68 bytes as libp2p's protobuf, and 400 encrypted: whatever is far larger is another file. */
+/** A key takes 68 bytes, or about 400 when encrypted. */
 const MAX_FILE_BYTES = 4_096
-/** Stands before an encrypted key: says whose it is without the passphrase, and whether what comes out is that. */
+/** Header of an encrypted key. It identifies the node without the passphrase and verifies the decrypted key. */
 const PEER_LINE = 'PeerId: '
 const REMEDY = 'restore it from a backup, or move it away to start as a new node'
 
 /**
- * The identity kept in `dataDir`, made on the first call; without `dataDir` a fresh one that lives in memory only. With a
- * passphrase it is encrypted on disk, from now on where it was not yet.
- * Throws `ERR_IDENTITY` naming the file where it is there but unusable: a node never takes a new identity silently,
- * because its peers, its outbox and its votes are bound to the old one.
+ * Loads the identity from `dataDir`, creating it on first use. Without `dataDir` the identity is ephemeral. With a
+ * passphrase the file is encrypted, even if it was plain before.
+ *
+ * Throws `ERR_IDENTITY` if the file is unusable. It is never replaced silently, because peers, the outbox and Raft
+ * votes are bound to the identity.
  *
  * @example
  * const identity = await loadIdentity('./data', process.env.PHOENIX_PASSPHRASE)
@@ -47,21 +50,24 @@ export async function loadIdentity(dataDir?: string, passphrase?: string): Promi
   const file = join(dataDir, IDENTITY_FILE)
   try {
     await makeFolder(dataDir)
-    await (known === undefined ? createPrivateFile : replacePrivateFile)(file, await written(identity, passphrase))
+    await (known === undefined ? createPrivateFile : replacePrivateFile)(
+      file,
+      await encodeIdentity(identity, passphrase)
+    )
   } catch (cause) {
     const advice = 'make the folder writable or choose another dataDir'
     throw unusable(file, `cannot be written (${reasonOf(cause)}); ${advice}`, cause)
   }
-  // Another process may have been first: what is on disk counts.
+  // Read it back, because another process may have created the file first.
   return known ?? (await readIdentity(dataDir, passphrase)) ?? identity
 }
 
-/** The private key of RFC 8032, 32 bytes: libp2p keeps the public half behind it. */
+/** The 32-byte RFC 8032 private key. libp2p appends the public key to it. */
 export function seedOf({ privateKey }: Identity): Uint8Array {
   return privateKey.raw.subarray(0, 32)
 }
 
-/** What `loadIdentity` finds, without writing anything; undefined where there is none. `ERR_IDENTITY`. */
+/** Read-only form of `loadIdentity`. Returns undefined if there is no file. Rejects with `ERR_IDENTITY`. */
 export async function readIdentity(
   dataDir: string,
   passphrase?: string
@@ -78,10 +84,10 @@ export async function parseIdentity(
   passphrase?: string
 ): Promise<Identity & { encrypted: boolean }> {
   if (bytes.length === 0) throw unusable(file, `is empty; ${REMEDY}`)
-  if (bytes.length > MAX_FILE_BYTES) throw unusable(file, `is no key (${bytes.length} bytes); ${REMEDY}`)
+  if (bytes.length > MAX_FILE_BYTES) throw unusable(file, `is too large to be a key (${bytes.length} bytes); ${REMEDY}`)
   const text = bytes.toString('latin1')
   const encrypted = isEncryptedKey(text)
-  return { ...(await (encrypted ? opened(file, text, passphrase) : plain(file, bytes))), encrypted }
+  return { ...(await (encrypted ? decryptIdentity(file, text, passphrase) : decodeIdentity(file, bytes))), encrypted }
 }
 
 async function readPrivately(file: string): Promise<Buffer | undefined> {
@@ -89,21 +95,21 @@ async function readPrivately(file: string): Promise<Buffer | undefined> {
     const mode = looseMode((await stat(file)).mode)
     const bytes = await readFile(file)
     if (mode === undefined) return bytes
-    throw unusable(file, `has mode ${mode}, so that others can take this node's identity: chmod 600 ${file}`)
+    throw unusable(file, `has mode ${mode}, so other users could impersonate this node: chmod 600 ${file}`)
   } catch (cause) {
     if (cause instanceof MeshError) throw cause
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw unusable(file, `cannot be read (${reasonOf(cause)}); give this user the right to read it`, cause)
+    throw unusable(file, `cannot be read (${reasonOf(cause)}); give this user read access`, cause)
   }
 }
 
-async function written(identity: Identity, passphrase: string | undefined): Promise<Buffer> {
+async function encodeIdentity(identity: Identity, passphrase: string | undefined): Promise<Buffer> {
   if (passphrase === undefined) return Buffer.from(privateKeyToProtobuf(identity.privateKey))
   const pem = await encryptKey(privateKeyOf('ed25519', seedOf(identity)), passphrase)
   return Buffer.from(`${PEER_LINE}${identity.peer}\n${pem}`)
 }
 
-async function opened(file: string, text: string, passphrase: string | undefined): Promise<Identity> {
+async function decryptIdentity(file: string, text: string, passphrase: string | undefined): Promise<Identity> {
   if (passphrase === undefined) {
     throw unusable(
       file,
@@ -114,18 +120,18 @@ async function opened(file: string, text: string, passphrase: string | undefined
   try {
     seed = Buffer.from(decryptKey(text, passphrase).export({ format: 'jwk' }).d!, 'base64url')
   } catch (cause) {
-    throw unusable(file, 'does not open: the passphrase is another, or the file is damaged', cause)
+    throw unusable(file, 'cannot be decrypted: the passphrase is wrong or the file is damaged', cause)
   }
   const identity = identityOf(await generateKeyPairFromSeed('Ed25519', seed))
   if (text.startsWith(`${PEER_LINE}${identity.peer}\n`)) return identity
   throw unusable(file, `is corrupt; ${REMEDY}`)
 }
 
-async function plain(file: string, bytes: Uint8Array): Promise<Identity> {
+async function decodeIdentity(file: string, bytes: Uint8Array): Promise<Identity> {
   try {
     const key = privateKeyFromProtobuf(bytes)
     if (key.type === 'Ed25519') {
-      await checkHalves(key)
+      await checkKeyPair(key)
       return identityOf(key)
     }
   } catch (cause) {
@@ -134,10 +140,11 @@ async function plain(file: string, bytes: Uint8Array): Promise<Identity> {
   throw unusable(file, `holds a key that is not Ed25519; ${REMEDY}`)
 }
 
-/** The file holds the public half as well: with one that is not the other's a node would start, and nobody believe it. */
-async function checkHalves(key: Ed25519PrivateKey): Promise<void> {
+/** The file also holds the public key. With a mismatched pair the node would start but fail every handshake. */
+async function checkKeyPair(key: Ed25519PrivateKey): Promise<void> {
   const probe = Buffer.from(IDENTITY_FILE)
-  if (!(await key.publicKey.verify(probe, await key.sign(probe)))) throw new Error('its halves are not of one key')
+  if (!(await key.publicKey.verify(probe, await key.sign(probe))))
+    throw new Error('The public and private keys do not match')
 }
 
 function identityOf(privateKey: Ed25519PrivateKey): Identity {

@@ -1,3 +1,5 @@
+/** Configures libp2p's Kademlia DHT for a private mesh. */
+
 import { type KadDHTComponents, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
 import { KAD_PROTOCOL, PROVIDER_LIFETIME } from '../../../protocols/directory/constants.ts'
 import { recentInfos } from './recent-infos.ts'
@@ -5,15 +7,14 @@ import { guardTable, type TableRefused } from './table-guard.ts'
 import { Questions, sparingDials, sparingPings, withoutClosestPeers, withoutKeeping } from './table-thrift.ts'
 
 /**
- * Peers that hold a record, and that each lookup has to reach. libp2p's 20 are for a network of strangers: to register an agent
- * took 40 dials. 8 are those of BitTorrent's table (BEP 5), and all of them are gone at once where half a mesh is in one of 256 cases.
+ * Replication factor, as in BitTorrent (BEP 5). libp2p's default of 20 costs about 40 dials per agent registration. If
+ * half of the mesh fails, one record in 256 loses all 8 copies.
  */
 const CLOSEST = 8
 
 /**
- * Kademlia as a private mesh needs it. `clientMode: false` and the mapper that keeps private addresses: without them
- * every query on a private network hangs. The first look for ourselves comes early, so that two nodes can provide
- * after 0.2 s; the ones after it keep libp2p's pace. Queries never count zero peers as success.
+ * Queries on a private network hang without `clientMode: false` and a mapper that keeps private addresses. The first
+ * self-query runs early, so that a new node can provide records within about 0.2 s.
  */
 export function kademlia(refused: TableRefused) {
   const create = kadDHT({
@@ -24,7 +25,7 @@ export function kademlia(refused: TableRefused) {
     initialQuerySelfInterval: 100,
     alpha: 3,
     disjointPaths: 2,
-    // We announce again ourselves, long before this; libp2p's own round only drops what others stopped announcing.
+    // The directory republishes records itself. libp2p's cycle only removes expired ones.
     reprovide: { validity: PROVIDER_LIFETIME, interval: PROVIDER_LIFETIME / 12, threshold: 0 }
   })
   return (components: KadDHTComponents) => {
@@ -41,7 +42,7 @@ export function kademlia(refused: TableRefused) {
   }
 }
 
-/** libp2p's components come by and by: a copy would lack some. */
+/** A proxy, because libp2p adds components later and a copy would miss them. */
 function replaced(components: KadDHTComponents, others: Partial<KadDHTComponents>): KadDHTComponents {
   return new Proxy(components, {
     get: (target, key) => Reflect.get(Object.hasOwn(others, key) ? others : target, key)

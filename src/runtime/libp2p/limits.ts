@@ -1,29 +1,29 @@
-/** What one host may hold, and how long it tries. Times are ms, sizes bytes. */
+/** Resource limits and timeouts of a libp2p host. Times are in ms and sizes in bytes. */
 export interface HostLimits {
-  /** Connections kept before libp2p prunes the least valued. Default 1,000 (at 0.1 to 0.3 MB each, measured). */
+  /** Connections kept before libp2p prunes them. Each takes 0.1 to 0.3 MB. Default 1,000. */
   connections: number
-  /** New connections a second from one address; more are refused. Default 1,000: hosts behind one NAT start together. */
+  /** New connections per second from one address. Default 1,000, because hosts behind one NAT may start together. */
   inboundConnectionsPerSecond: number
-  /** Streams of one protocol, each way, on one connection. Default 64: our protocols open one for each lane. */
+  /** Streams per protocol, direction and connection. Default 64. */
   streamsPerProtocol: number
-  /** What one stream may hold unread, and so what a paused channel can cost. Default 4 MiB (bandwidth × delay of 300 Mbit/s × 100 ms). */
+  /** Unread bytes per stream. Default 4 MiB, the bandwidth-delay product of 300 Mbit/s and 100 ms. */
   channelReadBytes: number
   /**
-   * Bound on reaching a peer, all its addresses and the handshake included, and on the other side of that. Default 20 s: at libp2p's 10
-   * a third of the handshakes among forty nodes were given up half done, where they had a twentieth of a processor each.
+   * Timeout for a dial across all addresses, including the handshake, and for an inbound handshake. Default 20 s:
+   * libp2p's 10 s aborts many handshakes on CPU-starved hosts.
    */
   dialTimeout: number
-  /** How long one of its addresses may be silent, so that it does not use up the time of the next. Default 3 s (a guess). */
+  /** Time that one address gets to answer before the next is tried. Default 3 s. */
   addressDialTimeout: number
-  /** Bound on one query of the hash table. Default 10 s (a guess: a lookup among 50 took under 0.1 s). */
+  /** Timeout for a DHT query. Default 10 s. */
   queryTimeout: number
-  /** Bound on `stop()`; what is open then is reset. Default 2 s (a table's own stop was seen to take 0.5 s). */
+  /** Timeout for `stop()`, after which open connections are reset. Default 2 s. */
   stopTimeout: number
-  /** How long a closed channel waits for the peer to close its side, then resets. Default 5 s (a guess). */
+  /** Time that a closing channel waits for the peer to close before it resets. Default 5 s. */
   channelCloseTimeout: number
-  /** Peers this host asks to relay for it. Default 2: one may fail. */
+  /** Relay reservations to hold. Default 2, so that one relay can fail. */
   relays: number
-  /** Connections that end here through relays. Default 1,024 (a guess; libp2p's 15 is for strangers). */
+  /** Relayed connections that end at this host. Default 1,024. */
   relayedConnections: number
   /** The largest broadcast message. Default 1 MiB. */
   broadcastBytes: number

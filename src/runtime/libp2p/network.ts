@@ -1,3 +1,5 @@
+/** Assembles the libp2p node with its transports, encryption, gate, gossipsub and DHT. */
+
 import { identify } from '@libp2p/identify'
 import type { Address, Libp2p, PeerId } from '@libp2p/interface'
 import { ping } from '@libp2p/ping'
@@ -34,24 +36,25 @@ import { rankOf, transportOf } from './transports.ts'
 
 export interface NetworkOptions {
   identity: Identity
-  /** Multiaddrs; `[]` listens nowhere, and the node is reached through the peers that relay for it. */
+  /** Listen multiaddrs. With `[]`, peers can dial the node only through relays. */
   listen: readonly string[]
-  /** False: nobody is dialled by TCP either. Default true. */
+  /** Enables TCP for listening and dialling. Default true. */
   tcp?: boolean
   /** Listens and dials over QUIC too. Default false. */
   quic?: boolean
-  /** Default: relays for everybody. */
+  /** Default: relay for any peer. */
   relay?: RelayConfig
-  /** Default false. */
+  /** Enables AutoNAT and hole punching. Default false. */
   nat?: boolean
-  /** The key of a private network, as text or by the name of its file. Default: none is needed. */
+  /** The pre-shared key of a private network, or the path of its file. */
   privateNetwork?: string | undefined
-  /** Who is let in, and how many. Default: everybody, within the bounds of each peer and subnet. */
+  /** Default: admit any peer, subject to per-peer and per-subnet limits. */
   gate?: GateOptions
   limits?: Partial<HostLimits>
 }
 
-const IGNORED = 'ignored: its score is too bad, for forgeries, grafts that came too early or empty announcements'
+const IGNORED =
+  "ignored: the peer's gossipsub score is too low after invalid messages, early grafts or undelivered announcements"
 
 export interface Libp2pNetwork extends Network {
   readonly host: Libp2pHost
@@ -62,8 +65,7 @@ export interface Libp2pNetwork extends Network {
 }
 
 /**
- * A libp2p node behind the ports, stopped: `network.host.start()` listens.
- * Throws `ERR_LISTEN` naming an address that is no multiaddr.
+ * Creates a stopped network; call `network.host.start()` to listen. Throws `ERR_LISTEN` for an invalid listen address.
  *
  * @example
  * const network = await createLibp2pNetwork({ identity: await loadIdentity(), listen: ['/ip4/127.0.0.1/tcp/0'] })
@@ -104,7 +106,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
       inboundUpgradeTimeout: limits.dialTimeout,
       addressSorter: directFirst
     },
-    // Liveness is judged by our own pings, which know of the loop's lag: this one aborts healthy connections under load.
+    // libp2p's monitor aborts healthy connections under load. The mesh's own pings account for event loop lag.
     connectionMonitor: { enabled: false, abortConnectionOnPingFailure: false },
     services: {
       identify: identify({ runOnLimitedConnection: true }),
@@ -137,8 +139,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
 }
 
 /**
- * A stream may hold its whole window unread while its reader pauses, so the window must not outgrow what the buffer
- * takes: libp2p's own defaults (16 MiB against 4 MiB) reset a paused stream instead of slowing its sender.
+ * The read buffer must hold a full window. With libp2p's defaults (16 MiB window, 4 MiB buffer), a paused stream is
+ * reset instead of slowing its sender.
  */
 function multiplexer(limits: HostLimits) {
   const streams = limits.streamsPerProtocol * 32
@@ -176,11 +178,11 @@ function checkListen(address: string, quic: boolean): void {
   try {
     parsed = multiaddr(address)
   } catch (cause) {
-    throw refuse('it is no multiaddr', cause)
+    throw refuse('it is not a valid multiaddr', cause)
   }
   const parts = parsed.getComponents().map(({ name }) => name)
   const known = quic
     ? /^((ip4|ip6|dns4|dns6|dns) tcp|(ip4|ip6) udp quic-v1)( p2p)?$/
     : /^(ip4|ip6|dns4|dns6|dns) tcp( p2p)?$/
-  if (!known.test(parts.join(' '))) throw refuse(`it is no address of ${quic ? 'TCP or QUIC' : 'TCP'}`)
+  if (!known.test(parts.join(' '))) throw refuse(`it is not a ${quic ? 'TCP or QUIC' : 'TCP'} address`)
 }

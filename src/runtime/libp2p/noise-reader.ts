@@ -6,24 +6,25 @@ type Bytes = Uint8Array | Uint8ArrayList
 const PREFIX_BYTES = 2
 
 /**
- * Cuts what arrives into Noise messages: a length of two bytes, big-endian, then as many bytes. In place of
- * `@libp2p/utils`' decoder, which ends each chunk by throwing a RangeError, stack trace and all: 8 µs a read (measured).
- * Invariant: fewer than `#wanted` bytes are held, which is a prefix or a message with its prefix.
+ * Splits a byte stream into Noise messages, each prefixed by a 16-bit big-endian length. Replaces the decoder in
+ * `@libp2p/utils`, which throws a RangeError at the end of every chunk at a cost of about 8 µs.
+ *
+ * Between calls it holds fewer than `#wanted` bytes: the size of a prefix, or of a prefixed message.
  */
 export class NoiseReader {
   #pieces: Uint8Array[] = []
-  /** The chunks that `#pieces` are parts of. */
+  /** The chunks that back `#pieces`. */
   #chunks: Uint8Array[] = []
   #held = 0
   #wanted = PREFIX_BYTES
 
-  /** The messages that are whole now, as they came: nothing is copied, and all is gone when the last was taken. */
+  /** Returns complete messages as views. Their buffers are released when the iteration ends. */
   decode(chunk: Bytes): Iterable<Bytes> {
     const messages: Bytes[] = []
     const spent: Uint8Array[] = []
     if (chunk instanceof Uint8Array) this.#take(chunk, messages, spent)
     else for (const piece of chunk) this.#take(piece, messages, spent)
-    return handOut(messages, spent)
+    return yieldThenRelease(messages, spent)
   }
 
   #take(piece: Uint8Array, messages: Bytes[], spent: Uint8Array[]): void {
@@ -68,7 +69,7 @@ export class NoiseReader {
   }
 }
 
-function* handOut(messages: readonly Bytes[], spent: readonly Uint8Array[]): Generator<Bytes, void> {
+function* yieldThenRelease(messages: readonly Bytes[], spent: readonly Uint8Array[]): Generator<Bytes, void> {
   yield* messages
   spent.forEach(release)
 }

@@ -9,16 +9,16 @@ interface Components {
 const CIRCUIT = '/p2p-circuit'
 
 /**
- * Which addresses libp2p tells of itself, to anybody: all that it listens on, itself or at a relay, and no other.
+ * Makes libp2p advertise exactly the addresses that the node listens on, directly or through a relay.
  *
- * Left alone it keeps a public address to itself until it was dialled back from outside, for which nobody runs a service;
- * and names a relay that has dialled us by the port that it dialled from as well, where nobody listens.
+ * By default libp2p withholds a public address until a dial-back confirms it. It also advertises circuits through a
+ * relay's ephemeral source port, where nothing listens.
  */
 export class OwnAddresses {
-  /** By peer, where its connections to us come from, as long as it has one. */
+  /** Source addresses of each connected peer's inbound connections. */
   readonly #sources = new Map<string, Set<string>>()
 
-  /** What libp2p calls with its components, before it starts. */
+  /** The libp2p service factory. */
   readonly service = ({ addressManager, events }: Components): object => {
     events.addEventListener('transport:listening', ({ detail: listener }) => {
       for (const address of listener.getAddrs()) addressManager.confirmObservedAddr(address, { type: 'transport' })

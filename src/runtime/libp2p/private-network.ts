@@ -1,14 +1,14 @@
+/** Generates and loads the pre-shared key of a libp2p private network. */
+
 import { open } from 'node:fs/promises'
 import { generateKey, preSharedKey } from '@libp2p/pnet'
 import { MeshError } from '../../../protocols/errors.ts'
 
-/** How a key begins: libp2p's format for it, in three lines. */
 const HEADER = '/key/swarm/psk/1.0.0/'
-/** The header, `/base16/`, 32 bytes in hexadecimal, and line breaks. */
 const FORM = /^\/key\/swarm\/psk\/1\.0\.0\/\r?\n\/base16\/\r?\n[\da-f]{64}\s*$/i
 const KEY_BYTES = 95
 
-/** A new key of 32 random bytes, as libp2p's other implementations read it too. */
+/** Generates a key in the standard swarm.key format. */
 export function makeSwarmKey(): string {
   const key = new Uint8Array(KEY_BYTES)
   generateKey(key)
@@ -16,12 +16,12 @@ export function makeSwarmKey(): string {
 }
 
 /**
- * What wraps every connection in the key of a private network, given as text or by the name of its file. Rejects with
- * `ERR_CONFIG` where there is no such key; warns where others than its owner's group may read it.
+ * Creates the connection protector from a key or its file. Rejects with `ERR_CONFIG` if the key is unreadable or
+ * invalid.
  */
 export async function protectorOf(textOrFile: string): Promise<ReturnType<typeof preSharedKey>> {
   const text = textOrFile.startsWith(HEADER) ? textOrFile : await readKey(textOrFile)
-  if (!FORM.test(text)) throw refusal('holds no key of a private network: make one with phoenix keys swarm')
+  if (!FORM.test(text)) throw refusal('is not a valid pre-shared key: create one with phoenix keys swarm')
   return preSharedKey({ psk: Buffer.from(text) })
 }
 
@@ -29,7 +29,7 @@ async function readKey(file: string): Promise<string> {
   try {
     await using handle = await open(file)
     const { mode } = await handle.stat()
-    // Who knows the key is in. A group may read it: that is how containers are handed their secrets. Whose file it is decides.
+    // Only a warning, since the operator controls the file. Group access is normal for container secrets.
     if ((mode & 0o007) !== 0)
       process.emitWarning(`privateNetwork is open to every user of this machine: chmod 600 ${file}`)
     const { buffer, bytesRead } = await handle.read(Buffer.alloc(2 * KEY_BYTES))

@@ -1,19 +1,19 @@
+/** Caches the DHT's peer store lookups. */
+
 import { setImmediate as turn } from 'node:timers/promises'
 import type { PeerInfo, PeerStore } from '@libp2p/interface'
 import { Generations } from '../../core/overlay/plumtree/generations.ts'
 import { systemClock } from '../system/clock.ts'
 
-/** ms for which an answer is good at least, and how many are kept. Guesses: who asks dials next, which takes as long. */
-const GOOD = 1_000
-const KEPT = 4_096
+const MIN_TTL_MS = 1_000
+const MAX_ENTRIES = 4_096
 
 /**
- * The peer store as the hash table asks it: for the addresses of the nearest peers, anew for each question that comes in. That took most of
- * the 3 ms of a question (measured, with four peers), for which whoever asks pays with 40 bytes. And each
- * question begins with a turn of the event loop: hundreds in one frame would else be answered in a row, before anybody else is heard.
+ * Every inbound query reads the addresses of the closest peers, so a 40-byte request can cost 3 ms without a cache.
+ * `get` also yields to the event loop, so that a burst of queries cannot starve other peers.
  */
 export function recentInfos(store: PeerStore): PeerStore {
-  const infos = new Generations<Promise<PeerInfo>>(GOOD, KEPT)
+  const infos = new Generations<Promise<PeerInfo>>(MIN_TTL_MS, MAX_ENTRIES)
   const getInfo: PeerStore['getInfo'] = (peer) => {
     const name = peer.toString()
     const known = infos.get(name)

@@ -1,3 +1,5 @@
+/** Configures the circuit relay server and client. */
+
 import {
   type CircuitRelayTransportComponents,
   circuitRelayServer,
@@ -7,15 +9,14 @@ import type { ConnectionGater, Libp2pEvents, PeerId, TopologyFilter, Transport }
 import { isLoopback } from '@libp2p/utils'
 import type { HostLimits } from './limits.ts'
 
-/** For whom a node relays, and how much. */
 export interface RelayConfig {
   readonly server: boolean
-  /** PeerIds that may have a place; undefined: everybody. */
+  /** PeerIds that may reserve a slot. Default: any peer. */
   readonly peers?: readonly string[] | undefined
   readonly reservations: number
-  /** Undefined: no bound. */
+  /** Data limit per relayed connection. Default: none. */
   readonly connectionBytes?: number | undefined
-  /** ms; undefined: no bound. */
+  /** Duration limit per relayed connection, in ms. Default: none. */
   readonly connectionTime?: number | undefined
 }
 
@@ -24,21 +25,21 @@ export const defaultRelay: RelayConfig = {
   reservations: 1_024
 }
 
-/** What libp2p puts in place of a bound that it insists on: 24 days, and more than they carry. */
-const FOR_EVER = 2 ** 31 - 1
-const ANY_AMOUNT = Number.MAX_SAFE_INTEGER
+/** libp2p needs both limits if either is set. These values (about 24 days for time) stand for no limit. */
+const UNLIMITED_MS = 2 ** 31 - 1
+const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER
 
 /**
- * Passes on bytes only, end-to-end encrypted by the two at its ends. Left alone without limits of data or time, because
- * those are for strangers and would make each relayed connection one that may vanish at any moment.
+ * Relayed traffic is encrypted end to end. There are no data or time limits by default, because they would keep
+ * interrupting connections between members.
  */
 export function relayServer({ reservations, connectionBytes, connectionTime }: RelayConfig) {
   const create = circuitRelayServer({
     reservations: {
       maxReservations: reservations,
       applyDefaultLimit: connectionBytes !== undefined || connectionTime !== undefined,
-      defaultDataLimit: BigInt(connectionBytes ?? ANY_AMOUNT),
-      defaultDurationLimit: connectionTime ?? FOR_EVER
+      defaultDataLimit: BigInt(connectionBytes ?? UNLIMITED_BYTES),
+      defaultDurationLimit: connectionTime ?? UNLIMITED_MS
     },
     maxInboundHopStreams: reservations,
     maxOutboundHopStreams: reservations,
@@ -55,7 +56,7 @@ export function relayServer({ reservations, connectionBytes, connectionTime }: R
   }
 }
 
-/** Refuses a place to whom it is not for. Who has one may be reached through it by anybody. */
+/** Restricts reservations to `peers`. Any peer can dial a holder of a reservation through the relay. */
 export function relayGater({ peers }: RelayConfig): ConnectionGater {
   if (peers === undefined) return {}
   const allowed = new Set(peers)
@@ -63,9 +64,8 @@ export function relayGater({ peers }: RelayConfig): ConnectionGater {
 }
 
 /**
- * Every connected peer is a candidate each time that it connects, so a relay that comes back is reserved again. Not one on our own
- * machine, unless we listen nowhere: it is no easier to reach than we are, and a reservation is told to the whole mesh. On one machine
- * that was a quarter of what it took to join.
+ * Considers a peer on every connect, so that a restarted relay is reserved again. Skips loopback peers unless this node
+ * is `hidden`: they are no more reachable, and each reservation is announced to the whole mesh.
  */
 function candidates(components: CircuitRelayTransportComponents, hidden: boolean): TopologyFilter {
   const isHere = (peer: PeerId): boolean =>
@@ -73,12 +73,12 @@ function candidates(components: CircuitRelayTransportComponents, hidden: boolean
   return { has: (peer) => !hidden && isHere(peer), add: () => {}, remove: () => {} }
 }
 
-/** libp2p would search the whole table for relays for as long as one is missing, which in a mesh of two is for ever. */
+/** libp2p would walk the DHT while a relay is missing, which never ends in a two-node mesh. */
 const noWalk = { async *walk() {} }
 
 /**
- * It would also dial whomever the table hears of: of a joining node's dials a third were for that. One that nobody can dial needs it:
- * whoever reaches it through a relay first is no relay for it.
+ * Also stops the transport from dialling every discovered peer. A `hidden` node still needs those dials, because a peer
+ * that is connected through a relay cannot act as its relay.
  */
 function withoutSearch(components: CircuitRelayTransportComponents, hidden: boolean): CircuitRelayTransportComponents {
   const { events } = components
@@ -98,7 +98,10 @@ function withoutSearch(components: CircuitRelayTransportComponents, hidden: bool
   })
 }
 
-/** Dials through a relay, and reserves a slot on the peers that are connected first: the bootstrap peers. `hidden`: nobody can dial us. */
+/**
+ * Dials through relays, and reserves slots on the first peers to connect. `hidden` means that this node may not be
+ * directly dialable.
+ */
 export function relayTransport(
   limits: HostLimits,
   hidden: boolean
@@ -111,7 +114,7 @@ export function relayTransport(
     })(withoutSearch(components, hidden))
 }
 
-/** Each asks for one reservation, on whichever relay is found. */
+/** Each entry requests one reservation on any relay. */
 export function relayListen(limits: HostLimits): string[] {
   return Array<string>(limits.relays).fill('/p2p-circuit')
 }

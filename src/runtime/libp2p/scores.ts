@@ -1,18 +1,23 @@
+/** Gossipsub peer scoring parameters. */
+
 import type { GossipSub, GossipsubOpts } from '@libp2p/gossipsub'
 
-/** Points that each refusal costs which a peer has earned lately: a fifth of what shuts it out ends its gossip, all of it greylists it. */
-const REFUSAL = -10
+/**
+ * Score per recent violation. A fifth of the ban threshold stops gossip with the peer, and all of it graylists the
+ * peer.
+ */
+const VIOLATION_WEIGHT = -10
 
-/** What gossipsub's interface keeps to itself. */
-interface Judge {
+/** A private member of gossipsub. */
+interface GossipInternals {
   acceptFrom(peer: string): boolean
 }
 
-/** Tells of whatever comes from a peer whose score is so bad that nothing of it is looked at. */
+/** Reports each RPC that gossipsub ignores because its sender is graylisted. */
 export function onIgnored(gossip: GossipSub, ignored: (peer: string) => void): void {
-  const judge = gossip as unknown as Judge
-  const accepts = judge.acceptFrom.bind(gossip)
-  judge.acceptFrom = (peer) => {
+  const internals = gossip as unknown as GossipInternals
+  const accepts = internals.acceptFrom.bind(gossip)
+  internals.acceptFrom = (peer) => {
     const accepted = accepts(peer)
     if (!accepted) ignored(peer)
     return accepted
@@ -20,13 +25,12 @@ export function onIgnored(gossip: GossipSub, ignored: (peer: string) => void): v
 }
 
 /**
- * How gossipsub v1.1 judges its peers ("GossipSub: Attack-Resilient Message Propagation", Vyzovitis et al., 2020, section 4). Thresholds, and weights
- * where nothing else is said, are Filecoin's (lotus, `node/modules/lp2p/pubsub.go`), which carries most with it.
+ * See "GossipSub: Attack-Resilient Message Propagation" (Vyzovitis et al., 2020, section 4). Unless noted, thresholds
+ * and weights are Filecoin's (lotus, `node/modules/lp2p/pubsub.go`).
  *
- * Not used: what rewards or demands deliveries (P1 to P3), since how much passes in a channel is for agents to say, and most
- * are silent; and the penalty for sharing an address (P6), which empties the meshes of hosts behind one NAT: the gate bounds those.
- *
- * `refusals`: how many the peer has earned lately, on whatever protocol (P5).
+ * Delivery scores (P1 to P3) are off because traffic depends on the application and most channels are idle. The
+ * colocation penalty (P6) is off because it isolates hosts behind one NAT; the gate limits those instead. `refusals`
+ * supplies P5, the peer's recent violations on any protocol.
  */
 export function scores(
   refusals: (peer: string) => number
@@ -34,11 +38,11 @@ export function scores(
   return {
     scoreParams: {
       appSpecificScore: refusals,
-      appSpecificWeight: REFUSAL,
+      appSpecificWeight: VIOLATION_WEIGHT,
       IPColocationFactorWeight: 0,
-      // P7: grafts that come too early, and announcements that nothing follows. While our own event loop stands still everybody seems
-      // to break promises, at most ten a second: with this decay that ends at the threshold. Filecoin's 6 for an hour would
-      // empty our meshes after a pause.
+      // P7 penalises early grafts and undelivered announcements. During a local event loop stall, every peer appears to
+      // break up to ten promises per second, which this decay holds at the threshold. Filecoin's values would drop all
+      // peers after a stall.
       behaviourPenaltyWeight: -10,
       behaviourPenaltyThreshold: 100,
       behaviourPenaltyDecay: 0.9,

@@ -8,8 +8,7 @@ const silent: Logger = Object.assign(() => {}, {
 })
 
 /**
- * libp2p makes loggers for every connection and stream, whether anybody listens or not, and each asks anew whether the
- * standard error is a terminal: 3 % of what joining costs. With `DEBUG` set they are what they are elsewhere.
+ * Gives libp2p a no-op logger unless `DEBUG` is set. Its per-stream loggers cost about 3% of join time even when off.
  */
 export function quietly(): { logger?: ComponentLogger } {
   return process.env.DEBUG === undefined ? { logger: { forComponent: () => silent } } : {}

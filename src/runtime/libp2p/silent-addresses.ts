@@ -2,8 +2,8 @@ import type { Transport, Upgrader } from '@libp2p/interface'
 import { withMember } from './with-member.ts'
 
 /**
- * Gives up an address that does not answer within `silence` ms, so that the next one has its turn. One that has answered has as long
- * as the whole dial: two busy machines may take seconds for a handshake, and to begin anew at another address costs both another.
+ * Aborts a dial if its address does not answer within `silence` ms, so that the next address is tried. Once connected,
+ * the handshake gets the full dial timeout, because restarting it would add load to busy machines.
  */
 export function boundSilence(silence: number) {
   return <Create extends (components: never) => Transport>(create: Create) =>

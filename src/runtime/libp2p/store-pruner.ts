@@ -1,3 +1,5 @@
+/** Removes departed peers and expired DHT records from libp2p's in-memory datastore. */
+
 import type { Startable } from '@libp2p/interface'
 import type { KadDHTComponents } from '@libp2p/kad-dht'
 import { MAX_HOST_RECORD_LIFETIME } from '../../../protocols/directory/constants.ts'

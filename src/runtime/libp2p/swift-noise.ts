@@ -1,3 +1,5 @@
+/** libp2p's Noise with a faster cipher and frame reader. The wire format is unchanged. */
+
 import { type NoiseComponents, type NoiseExtensions, noise } from '@chainsafe/libp2p-noise'
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
@@ -7,14 +9,13 @@ import { NoiseReader } from './noise-reader.ts'
 
 type Bytes = Uint8Array | Uint8ArrayList
 
-/** How `@chainsafe/libp2p-noise` reads a secured connection: `decoder` cuts messages out of chunks, `decrypt` opens them. */
+/** Internals of a `@chainsafe/libp2p-noise` connection. */
 interface Decoding {
   decoder: { decode(chunk: Bytes): Iterable<Bytes>; buffer?: Uint8ArrayList }
   decrypt(message: Bytes): Bytes
   readonly handshake: { decrypt(message: Bytes): Bytes }
 }
 
-/** libp2p's Noise with a cipher and a reader that cost less. What travels is the same. */
 export function swiftNoise(): (components: NoiseComponents) => ConnectionEncrypter<NoiseExtensions> {
   const create = noise({ crypto: { ...defaultCrypto, ...cipher } })
   return (components) => {
@@ -32,12 +33,12 @@ function readSwiftly(secured: SecuredConnection<NoiseExtensions>): SecuredConnec
   return secured
 }
 
-/** Returns false for a connection of another make, which stays as it is. */
+/** Returns false and changes nothing if the connection lacks the expected internals. */
 export function swiftReader(connection: MessageStream): boolean {
   if (!isDecoding(connection)) return false
   const reader = new NoiseReader()
   const { decoder, handshake } = connection
-  // What came behind the handshake is in the old decoder, and is less than a message.
+  // Take over the partial message that arrived after the handshake.
   if (decoder.buffer !== undefined && decoder.buffer.byteLength > 0) reader.decode(decoder.buffer)
   connection.decoder = reader
   connection.decrypt = (message) => handshake.decrypt(message)

@@ -1,3 +1,5 @@
+/** Rate-limits each peer's inbound DHT messages and bytes. */
+
 import type { StreamHandler } from '@libp2p/interface'
 import type { KadDHTComponents } from '@libp2p/kad-dht'
 import { TABLE_BYTES, TABLE_MESSAGES } from '../../../protocols/directory/constants.ts'
@@ -9,9 +11,9 @@ import { withMember } from './with-member.ts'
 type Registrar = KadDHTComponents['registrar']
 export type TableRefused = (peer: string, error: MeshError) => void
 
-/** Counts the messages that begin in what comes over a stream: each stands behind its length, LEB128. */
-class Beginnings {
-  /** Bytes of the message that are still to come. */
+/** Counts LEB128 length-prefixed messages in a byte stream. */
+class MessageCounter {
+  /** Bytes remaining in the current message. */
   #left = 0
   #length = 0
   #shift = 0
@@ -37,19 +39,18 @@ class Beginnings {
   }
 }
 
-/** Names of the errors by which libp2p's table ends a stream for what came over it. */
-const BREACHES = new Set(['InvalidMessageError', 'InvalidParametersError'])
+/** Errors with which the DHT rejects invalid input. */
+const VIOLATION_NAMES = new Set(['InvalidMessageError', 'InvalidParametersError'])
 
-/** Undefined where the peer is not to blame. */
-function breachOf(error: Error | undefined): MeshError | undefined {
+/** Undefined if the error is not the peer's fault. */
+function violationOf(error: Error | undefined): MeshError | undefined {
   if (error === undefined || error instanceof MeshError) return error
-  return BREACHES.has(error.name) ? new MeshError('ERR_MALFORMED', error.message, { cause: error }) : undefined
+  return VIOLATION_NAMES.has(error.name) ? new MeshError('ERR_MALFORMED', error.message, { cause: error }) : undefined
 }
 
 /**
- * Bounds what one peer may say to the hash table: each record that it stores there is kept for an hour, each question has the
- * addresses of 20 peers looked up, and libp2p counts neither. Whoever says more loses the stream, as does who says what nobody can
- * believe, and `refused` is told.
+ * Records cost memory and queries cost peer store lookups, and libp2p limits neither. A peer that exceeds the limit or
+ * sends invalid data loses the stream and is reported to `refused`.
  */
 export function guardTable(registrar: Registrar, refused: TableRefused): Registrar {
   const bytes = new Allowance(TABLE_BYTES, systemClock.monotonic())
@@ -58,16 +59,16 @@ export function guardTable(registrar: Registrar, refused: TableRefused): Registr
     (handler: StreamHandler): StreamHandler =>
     (stream, connection) => {
       const peer = connection.remotePeer.toString()
-      const beginnings = new Beginnings()
+      const counter = new MessageCounter()
       stream.addEventListener('message', ({ data }) => {
         const now = systemClock.monotonic()
-        const begun = beginnings.count(data.subarray())
+        const begun = counter.count(data.subarray())
         if (bytes.take(peer, data.byteLength, now) && messages.take(peer, begun, now)) return
-        stream.abort(new MeshError('ERR_LIMIT', `${peer} says too much to the hash table`))
+        stream.abort(new MeshError('ERR_LIMIT', `${peer} exceeded the DHT rate limit`))
       })
       stream.addEventListener('close', ({ local, error }) => {
-        const breach = local === true ? breachOf(error) : undefined
-        if (breach !== undefined) refused(peer, breach)
+        const violation = local === true ? violationOf(error) : undefined
+        if (violation !== undefined) refused(peer, violation)
       })
       return handler(stream, connection)
     }

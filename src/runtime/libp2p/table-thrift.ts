@@ -1,13 +1,15 @@
+/** Stops the DHT from opening and keeping connections for routing table maintenance. */
+
 import { isPeerId, KEEP_ALIVE } from '@libp2p/interface'
 import type { KadDHT, KadDHTComponents } from '@libp2p/kad-dht'
 import type { Ping } from '@libp2p/ping'
 import { MeshError } from '../../../protocols/errors.ts'
 import { withMember } from './with-member.ts'
 
-/** What the table tags those with whom it holds. */
+/** The peer store tag of peers in the DHT routing table. */
 export const TABLE_TAG = 'kad-peer'
 
-/** What somebody asks of the table, as long as it is under way. */
+/** Counts application queries in flight. */
 export class Questions {
   #count = 0
 
@@ -37,10 +39,7 @@ export class Questions {
   }
 }
 
-/**
- * The table looks for its own place, and for others to fill it with, as soon as a node has joined and every few minutes: that
- * took each newcomer up to five dials, and twice as many once it had more to look for. Only what somebody asks is worth a dial.
- */
+/** Lets the DHT dial only during an application query. Its periodic refresh would cost each node five to ten dials. */
 export function sparingDials({ connectionManager }: KadDHTComponents, questions: Questions) {
   const openStream: typeof connectionManager.openStream = async (peer, protocol, options) => {
     if (!questions.open && isPeerId(peer) && connectionManager.getConnections(peer).length === 0) {
@@ -52,10 +51,9 @@ export function sparingDials({ connectionManager }: KadDHTComponents, questions:
 }
 
 /**
- * The table pings each peer before it takes it in, over a stream of its own from either side. One that is connected was
- * identified a moment ago: of 36 ms of processor time that a connection cost with all services, the pings took 8. One that it
- * only heard of it would dial for that: everybody would be connected with everybody, whatever the overlay. Whoever a query
- * has to do with is connected then, and taken in. Those in the table are pinged as ever before they make room.
+ * Skips the ping before a peer enters the routing table. A connected peer was just identified, and dialling the others
+ * would connect every pair of nodes. Queries still add the peers that they contact, and existing entries are still
+ * pinged before eviction.
  */
 export function sparingPings({ ping, connectionManager, peerStore }: KadDHTComponents): Ping {
   return {
@@ -70,10 +68,7 @@ export function sparingPings({ ping, connectionManager, peerStore }: KadDHTCompo
   }
 }
 
-/**
- * The table asks libp2p to keep the connections with the twenty closest peers, and to dial again whoever of them goes: also one
- * that has left, and one that the overlay does without.
- */
+/** Drops the DHT's keep-alive tags, which make libp2p redial the 20 closest peers even if they left or were pruned. */
 export function withoutKeeping({ peerStore }: KadDHTComponents): KadDHTComponents['peerStore'] {
   const merge: typeof peerStore.merge = (peer, { tags, ...data }, options) => {
     const keeps = Object.keys(tags ?? {}).some((tag) => tag.startsWith(KEEP_ALIVE))

@@ -1,6 +1,8 @@
+/** Batches Yamux window updates and sizes the receive window from the round-trip time. */
+
 import type { Stream } from '@libp2p/interface'
 
-/** What `@libp2p/yamux` keeps for the receiving half of a stream. */
+/** The receive state of an `@libp2p/yamux` stream. */
 interface YamuxWindow {
   state: number
   recvWindow: number
@@ -11,38 +13,38 @@ interface YamuxWindow {
 }
 
 const ESTABLISHED = 3
-/** Yamux's own growth asks for a round trip; this one means that none was measured. */
+/** Reporting this round-trip time disables Yamux's own window growth. */
 const UNMEASURED = -1
 
 /**
- * Bytes that may be under way on one stream however near its peer is: what keeps a receiver busy while its grant travels.
- * All of it can lie ahead of a control message, which costs it 8 ms at 250 MB/s. With half of it small messages are a
- * tenth slower, with twice as much no faster (measured).
+ * Keeps a nearby receiver busy while its update is in flight. A full window delays a control message by 8 ms at 250
+ * MB/s. Half this size slows small messages by 10%, and twice the size gains nothing.
  */
-const NEAR_BYTES = 2 ** 21
-/** Bytes per ms of round trip beyond that: a path of 1 Gbit/s is kept full. */
+const MIN_WINDOW_BYTES = 2 ** 21
+/** Window per ms of round-trip time, enough to fill 1 Gbit/s. */
 const BYTES_PER_MS = 125_000
 
 /**
- * Grants window to a Yamux stream when half of it is used, as the specification's other implementations do:
- * `@libp2p/yamux` 8 grants after each frame that it reads, and a small request cost its receiver a write of 30 bytes,
- * which was half of all writes (measured). The window follows the round trip that `roundTrip` tells (ms), the least of
- * them, since the later ones contain our own queue; Yamux's own measure is a whole number of ms taken during the
- * handshake, and lets the window of a busy loopback grow to its bound.
+ * Sends an update once half the window is used, like other Yamux implementations. `@libp2p/yamux` 8 sends one per
+ * frame, which doubles the writes for small requests.
  *
- * Returns false for a stream of another kind, which stays as it is.
+ * The window follows the minimum of `roundTrip` (ms), because higher samples include queueing. Yamux's own coarse
+ * sample from the handshake would grow the window to its maximum on a busy loopback.
+ *
+ * Returns false and changes nothing if the stream is not a Yamux stream.
  */
 export function thriftyWindow(stream: Stream, roundTrip: () => number | undefined): boolean {
   if (!isYamux(stream)) return false
   const grant = stream.sendWindowUpdate.bind(stream)
-  let least = Number.POSITIVE_INFINITY
+  let minRtt = Number.POSITIVE_INFINITY
   stream.getRTT = () => UNMEASURED
   stream.sendWindowUpdate = () => {
     const used = stream.recvWindow - stream.recvWindowCapacity
-    // Flags of the opening ride on the first grant, so it is never put off.
+    // The first update carries the opening flags, so it is never delayed.
     if (stream.state === ESTABLISHED && used < stream.recvWindow / 2) return
-    least = Math.min(least, roundTrip() ?? Number.POSITIVE_INFINITY)
-    const wanted = least === Number.POSITIVE_INFINITY ? NEAR_BYTES : Math.max(NEAR_BYTES, least * BYTES_PER_MS)
+    minRtt = Math.min(minRtt, roundTrip() ?? Number.POSITIVE_INFINITY)
+    const wanted =
+      minRtt === Number.POSITIVE_INFINITY ? MIN_WINDOW_BYTES : Math.max(MIN_WINDOW_BYTES, minRtt * BYTES_PER_MS)
     stream.recvWindow = Math.max(stream.recvWindow, Math.min(Math.ceil(wanted), stream.maxStreamWindowSize))
     grant()
   }

@@ -1,22 +1,24 @@
+/** Classifies and ranks connections by transport, and tracks which transports each peer offers. */
+
 import type { Connection, Libp2p } from '@libp2p/interface'
 import type { ConnectionTransport } from '../ports.ts'
 
-/** In the order in which they are preferred where nobody asks for one: within a cluster TCP costs its processors least. */
+/** Default preference. TCP uses the least CPU within a cluster. */
 const PREFERRED = ['tcp', 'quic', 'relay'] as const
-/** Peers whose offers are kept in mind; past it those heard of longest ago are forgotten until they are heard of again. */
-const KEPT = 4_096
+/** At this limit the least recently updated peer is evicted. */
+const MAX_PEERS = 4_096
 
 export function transportOf(address: string): ConnectionTransport {
   if (address.includes('/p2p-circuit')) return 'relay'
   return address.includes('/quic-v1') ? 'quic' : 'tcp'
 }
 
-/** Less is preferred. */
+/** Lower is better. */
 export function rankOf(transport: ConnectionTransport): number {
   return PREFERRED.indexOf(transport as 'tcp')
 }
 
-/** The preferred of what is open, or of what is open over the transport asked for. */
+/** The best open connection, optionally of one transport. */
 export function bestOf(connections: readonly Connection[], wanted?: ConnectionTransport): Connection | undefined {
   let best: Connection | undefined
   let least = Number.POSITIVE_INFINITY
@@ -32,12 +34,12 @@ export function bestOf(connections: readonly Connection[], wanted?: ConnectionTr
   return best
 }
 
-/** ms, where the connection's own transport measures it: QUIC does, from Node nobody can ask TCP. */
+/** Round-trip time in ms. Available only for QUIC, since Node.js does not expose TCP's. */
 export function roundTripOf(connection: Connection): number | undefined {
   return (connection as { muxer?: { roundTrip?: number } }).muxer?.roundTrip
 }
 
-/** By which transports each peer can be dialled, as the address book has it: that one is asked with a promise, this one per message. */
+/** Synchronous cache of each peer's transports. The peer store is async, and this is read per message. */
 export class Offers {
   readonly #offers = new Map<string, readonly ConnectionTransport[]>()
 
@@ -48,7 +50,7 @@ export class Offers {
       this.#offers.delete(id)
       if (found.size === 0) return
       const [oldest] = this.#offers.keys()
-      if (this.#offers.size >= KEPT) this.#offers.delete(oldest!)
+      if (this.#offers.size >= MAX_PEERS) this.#offers.delete(oldest!)
       this.#offers.set(
         id,
         PREFERRED.filter((transport) => found.has(transport))

@@ -1,12 +1,11 @@
+/** Intercepts a transport's raw connections before libp2p upgrades them. */
+
 import type { MultiaddrConnection, Transport, Upgrader } from '@libp2p/interface'
 
-/** What a transport tells the upgrader beside the connection. */
+/** The options that a transport passes to the upgrader. */
 export type UpgradeInit = Record<string, unknown>
 
-/**
- * Shows `see` each connection that a transport makes, before anything is sent over it. The upgrader is the first to have
- * a new connection, and the only way to it that libp2p leaves open.
- */
+/** Calls `see` before anything is sent. Wrapping the upgrader is the only access that libp2p offers at that point. */
 export function beforeUpgrades(
   transport: Transport,
   see: (connection: MultiaddrConnection, init: UpgradeInit) => void

@@ -1,4 +1,4 @@
-/** The same but for one of its methods. */
+/** Returns a proxy of `target` with one member replaced. */
 export function withMember<T extends object, K extends keyof T>(target: T, name: K, member: T[K]): T {
   return new Proxy(target, {
     get(target, key) {

@@ -1,11 +1,11 @@
 import type { Clock } from '../ports.ts'
 
-/** The machine's own time. Timers are unreferenced, so that a waiting mesh never keeps a finished program alive. */
+/** The real clock. Timers are unreferenced, so they never keep the process alive. */
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
   after(ms, fn) {
-    // Node fires at once past 2³¹ − 1 ms instead of waiting: a wait of 24 days is as good as for ever.
+    // Node.js fires longer delays immediately, so cap the delay at 2³¹ − 1 ms (about 24 days).
     const timer = setTimeout(fn, Math.min(ms, 2 ** 31 - 1))
     timer.unref()
     return { cancel: () => clearTimeout(timer) }

@@ -1,13 +1,14 @@
+/** Randomness from the system's cryptographic generator. */
+
 import { randomBytes, randomFillSync } from 'node:crypto'
 import type { Dice } from '../ports.ts'
 
-/** Draws are taken from a block of this many 32-bit words: one call into the generator for each would cost 1 µs. */
+/** Words are generated in blocks, because each call to the generator costs about 1 µs. */
 const BLOCK = 1024
 
 const block = new Uint32Array(BLOCK)
 let used = BLOCK
 
-/** The system's cryptographic generator. */
 export const systemDice: Dice = {
   random() {
     if (used === BLOCK) {

@@ -2,9 +2,8 @@ import { mkdir, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 
 /**
- * Makes a folder, and those above it that are missing, for this user alone; returns those that it made, the outermost
- * first. Not `mkdir`'s own `recursive`, which never ends where a folder that exists takes no other and says that it is not
- * there, as /proc does.
+ * Creates a folder and its missing parents with mode 0700, and returns those created, outermost first. `mkdir` with
+ * `recursive` is avoided because it loops forever under folders such as /proc, which report ENOENT.
  */
 export async function makeFolder(path: string): Promise<string[]> {
   const folder = resolve(path)
@@ -15,7 +14,7 @@ export async function makeFolder(path: string): Promise<string[]> {
   return [...above, folder]
 }
 
-/** False where it is there. */
+/** Returns false if the folder exists, and 'orphan' if its parent is missing. */
 async function make(folder: string): Promise<boolean | 'orphan'> {
   try {
     await mkdir(folder, { mode: 0o700 })

@@ -5,8 +5,8 @@ import { networkInterfaces } from 'node:os'
 const ETHERNET = 1_500
 
 /**
- * Bytes of UDP payload that leave this host in one piece from that address, or from any where it is none in particular: the
- * kernel cuts what is larger without a word. As Linux tells of its interfaces; elsewhere they are taken for Ethernet's.
+ * The largest UDP payload that can be sent from `address` without IP fragmentation. A wildcard address uses the
+ * smallest MTU of all interfaces. Outside Linux the Ethernet MTU is assumed.
  */
 export function largestDatagram(address: string): number {
   const any = address === '0.0.0.0' || address === '::'

@@ -1,4 +1,4 @@
 import { performance } from 'node:perf_hooks'
 
-/** ms that this process's event loop has spent working, all told. It waited for the rest. */
+/** Total time in ms that the event loop has been active. */
 export const busyTime = (): number => performance.eventLoopUtilization().active

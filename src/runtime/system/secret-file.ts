@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../../protocols/errors.ts'
 
-/** The one secret in a file, which `key` of the configuration names. Rejects with `ERR_CONFIG`. */
+/** Reads a secret from a file and trims it. Rejects with `ERR_CONFIG` naming the option `key`. */
 export async function readSecret(file: string, key: string): Promise<string> {
   const wrong = (what: string, cause?: unknown): MeshError =>
     new MeshError('ERR_CONFIG', `${key}: ${file} ${what}`, { cause, details: { key } })

@@ -1,3 +1,5 @@
+/** Minimal HTTP/1.1 server for the metrics page, with optional bearer authentication. */
+
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -8,12 +10,12 @@ import type { Gatekeeper } from '../ports.ts'
 export interface PageServerOptions {
   gate: Gatekeeper | undefined
   host: string
-  /** 0: the system chooses. */
+  /** 0 picks a free port. */
   port: number
   path: string
-  /** What whoever asks has to send; undefined: nothing. */
+  /** The required bearer token, if any. */
   token: string | undefined
-  /** ms for a client to ask, and to take what it is given. Default 10,000: Prometheus itself gives up then (`scrape_timeout`). */
+  /** Time in ms to send a request, and to read the response. Default 10,000, like Prometheus' `scrape_timeout`. */
   patience?: number | undefined
 }
 
@@ -23,38 +25,36 @@ export interface Page {
 }
 
 export interface PageServerEvents {
-  /** `accept`: the types that whoever asks would take, as HTTP has them. */
+  /** `accept` is the request's Accept header. */
   page(accept: string): Promise<Page>
-  /** Somebody had no token, or a wrong one. */
+  /** Called for a missing or wrong token. */
   refused(address: string, error: MeshError): void
 }
 
-/** Clients at one time. A guess: several Prometheus servers, and people who look. */
-const CONNECTIONS = 64
-const PATIENCE = 10_000
+const MAX_CONNECTIONS = 64
+const TIMEOUT_MS = 10_000
 const MAX_HEADERS = 8_192
-const NOBODY = { authorized: false, getPeerX509Certificate: () => undefined }
+const NO_CERTIFICATE = { authorized: false, getPeerX509Certificate: () => undefined }
 
 /**
- * Serves one page over HTTP/1.1. Whoever is slow loses its connection. Each answer takes one, so that the bounds which an address has for its
- * connections are bounds for what it may ask.
+ * Disconnects slow clients. Each response closes its connection, so per-address connection limits also limit requests.
  */
 export class PageServer {
   readonly #options: PageServerOptions
   readonly #events: PageServerEvents
   readonly #callers: Callers
-  readonly #patience: number
+  readonly #timeout: number
   #server: Server | undefined
 
   constructor(options: PageServerOptions, events: PageServerEvents) {
-    const { token, patience = PATIENCE } = options
+    const { token, patience = TIMEOUT_MS } = options
     this.#options = options
     this.#events = events
-    this.#patience = patience
+    this.#timeout = patience
     this.#callers = new Callers({ tokens: token === undefined ? {} : { token }, anonymous: undefined })
   }
 
-  /** Where the page is, once the server listens. */
+  /** The page's URL, once the server is listening. */
   get url(): string | undefined {
     const address = this.#server?.address() as AddressInfo | null | undefined
     if (!address) return undefined
@@ -62,33 +62,36 @@ export class PageServer {
     return `http://${host}:${address.port}${this.#options.path}`
   }
 
-  /** Listens. Rejects with what the system says. */
+  /** Rejects with the system error if it cannot listen. */
   async start(): Promise<void> {
     const { gate, host, port } = this.#options
-    const limits = { maxHeaderSize: MAX_HEADERS, headersTimeout: this.#patience, requestTimeout: this.#patience }
+    const limits = { maxHeaderSize: MAX_HEADERS, headersTimeout: this.#timeout, requestTimeout: this.#timeout }
     const server = createServer({ ...limits, connectionsCheckingInterval: 1_000 }, (request, response) => {
       void this.#answer(request, response)
     })
-    server.maxConnections = CONNECTIONS
-    server.timeout = this.#patience
+    server.maxConnections = MAX_CONNECTIONS
+    server.timeout = this.#timeout
     gate?.attend(server)
     server.on('connection', (socket) => gate?.guest(socket))
     this.#server = server
     server.listen({ port, host, exclusive: true })
     await once(server, 'listening')
-    // A connection that the system could not hand over, for want of descriptors: nobody else would take the error.
+    // Accept errors, such as running out of file descriptors, would otherwise be unhandled.
     server.on('error', () => {})
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method = '', url = '', headers, socket } = request
-    // However slowly it reads, it has come to the end by then.
-    const timer = setTimeout(() => socket.destroy(), this.#patience).unref()
+    // A fixed deadline, which reading slowly cannot extend.
+    const timer = setTimeout(() => socket.destroy(), this.#timeout).unref()
     response.on('close', () => clearTimeout(timer))
     if (url.split('?', 1)[0] !== this.#options.path) return end(response, 404)
     if (method !== 'GET' && method !== 'HEAD') return end(response, 405, { allow: 'GET, HEAD' })
     if (!this.#admits(headers.authorization)) {
-      this.#events.refused(socket.remoteAddress ?? '', new MeshError('ERR_UNTRUSTED', 'no token that is known here'))
+      this.#events.refused(
+        socket.remoteAddress ?? '',
+        new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token')
+      )
       return end(response, 401, { 'www-authenticate': 'Bearer' })
     }
     try {
@@ -100,10 +103,9 @@ export class PageServer {
   }
 
   #admits(authorization: string | undefined): boolean {
-    return this.#options.token === undefined || this.#callers.nameOf(authorization, NOBODY) !== undefined
+    return this.#options.token === undefined || this.#callers.nameOf(authorization, NO_CERTIFICATE) !== undefined
   }
 
-  /** Ends every connection. */
   async stop(): Promise<void> {
     const server = this.#server
     if (server?.listening !== true) return

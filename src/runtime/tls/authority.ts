@@ -1,3 +1,5 @@
+/** A minimal certificate authority, stored as a certificate, a key and a revocation list in one folder. */
+
 import { createPrivateKey, KeyObject, type webcrypto } from 'node:crypto'
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -13,10 +15,9 @@ import {
   X509Crl
 } from './x509.ts'
 
-/** In its folder. */
+/** File names within the folder. */
 export const AUTHORITY = { cert: 'ca.crt', key: 'ca.key', crl: 'ca.crl' } as const
 
-/** An authority of one's own: a folder with its certificate, its key and what it has revoked. */
 export class CertificateAuthority {
   readonly #folder: string
   readonly #signer: Signer
@@ -26,7 +27,7 @@ export class CertificateAuthority {
     this.#signer = signer
   }
 
-  /** Rejects with `ERR_IDENTITY` where the folder has one: whom it vouches for would be believed no longer. */
+  /** Rejects with `ERR_IDENTITY` if one exists, since replacing it would invalidate its certificates. */
   static async create(folder: string, name: string, days: number): Promise<CertificateAuthority> {
     await mkdir(folder, { recursive: true, mode: 0o700 })
     const keys = await newKeys()
@@ -38,7 +39,7 @@ export class CertificateAuthority {
     return authority
   }
 
-  /** Rejects with `ERR_IDENTITY` where the folder has none. */
+  /** Rejects with `ERR_IDENTITY` if the folder has no authority. */
   static async open(folder: string): Promise<CertificateAuthority> {
     try {
       const certificate = new X509Certificate(await readFile(join(folder, AUTHORITY.cert), 'utf8'))
@@ -51,14 +52,13 @@ export class CertificateAuthority {
   }
 
   /**
-   * A certificate and its key as `<file>.crt` and `<file>.key` in the folder, for either side of a connection. Those that were there
-   * are replaced, each at once, so that a node which uses them goes over to the new ones. `names`: of hosts, addresses, URIs.
-   * Rejects with `ERR_USAGE`.
+   * Writes `<file>.crt` and `<file>.key`, valid for servers and clients. Each file is replaced atomically, so running
+   * nodes can reload it. `names` are hosts, addresses or URIs. Rejects with `ERR_USAGE` for an invalid name.
    */
   async issue(file: string, names: readonly string[], days: number): Promise<{ cert: string; key: string }> {
     const paths = { cert: join(this.#folder, `${file}.crt`), key: join(this.#folder, `${file}.key`) }
     if (!/^[\w-][\w.-]*$/.test(file) || paths.key === join(this.#folder, AUTHORITY.key)) {
-      throw new MeshError('ERR_USAGE', `no certificate can be called ${file}`)
+      throw new MeshError('ERR_USAGE', `The certificate file name ${file} is invalid or reserved`)
     }
     const { publicKey, privateKey } = await newKeys()
     const certificate = await certificateFor(file, names, publicKey, days, this.#signer)
@@ -67,7 +67,7 @@ export class CertificateAuthority {
     return paths
   }
 
-  /** Takes the certificate in a file back. Its serial number. Rejects with `ERR_USAGE` where that has none of this authority. */
+  /** Revokes a certificate and returns its serial number. Rejects with `ERR_USAGE` unless this authority issued it. */
   async revoke(file: string): Promise<string> {
     const certificate = await readCertificate(file)
     const { publicKey } = this.#signer.certificate
@@ -89,7 +89,7 @@ async function readCertificate(file: string): Promise<X509Certificate> {
   try {
     return new X509Certificate(await readFile(file, 'utf8'))
   } catch (cause) {
-    throw new MeshError('ERR_USAGE', `${file} is no certificate that can be read`, { cause })
+    throw new MeshError('ERR_USAGE', `${file} is not a readable certificate`, { cause })
   }
 }
 
@@ -105,11 +105,11 @@ async function writeSecret(path: string, key: webcrypto.CryptoKey): Promise<void
   try {
     await writeFile(path, secretOf(key), { mode: 0o600, flag: 'wx' })
   } catch (cause) {
-    throw new MeshError('ERR_IDENTITY', `${path} is there already, or cannot be written`, { cause })
+    throw new MeshError('ERR_IDENTITY', `${path} already exists or cannot be written`, { cause })
   }
 }
 
-/** Nobody reads half of it. */
+/** Replaces a file atomically. */
 async function replace(path: string, text: string, mode = 0o644): Promise<void> {
   await writeFile(`${path}.new`, text, { mode })
   await rename(`${path}.new`, path)

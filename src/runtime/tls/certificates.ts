@@ -1,3 +1,5 @@
+/** Reloads TLS credentials when their files change, warns before expiry, and disconnects revoked peers. */
+
 import { X509Certificate } from 'node:crypto'
 import { stat } from 'node:fs/promises'
 import type { TLSSocket } from 'node:tls'
@@ -6,36 +8,34 @@ import type { Clock, Timer } from '../ports.ts'
 import { type Credentials, type SecureOptions, secureOptions } from './credentials.ts'
 import type { Revocations } from './revocations.ts'
 
-/** `key`: where the certificate, or the list, stands in the configuration. */
+/** `key` is the configuration path of the certificate or revocation list. */
 export type CertificateEvent =
-  /** Files have changed: from now on new connections are made with what they say. */
+  /** The files changed, and new connections use the new credentials. */
   | { kind: 'certificate-reloaded'; key: string }
-  /** Files have changed to what cannot be used: the former goes on. */
+  /** The changed files are invalid. The previous credentials stay in use. */
   | { kind: 'certificate-refused'; key: string; message: string }
-  /** Less than a third of its time is left, wall-clock ms of its end being `until`. Told once a day. */
+  /** Less than a third of the validity period remains. `until` is the expiry in epoch ms. Emitted daily. */
   | { kind: 'certificate-expiring'; key: string; until: number }
-  /** Somebody was connected, or about to be, whose certificate was revoked meanwhile, and is no longer. */
+  /** A peer was disconnected or rejected because its certificate is revoked. */
   | { kind: 'certificate-revoked'; key: string; peer: string; serial: string }
 
-/** ms between two looks at the files. A guess: a look is a `stat` for each. */
-const LOOK = 1_000
-const DAY = 86_400_000
+const POLL_MS = 1_000
+const DAY_MS = 86_400_000
 
-/** What a surface shows and believes, as its files say now; and those connected by it, who lose the connection once they are revoked. */
 export class Certificates {
-  /** Called when the options are others: for connections from now on. */
+  /** Called after a reload, with the options for new connections. */
   onChange: (secure: SecureOptions) => void = () => {}
   readonly #credentials: Credentials
   readonly #at: string
   readonly #clock: Clock
   readonly #emit: (event: CertificateEvent) => void
-  /** Empty where there is no list. Node.js gives a client its server's certificate once, so it is kept. */
+  /** Used only with a revocation list. The certificate is kept because Node.js returns it to a client only once. */
   readonly #connected = new Map<TLSSocket, X509Certificate>()
   #secure: SecureOptions = {}
   #revocations: Revocations | undefined
-  /** Of the files that are in use, and of those that could not be used at the last look. */
+  /** Fingerprints of the files last handled, and of the files that last failed to load. */
   #seen = ''
-  #doubtful = ''
+  #lastFailed = ''
   #warned = Number.NEGATIVE_INFINITY
   #timer: Timer | undefined
   #stopped = false
@@ -47,22 +47,22 @@ export class Certificates {
     this.#emit = emit
   }
 
-  /** Options for a connection now. */
+  /** The current TLS options. */
   get secure(): SecureOptions {
     return this.#secure
   }
 
-  /** Reads the files, and looks after them until `stop`. Rejects with `ERR_CONFIG`. */
+  /** Loads the files and polls them until `stop`. Rejects with `ERR_CONFIG`. */
   async start(): Promise<void> {
     this.#seen = await this.#stamps()
     await this.#read()
-    // What there is to tell waits for the first look: nobody listens to a node that is starting.
-    this.#lookLater()
+    // Expiry warnings wait for the first poll, so that listeners can attach.
+    this.#schedulePoll()
   }
 
   /**
-   * Is asked when a handshake is over, and ends the connection once its peer is revoked. False where that is so by now, since the
-   * handshake may have begun long before: then the caller has to end it.
+   * Call after each handshake, so that a later revocation closes the socket. Returns false if the peer was revoked
+   * during the handshake; the caller must then close the socket.
    */
   admit(socket: TLSSocket): boolean {
     const certificate = this.#revocations && socket.getPeerX509Certificate()
@@ -78,24 +78,25 @@ export class Certificates {
     this.#timer?.cancel()
   }
 
-  #lookLater(): void {
-    if (!this.#stopped) this.#timer = this.#clock.after(LOOK, () => void this.#look().finally(() => this.#lookLater()))
+  #schedulePoll(): void {
+    if (!this.#stopped)
+      this.#timer = this.#clock.after(POLL_MS, () => void this.#poll().finally(() => this.#schedulePoll()))
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     this.#warn()
     const stamps = await this.#stamps()
     if (stamps === this.#seen) return
     try {
       await this.#read()
     } catch (error) {
-      // A certificate and its key are two files: between the two they do not match.
-      if (stamps === this.#doubtful) {
+      // The certificate and key mismatch briefly during renewal, so report only a failure that persists.
+      if (stamps === this.#lastFailed) {
         this.#seen = stamps
         const { message, details } = error as MeshError
         this.#emit({ kind: 'certificate-refused', key: String(details?.['key'] ?? this.#at), message })
       }
-      this.#doubtful = stamps
+      this.#lastFailed = stamps
       return
     }
     this.#seen = stamps
@@ -107,7 +108,7 @@ export class Certificates {
 
   async #read(): Promise<void> {
     const secure = await secureOptions(this.#credentials, this.#at)
-    // Most have no list, and need not load what reads one.
+    // Imported lazily, since most nodes have no revocation list.
     this.#revocations = secure.crl && new (await import('./revocations.ts')).Revocations(secure.crl)
     this.#secure = secure
   }
@@ -121,7 +122,7 @@ export class Certificates {
 
   #warn(): void {
     const now = this.#clock.now()
-    if (now - this.#warned < DAY) return
+    if (now - this.#warned < DAY_MS) return
     this.#warned = now
     const { cert } = this.#secure
     if (cert !== undefined) {
@@ -132,13 +133,13 @@ export class Certificates {
   }
 
   #warnOf(name: string, from: number, until: number): void {
-    // When less than a third is left, those who issue certificates advise to renew them.
+    // Certificate authorities advise renewal when a third of the lifetime remains.
     if (until - this.#clock.now() < (until - from) / 3) {
       this.#emit({ kind: 'certificate-expiring', key: `${this.#at}.${name}`, until })
     }
   }
 
-  /** What tells that a file is another, or may be read now: also where a link leads elsewhere. */
+  /** A fingerprint that changes with the files' content, permissions or symlink targets. */
   async #stamps(): Promise<string> {
     const files = Object.values(this.#credentials).filter((text) => text !== undefined && !text.includes('-----BEGIN '))
     const stamps = files.map((file) =>

@@ -1,16 +1,18 @@
+/** Loads and validates TLS credentials, and sets the protocol versions and cipher suites. */
+
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 import { CIPHER_SUITES } from '../../../protocols/http2/constants.ts'
 import { readPem } from '../system/pem.ts'
 
-/** PEM texts, or the names of files of them. */
+/** Each value is a PEM string or a file path. */
 export interface Credentials {
   cert?: string | undefined
   key?: string | undefined
-  /** Whose certificates are believed. Default: those that Node.js knows. */
+  /** Trusted authorities. Default: those built into Node.js. */
   ca?: string | undefined
-  /** Lists of what each of those has revoked: then whoever it has no list of is believed no longer. */
+  /** Revocation lists. If set, authorities without a list are no longer trusted. */
   crl?: string | undefined
 }
 
@@ -19,15 +21,15 @@ export type SecureOptions = SecureContextOptions & { cert?: string; key?: string
 const LIST = /-----BEGIN X509 CRL-----[^-]+-----END X509 CRL-----/g
 
 /**
- * What TLS is given on either side: version 1.3, or 1.2 with the specification's suites, all of them with forward secrecy.
- * Rejects with `ERR_CONFIG` naming the key that is wrong; `at` is where the keys stand.
+ * Allows TLS 1.3, and TLS 1.2 with forward-secret suites. Rejects with `ERR_CONFIG` naming the invalid option under the
+ * configuration path `at`.
  */
 export async function secureOptions(credentials: Credentials, at: string): Promise<SecureOptions> {
   const options: SecureOptions = {
     minVersion: 'TLSv1.2',
     ciphers: CIPHER_SUITES.join(':'),
     honorCipherOrder: true,
-    // A connection that resumed another would not have its certificate looked at again: not whether it is over, nor revoked.
+    // A resumed session would skip the expiry and revocation checks.
     secureOptions: constants.SSL_OP_NO_TICKET
   }
   for (const name of ['cert', 'key', 'ca'] as const) {
@@ -41,15 +43,15 @@ export async function secureOptions(credentials: Credentials, at: string): Promi
   return options
 }
 
-/** OpenSSL takes much for good until a handshake fails, and does not say which file it was. */
+/** Validates early, because OpenSSL reports many errors only in a handshake and without naming the file. */
 function check({ cert, key, ca, crl, ...options }: SecureOptions, at: string): void {
-  const own = valid(`${at}.cert`, 'is no certificate', cert, (text) => new X509Certificate(text))
-  const secret = valid(`${at}.key`, 'is no private key, or needs a passphrase', key, createPrivateKey)
+  const own = valid(`${at}.cert`, 'is not a certificate', cert, (text) => new X509Certificate(text))
+  const secret = valid(`${at}.key`, 'is not a private key, or needs a passphrase', key, createPrivateKey)
   if (own && !secret) throw wrong(`${at}.key`, 'must be given with cert')
   if (own && secret && !own.checkPrivateKey(secret)) throw wrong(`${at}.key`, 'is not the key of the certificate')
-  valid(`${at}.ca`, 'is no certificate', ca, (text) => new X509Certificate(text))
-  if (crl?.length === 0) throw wrong(`${at}.crl`, 'has no list of revoked certificates in it')
-  valid(`${at}.crl`, 'is no list of revoked certificates', crl, (lists) => createSecureContext({ crl: lists }))
+  valid(`${at}.ca`, 'is not a certificate', ca, (text) => new X509Certificate(text))
+  if (crl?.length === 0) throw wrong(`${at}.crl`, 'contains no certificate revocation list')
+  valid(`${at}.crl`, 'is not a valid certificate revocation list', crl, (lists) => createSecureContext({ crl: lists }))
   valid(`${at}.cert`, 'cannot be used', { ...options, cert, key, ca }, createSecureContext)
 }
 

@@ -1,11 +1,11 @@
 import type { TLSSocket } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 
-/** Why a client did not get through the handshake. */
+/** Converts a client's failed TLS handshake to a MeshError. */
 export function refusalOf(socket: TLSSocket, cause: Error): MeshError {
-  // Of a certificate that is not believed Node.js says so here alone, when the connection and with it the address are gone.
+  // Node.js reports an untrusted certificate only in this property.
   const why: unknown = socket.authorizationError
   return why
-    ? new MeshError('ERR_UNTRUSTED', `a client's certificate is not believed: ${why}`, { cause })
+    ? new MeshError('ERR_UNTRUSTED', `The client certificate is not trusted: ${why}`, { cause })
     : new MeshError('ERR_PROTOCOL', cause.message, { cause })
 }

@@ -1,7 +1,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { X509Certificate as Parsed, X509Crl } from './x509.ts'
 
-/** What authorities have taken back, as their lists (PEM) say. */
+/** Parsed certificate revocation lists (CRLs). */
 export class Revocations {
   readonly #lists: readonly X509Crl[]
 
@@ -9,17 +9,17 @@ export class Revocations {
     this.#lists = lists.map((list) => new X509Crl(list))
   }
 
-  /** Wall-clock ms of the oldest list. */
+  /** Issue time of the oldest list, in epoch ms. */
   get from(): number {
     return Math.min(...this.#lists.map(({ thisUpdate }) => thisUpdate.getTime()))
   }
 
-  /** Wall-clock ms at which the first list is over: from then on nobody of its authority is believed. */
+  /** Earliest expiry in epoch ms. After it, all certificates of that list's authority are rejected. */
   get until(): number {
     return Math.min(...this.#lists.map(({ nextUpdate }) => nextUpdate?.getTime() ?? Number.POSITIVE_INFINITY))
   }
 
-  /** What cannot be read counts as revoked: anybody can show such a one. */
+  /** Fails closed: a certificate that cannot be parsed counts as revoked. */
   has({ raw }: Pick<X509Certificate, 'raw'>): boolean {
     try {
       const certificate = new Parsed(raw)

@@ -1,4 +1,4 @@
-// What @peculiar/x509 is built on wants it there first: so nobody but this file imports that library.
+// @peculiar/x509 needs this polyfill loaded first, so only this file imports the library.
 import 'reflect-metadata'
 
 import { webcrypto } from 'node:crypto'
@@ -24,17 +24,17 @@ import { MeshError } from '../../../protocols/errors.ts'
 
 export { X509Certificate, X509Crl } from '@peculiar/x509'
 
-/** Of all keys that certificates are made for: every TLS library knows it. */
+/** Supported by every common TLS library. */
 export const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
-const DAY = 86_400_000
-/** ms that certificates begin in the past, for those whose clocks are behind. A guess. */
-const SKEW = 300_000
-/** OpenSSL's word for it; the library's own is `CRL`, which OpenSSL does not read. */
-const LIST = 'X509 CRL'
-const NUMBER = '2.5.29.20'
+const DAY_MS = 86_400_000
+/** Validity is backdated by this much for peers with slow clocks. */
+const CLOCK_SKEW_MS = 300_000
+/** The PEM label that OpenSSL requires. The library would write `CRL`. */
+const CRL_LABEL = 'X509 CRL'
+const CRL_NUMBER_OID = '2.5.29.20'
 const HOST = /^(?:\*\.)?[a-z\d_](?:[a-z\d_-]*[a-z\d])?(?:\.[a-z\d_](?:[a-z\d_-]*[a-z\d])?)*$/i
 
-/** Who signs: an authority's certificate and its key. */
+/** An authority's certificate and private key. */
 export interface Signer {
   readonly certificate: X509Certificate
   readonly key: webcrypto.CryptoKey
@@ -44,11 +44,11 @@ export function newKeys(): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify']) as Promise<webcrypto.CryptoKeyPair>
 }
 
-/** Of an authority, which vouches for hosts and clients but for no other authority. */
+/** Creates a self-signed root that can issue only leaf certificates. */
 export async function rootCertificate(name: string, keys: webcrypto.CryptoKeyPair, days: number) {
   return X509CertificateGenerator.createSelfSigned({
     ...{ name: [{ CN: [name] }], keys, signingAlgorithm: ALGORITHM },
-    ...{ notBefore: new Date(Date.now() - SKEW), notAfter: new Date(Date.now() + days * DAY) },
+    ...{ notBefore: new Date(Date.now() - CLOCK_SKEW_MS), notAfter: new Date(Date.now() + days * DAY_MS) },
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
@@ -57,7 +57,10 @@ export async function rootCertificate(name: string, keys: webcrypto.CryptoKeyPai
   })
 }
 
-/** For either side of a connection. It ends with its authority's at the latest. Rejects with `ERR_USAGE` for what is no name. */
+/**
+ * Issues a server and client certificate that expires no later than its issuer. Rejects with `ERR_USAGE` for an invalid
+ * name.
+ */
 export async function certificateFor(
   subject: string,
   names: readonly string[],
@@ -68,8 +71,8 @@ export async function certificateFor(
   return X509CertificateGenerator.create({
     ...{ subject: [{ CN: [subject] }], issuer: issuer.subjectName.toJSON() },
     ...{ publicKey, signingKey: key, signingAlgorithm: ALGORITHM },
-    notBefore: new Date(Date.now() - SKEW),
-    notAfter: new Date(Math.min(Date.now() + days * DAY, issuer.notAfter.getTime())),
+    notBefore: new Date(Date.now() - CLOCK_SKEW_MS),
+    notAfter: new Date(Math.min(Date.now() + days * DAY_MS, issuer.notAfter.getTime())),
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
@@ -81,7 +84,7 @@ export async function certificateFor(
   })
 }
 
-/** Revoked certificates' serial numbers, and when (RFC 5280 §5). Good as long as the authority: who revokes nothing need not renew it. */
+/** Creates a CRL (RFC 5280 §5). It is valid for as long as the authority, so it needs no periodic renewal. */
 export async function revocationList(
   entries: readonly { serialNumber: string; revocationDate: Date }[],
   { certificate: issuer, key }: Signer
@@ -89,21 +92,21 @@ export async function revocationList(
   const now = Date.now()
   const list = await X509CrlGenerator.create({
     ...{ issuer: issuer.subjectName.toJSON(), signingKey: key, signingAlgorithm: ALGORITHM },
-    ...{ thisUpdate: new Date(now - SKEW), nextUpdate: issuer.notAfter },
+    ...{ thisUpdate: new Date(now - CLOCK_SKEW_MS), nextUpdate: issuer.notAfter },
     extensions: [
       await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
-      new Extension(NUMBER, false, integer(now))
+      new Extension(CRL_NUMBER_OID, false, integer(now))
     ],
     // The library writes an entry without a reason in a form that OpenSSL refuses.
     entries: entries.map(({ serialNumber, revocationDate }) => ({
       ...{ serialNumber, revocationDate, reason: X509CrlReason.keyCompromise }
     }))
   })
-  return `${PemConverter.encode(list.rawData, LIST)}\n`
+  return `${PemConverter.encode(list.rawData, CRL_LABEL)}\n`
 }
 
 function alternativeNames(value: string): JsonGeneralName[] {
-  // Erlang looks for addresses among the names of hosts.
+  // Erlang matches IP addresses against DNS names.
   const dns: JsonGeneralName = { type: 'dns', value }
   if (isIP(value) > 0) return [{ type: 'ip', value }, dns]
   if (HOST.test(value)) return [dns]
@@ -112,7 +115,7 @@ function alternativeNames(value: string): JsonGeneralName[] {
   throw new MeshError('ERR_USAGE', `${value} is neither a host, an address, a URI nor an email address`)
 }
 
-/** DER of the time as a whole number, which grows from list to list: six bytes, until the year 10889. */
+/** Encodes the time as a six-byte DER integer, to serve as an increasing CRL number. */
 function integer(ms: number): Uint8Array<ArrayBuffer> {
   const bytes = Buffer.from([2, 6, 0, 0, 0, 0, 0, 0])
   bytes.writeUIntBE(ms, 2, 6)

@@ -19,7 +19,7 @@ describe('admission of connections', () => {
       return surplus
     }
     for (let i = 0; i < 4; i++) assert.equal(enter(0), undefined)
-    assert.match(enter(0)!, /^4 handshakes under way/)
+    assert.match(enter(0)!, /^4 handshakes in progress/)
     for (let i = 0; i < 4; i++) admission.proved(HOME)
     assert.match(enter(0)!, /^too many new connections a second/)
     assert.equal(enter(500), undefined)

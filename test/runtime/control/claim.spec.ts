@@ -51,8 +51,8 @@ describe('the claim on a data folder', () => {
 
   const remedies = {
     EROFS: /mount it writable/,
-    EACCES: /give it the right/,
-    ENOSPC: /make room/,
+    EACCES: /grant write access/,
+    ENOSPC: /free some space/,
     EIO: /let this user/
   }
   for (const [reason, remedy] of Object.entries(remedies)) {

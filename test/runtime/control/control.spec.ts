@@ -171,7 +171,7 @@ describe('control socket', () => {
 
   it('says what to do where the path is too long for a socket', async () => {
     const deep = join(folder, 'x'.repeat(120))
-    assert.throws(() => controlPath(deep), /may have 103: choose a data folder with a shorter path/)
+    assert.throws(() => controlPath(deep), /the limit is 103: choose a data folder with a shorter path/)
     await assert.rejects(serveControl(deep, {}), withCode('ERR_CONFIG'))
   })
 

@@ -49,7 +49,7 @@ describe('the identity', () => {
     const key = privateKeyToProtobuf(await generateKeyPair('Ed25519'))
     for (const bytes of [key.subarray(0, 30), Buffer.from('nonsense'), Buffer.alloc(5_000, 1)]) {
       await writeFile(file(), bytes, { mode: 0o600 })
-      await assert.rejects(loadIdentity(dir), refused(/corrupt|no key/))
+      await assert.rejects(loadIdentity(dir), refused(/corrupt|too large to be a key/))
     }
   })
 
@@ -59,7 +59,7 @@ describe('the identity', () => {
       const damaged = Buffer.from(key)
       damaged[at]! ^= 1
       await writeFile(file(), damaged, { mode: 0o600 })
-      await assert.rejects(loadIdentity(dir), refused(/corrupt|no key|not Ed25519/), `byte ${at}`)
+      await assert.rejects(loadIdentity(dir), refused(/corrupt|too large to be a key|not Ed25519/), `byte ${at}`)
     }
   })
 
@@ -105,12 +105,12 @@ describe('the identity', () => {
 
     it('refuses another one, none, and a damaged file', async () => {
       await loadIdentity(dir, passphrase)
-      await assert.rejects(loadIdentity(dir, 'another passphrase'), refused(/does not open: the passphrase/))
+      await assert.rejects(loadIdentity(dir, 'another passphrase'), refused(/cannot be decrypted: the passphrase/))
       await assert.rejects(loadIdentity(dir), refused(/is encrypted; give its passphrase .*PHOENIX_PASSPHRASE/))
       const kept = await readFile(file(), 'latin1')
       const at = kept.lastIndexOf('\n-----END') - 20
       await writeFile(file(), `${kept.slice(0, at)}${kept[at] === 'A' ? 'B' : 'A'}${kept.slice(at + 1)}`)
-      await assert.rejects(loadIdentity(dir, passphrase), refused(/does not open|is corrupt/))
+      await assert.rejects(loadIdentity(dir, passphrase), refused(/cannot be decrypted|is corrupt/))
     })
 
     it('refuses a key in the place of another', async () => {

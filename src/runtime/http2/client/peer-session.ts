@@ -1,3 +1,5 @@
+/** One outbound HTTP/2 connection in a session pool. */
+
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2'
 import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { MeshError } from '../../../../protocols/errors.ts'
@@ -6,15 +8,14 @@ import { gatedConnect } from '../../gated-connect.ts'
 import type { Gatekeeper } from '../../ports.ts'
 import type { Certificates } from '../../tls/certificates.ts'
 
-/** As the server's: what may come of a response before it is read. */
+/** Flow-control windows in bytes, the same as the server's. */
 const STREAM_WINDOW = 2 ** 20
 const SESSION_WINDOW = 2 ** 22
 
-/** One connection to a peer, with room for as many requests at a time as the peer allows. */
 export class PeerSession {
-  /** Requests under way. */
+  /** Requests in flight. */
   open = 0
-  /** Something large is under way: what is small takes another connection while there is one. */
+  /** Bulk transfers in flight. Small requests prefer connections that have none. */
   bulk = 0
   closed = false
   readonly #session: ClientHttp2Session
@@ -43,11 +44,11 @@ export class PeerSession {
       settings: { enablePush: false, maxFrameSize: MAX_FRAME_BYTES, initialWindowSize: STREAM_WINDOW }
     })
     const { promise, resolve, reject } = Promise.withResolvers<void>()
-    // Its settings say how many requests it takes.
+    // Wait for the peer's settings, which carry its concurrent stream limit.
     session.once('remoteSettings', () => resolve())
     session.on('error', reject)
     session.once('close', () => reject(new Error('the connection was closed')))
-    session.setTimeout(timeout, () => session.destroy(new Error('nothing was heard')))
+    session.setTimeout(timeout, () => session.destroy(new Error('the handshake timed out')))
     try {
       await promise
       if (!certificates.admit(socket)) throw new Error('its certificate is revoked')
@@ -73,7 +74,7 @@ export class PeerSession {
     return this.#session.request(headers, { endStream })
   }
 
-  /** ms of a round trip; undefined where the connection is gone. */
+  /** Resolves with the round-trip time in ms, or undefined if the connection has closed. */
   ping(): Promise<number | undefined> {
     return new Promise((resolve) => {
       const session = this.#session
@@ -89,16 +90,16 @@ export class PeerSession {
     })
   }
 
-  /** What is under way goes on. */
+  /** Lets requests in flight finish. */
   close(): void {
     this.#end()
     this.#session.close()
   }
 
-  /** What is under way breaks off. */
+  /** Aborts requests in flight. */
   destroy(): void {
     this.#end()
-    this.#session.destroy(new Error('this node gave the connection up'))
+    this.#session.destroy(new Error('This node closed the connection'))
   }
 
   #end(): void {
@@ -108,7 +109,7 @@ export class PeerSession {
   }
 }
 
-/** An address is no name that a server could be asked for (RFC 6066 §3). */
+/** SNI must not contain an IP address (RFC 6066 §3). */
 function nameOf(host: string): string {
   return /^[\d.]+$|:/.test(host) ? '' : host
 }

@@ -1,3 +1,5 @@
+/** HTTP/2 client for one origin, with pooled connections, reconnect backoff and pings. */
+
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Clock, Dice, Gatekeeper } from '../../ports.ts'
@@ -9,39 +11,37 @@ import { brokenOff, Response } from './response.ts'
 export interface Http2PeerOptions {
   /** `https://host:port` */
   origin: string
-  /** Started; what it is shown, and whether it is believed. */
+  /** The client certificate and trusted authorities. Must be started. */
   certificates: Certificates
-  /** Of every request: who asks. */
+  /** Added to every request. */
   headers: OutgoingHttpHeaders
-  /** ms to connect, and to answer a ping. */
+  /** Timeout in ms for connecting and for pings. */
   handshakeTimeout: number
   gate?: Gatekeeper | undefined
 }
 
 export interface Ask {
-  /** With `:method` and `:path`. */
+  /** Must include `:method` and `:path`. */
   headers: OutgoingHttpHeaders
-  /** A whole body, or one that is made as it is sent. */
   body: Uint8Array | string | AsyncIterable<readonly Uint8Array[]>
-  /** ms until the response is there: all of it, or of a transfer its beginning. */
+  /** Timeout in ms for the whole response, or only for its headers if `transfer` is set. */
   timeout: number
-  /** Large, or long: it keeps away from what is neither. Default false. */
+  /** Marks a large or long request, which is kept apart from small ones. Default false. */
   transfer?: boolean
-  /** Is given what ends the request early. */
+  /** Receives a function that cancels the request. */
   cancellable?: (cancel: () => void) => void
 }
 
-/** ms between attempts to connect: doubling, with full jitter, as between those of links. */
-const FIRST = 50
-const SLOWEST = 5_000
+/** Exponential reconnect backoff with full jitter. */
+const BACKOFF_BASE_MS = 50
+const BACKOFF_MAX_MS = 5_000
 
-/** A server that this node asks over HTTP/2. */
 export class Http2Peer {
   readonly #options: Http2PeerOptions
   readonly #clock: Clock
   readonly #dice: Dice
   readonly #pool: Pool
-  /** Attempts to connect that failed in a row, with what the last one met, and until when (monotonic ms) that is the answer. */
+  /** Consecutive connection failures, the last error, and the monotonic time at which the backoff ends. */
   #failures = 0
   #failure: unknown
   #until = 0
@@ -53,7 +53,7 @@ export class Http2Peer {
     this.#pool = new Pool({ open: (gone) => this.#open(gone), after: (ms, fn) => clock.after(ms, fn) })
   }
 
-  /** Who was not reached is not tried again at once: whoever asks meanwhile hears so, and may ask another. */
+  /** Fails fast with the last error during backoff, so that callers can try another peer. */
   async #open(gone: (session: PeerSession) => void): Promise<PeerSession> {
     if (this.#clock.monotonic() < this.#until) throw this.#failure
     const { origin, certificates, handshakeTimeout, gate } = this.#options
@@ -62,7 +62,7 @@ export class Http2Peer {
       this.#failures = 0
       return session
     } catch (error) {
-      const wait = Math.min(SLOWEST, FIRST * 2 ** this.#failures++) * this.#dice.random()
+      const wait = Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures++) * this.#dice.random()
       this.#until = this.#clock.monotonic() + wait
       this.#failure = error
       throw error
@@ -70,8 +70,8 @@ export class Http2Peer {
   }
 
   /**
-   * Resolves when the response begins. Rejects with `ERR_PEER_UNREACHABLE` and `ERR_BACKPRESSURE` (nothing was sent),
-   * `ERR_LINK_CLOSED`, `ERR_TIMEOUT`, `ERR_ABORTED`, and with what the body threw.
+   * Resolves when the response headers arrive. `ERR_PEER_UNREACHABLE` and `ERR_BACKPRESSURE` mean that nothing was
+   * sent. Also rejects with `ERR_LINK_CLOSED`, `ERR_TIMEOUT`, `ERR_ABORTED` or the body iterator's error.
    */
   async ask({ headers, body, timeout, transfer = false, cancellable }: Ask): Promise<Response> {
     let wanted = true
@@ -81,7 +81,7 @@ export class Http2Peer {
     const session = await this.#pool.checkout(transfer)
     if (!wanted) {
       this.#pool.checkin(session, transfer)
-      throw left()
+      throw cancelledError()
     }
     const stream = this.#request(session, transfer, { ...this.#options.headers, ...headers }, body === '')
     const { promise, resolve, reject } = Promise.withResolvers<IncomingHttpHeaders>()
@@ -92,7 +92,7 @@ export class Http2Peer {
       reject(error)
       stream.close(constants.NGHTTP2_CANCEL)
     }
-    cancellable?.(() => end(left()))
+    cancellable?.(() => end(cancelledError()))
     const late = (): void => end(new MeshError('ERR_TIMEOUT', `no response within ${timeout} ms`))
     const timer = timeout === Number.POSITIVE_INFINITY ? undefined : this.#clock.after(timeout, late)
     stream.on(transfer ? 'response' : 'close', () => timer?.cancel())
@@ -101,7 +101,7 @@ export class Http2Peer {
     return new Response(stream, await promise)
   }
 
-  /** It may have been closed since it was handed out. */
+  /** The session may have closed since checkout. */
   #request(session: PeerSession, transfer: boolean, headers: OutgoingHttpHeaders, empty: boolean): ClientHttp2Stream {
     try {
       const stream = session.request(headers, empty)
@@ -109,13 +109,16 @@ export class Http2Peer {
       return stream
     } catch (cause) {
       this.#pool.checkin(session, transfer)
-      throw new MeshError('ERR_PEER_UNREACHABLE', `the connection to ${this.#options.origin} is gone`, { cause })
+      throw new MeshError('ERR_PEER_UNREACHABLE', `The connection to ${this.#options.origin} is closed`, { cause })
     }
   }
 
-  /** ms of a round trip; undefined where the peer did not answer. Ends every connection on which it does not. Rejects as `ask`. */
+  /**
+   * Pings every connection and destroys unresponsive ones. Resolves with a round-trip time in ms, or undefined without
+   * a reply. Rejects like `ask`.
+   */
   async ping(): Promise<number | undefined> {
-    // First, since those that are full have no room for whoever asks, and may be so for as long as they are dead.
+    // Probe before checkout, which would block if every connection is full and dead.
     const probed = new Map(Array.from(this.#pool.sessions, (each) => [each, this.#probe(each)]))
     const session = await this.#pool.checkout(false)
     try {
@@ -126,7 +129,7 @@ export class Http2Peer {
     }
   }
 
-  /** Of a peer that went without a word TCP would tell after a quarter of an hour, and never where nothing is sent. */
+  /** TCP takes about 15 minutes to detect a dead peer, and never does on an idle connection. */
   async #probe(session: PeerSession): Promise<number | undefined> {
     const late = this.#clock.after(this.#options.handshakeTimeout, () => session.destroy())
     try {
@@ -141,8 +144,8 @@ export class Http2Peer {
   }
 }
 
-function left(): MeshError {
-  return new MeshError('ERR_ABORTED', 'the caller waits no longer')
+function cancelledError(): MeshError {
+  return new MeshError('ERR_ABORTED', 'The caller cancelled the request')
 }
 
 async function write(stream: ClientHttp2Stream, body: AsyncIterable<readonly Uint8Array[]>): Promise<void> {

@@ -1,7 +1,9 @@
+/** Pool of HTTP/2 connections to one peer. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { PeerSession } from './peer-session.ts'
 
-/** The specification's pool: connections that stay, those that come and go beside them, and ms that a request waits for one. */
+/** `size` connections are kept, and `overflow` more are closed when idle. `checkout` is the wait limit in ms. */
 export interface PoolLimits {
   size: number
   overflow: number
@@ -9,8 +11,8 @@ export interface PoolLimits {
 }
 
 const POOL: PoolLimits = { size: 10, overflow: 5, checkout: 5_000 }
-/** Requests that wait for room. A guess: what all connections carry at a time. */
-const MOST_WAITING = 1_500
+/** Equal to the capacity of a full pool. */
+const MAX_WAITING = 1_500
 
 interface Waiter {
   readonly bulk: boolean
@@ -24,8 +26,8 @@ export interface PoolHost {
 }
 
 /**
- * The connections to one peer. One of them carries all requests side by side, so another is opened for two reasons only: it
- * has as many under way as the peer allows, or a large transfer fills it and would hold up what is small.
+ * Requests are multiplexed, so a new connection opens only when the stream limit is reached or a bulk transfer would
+ * delay other requests.
  */
 export class Pool {
   readonly #host: PoolHost
@@ -48,12 +50,12 @@ export class Pool {
     return this.#sessions
   }
 
-  /** A connection with room, counted as in use until `checkin`. `ERR_BACKPRESSURE`, `ERR_PEER_UNREACHABLE`, `ERR_STOPPED`. */
+  /** Reserves a stream until `checkin`. Rejects with `ERR_BACKPRESSURE`, `ERR_PEER_UNREACHABLE` or `ERR_STOPPED`. */
   checkout(bulk: boolean): Promise<PeerSession> | PeerSession {
     const best = this.#best(bulk)
     if (best !== undefined) return this.#use(best, bulk)
     if (this.#closed) return Promise.reject(new MeshError('ERR_STOPPED', 'the node is stopped'))
-    if (this.#waiting.size >= MOST_WAITING) return Promise.reject(full())
+    if (this.#waiting.size >= MAX_WAITING) return Promise.reject(full())
     const { promise, resolve, reject } = Promise.withResolvers<PeerSession>()
     const timer = this.#host.after(this.#limits.checkout, () => waiter.refuse(full()))
     const left = (): void => {
@@ -92,7 +94,7 @@ export class Pool {
     for (const waiter of this.#waiting) waiter.refuse(new MeshError('ERR_STOPPED', 'the node is stopped'))
   }
 
-  /** What is small keeps away from what is large, and each large one from the others, while there may be another connection. */
+  /** Picks the least loaded session. While the pool can grow, each bulk transfer gets a session of its own. */
   #best(bulk: boolean, grows = this.#grows): PeerSession | undefined {
     let best: PeerSession | undefined
     for (const session of this.#sessions) {
@@ -112,7 +114,7 @@ export class Pool {
     return session
   }
 
-  /** One at a time: its room may be enough for all that wait. */
+  /** Opens one connection at a time, since one may be enough for all waiters. */
   #grow(): void {
     if (this.#opening || !this.#grows) return
     this.#opening = true
@@ -126,7 +128,7 @@ export class Pool {
       },
       (error: unknown) => {
         this.#opening = false
-        this.#makeDo(error)
+        this.#shareOrFail(error)
       }
     )
   }
@@ -142,8 +144,8 @@ export class Pool {
     }
   }
 
-  /** There will be no other connection: who waits shares what there is. */
-  #makeDo(error: unknown): void {
+  /** After a failed connect, waiters share the existing sessions or fail. */
+  #shareOrFail(error: unknown): void {
     for (const waiter of this.#waiting) {
       const session = this.#best(waiter.bulk, false)
       if (session === undefined) waiter.refuse(error)
@@ -157,5 +159,5 @@ function weightOf({ open, bulk }: PeerSession): number {
 }
 
 function full(): MeshError {
-  return new MeshError('ERR_BACKPRESSURE', 'every connection to the peer has as much under way as it takes')
+  return new MeshError('ERR_BACKPRESSURE', 'All connections to the peer are at their request limit. Retry later.')
 }

@@ -3,7 +3,7 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { Inflow } from '../inflow.ts'
 import { own, receive, resume } from '../owned-stream.ts'
 
-/** What a peer answers, and what is still written to it. */
+/** An HTTP/2 response whose body can be buffered or streamed. */
 export class Response {
   readonly status: number
   readonly headers: IncomingHttpHeaders
@@ -15,7 +15,7 @@ export class Response {
     this.status = Number(headers[':status'])
   }
 
-  /** The whole body. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_LINK_CLOSED` (it ended before its end). */
+  /** Buffers the body. Rejects with `ERR_MESSAGE_TOO_LARGE`, or `ERR_LINK_CLOSED` if it is truncated. */
   async body(maxBytes: number): Promise<Uint8Array> {
     const chunks: Uint8Array[] = []
     let bytes = 0
@@ -24,12 +24,12 @@ export class Response {
       chunks.push(chunk)
       if (bytes <= maxBytes) continue
       this.cancel()
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `a response of more than ${maxBytes} bytes`)
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response exceeds the limit of ${maxBytes} bytes`)
     }
     return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, bytes)
   }
 
-  /** As it comes. Its reader hears `ERR_LINK_CLOSED` where it ended before its end. */
+  /** Streams the body. Throws `ERR_LINK_CLOSED` if it is truncated. */
   chunks(): AsyncIterable<Uint8Array> {
     const stream = this.#stream
     const inflow = new Inflow({ brokenOff, resume: () => resume(stream) })
@@ -38,12 +38,11 @@ export class Response {
     return inflow
   }
 
-  /** Nobody waits for it any longer. */
   cancel(): void {
     this.#stream.close(constants.NGHTTP2_CANCEL)
   }
 }
 
 export function brokenOff(cause?: unknown): MeshError {
-  return new MeshError('ERR_LINK_CLOSED', 'the peer broke off', { cause })
+  return new MeshError('ERR_LINK_CLOSED', 'The peer closed the stream before the response was complete', { cause })
 }

@@ -1,20 +1,22 @@
+/** Rejects TCP connections by address before Node.js creates a Socket for them. */
+
 import type { Server } from 'node:net'
 
-/** What Node keeps for a connection that it has accepted and made no socket of. */
+/** Node's internal handle of an accepted connection. */
 interface Accepted {
   getpeername(name: { address?: string | undefined }): unknown
-  /** Leaves nothing behind, where closing keeps the connection for a minute (TIME_WAIT). */
+  /** Sends RST, which avoids TIME_WAIT. */
   reset(): unknown
 }
 
-/** What Node keeps of a server that listens. */
+/** Node's internal handle of a listening server. */
 interface Listening {
   onconnection(this: Listening, error: unknown, accepted: Accepted | undefined): void
 }
 
 /**
- * Has a server ask who comes before it makes a socket. Node's own `blockList` does too, but not about whoever has left already: that became a socket, and an
- * object of libp2p's, for 62 µs. Refused here it takes 15. Measured, on a busy machine.
+ * Node's `blockList` lets through clients that have already disconnected. Each then costs a Socket and a libp2p
+ * connection object, about four times the CPU of rejecting it here.
  */
 export function attend(server: Server, refuses: (ip: string) => boolean): void {
   server.on('listening', () => {

@@ -1,3 +1,5 @@
+/** Enforces allow and deny lists, connection limits and bans for libp2p and the gateways. */
+
 import { isIP, type LookupFunction, type Server, type Socket } from 'node:net'
 import type { Connection, ConnectionGater, Libp2p, MultiaddrConnection, PeerId, Stream } from '@libp2p/interface'
 import { MeshError } from '../../../../protocols/errors.ts'
@@ -16,40 +18,39 @@ import { ipOf, remoteIpOf, subnetsOf } from './subnets.ts'
 
 export type GateOptions = Partial<GateRules & AdmissionLimits & ConductLimits>
 
-/** What a handshake costs its subnet that ended in a refusal, in new connections: whoever is told no may ask again, at a tenth of the pace. */
-const VAIN = 9
-/** What a peer has cost that is shut out: some 0.3 s of the processor, by the time of a handshake and what the subnet may have at once. */
-const SHUT_OUT = 256
+/** Subnet penalty for a rejected handshake, in new connections. It slows retries to a tenth of the normal rate. */
+const REJECTION_PENALTY = 9
+/** Subnet penalty for a banned peer, in new connections. */
+const BAN_PENALTY = 256
 /**
- * Streams that the peers of one address may open: a burst, and as many each second. To agree on the protocol of one takes 0.3 ms (measured), whatever
- * comes of it. A hundred nodes that start at once behind one address open some 20 each.
+ * Rate of new streams per address. Protocol negotiation costs about 0.3 ms per stream. The burst allows 100 nodes
+ * behind one address to start together.
  */
-const OPENED = { burst: 2_048, perSecond: 128 } as const
+const STREAM_RATE = { burst: 2_048, perSecond: 128 } as const
 
-/** What keeps out an address, or all of a subnet; `from` is undefined for a relay's. */
-interface Obstacle {
+/** Why an address or subnet is rejected. `from` is undefined for relayed connections. */
+interface Rejection {
   readonly from: string | undefined
   readonly error: MeshError
 }
 
-/** ms for which an address that was turned away is not looked at again: a tenth of the time until one of its connections may come. */
-const AWAY = 10
+/** How long a rejection is cached: a tenth of the default interval between a subnet's connections. */
+const REJECTION_CACHE_MS = 10
 
-/** Says to libp2p who is let in, and whom the node may dial. */
 export class Gate implements Gatekeeper {
   onRefused: Gatekeeper['onRefused'] = () => {}
   readonly #perPeer: number
   readonly #admission: Admission
-  readonly #conduct: Conduct
+  readonly #misbehaviour: Conduct
   readonly #opened: Allowance
-  /** Those that came from where there are limits, until they end. */
+  /** Open inbound connections that count against subnet limits. */
   readonly #inbound = new WeakMap<MultiaddrConnection, { subnets: readonly Subnet[]; proved: boolean }>()
-  /** Connections that came in and have proved whose they are. libp2p counts them later, so that many at once would all be the first. */
+  /** Authenticated inbound connections per peer. libp2p counts them too late to limit a concurrent burst. */
   readonly #held = new Map<string, number>()
-  /** Who was turned away last, and until when (monotonic ms). */
-  #away: (Obstacle & { readonly until: number }) | undefined
+  /** The latest rejection and its monotonic expiry time. */
+  #lastRejection: (Rejection & { readonly until: number }) | undefined
   /** Inbound and outbound sockets of the gateways, with their remote addresses. */
-  readonly #guests = new Map<Socket, string>()
+  readonly #gatewaySockets = new Map<Socket, string>()
   #libp2p: Libp2p | undefined
   #rules!: GateRules
   #allow: Listed | undefined
@@ -65,8 +66,8 @@ export class Gate implements Gatekeeper {
     }
     this.#perPeer = limits.perPeer
     this.#admission = new Admission(limits, systemClock.monotonic())
-    this.#conduct = new Conduct(limits, systemClock.monotonic())
-    this.#opened = new Allowance(OPENED, systemClock.monotonic())
+    this.#misbehaviour = new Conduct(limits, systemClock.monotonic())
+    this.#opened = new Allowance(STREAM_RATE, systemClock.monotonic())
     this.#list({ allow, deny, unlimited })
   }
 
@@ -77,10 +78,10 @@ export class Gate implements Gatekeeper {
   use(rules: GateRules): void {
     this.#list(rules)
     for (const connection of this.#libp2p?.getConnections() ?? []) {
-      const who = { peer: connection.remotePeer.toString(), ip: remoteIpOf(connection) }
-      if (!this.#permits(who, true)) connection.abort(forbidden(who))
+      const origin = { peer: connection.remotePeer.toString(), ip: remoteIpOf(connection) }
+      if (!this.#permits(origin, true)) connection.abort(forbidden(origin))
     }
-    for (const [socket, ip] of this.#guests) if (!this.#permits({ ip }, false)) socket.destroy()
+    for (const [socket, ip] of this.#gatewaySockets) if (!this.#permits({ ip }, false)) socket.destroy()
   }
 
   guest(socket: Socket): void {
@@ -88,9 +89,9 @@ export class Gate implements Gatekeeper {
     if (ip === undefined) return
     const subnets = this.#boundsOf(ip)
     this.#admission.stay(subnets)
-    this.#guests.set(socket, ip)
+    this.#gatewaySockets.set(socket, ip)
     socket.once('close', () => {
-      this.#guests.delete(socket)
+      this.#gatewaySockets.delete(socket)
       this.#admission.ended(subnets)
     })
   }
@@ -108,12 +109,12 @@ export class Gate implements Gatekeeper {
   connect<S extends Socket>(host: string, open: (lookup: LookupFunction) => S): S {
     if (isIP(host) > 0 && !this.permitsAddress(host)) throw this.#refuseDial(host, host)
     const socket = open(this.lookup)
-    socket.once('close', () => this.#guests.delete(socket))
+    socket.once('close', () => this.#gatewaySockets.delete(socket))
     socket.once('connect', () => {
       const ip = socket.remoteAddress
       if (ip === undefined) return
       // The rules may have changed while the socket was connecting.
-      if (this.permitsAddress(ip)) this.#guests.set(socket, ip)
+      if (this.permitsAddress(ip)) this.#gatewaySockets.set(socket, ip)
       else socket.destroy(this.#refuseDial(host, ip))
     })
     return socket
@@ -127,30 +128,32 @@ export class Gate implements Gatekeeper {
     return error
   }
 
-  /** How many refusals the peer has earned that are not forgotten yet. */
+  /** The peer's count of recent violations. */
   refusals(peer: string): number {
-    return this.#conduct.refusals(peer, systemClock.monotonic())
+    return this.#misbehaviour.refusals(peer, systemClock.monotonic())
   }
 
   misconduct(peer: string): void {
-    if (!this.#conduct.refused(peer, this.addressOf(peer), systemClock.monotonic())) return
-    const error = new MeshError('ERR_LIMIT', 'shut out: too much of what it sent was refused', { details: { peer } })
+    if (!this.#misbehaviour.refused(peer, this.addressOf(peer), systemClock.monotonic())) return
+    const error = new MeshError('ERR_LIMIT', 'The peer is temporarily banned after too many protocol violations', {
+      details: { peer }
+    })
     this.#end(peer, error)
   }
 
-  /** A stream of one of libp2p's own protocols ends for what the peer did. */
+  /** Reports and counts a violation on one of libp2p's own protocols. */
   refuse(peer: string, protocol: string, error: MeshError): void {
     this.onRefused(peer, error, protocol)
     this.misconduct(peer)
   }
 
-  /** What the peer did was no mistake: its connections end at once. It may come back as soon as its address has paid for it. */
+  /** Disconnects an abusive peer at once. It can reconnect when its subnet's penalty has run out. */
   expel(peer: string, protocol: string, error: MeshError): void {
     this.refuse(peer, protocol, error)
     this.#end(peer, error)
   }
 
-  /** The address that a peer shares with others, as far as that has bounds. */
+  /** The narrowest subnet whose limits apply to the peer, if any. */
   addressOf(peer: string): string | undefined {
     return this.#subnetsOf(this.#connectionsOf(peer))[0]?.name
   }
@@ -158,7 +161,7 @@ export class Gate implements Gatekeeper {
   #end(peer: string, error: MeshError): void {
     this.onRefused(peer, error)
     const connections = this.#connectionsOf(peer)
-    this.#admission.charge(this.#subnetsOf(connections), SHUT_OUT, systemClock.monotonic())
+    this.#admission.charge(this.#subnetsOf(connections), BAN_PENALTY, systemClock.monotonic())
     for (const connection of connections) connection.abort(error)
   }
 
@@ -170,34 +173,35 @@ export class Gate implements Gatekeeper {
     return connections.flatMap((connection) => this.#boundsOf(remoteIpOf(connection)))
   }
 
-  /** The node whose connections these are. */
+  /** Attaches the gate to a libp2p node. */
   watch(libp2p: Libp2p): void {
     this.#libp2p = libp2p
     watchStreams(libp2p, (connection, stream) => this.#count(connection, stream))
   }
 
   attend(server: Server): void {
-    attend(server, (ip) => this.#turnsAway(ip))
+    attend(server, (ip) => this.#rejectsAddress(ip))
   }
 
   readonly gater: ConnectionGater = {
     denyDialPeer: (peer) => !this.#permits({ peer: peer.toString() }, false),
     denyDialMultiaddr: (address) => !this.#permits({ ip: ipOf(address) }, false),
-    denyOutboundEncryptedConnection: (peer, wire) => !this.#permits(whoIs(peer, wire), true),
-    denyInboundConnection: (wire) => this.#refuse({ ip: ipOf(wire.remoteAddr) }, this.#knock(wire)),
-    denyInboundEncryptedConnection: (peer, wire) => this.#refuse(whoIs(peer, wire), this.#prove(peer, wire)),
+    denyOutboundEncryptedConnection: (peer, wire) => !this.#permits(originOf(peer, wire), true),
+    denyInboundConnection: (wire) => this.#refuse({ ip: ipOf(wire.remoteAddr) }, this.#onInbound(wire)),
+    denyInboundEncryptedConnection: (peer, wire) =>
+      this.#refuse(originOf(peer, wire), this.#onAuthenticated(peer, wire)),
     denyOutboundRelayedConnection: (source, target) =>
       [source, target].some((peer) => !this.#permits({ peer: peer.toString() }, false))
   }
 
-  /** `whole`: nothing more will be known of them. */
-  #permits(who: Who, whole: boolean): boolean {
-    if (this.#deny.has(who)) return false
-    if (who.peer !== undefined && this.#conduct.isOut(who.peer, systemClock.monotonic())) return false
-    return this.#allow === undefined || (whole ? this.#allow.has(who) : this.#allow.mayHave(who))
+  /** `whole` means that no more will be learned about the peer, so the allow list must match now. */
+  #permits(origin: Who, whole: boolean): boolean {
+    if (this.#deny.has(origin)) return false
+    if (origin.peer !== undefined && this.#misbehaviour.isOut(origin.peer, systemClock.monotonic())) return false
+    return this.#allow === undefined || (whole ? this.#allow.has(origin) : this.#allow.mayHave(origin))
   }
 
-  /** The subnets whose bounds hold for an address: none for a relay's, and where there are no limits. */
+  /** The subnets whose limits apply. Empty for relayed and exempt addresses. */
   #boundsOf(ip: string | undefined): readonly Subnet[] {
     return ip === undefined || this.#unlimited.has({ ip }) ? [] : subnetsOf(ip)
   }
@@ -211,8 +215,8 @@ export class Gate implements Gatekeeper {
     this.refuse(peer, 'stream', error)
   }
 
-  /** Why an address cannot come in. The widest of its subnets comes first, so that one answer does for as many as can be. */
-  #obstacle(ip: string | undefined): Obstacle | undefined {
+  /** Checks the widest subnet first, so that a cached rejection covers as many addresses as possible. */
+  #rejectionOf(ip: string | undefined): Rejection | undefined {
     if (!this.#permits({ ip }, false)) return { from: ip, error: forbidden({ ip }) }
     for (const subnet of this.#boundsOf(ip).toReversed()) {
       const surplus = this.#admission.surplus([subnet], systemClock.monotonic())
@@ -221,9 +225,9 @@ export class Gate implements Gatekeeper {
     return undefined
   }
 
-  #knock(wire: MultiaddrConnection): MeshError | undefined {
+  #onInbound(wire: MultiaddrConnection): MeshError | undefined {
     const ip = ipOf(wire.remoteAddr)
-    const error = this.#obstacle(ip)?.error
+    const error = this.#rejectionOf(ip)?.error
     const subnets = this.#boundsOf(ip)
     if (error !== undefined || subnets.length === 0) return error
     this.#admission.enter(subnets, systemClock.monotonic())
@@ -236,31 +240,35 @@ export class Gate implements Gatekeeper {
     return undefined
   }
 
-  #prove(peer: PeerId, wire: MultiaddrConnection): MeshError | undefined {
+  #onAuthenticated(peer: PeerId, wire: MultiaddrConnection): MeshError | undefined {
     const entry = this.#inbound.get(wire)
     if (entry !== undefined && !entry.proved) {
       entry.proved = true
       this.#admission.proved(entry.subnets)
     }
-    const who = whoIs(peer, wire)
-    const open = this.#held.get(who.peer) ?? 0
-    const permitted = this.#permits(who, true)
+    const origin = originOf(peer, wire)
+    const open = this.#held.get(origin.peer) ?? 0
+    const permitted = this.#permits(origin, true)
     if (permitted && open < this.#perPeer) {
-      this.#hold(who.peer, wire)
+      this.#hold(origin.peer, wire)
       return undefined
     }
-    if (entry !== undefined) this.#admission.charge(entry.subnets, VAIN, systemClock.monotonic())
-    return permitted ? new MeshError('ERR_LIMIT', `${open} connections of one peer`) : forbidden(who)
+    if (entry !== undefined) this.#admission.charge(entry.subnets, REJECTION_PENALTY, systemClock.monotonic())
+    return permitted ? new MeshError('ERR_LIMIT', `${open} connections of one peer`) : forbidden(origin)
   }
 
-  #turnsAway(ip: string): boolean {
+  #rejectsAddress(ip: string): boolean {
     const now = systemClock.monotonic()
-    if (this.#away === undefined || now >= this.#away.until || !this.#isFrom(ip, this.#away.from)) {
-      const obstacle = this.#obstacle(ip)
-      if (obstacle === undefined) return false
-      this.#away = { ...obstacle, until: now + AWAY }
+    if (
+      this.#lastRejection === undefined ||
+      now >= this.#lastRejection.until ||
+      !this.#isFrom(ip, this.#lastRejection.from)
+    ) {
+      const rejection = this.#rejectionOf(ip)
+      if (rejection === undefined) return false
+      this.#lastRejection = { ...rejection, until: now + REJECTION_CACHE_MS }
     }
-    const { from, error } = this.#away
+    const { from, error } = this.#lastRejection
     return this.#refuse({ ip: from }, error)
   }
 
@@ -284,7 +292,7 @@ export class Gate implements Gatekeeper {
   }
 
   #list(rules: GateRules): void {
-    this.#away = undefined
+    this.#lastRejection = undefined
     this.#rules = rules
     this.#allow = rules.allow && new Listed(rules.allow)
     this.#deny = new Listed(rules.deny)
@@ -292,10 +300,14 @@ export class Gate implements Gatekeeper {
   }
 }
 
-function whoIs(peer: PeerId, wire: MultiaddrConnection): Who & { readonly peer: string } {
+function originOf(peer: PeerId, wire: MultiaddrConnection): Who & { readonly peer: string } {
   return { peer: peer.toString(), ip: remoteIpOf(wire) }
 }
 
 function forbidden({ peer, ip }: Who): MeshError {
-  return new MeshError('ERR_FORBIDDEN', 'connections with it are not allowed here', { details: { peer, ip } })
+  return new MeshError(
+    'ERR_FORBIDDEN',
+    'Connections with this peer are not allowed by security.connections or a temporary ban',
+    { details: { peer, ip } }
+  )
 }

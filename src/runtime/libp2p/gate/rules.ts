@@ -1,12 +1,13 @@
+/** Matches peers against a list of PeerIds, IP addresses and subnets. */
+
 import { BlockList, isIPv6 } from 'node:net'
 
-/** As far as it is known. */
+/** Either field may be unknown at the current stage of a connection. */
 export interface Who {
   readonly peer?: string | undefined
   readonly ip?: string | undefined
 }
 
-/** A list of peers and subnets, made to be asked. */
 export class Listed {
   readonly #peers = new Set<string>()
   readonly #subnets = new BlockList()
@@ -29,7 +30,7 @@ export class Listed {
     return ip !== undefined && this.#hasSubnets && this.#subnets.check(ip, isIPv6(ip) ? 'ipv6' : 'ipv4')
   }
 
-  /** Whether it can still turn out to have them, once more is known. */
+  /** Whether the list could still match once the missing field is known. */
   mayHave(who: Who): boolean {
     if (this.has(who)) return true
     return (who.peer === undefined && this.#peers.size > 0) || (who.ip === undefined && this.#hasSubnets)

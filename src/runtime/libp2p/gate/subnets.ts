@@ -1,10 +1,12 @@
+/** Extracts IP addresses from connections and groups them into subnets for admission limits. */
+
 import { isIP, type Socket } from 'node:net'
 import { parseIPv4, parseIPv6 } from '@chainsafe/is-ip/parse'
 import type { Connection, MultiaddrConnection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { Subnet } from '../../../core/admission/admission.ts'
 
-/** IPv6 addresses that stand for IPv4 ones begin with these bytes (RFC 4291, 2.5.5.2). */
+/** Prefix of IPv4-mapped IPv6 addresses (RFC 4291 §2.5.5.2). */
 const MAPPED = '00000000000000000000ffff'
 
 /** The IP address in a multiaddr. Undefined for a DNS name and for a relayed address. */
@@ -24,15 +26,15 @@ export function remoteIpOf(connection: Connection | MultiaddrConnection): string
   return ipOf(connection.remoteAddr) ?? (wire as { socket?: Socket }).socket?.remoteAddress
 }
 
-/** A /24 is the least that is routed by itself. Four times what an address may have: all 1,000 places of a node, for a cluster in one network (a guess). */
+/** A /24 is the smallest routed block. Its share lets a cluster on one network use all of a node's connections. */
 const ipv4 = (ip: string): Subnet[] => [
   { name: ip, share: 1 },
   { name: `${ip.slice(0, ip.lastIndexOf('.'))}.0/24`, share: 4 }
 ]
 
 /**
- * What one party is likely to have: one IPv4 address, for a household or a company behind NAT; of IPv6 a /64, the least that
- * anybody gets, and of each /48, the most that an end site does (RFC 6177), eight of those (go-libp2p's ratio).
+ * Returns the ranges that one party is likely to control, narrowest first. For IPv6 these are the /64 and the /48, the
+ * smallest and largest end-site allocations (RFC 6177). The ratio of 8 is go-libp2p's.
  */
 export function subnetsOf(ip: string): Subnet[] {
   if (parseIPv4(ip) !== undefined) return ipv4(ip)

@@ -1,3 +1,5 @@
+/** AutoNAT v2 client: finds out whether peers can dial this host's public address. */
+
 import { randomBytes } from 'node:crypto'
 import type { Connection } from '@libp2p/interface'
 import { isPrivate } from '@libp2p/utils'
@@ -9,30 +11,28 @@ import type { DialsHeard } from './dial-back.ts'
 import { DIAL_REQUEST, Dialled, Exchange, Response, readResponse, requestFields } from './messages.ts'
 import { hostOf, withoutPeer } from './sightings.ts'
 
-/** ms for one question: the one asked gives a dial 8 s. */
-const TIMEOUT = 10_000
-/** Peers that are asked. The specification's number. */
-const ASKED = 3
-/** ms after which peers are asked again: leases of routers' addresses last hours. A guess. */
-const AGAIN = 900_000
+/** Longer than the server's 8 s timeout. */
+const TIMEOUT_MS = 10_000
+const PROBE_PEERS = 3
+/** Public address leases usually last hours. */
+const REPROBE_MS = 900_000
 
 /**
- * Asks those who are connected whether they can dial this host where its router is seen, at the ports that it listens on
- * (AutoNAT v2). One that could is enough; where nobody could, it is reached through relays only.
+ * Asks peers to dial the observed public IP address at the local listen ports. One success makes the host reachable.
+ * Otherwise it relies on relays.
  */
 export class AutoNat {
   onVerdict: (verdict: Reachability) => void = () => {}
   readonly #components: NatComponents
   readonly #heard: DialsHeard
-  /** By who was asked: the addresses that it could dial. */
+  /** The addresses that each peer could dial. */
   readonly #answers = new Map<string, readonly string[]>()
-  /** Who has answered, or will. */
+  /** Peers with a completed or pending probe. */
   readonly #asked = new Set<string>()
-  /** Who can be asked, and where it sees this host. */
-  readonly #witnesses = new Map<string, { connection: Connection; host: string }>()
-  /** Addresses that others were told of. */
+  /** Peers that support AutoNAT, with the address that each observes for this host. */
+  readonly #servers = new Map<string, { connection: Connection; host: string }>()
   readonly #announced = new Set<string>()
-  #told = ''
+  #reported = ''
   #timer: NodeJS.Timeout | undefined
 
   constructor(components: NatComponents, heard: DialsHeard) {
@@ -42,16 +42,16 @@ export class AutoNat {
       if (!connection.direct || observedAddr === undefined || !protocols.includes(DIAL_REQUEST)) return
       if (isPrivate(observedAddr)) return
       const peer = connection.remotePeer.toString()
-      const known = this.#witnesses.get(peer)
+      const known = this.#servers.get(peer)
       if (known?.connection.status === 'open') return
-      this.#witnesses.set(peer, { connection, host: hostOf(observedAddr) })
-      if (this.#asked.size < ASKED) void this.#ask(peer)
+      this.#servers.set(peer, { connection, host: hostOf(observedAddr) })
+      if (this.#asked.size < PROBE_PEERS) void this.#ask(peer)
     })
-    components.events.addEventListener('peer:disconnect', ({ detail }) => this.#witnesses.delete(detail.toString()))
+    components.events.addEventListener('peer:disconnect', ({ detail }) => this.#servers.delete(detail.toString()))
   }
 
   start(): void {
-    this.#timer = setInterval(() => void this.#askAgain(), AGAIN)
+    this.#timer = setInterval(() => void this.#askAgain(), REPROBE_MS)
     this.#timer.unref()
   }
 
@@ -59,19 +59,19 @@ export class AutoNat {
     clearInterval(this.#timer)
   }
 
-  /** What was answered before holds until all who are asked have answered: one that cannot dial may be the first. */
+  /** Old results stay valid until all probes finish, so that one early failure does not flip the verdict. */
   async #askAgain(): Promise<void> {
     const former = [...this.#answers]
     this.#asked.clear()
-    await Promise.all([...this.#witnesses.keys()].slice(-ASKED).map((peer) => this.#ask(peer)))
+    await Promise.all([...this.#servers.keys()].slice(-PROBE_PEERS).map((peer) => this.#ask(peer)))
     for (const [peer, found] of former) if (this.#answers.get(peer) === found) this.#answers.delete(peer)
     if (this.#answers.size === 0) return
     this.#retract()
-    this.#tell()
+    this.#report()
   }
 
   async #ask(peer: string): Promise<void> {
-    const { connection, host } = this.#witnesses.get(peer)!
+    const { connection, host } = this.#servers.get(peer)!
     this.#asked.add(peer)
     const found: string[] = []
     let answered = true
@@ -86,10 +86,10 @@ export class AutoNat {
     }
     this.#answers.set(peer, found)
     for (const address of found) this.#announce(multiaddr(address))
-    this.#tell()
+    this.#report()
   }
 
-  /** Where this host would be dialled from outside, if its router let somebody in to the ports that it listens on. */
+  /** Combines the public IP address with each listen port. */
   #candidates(host: string): Multiaddr[] {
     const family = host.includes(':') ? 'ip6' : 'ip4'
     const found = new Set<string>()
@@ -101,9 +101,9 @@ export class AutoNat {
     return [...found].map((address) => multiaddr(address))
   }
 
-  /** Undefined where the peer does not say. */
+  /** Undefined if the peer declines the probe. */
   async #canDial(connection: Connection, address: Multiaddr): Promise<boolean | undefined> {
-    const signal = AbortSignal.timeout(TIMEOUT)
+    const signal = AbortSignal.timeout(TIMEOUT_MS)
     const nonce = randomBytes(8).readBigUInt64LE()
     this.#heard.expect(nonce)
     try {
@@ -118,16 +118,16 @@ export class AutoNat {
     }
   }
 
-  /** libp2p tells others of it from now on. */
+  /** Adds a confirmed address to those that libp2p advertises. */
   #announce(address: Multiaddr): void {
     const { addressManager, transportManager } = this.#components
     if (transportManager.getAddrs().some((own) => own.equals(address))) return
-    // By its type, since libp2p keeps only the first ten of those that were seen.
+    // The type is explicit because libp2p remembers only the first ten observed addresses.
     addressManager.confirmObservedAddr(address, { type: 'observed' })
     this.#announced.add(address.toString())
   }
 
-  /** Where nobody could dial this host any more: its router has got another address. */
+  /** Withdraws addresses that no peer can dial any more, as after a change of public IP address. */
   #retract(): void {
     const found = new Set([...this.#answers.values()].flat())
     for (const address of this.#announced) {
@@ -137,12 +137,12 @@ export class AutoNat {
     }
   }
 
-  #tell(): void {
+  #report(): void {
     const addresses = [...new Set([...this.#answers.values()].flat())]
     const verdict = { reachable: addresses.length > 0, addresses }
     const text = JSON.stringify(verdict)
-    if (text === this.#told) return
-    this.#told = text
+    if (text === this.#reported) return
+    this.#reported = text
     this.onVerdict(verdict)
   }
 }

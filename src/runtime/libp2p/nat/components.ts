@@ -1,3 +1,5 @@
+/** The libp2p internals that NAT traversal uses. */
+
 import type {
   Connection,
   Libp2pEvents,
@@ -10,16 +12,15 @@ import type {
 } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 
-/** More than libp2p declares, and handed on by it to TCP's dial. */
+/** libp2p does not declare all of these options, but passes them to the TCP transport. */
 export interface DialOptions {
   readonly signal: AbortSignal
-  /** False: the other side, which dials at the same moment, is the one that begins the handshakes. */
+  /** False in a simultaneous open if the other side starts the handshake. */
   readonly initiator?: boolean
-  /** Dials from this port, though another connection comes from there. */
+  /** The source port, which may be shared with another connection. */
   readonly localPort?: number
 }
 
-/** What a host behind address translation needs of libp2p. */
 export interface NatComponents {
   readonly peerId: PeerId
   readonly events: TypedEventTarget<Libp2pEvents>

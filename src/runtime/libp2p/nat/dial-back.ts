@@ -1,3 +1,5 @@
+/** The AutoNAT v2 server, and the client's handler for dial-backs. */
+
 import type { Connection, Stream } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { NatComponents } from './components.ts'
@@ -15,15 +17,11 @@ import {
 } from './messages.ts'
 import { hostOf } from './sightings.ts'
 
-/** ms for one question, dial included: what a silent router costs. A guess: three retransmissions of TCP's first packet. */
-const TIMEOUT = 8_000
-/** Questions answered at a time. A guess. */
-const AT_ONCE = 16
+/** Covers a whole request, including the dial. */
+const TIMEOUT_MS = 8_000
+const MAX_CONCURRENT_REQUESTS = 16
 
-/**
- * Tells peers whether they can be dialled (AutoNAT v2), by doing so. Only at the host that their question comes from: nobody
- * can have a third one knocked at.
- */
+/** Dials only the IP address that the request came from, so it cannot be used against a third party. */
 export class DialBack {
   readonly #components: NatComponents
   #asking = 0
@@ -43,7 +41,7 @@ export class DialBack {
   }
 
   async #asked(stream: Stream, connection: Connection): Promise<void> {
-    const signal = AbortSignal.timeout(TIMEOUT)
+    const signal = AbortSignal.timeout(TIMEOUT_MS)
     const exchange = new Exchange(stream, signal)
     this.#asking++
     try {
@@ -59,7 +57,7 @@ export class DialBack {
   async #answer(exchange: Exchange, connection: Connection, signal: AbortSignal): Promise<DialResponse> {
     const none = { index: 0, dialled: Dialled.unused }
     const request = readRequest(await exchange.read())
-    if (request === undefined || this.#asking > AT_ONCE) return { status: Response.rejected, ...none }
+    if (request === undefined || this.#asking > MAX_CONCURRENT_REQUESTS) return { status: Response.rejected, ...none }
     const asker = hostOf(connection.remoteAddr)
     const index = request.addresses.findIndex((address) => connection.direct && hostOf(address) === asker)
     if (index < 0) return { status: Response.refused, ...none }
@@ -70,8 +68,8 @@ export class DialBack {
   async #dial(address: Multiaddr, { remotePeer }: Connection, nonce: bigint, signal: AbortSignal): Promise<number> {
     let connection: Connection
     try {
-      // The answer has to leave in time as well.
-      const dialling = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT / 2)])
+      // Leave time to send the response.
+      const dialling = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS / 2)])
       connection = await dial(this.#components, remotePeer, address, { signal: dialling })
     } catch {
       return Dialled.failed
@@ -89,7 +87,7 @@ export class DialBack {
   }
 }
 
-/** Hears the dials that this host has asked for: only who has been asked knows the number. */
+/** Receives the dial-backs that this host requested. The nonce proves that a dial came from the peer that was asked. */
 export class DialsHeard {
   readonly #expected = new Set<bigint>()
   readonly #components: NatComponents
@@ -110,16 +108,16 @@ export class DialsHeard {
     this.#expected.add(nonce)
   }
 
-  /** Whether it came. */
+  /** Returns whether the dial-back arrived, and forgets the nonce. */
   settle(nonce: bigint): boolean {
     return !this.#expected.delete(nonce)
   }
 
   async #dialled(stream: Stream): Promise<void> {
-    const exchange = new Exchange(stream, AbortSignal.timeout(TIMEOUT))
+    const exchange = new Exchange(stream, AbortSignal.timeout(TIMEOUT_MS))
     try {
       this.#expected.delete(nonceOf(await exchange.read(), 1))
-      // Status 0, which Protocol Buffers write as nothing.
+      // Status 0 (OK) encodes as an empty message.
       await exchange.write([])
       await exchange.close()
     } catch (error) {

@@ -2,7 +2,7 @@ import type { Connection, PeerId } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { DialOptions, NatComponents } from './components.ts'
 
-/** Past libp2p's dial queue, which joins dials of one peer and knows nothing of who begins or from which port. */
+/** Dials through a transport directly. libp2p's dial queue would merge dials and drop `initiator` and `localPort`. */
 export async function dial(
   { transportManager }: NatComponents,
   peer: PeerId,
@@ -10,7 +10,7 @@ export async function dial(
   { signal, ...options }: DialOptions
 ): Promise<Connection> {
   const whole = address.toString().endsWith(`/p2p/${peer}`) ? address : address.encapsulate(`/p2p/${peer}`)
-  // Of its own: a socket of Node is destroyed when its signal fires, long after it was connected too.
+  // A separate signal, because Node.js destroys a socket on abort even after it has connected.
   const dialling = new AbortController()
   const abort = (): void => dialling.abort(signal.reason)
   signal.addEventListener('abort', abort, { once: true })

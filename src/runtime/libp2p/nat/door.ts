@@ -1,3 +1,5 @@
+/** Opens a UDP port through the local NAT for one peer's QUIC connection. */
+
 import { createSocket, type Socket } from 'node:dgram'
 import { once } from 'node:events'
 import type { Connection, Listener, PeerId, Transport } from '@libp2p/interface'
@@ -6,23 +8,22 @@ import { transportOf } from '../transports.ts'
 import type { NatComponents } from './components.ts'
 import { hostOf, type Sighting } from './sightings.ts'
 
-/** Too short to be a packet of QUIC: whom it reaches drops it. */
-const KNOCK = Uint8Array.of(0)
+/** Too short to be a QUIC packet, so the receiver drops it. */
+const PUNCH_PACKET = Uint8Array.of(0)
 
 /**
- * A UDP port at which one peer is let in by this host's router. The QUIC library neither sends from the port that it listens
- * on nor listens on the one that it dials from, so a plain socket sends from a port first, which the router takes for a
- * question, and then leaves that port to QUIC. It is found where the router keeps port numbers, as most do.
+ * The QUIC library cannot dial and listen on the same port. A plain socket therefore sends first to create the NAT
+ * mapping, then hands its port to a QUIC listener. This requires a NAT that preserves port numbers, as most do.
  */
 export class Door {
-  /** As the peer is to dial it. */
+  /** The public address for the peer to dial. */
   readonly address: Multiaddr
   readonly #components: NatComponents
   readonly #transport: Transport
   readonly #socket: Socket
   readonly #port: number
   #listener: Listener | undefined
-  #guest: Connection | undefined
+  #connection: Connection | undefined
 
   private constructor(components: NatComponents, transport: Transport, socket: Socket, host: string) {
     this.#components = components
@@ -32,7 +33,7 @@ export class Door {
     this.address = multiaddr(`/ip4/${host}/udp/${this.#port}/quic-v1`)
   }
 
-  /** Undefined where this host speaks no QUIC, or nobody has told what its router is called outside. */
+  /** Returns undefined if QUIC is off or no public IPv4 address has been observed. */
   static async create(components: NatComponents, sighting: Sighting | undefined): Promise<Door | undefined> {
     const transport = components.transportManager.getTransports().find((one) => one[Symbol.toStringTag] === 'quic')
     if (transport === undefined || sighting?.address.getComponents()[0]?.name !== 'ip4') return undefined
@@ -42,26 +43,26 @@ export class Door {
     return new Door(components, transport, socket, hostOf(sighting.address))
   }
 
-  /** For whoever comes from one of these addresses; stays shut where there is none. */
-  async open(guests: readonly Multiaddr[]): Promise<void> {
-    if (guests.length === 0) return
-    for (const guest of guests) {
-      const [host, udp] = guest.getComponents()
-      await new Promise((resolve) => this.#socket.send(KNOCK, Number(udp?.value), host?.value, resolve))
+  /** Creates a NAT mapping towards each address and starts listening. Does nothing for an empty list. */
+  async open(remotes: readonly Multiaddr[]): Promise<void> {
+    if (remotes.length === 0) return
+    for (const remote of remotes) {
+      const [host, udp] = remote.getComponents()
+      await new Promise((resolve) => this.#socket.send(PUNCH_PACKET, Number(udp?.value), host?.value, resolve))
     }
     await new Promise<void>((resolve) => this.#socket.close(resolve))
     this.#listener = this.#transport.createListener({ upgrader: this.#components.upgrader })
     await this.#listener.listen(multiaddr(`/ip4/0.0.0.0/udp/${this.#port}/quic-v1`))
   }
 
-  /** Resolves when the peer has come in by QUIC. */
+  /** Resolves when the peer has connected over QUIC. */
   async entered(peer: PeerId, signal: AbortSignal): Promise<void> {
     const { events } = this.#components
     await new Promise<void>((resolve, reject) => {
       const opened = ({ detail }: CustomEvent<Connection>): void => {
         const transport = transportOf(detail.remoteAddr.toString())
         if (!detail.remotePeer.equals(peer) || detail.direction !== 'inbound' || transport !== 'quic') return
-        this.#guest = detail
+        this.#connection = detail
         resolve()
       }
       events.addEventListener('connection:open', opened)
@@ -76,11 +77,11 @@ export class Door {
     })
   }
 
-  /** To others; the port is given up when the guest has gone. */
+  /** Releases the port, waiting for the peer's connection to close if there is one. */
   close(): void {
     const shut = (): void => void this.#listener?.close()
     if (this.#listener === undefined) this.#socket.close()
-    else if (this.#guest?.status !== 'open') shut()
-    else this.#guest.addEventListener('close', shut, { once: true })
+    else if (this.#connection?.status !== 'open') shut()
+    else this.#connection.addEventListener('close', shut, { once: true })
   }
 }

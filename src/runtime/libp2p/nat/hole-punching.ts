@@ -1,3 +1,5 @@
+/** Upgrades relayed connections to direct ones by hole punching (DCUtR). */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Connection, PeerId, Stream } from '@libp2p/interface'
 import { isPrivate } from '@libp2p/utils'
@@ -10,31 +12,30 @@ import { Door } from './door.ts'
 import { DCUTR, Exchange, MOST_ADDRESSES, Punch, type PunchMessage, punchFields, readPunch } from './messages.ts'
 import type { Sightings } from './sightings.ts'
 
-/** ms for one attempt: TCP's first packet is sent again after 1, 3 and 7 s. */
-const TIMEOUT = 8_000
-/** ms between two, doubled each time: networks change, and a relayed connection may be one for days. A guess. */
-const PAUSE = { first: 2_000, most: 600_000 } as const
+/** Per attempt. Covers TCP's SYN retransmissions at 1, 3 and 7 s. */
+const TIMEOUT_MS = 8_000
+/** Exponential backoff. Attempts never stop, because networks change and a relayed connection can last days. */
+const BACKOFF_MS = { first: 2_000, most: 600_000 } as const
 
 /**
- * Makes a relayed connection direct (DCUtR): both ends dial each other at the same moment, each from the port that its
- * router has opened already. The relayed connection stays: it is where messages go on if the direct one breaks.
+ * Both ends dial simultaneously from ports that their NATs have already mapped. The relayed connection stays open as a
+ * fallback.
  *
- * libp2p's own service is not used: its dials come from new ports, where no router lets the other side in, and its dial
- * queue drops the word about who of the two begins the handshakes.
+ * libp2p's DCUtR service is not used: it dials from new, unmapped ports, and its dial queue drops `initiator`.
  */
 export class HolePunching {
   readonly #components: NatComponents
-  readonly #sightings: Sightings
+  readonly #observed: Sightings
   readonly #stopping = new AbortController()
-  /** Peers with whom it is under way, begun here. */
+  /** Peers with an upgrade in progress that this host started. */
   readonly #busy = new Set<string>()
-  /** Begun by them. */
+  /** Peers with an upgrade in progress that they started. */
   readonly #asking = new Set<string>()
 
-  constructor(components: NatComponents, sightings: Sightings) {
+  constructor(components: NatComponents, observed: Sightings) {
     this.#components = components
-    this.#sightings = sightings
-    // The side that was dialled begins, once it knows what the other speaks.
+    this.#observed = observed
+    // The inbound side starts, once identify shows that the peer supports DCUtR.
     components.events.addEventListener('peer:identify', ({ detail: { connection, protocols } }) => {
       if (isRelayed(connection) && connection.direction === 'inbound' && protocols.includes(DCUTR))
         void this.#upgrade(connection)
@@ -60,12 +61,12 @@ export class HolePunching {
     this.#busy.add(peer.toString())
     try {
       await this.#reverse(peer)
-      for (let pause: number = PAUSE.first; this.#wanted(relayed); pause = Math.min(2 * pause, PAUSE.most)) {
+      for (let pause: number = BACKOFF_MS.first; this.#wanted(relayed); pause = Math.min(2 * pause, BACKOFF_MS.most)) {
         if (this.#begins(peer)) await this.#begin(relayed).catch(() => {})
         if (this.#wanted(relayed)) await sleep(pause, undefined, { ref: false, signal: this.#stopping.signal })
       }
     } catch {
-      // Stopped, or the peer is one that nothing is known of any more.
+      // The host has stopped, or the peer is no longer in the peer store.
     } finally {
       this.#busy.delete(peer.toString())
     }
@@ -76,13 +77,13 @@ export class HolePunching {
     return !this.#components.connectionManager.getConnections(remotePeer).some(({ direct }) => direct)
   }
 
-  /** Where both have dialled, both were: then the lesser PeerId begins, since two attempts at once are in each other's way. */
+  /** If both sides have an inbound connection, the lower PeerId starts. Concurrent attempts would interfere. */
   #begins(peer: PeerId): boolean {
     const open = this.#components.connectionManager.getConnections(peer)
     return !open.some(({ direction }) => direction === 'outbound') || `${this.#components.peerId}` < `${peer}`
   }
 
-  /** Whoever dialled may be one that anybody can dial. */
+  /** Tries a plain dial first, since the peer may be publicly reachable. */
   async #reverse(peer: PeerId): Promise<void> {
     const { addresses } = await this.#components.peerStore.get(peer)
     const open = addresses
@@ -96,15 +97,15 @@ export class HolePunching {
     const signal = this.#deadline()
     const stream = await relayed.newStream(DCUTR, { signal, runOnLimitedConnection: true })
     const exchange = new Exchange(stream, signal)
-    const tcp = this.#sightings.last('tcp')
-    const door = await Door.create(this.#components, this.#sightings.last())
+    const tcp = this.#observed.last('tcp')
+    const pinhole = await Door.create(this.#components, this.#observed.last())
     try {
       const begun = performance.now()
-      const own = [tcp?.address, door?.address].filter((address) => address !== undefined)
+      const own = [tcp?.address, pinhole?.address].filter((address) => address !== undefined)
       await exchange.write(punchFields(Punch.connect, own))
       const { addresses } = expect(Punch.connect, readPunch(await exchange.read()))
       const roundTrip = performance.now() - begun
-      await door?.open(addresses.filter((address) => isPublic(address) && isQuic(address)))
+      await pinhole?.open(addresses.filter((address) => isPublic(address) && isQuic(address)))
       await exchange.write(punchFields(Punch.sync))
       await sleep(roundTrip / 2, undefined, { signal })
       const dials = addresses
@@ -112,18 +113,20 @@ export class HolePunching {
         .map((address) =>
           dial(this.#components, relayed.remotePeer, address, { signal, initiator: false, ...from(tcp?.port) })
         )
-      await this.#first([...dials, ...(door === undefined ? [] : [door.entered(relayed.remotePeer, signal)])])
+      await this.#first([...dials, ...(pinhole === undefined ? [] : [pinhole.entered(relayed.remotePeer, signal)])])
     } finally {
-      door?.close()
+      pinhole?.close()
       await exchange.close()
     }
   }
 
   async #asked(stream: Stream, relayed: Connection): Promise<void> {
     const peer = relayed.remotePeer.toString()
-    // Each costs dials, to wherever the peer says: it may not have more of them by beginning anew.
+    // One attempt per peer at a time, because each dials addresses that the peer chooses.
     if (!isRelayed(relayed) || this.#asking.has(peer)) {
-      stream.abort(new MeshError('ERR_PROTOCOL', `${peer} is connected directly, or has asked already`))
+      stream.abort(
+        new MeshError('ERR_PROTOCOL', `${peer} is connected directly or already has a hole punch in progress`)
+      )
       return
     }
     this.#asking.add(peer)
@@ -131,8 +134,8 @@ export class HolePunching {
     const exchange = new Exchange(stream, signal)
     try {
       const { addresses } = expect(Punch.connect, readPunch(await exchange.read()))
-      const tcp = this.#sightings.last('tcp')
-      const own = [tcp?.address, this.#sightings.last('quic')?.address].filter((address) => address !== undefined)
+      const tcp = this.#observed.last('tcp')
+      const own = [tcp?.address, this.#observed.last('quic')?.address].filter((address) => address !== undefined)
       await exchange.write(punchFields(Punch.connect, own))
       expect(Punch.sync, readPunch(await exchange.read()))
       const dials = addresses
@@ -155,12 +158,13 @@ export class HolePunching {
   }
 
   #deadline(): AbortSignal {
-    return AbortSignal.any([AbortSignal.timeout(TIMEOUT), this.#stopping.signal])
+    return AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), this.#stopping.signal])
   }
 }
 
 function expect(type: number, message: PunchMessage): PunchMessage {
-  if (message.type !== type) throw new MeshError('ERR_PROTOCOL', `a message of type ${message.type}, not ${type}`)
+  if (message.type !== type)
+    throw new MeshError('ERR_PROTOCOL', `Received DCUtR message type ${message.type}, expected ${type}`)
   return message
 }
 

@@ -1,3 +1,5 @@
+/** Wire messages of DCUtR and AutoNAT v2. */
+
 import type { Stream } from '@libp2p/interface'
 import { lpStream } from '@libp2p/utils'
 import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
@@ -9,9 +11,9 @@ export const DCUTR = '/libp2p/dcutr'
 export const DIAL_REQUEST = '/libp2p/autonat/2/dial-request'
 export const DIAL_BACK = '/libp2p/autonat/2/dial-back'
 
-/** Bytes of one message: some dozen addresses (the specification of DCUtR). */
-const MOST_BYTES = 4_096
-/** Addresses taken of one peer: each costs a dial. A guess: two transports, two families, and as many again. */
+/** The message size limit in the DCUtR specification. */
+const MAX_MESSAGE_BYTES = 4_096
+/** Addresses accepted per message. Each may cost a dial. */
 export const MOST_ADDRESSES = 8
 
 export const Punch = { connect: 100, sync: 300 } as const
@@ -26,12 +28,12 @@ export const Dialled = { unused: 0, failed: 100, noDialBack: 101, ok: 200 } as c
 
 export interface DialResponse {
   readonly status: number
-  /** Which of the addresses asked about was dialled. */
+  /** Index of the dialled address in the request. */
   readonly index: number
   readonly dialled: number
 }
 
-/** One stream with messages of one of these protocols, each bounded in size and time. */
+/** A stream of length-prefixed messages with a size limit and a deadline. */
 export class Exchange {
   readonly #stream: Stream
   readonly #messages: ReturnType<typeof lpStream>
@@ -39,7 +41,7 @@ export class Exchange {
 
   constructor(stream: Stream, signal: AbortSignal) {
     this.#stream = stream
-    this.#messages = lpStream(stream, { maxDataLength: MOST_BYTES })
+    this.#messages = lpStream(stream, { maxDataLength: MAX_MESSAGE_BYTES })
     this.#signal = signal
   }
 
@@ -51,7 +53,7 @@ export class Exchange {
     return decodeFields((await this.#messages.read({ signal: this.#signal })).subarray())
   }
 
-  /** Reads nothing more, and lets what was written arrive. */
+  /** Closes gracefully, flushing pending writes. */
   async close(): Promise<void> {
     await this.#stream.close({ signal: this.#signal }).catch((error: Error) => this.#stream.abort(error))
   }
@@ -74,7 +76,7 @@ export const requestFields = (addresses: readonly Multiaddr[], nonce: bigint): F
   [1, encodeFields([...addresses.map((address): Field => [1, address.bytes]), [2, nonce]])]
 ]
 
-/** Undefined where it is another message. */
+/** Undefined if the message is not a dial request. */
 export function readRequest(fields: readonly Field[]): { addresses: Multiaddr[]; nonce: bigint } | undefined {
   const request = inner(fields, 1)
   return request && { addresses: addressesOf(request, 1), nonce: nonceOf(request, 2) }
@@ -91,7 +93,7 @@ export const responseFields = ({ status, index, dialled }: DialResponse): Field[
   ]
 ]
 
-/** Undefined where it is another message: some ask for data before they dial another host than the one that asks. */
+/** Undefined if the message is not a dial response, such as a server's request for dial data. */
 export function readResponse(fields: readonly Field[]): DialResponse | undefined {
   const response = inner(fields, 2)
   return response && { status: numberOf(response, 1), index: numberOf(response, 2), dialled: numberOf(response, 3) }
@@ -102,7 +104,7 @@ export function nonceOf(fields: readonly Field[], wanted: number): bigint {
   return typeof value === 'bigint' ? value : 0n
 }
 
-/** A field that is not there is 0, as everywhere in Protocol Buffers 3. */
+/** Missing fields default to 0, as in proto3. */
 function numberOf(fields: readonly Field[], wanted: number): number {
   const value = fields.find(([number]) => number === wanted)?.[1]
   return typeof value === 'number' ? value : 0
@@ -113,7 +115,7 @@ function inner(fields: readonly Field[], wanted: number): Field[] | undefined {
   return value instanceof Uint8Array ? decodeFields(value) : undefined
 }
 
-/** What is no address is left out, as the specifications want it. */
+/** Skips invalid addresses, as both protocols require. */
 function addressesOf(fields: readonly Field[], wanted: number): Multiaddr[] {
   const found: Multiaddr[] = []
   for (const [number, value] of fields) {

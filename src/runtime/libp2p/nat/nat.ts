@@ -6,11 +6,11 @@ import { DialBack, DialsHeard } from './dial-back.ts'
 import { HolePunching } from './hole-punching.ts'
 import { Sightings } from './sightings.ts'
 
-/** What a host does about address translation, its own and others': finds out whether it can be dialled, and makes relayed connections direct. */
+/** The NAT traversal service, which combines AutoNAT reachability checks with hole punching. */
 export class Nat {
   onVerdict: (verdict: Reachability) => void = () => {}
 
-  /** What libp2p calls with its components. */
+  /** The libp2p service factory. */
   readonly service = (components: NatComponents): Startable => {
     const heard = new DialsHeard(components)
     const dialBack = new DialBack(components)

@@ -1,7 +1,8 @@
+/** The subset of Protocol Buffers that AutoNAT and DCUtR need: varint, fixed64 and bytes. */
+
 import { varint } from 'multiformats'
 import { MeshError } from '../../../../protocols/errors.ts'
 
-/** What the two protocols of libp2p spoken here need of Protocol Buffers: numbers, 64-bit fixed numbers, bytes. */
 export type Field = readonly [number: number, value: number | bigint | Uint8Array]
 
 const VARINT = 0
@@ -31,23 +32,23 @@ export function decodeFields(bytes: Uint8Array): Field[] {
     return value
   }
   const take = (length: number): Buffer => {
-    if (at + length > whole.length) throw new RangeError('a field is cut short')
+    if (at + length > whole.length) throw new RangeError('truncated field')
     at += length
     return whole.subarray(at - length, at)
   }
   try {
     while (at < whole.length) {
       const key = next()
-      if (key > 0xffff_ffff) throw new RangeError('a field with too high a number')
+      if (key > 0xffff_ffff) throw new RangeError('field number out of range')
       const number = key >>> 3
       const type = key & 7
       if (type === VARINT) fields.push([number, next()])
       else if (type === FIXED) fields.push([number, take(8).readBigUInt64LE()])
       else if (type === BYTES) fields.push([number, take(next())])
-      else throw new RangeError(`a field of type ${type}`)
+      else throw new RangeError(`unsupported wire type ${type}`)
     }
   } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', `no protocol buffer: ${(cause as Error).message}`, { cause })
+    throw new MeshError('ERR_MALFORMED', `Invalid Protobuf message: ${(cause as Error).message}`, { cause })
   }
   return fields
 }

@@ -1,3 +1,5 @@
+/** Tracks this host's public addresses, as peers observe them on outbound connections. */
+
 import type { Socket } from 'node:net'
 import type { Connection } from '@libp2p/interface'
 import { isPrivate } from '@libp2p/utils'
@@ -5,16 +7,14 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { transportOf } from '../transports.ts'
 import type { NatComponents } from './components.ts'
 
-/** Where one connection of this host comes from, as its peer sees it. */
 export interface Sighting {
   /** Public, without a PeerId. */
   readonly address: Multiaddr
   readonly transport: 'tcp' | 'quic'
-  /** Of this end, where the transport tells. */
+  /** The local port, if the transport exposes it. */
   readonly port: number | undefined
 }
 
-/** What peers on the public network see of the connections that this host has dialled: its way out through the router. */
 export class Sightings {
   readonly #seen = new Map<string, Sighting>()
 
@@ -29,7 +29,7 @@ export class Sightings {
     events.addEventListener('connection:close', ({ detail }) => this.#seen.delete(detail.id))
   }
 
-  /** The newest, of that transport or of any. */
+  /** The latest observation, optionally for one transport. */
   last(transport?: 'tcp' | 'quic'): Sighting | undefined {
     return [...this.#seen.values()].findLast((seen) => transport === undefined || seen.transport === transport)
   }
@@ -45,7 +45,7 @@ export function withoutPeer(address: Multiaddr): Multiaddr {
 
 const P2P = 421
 
-/** libp2p keeps the socket to itself. */
+/** Reads a socket that libp2p does not expose. */
 function portOf(connection: Connection): number | undefined {
   return (connection as { maConn?: { socket?: Socket } }).maConn?.socket?.localPort
 }

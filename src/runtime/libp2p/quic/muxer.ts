@@ -4,7 +4,7 @@ import type { NativeConnection, NativeStream } from './native.ts'
 import type { Slabs } from './slabs.ts'
 import { QuicStream } from './stream.ts'
 
-/** QUIC has streams of its own: what libp2p calls a multiplexer only hands them on. */
+/** Exposes QUIC's native streams through libp2p's stream muxer interface. */
 class QuicMuxer extends AbstractStreamMuxer<QuicStream> {
   readonly #native: NativeConnection
   readonly #slabs: Slabs
@@ -16,7 +16,7 @@ class QuicMuxer extends AbstractStreamMuxer<QuicStream> {
     void this.#accept()
   }
 
-  /** ms, as QUIC measures it all the time; undefined below the one that it counts in. */
+  /** QUIC's smoothed round-trip time in ms. Undefined below 1 ms. */
   get roundTrip(): number | undefined {
     return this.#native.rtt() || undefined
   }
@@ -31,7 +31,7 @@ class QuicMuxer extends AbstractStreamMuxer<QuicStream> {
     try {
       while (this.status === 'open') this.onRemoteStream(this.#stream(await this.#native.inboundStream(), 'inbound'))
     } catch {
-      // The connection is gone, and says so itself.
+      // The connection has closed and reports that itself.
     }
   }
 

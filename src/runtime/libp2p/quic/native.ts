@@ -1,18 +1,18 @@
-/** What `@chainsafe/libp2p-quic` 2.1.1 binds of quinn: its own declarations say `any`. */
+/** Types for the quinn bindings in `@chainsafe/libp2p-quic` 2.1.1, which declares them as `any`. */
 
 export interface NativeConnection {
-  /** Rejects once the connection is gone. */
+  /** Rejects once the connection has closed. */
   inboundStream(): Promise<NativeStream>
   outboundStream(): Promise<NativeStream>
-  /** Whole ms, smoothed. */
+  /** Smoothed round-trip time in whole ms. */
   rtt(): number
 }
 
 export interface NativeStream {
   id(): string
-  /** Up to `length` bytes of what is there; null after the peer's last. Rejects after a reset, and with the connection. */
+  /** Reads up to `length` bytes, or null at the end. Rejects on a reset or a lost connection. */
   read(length: number): Promise<Uint8Array | null>
-  /** Resolves when quinn has a copy of all of it. Of two at once either may be first. */
+  /** Resolves once quinn has copied the bytes. Concurrent writes may be reordered. */
   write(bytes: Uint8Array): Promise<void>
   finishWrite(): Promise<void>
   resetWrite(): Promise<void>

@@ -1,9 +1,9 @@
-/** Bytes of a slab: what may be gathered while a write is under way. Four batches of a link; with one, bulk takes a fifth more processor time (measured). */
-const SLAB_BYTES = 2 ** 18
-/** Slabs kept for later: 2 MiB. */
-const KEPT = 8
+/** Pool of write buffers shared by a host's QUIC streams, most of which are idle at any time. */
 
-/** Buffers that streams write from, shared by all streams of a host: most of them are idle at any moment. */
+/** Holds four link batches. With space for only one, bulk transfers use about 20% more CPU. */
+const SLAB_BYTES = 2 ** 18
+const MAX_FREE_SLABS = 8
+
 export class Slabs {
   readonly #free: Uint8Array[] = []
 
@@ -12,6 +12,6 @@ export class Slabs {
   }
 
   give(slab: Uint8Array): void {
-    if (this.#free.length < KEPT) this.#free.push(slab)
+    if (this.#free.length < MAX_FREE_SLABS) this.#free.push(slab)
   }
 }

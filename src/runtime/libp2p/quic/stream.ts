@@ -1,29 +1,30 @@
+/** A libp2p stream over a native QUIC stream, with backpressure and coalesced writes. */
+
 import type { Logger } from '@libp2p/interface'
 import { AbstractStream } from '@libp2p/utils'
 import { Uint8ArrayList } from 'uint8arraylist'
 import type { NativeStream } from './native.ts'
 import type { Slabs } from './slabs.ts'
 
-/** Bytes asked for at first and at most: each read makes a buffer of that size, whatever comes. Larger ones take as much processor time (measured). */
-const LEAST_READ = 4_096
-const MOST_READ = 2 ** 16
-/** Unread bytes from which no more are asked for, so that QUIC's own window slows the peer. */
-const UNREAD = 2 ** 18
+/** The read size adapts within this range, because each read allocates its full size. Larger reads save no CPU. */
+const MIN_READ_BYTES = 4_096
+const MAX_READ_BYTES = 2 ** 16
+/** Reading stops at this level, so that QUIC flow control slows the peer. */
+const MAX_UNREAD_BYTES = 2 ** 18
 
 /**
- * A stream of a QUIC connection. The package's own reads on while its reader pauses, 4 KiB at a time, until libp2p's bound
- * resets it; tells of a reset as of an end in good order; and has one write under way, of whatever size. Here what is
- * written while another write is under way is gathered and follows as one.
+ * Replaces the package's stream, which keeps reading while paused until libp2p resets it, reports a reset as a clean
+ * end, and does not batch writes.
  */
 export class QuicStream extends AbstractStream {
   readonly #native: NativeStream
   readonly #slabs: Slabs
-  /** Where bytes are gathered, and how many. */
+  /** Data collected for the next write, and its length. */
   #slab: Uint8Array | undefined
   #gathered = 0
   #writing = false
   #finishing: PromiseWithResolvers<void> | undefined
-  /** Resolves when somebody reads again. */
+  /** Resolves when the reader resumes. */
   #wanted: PromiseWithResolvers<void> | undefined
 
   constructor(native: NativeStream, slabs: Slabs, direction: 'inbound' | 'outbound', log: Logger) {
@@ -33,9 +34,7 @@ export class QuicStream extends AbstractStream {
     void this.#read()
   }
 
-  // ---- writing -----------------------------------------------------------------------------------------------------
-
-  /** Copies: quinn reads what it is given on a thread of its own, and the owner of `data` may reuse it after this turn. */
+  /** Copies `data`, because quinn reads on another thread and the caller may reuse the buffer. */
   override sendData(data: Uint8ArrayList): { sentBytes: number; canSendMore: boolean } {
     this.#slab ??= this.#slabs.take()
     const room = this.#slab.length - this.#gathered
@@ -78,25 +77,23 @@ export class QuicStream extends AbstractStream {
     await this.#native.finishWrite()
   }
 
-  // ---- reading -----------------------------------------------------------------------------------------------------
-
   async #read(): Promise<void> {
-    let length = LEAST_READ
+    let length = MIN_READ_BYTES
     try {
       for (;;) {
         const chunk = await this.#native.read(length)
         if (chunk === null) break
-        if (chunk.length === length) length = Math.min(2 * length, MOST_READ)
-        else if (chunk.length < length / 4) length = Math.max(length / 2, LEAST_READ)
+        if (chunk.length === length) length = Math.min(2 * length, MAX_READ_BYTES)
+        else if (chunk.length < length / 4) length = Math.max(length / 2, MIN_READ_BYTES)
         this.onData(new Uint8ArrayList(chunk))
-        if (this.readBufferLength >= UNREAD) await this.#untilWanted()
+        if (this.readBufferLength >= MAX_UNREAD_BYTES) await this.#untilWanted()
       }
       this.onRemoteCloseWrite()
     } catch (error) {
-      // Where the whole connection went, it says so itself.
+      // A lost connection is reported by the connection itself.
       if (this.status !== 'open' || !String(error).includes('reset')) return
       this.onRemoteReset()
-      // Both ways end: the peer could not ask for it while it was reading.
+      // Reset the write side too. The peer cannot request that while its read is pending.
       void this.#native.resetWrite()
     }
   }
@@ -115,15 +112,15 @@ export class QuicStream extends AbstractStream {
     this.#wanted?.resolve()
   }
 
-  /** Nothing more is asked for: the peer's window stays as it is. */
+  /** The read loop stops by itself, so the peer's window does not grow. */
   override sendPause(): void {}
 
-  /** The peer's end is still waited for. */
+  /** Keeps reading until the peer's end of stream. */
   override async sendCloseRead(): Promise<void> {
     this.#wanted?.resolve()
   }
 
-  /** The package waits for a read or a write that is under way: a peer that takes nothing hears of it once it does, or with the connection's end. */
+  /** The binding waits for a pending read or write, so a stalled peer sees the reset only once it reads again. */
   override sendReset(): void {
     this.#wanted?.resolve()
     void this.#native.resetWrite()

@@ -1,3 +1,5 @@
+/** The QUIC transport: `@chainsafe/libp2p-quic` with replacement streams, DNS resolution and abortable dials. */
+
 import dns, { type LookupAddress } from 'node:dns'
 import type { LookupFunction } from 'node:net'
 import { type QuicComponents, quic } from '@chainsafe/libp2p-quic'
@@ -10,13 +12,12 @@ import { quicMuxer } from './muxer.ts'
 import type { NativeConnection } from './native.ts'
 import { Slabs } from './slabs.ts'
 
-/** ms without a packet after which a connection is gone, and after which one is sent (the specification). */
-const IDLE = 30_000
-const KEEP_ALIVE = 15_000
-/** What all streams of a connection may hold unread, in windows of one stream: several that stand still must not stop the others. */
+const IDLE_TIMEOUT_MS = 30_000
+const KEEP_ALIVE_MS = 15_000
+/** The connection window, in stream windows, so that a few stalled streams do not block the rest. */
 const WINDOWS = 16
 
-/** libp2p's QUIC with streams of our own over its connections: see `QuicStream` for what was wrong with the package's. */
+/** See `QuicStream` for why the package's streams are replaced. */
 export function quicTransport(
   limits: HostLimits,
   lookup: LookupFunction = dns.lookup
@@ -24,8 +25,8 @@ export function quicTransport(
   const slabs = new Slabs()
   const create = quic({
     handshakeTimeout: limits.addressDialTimeout,
-    maxIdleTimeout: IDLE,
-    keepAliveInterval: KEEP_ALIVE,
+    maxIdleTimeout: IDLE_TIMEOUT_MS,
+    keepAliveInterval: KEEP_ALIVE_MS,
     maxConcurrentStreamLimit: limits.streamsPerProtocol * 32,
     maxStreamData: limits.channelReadBytes,
     maxConnectionData: WINDOWS * limits.channelReadBytes
@@ -59,7 +60,9 @@ function resolveNames(transport: Transport, lookup: LookupFunction): void {
   }
 }
 
-/** The package waits for an answer as long as for an idle connection, whatever the signal says, and libp2p dials one address after the other. */
+/**
+ * The package ignores the abort signal and waits for the idle timeout, which would block the peer's other addresses.
+ */
 function boundDials(transport: Transport): void {
   const dial = transport.dial.bind(transport)
   transport.dial = async (address, options) => {
