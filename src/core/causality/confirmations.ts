@@ -28,6 +28,9 @@ const MOST_LISTENERS = 4_096
  */
 const RELEASED = 60_000
 
+/** How long a refusal of the protocol is remembered. It expires because the peer may only have been starting or stopping. */
+const UNSUPPORTED_MS = 10_000
+
 type Says = Sink<CausalEffect<never>>
 
 /**
@@ -63,6 +66,10 @@ export class Confirmations {
     const patience = full ? 0 : past.entries.length > MAX_ENTRIES / 2 ? BUSY : CALM
     for (let i = past.entries.length - 1; i >= 0; i--) {
       const entry = past.entries[i]!
+      if (entry.target.unorderedUntil > now) {
+        past.drop(entry, entry === entry.target.own)
+        continue
+      }
       if (wayOf(entry.kind) === Way.wide && entry !== entry.target.own) {
         // Its publisher could say no earlier, nor more: it would be dialled by all who heard it, to be asked for the time.
         if (now - entry.stillSince < WIDE) continue
@@ -103,6 +110,7 @@ export class Confirmations {
   }
 
   #askReceiver(receiver: Destination, number: number, pause: number, now: number, sink: Says): void {
+    if (receiver.unorderedUntil > now) return
     const { asked, askedAt, confirmed } = receiver
     if (confirmed >= number || now - askedAt < (asked > confirmed ? AGAIN : pause)) return
     receiver.asked = number
@@ -120,7 +128,13 @@ export class Confirmations {
     if (assured.some(({ name }) => this.#retained(name))) return false
     const upTo = Math.min(number, last)
     if (wayOf(kind) === Way.wide) return upTo <= this.#sending.expired(now)
-    return linked.every(({ confirmed }) => confirmed >= upTo)
+    return linked.every(({ confirmed, unorderedUntil }) => confirmed >= upTo || unorderedUntil > now)
+  }
+
+  /** The peer refused the protocol. It holds no message back and confirms none, so nothing must wait for it. */
+  unsupported(peer: string, now: number): void {
+    const target = this.#sending.host(peer)
+    if (target !== undefined) target.unorderedUntil = now + UNSUPPORTED_MS
   }
 
   /** Somebody asks for our publications up to a number. */

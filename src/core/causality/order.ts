@@ -42,6 +42,8 @@ export type CausalInput =
   | { kind: 'severed'; peer: string }
   /** It left, or is held to be dead. */
   | { kind: 'gone'; peer: string }
+  /** The peer does not implement the causality protocol. */
+  | { kind: 'unsupported'; peer: string }
   | { kind: 'tick' }
 
 /** ms of stalling after which the producer is asked what is missing; doubled at each question. As on a wide channel. */
@@ -174,6 +176,9 @@ export class CausalOrder<T> {
         break
       case 'gone':
         this.#gone(input.peer, now, sink)
+        break
+      case 'unsupported':
+        this.#confirmations.unsupported(input.peer, now)
         break
       case 'tick':
         this.#tick(now, sink)

@@ -218,6 +218,10 @@ export class CausalDriver implements LinkHandler {
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
 
+  closed({ peer }: Link, error?: Error): void {
+    if (error instanceof MeshError && error.code === 'ERR_UNSUPPORTED') this.#handle({ kind: 'unsupported', peer })
+  }
+
   frame({ peer }: Link, kind: number, body: Uint8Array): void {
     if (kind === Kind.ask || kind === Kind.passed) {
       const said = kind === Kind.ask ? 'ask' : 'passed'

@@ -44,6 +44,8 @@ export class StreamOpener {
     // That one way to the peer is closed says nothing about another.
     const way = transport === undefined ? peer : `${peer} over ${transport}`
     if (this.#backOff.holds(way)) await this.#backOff.wait(way)
+    const protocol = protocolKey(link)
+    if (this.#backOff.holds(protocol)) await this.#backOff.wait(protocol)
     const former = this.#leaving.before(link)
     if (former !== undefined) await former
     if (link.security !== undefined) await this.#secured.take(link)
@@ -70,11 +72,13 @@ export class StreamOpener {
       const id = `${link.protocol}/${link.lane}${link.security === undefined ? '' : SECURE}`
       const channel = await host.open(peer, id, { signal, transport })
       this.#backOff.open(way)
+      this.#backOff.open(protocolKey(link))
       if (link.closed) channel.abort(new MeshError('ERR_LINK_CLOSED', 'the link was closed while it opened'))
       else link.attach(channel)
       return undefined
     } catch (error) {
-      this.#backOff.failed(way)
+      // A peer that refuses one protocol is still reachable, so its other streams must not be delayed.
+      this.#backOff.failed((error as MeshError).code === 'ERR_UNSUPPORTED' ? protocolKey(link) : way)
       return error as Error
     } finally {
       timer.cancel()
@@ -90,4 +94,8 @@ export class StreamOpener {
   closed(link: StreamLink): void {
     if (link.security !== undefined) this.#secured.leave(link)
   }
+}
+
+function protocolKey({ peer, protocol }: StreamLink): string {
+  return `${peer} ${protocol}`
 }
