@@ -64,8 +64,10 @@ function bodyOf(op: unknown, args: readonly unknown[]): CallBody {
     case Op.read: {
       const [least, part, question] = fields.tuple(args, 3)
       return {
-        ...{ op: 'read', least: least === null ? undefined : fields.count(least) },
-        ...{ part: fields.text(part, MAX_PART_BYTES), question: fields.bytes(question) }
+        op: 'read',
+        least: least === null ? undefined : fields.count(least),
+        part: fields.text(part, MAX_PART_BYTES),
+        question: fields.bytes(question)
       }
     }
     case Op.await: {
@@ -136,11 +138,9 @@ function decodeAnyAnswers(body: Uint8Array): Answer[] {
     }
     const [id, code, message, leader, members] = fields.tuple(value, 5)
     return {
-      ...{
-        id: fields.count(id),
-        code: fields.text(code, MAX_PART_BYTES),
-        message: fields.text(message, MAX_MESSAGE_BYTES)
-      },
+      id: fields.count(id),
+      code: fields.text(code, MAX_PART_BYTES),
+      message: fields.text(message, MAX_MESSAGE_BYTES),
       leader: leader === null ? undefined : fields.text(leader, MAX_PEER_BYTES),
       members: members === null ? undefined : peers(members)
     }

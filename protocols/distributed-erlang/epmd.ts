@@ -43,7 +43,10 @@ export function decodeAlive(reply: Buffer): number | undefined {
   if (reply.length > 0 && !extended && reply[0] !== Reply.alive) throw invalidReply()
   if (reply.length < (extended ? 6 : 4)) return undefined
   if (reply[1] !== 0)
-    throw new MeshError('ERR_LISTEN', 'The node name is already registered with the port mapper. Choose another name.')
+    throw new MeshError(
+      'ERR_LISTEN',
+      'A node with that name is already registered with the port mapper. Choose another name.'
+    )
   return extended ? reply.readUInt32BE(2) : reply.readUInt16BE(2)
 }
 

@@ -25,11 +25,15 @@ export function encodeFetch(fetch: Fetch): Uint8Array {
 export function decodeFetch(body: Uint8Array): Fetch {
   const from = new ByteReader(body)
   const fetch = {
-    ...{ reader: from.number(), turn: from.number() },
-    ...{ publisher: from.text(MAX_PEER_BYTES), pattern: from.text(MAX_TOPIC_BYTES) },
+    reader: from.number(),
+    turn: from.number(),
+    publisher: from.text(MAX_PEER_BYTES),
+    pattern: from.text(MAX_TOPIC_BYTES),
     beginning: BEGINNINGS[from.number(BEGINNINGS.length - 1)]!,
-    ...{ epoch: from.number(), value: from.number() },
-    ...{ messages: from.number(), bytes: from.number() }
+    epoch: from.number(),
+    value: from.number(),
+    messages: from.number(),
+    bytes: from.number()
   }
   from.end()
   return fetch

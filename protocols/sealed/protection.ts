@@ -10,10 +10,7 @@ const fields = new Fields('protection')
 const MAX_ID_LENGTH = 64
 
 export function encodeProtection({ time, signature, seal }: Protection): Uint8Array {
-  const signed = signature && [
-    ...[signature.key, signature.signature],
-    ...[signature.size, signature.index, signature.branch]
-  ]
+  const signed = signature && [signature.key, signature.signature, signature.size, signature.index, signature.branch]
   const sealed = seal && [seal.id, seal.number, seal.code, seal.tag ?? null]
   return pack([time, signed ?? null, sealed ?? null])
 }
