@@ -7,7 +7,7 @@ import type { DelegateHolder, DelegateOptions } from './delegate.ts'
 import type { Template } from './templates.ts'
 import type { MessageOptions, Receipt, WaitOptions } from './types.ts'
 
-/** What an agent asks of its node. */
+/** The node operations that an `Agent` depends on. */
 export interface AgentNode {
   post(template: Template, data: unknown, particulars: SendParticulars | undefined): Promise<Receipt>
   ship(template: Template, data: unknown, particulars: SendParticulars | undefined): Promise<Receipt>
@@ -19,15 +19,15 @@ export interface AgentNode {
   ): Promise<Receipt>
   /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
   cancel(source: string, id: string): Promise<boolean>
-  /** The number in total order of what goes to all members of a name. */
+  /** Obtains the total-order sequence number shared by all copies of a `to: 'all'` send. */
   place(template: Template, id: string | undefined, key: string, timeout: number): Promise<number>
-  /** Those known now; an instance left out is its host's choice. */
+  /** The instances known now. If `instance` is undefined, the receiving node chooses one. */
   members(name: string): { peer: string; instance: string | undefined }[]
-  /** Looks for somebody of that name; rejects with `ERR_NO_RESPONDERS`. */
+  /** Looks the name up in the directory. Rejects with `ERR_NO_RESPONDERS`. */
   resolve(name: string, options: WaitOptions): Promise<void>
   request(template: Template, data: unknown, options: AgentCallOptions): Promise<Message>
   stream(template: Template, data: unknown, options: AgentCallOptions): AsyncIterable<Message>
-  /** `parent`: the trace that it goes on with. Default: as `parent()` has it. */
+  /** `parent` is the trace to continue, by default the result of `parent()`. */
   publish(
     source: string,
     topic: string,
@@ -35,7 +35,7 @@ export interface AgentNode {
     options: PublishOptions & MessageOptions,
     parent?: Message['trace']
   ): Promise<Evidence>
-  /** `closed` is called when the subscription was. */
+  /** `closed` is called when the subscription closes. */
   subscribe(
     source: string,
     pattern: string,
@@ -43,11 +43,11 @@ export interface AgentNode {
     closed: (subscription: Subscription) => void
   ): Subscription
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string
-  /** The trace that a message goes on with: the one named, else that of the message being handled. Throws `ERR_INVALID_MESSAGE`. */
+  /** Returns the given trace, or else that of the message being handled. Throws `ERR_INVALID_MESSAGE`. */
   parent(named: MessageOptions['trace']): Message['trace']
   wallClock(): number
   readonly requestTimeout: number
-  /** Takes the agent that asks off the mesh; resolves when that was told. */
+  /** Withdraws the calling agent from the mesh, and resolves once that is announced. */
   closeAgent(): Promise<void>
   bounded<T>(promise: Promise<T>, options: WaitOptions): Promise<T>
 }

@@ -1,3 +1,5 @@
+/** The `ctx` objects passed to message and request handlers. */
+
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Enlisted } from '../core/delivery/roster.ts'
@@ -11,7 +13,6 @@ import type { StateSpace } from './state.ts'
 import { Transaction } from './transaction.ts'
 import type { AgentState, Context, StateChange } from './types.ts'
 
-/** What a context asks of whoever runs the handler. */
 export interface ContextHost {
   readonly clock: Clock
   readonly work: AgentWork
@@ -19,11 +20,11 @@ export interface ContextHost {
 }
 
 export interface ReceiveHost extends ContextHost {
-  /** A message that nobody acknowledges was given up: by its handler, or for want of room. */
+  /** Reports the loss of an at-most-once message that failed in its handler or did not fit the mailbox. */
   dropped(inbound: Inbound, error: unknown): void
 }
 
-/** A message being received. Invariant: it is settled once, by the handler's word or by its end. */
+/** The context of a `receive` handler. The message is settled once, either explicitly or when the handler ends. */
 export class ReceiveContext implements Context, Enlisted {
   readonly inbound: Inbound
   readonly attempt: number
@@ -32,16 +33,16 @@ export class ReceiveContext implements Context, Enlisted {
   #abort: AbortController | undefined
   #reason: MeshError | undefined
   settled = false
-  /** Monotonic ms when the handler's time is up, and its place among such times. */
+  /** The handler's deadline in monotonic ms. `slot` is its index in the deadline heap. */
   at = Number.POSITIVE_INFINITY
   slot = -1
   place = -1
-  /** Called when the handler asks for its time anew, and when that time is up. */
+  /** `renew` is called by `working()`, and `late` when the deadline passes. */
   renew: (() => void) | undefined
   late: (() => void) | undefined
   /** Called when the signal is aborted while the handler runs. */
   aborted: ((reason: MeshError) => void) | undefined
-  /** Called when the handler has committed and whoever comes next sees that already. */
+  /** Called once the handler's commit is visible to later handlers. */
   committed: (() => void) | undefined
 
   constructor(inbound: Inbound, host: ReceiveHost) {
@@ -57,8 +58,8 @@ export class ReceiveContext implements Context, Enlisted {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      // It may have waited in the queue while its sender went.
-      if (this.inbound.orphaned) this.#reason ??= new MeshError('ERR_LINK_CLOSED', 'the sender is gone')
+      // The sender may have disconnected while the message was queued.
+      if (this.inbound.orphaned) this.#reason ??= new MeshError('ERR_LINK_CLOSED', 'The link to the sender closed.')
       if (this.#reason !== undefined) this.#abort.abort(this.#reason)
     }
     return this.#abort.signal
@@ -82,7 +83,7 @@ export class ReceiveContext implements Context, Enlisted {
     this.inbound.done()
   }
 
-  /** It was handled elsewhere. */
+  /** Acknowledges the message as a duplicate that another node has handled. */
   again(): void {
     if (this.settled) return
     this.settled = true
@@ -95,7 +96,7 @@ export class ReceiveContext implements Context, Enlisted {
     this.refuse(new MeshError('ERR_HANDLER', 'the handler asked for redelivery'), delay)
   }
 
-  term(reason = 'the handler gave the message up'): void {
+  term(reason = 'the handler terminated the message'): void {
     this.refuse(new MeshError('ERR_TERMINATED', String(reason)))
   }
 
@@ -104,37 +105,37 @@ export class ReceiveContext implements Context, Enlisted {
   }
 
   get state(): AgentState {
-    return this.#own
+    return this.#currentTransaction
   }
 
   commit(changes: readonly StateChange[] = []): Promise<void> {
-    return this.complete(this.#own, changes)
+    return this.complete(this.#currentTransaction, changes)
   }
 
-  get #own(): Transaction {
+  get #currentTransaction(): Transaction {
     this.#transaction ??= new Transaction(this.#host.state)
     return this.#transaction
   }
 
-  /** Settles the message by a commit, unless that meets a conflict. */
+  /** Settles the message with a commit. A conflict leaves it unsettled. */
   async complete(transaction: Transaction, changes: readonly StateChange[]): Promise<void> {
     if (this.settled) throw settledAlready()
-    // From here on nobody else may settle it: neither the handler nor the end of its time.
+    // From here on, neither the handler nor its timeout may settle the message.
     this.settled = true
     try {
       const stored = transaction.commit(changes, this.inbound)
       if (transaction.ordered) this.committed?.()
       await stored
     } catch (error) {
-      this.#incomplete(transaction, error as MeshError)
+      this.#commitFailed(transaction, error as MeshError)
       throw error
     }
   }
 
-  /** Nothing was stored. What the caller can mend leaves the message to it, unless its time was up meanwhile. */
-  #incomplete(transaction: Transaction, error: MeshError): void {
+  /** Handles a failed commit. After a recoverable error the handler may try again, unless it was aborted meanwhile. */
+  #commitFailed(transaction: Transaction, error: MeshError): void {
     transaction.reset()
-    if (MENDABLE.has(error.code) && this.#reason === undefined) this.settled = false
+    if (RECOVERABLE_CODES.has(error.code) && this.#reason === undefined) this.settled = false
     else {
       this.#host.work.messages.failed++
       this.inbound.refuse(this.#reason ?? error)
@@ -145,12 +146,12 @@ export class ReceiveContext implements Context, Enlisted {
     if (this.settled) return
     this.settled = true
     this.#host.work.messages.failed++
-    // Whoever waits for an acknowledgement is told; of what nobody waits for this is the only trace.
+    // An at-most-once sender gets no answer, so the loss must be reported here.
     if (this.inbound.timeout === undefined) this.#host.dropped(this.inbound, error)
     this.inbound.refuse(error, delay, thrown)
   }
 
-  /** Nobody waits for the result any longer. */
+  /** Aborts `signal` because the result is no longer wanted. */
   abort(reason: MeshError): void {
     if (this.#reason === undefined) this.aborted?.(reason)
     this.#reason ??= reason
@@ -158,7 +159,7 @@ export class ReceiveContext implements Context, Enlisted {
   }
 }
 
-/** A request being answered. */
+/** The context of a request handler. */
 export class CallContext implements Context {
   readonly #call: ServedCall
   readonly #host: ContextHost
@@ -201,11 +202,11 @@ export class CallContext implements Context {
     throw onlyReceive()
   }
   get state(): AgentState {
-    return this.#own
+    return this.#currentTransaction
   }
 
   async commit(changes: readonly StateChange[] = []): Promise<void> {
-    const own = this.#own
+    const own = this.#currentTransaction
     try {
       await own.commit(changes, undefined)
     } finally {
@@ -213,19 +214,25 @@ export class CallContext implements Context {
     }
   }
 
-  get #own(): Transaction {
+  get #currentTransaction(): Transaction {
     this.#transaction ??= new Transaction(this.#host.state, undefined, false)
     return this.#transaction
   }
 }
 
-/** What a handler may do better within its time: the state has changed, or what it wants to store is no change. */
-const MENDABLE = new Set(['ERR_CONFLICT', 'ERR_CONFIG', 'ERR_UNREPRESENTABLE'])
+/** Commit errors that a handler can fix: a stale read or an invalid change. */
+const RECOVERABLE_CODES = new Set(['ERR_CONFLICT', 'ERR_CONFIG', 'ERR_UNREPRESENTABLE'])
 
 function settledAlready(): MeshError {
-  return new MeshError('ERR_SETTLED', 'the message was committed, acknowledged or refused already, or its time is up')
+  return new MeshError(
+    'ERR_SETTLED',
+    'Cannot commit: the message was already committed, acknowledged or rejected, or it timed out.'
+  )
 }
 
 function onlyReceive(): MeshError {
-  return new MeshError('ERR_UNSUPPORTED', 'a request is answered by returning or throwing; its time is its caller’s')
+  return new MeshError(
+    'ERR_UNSUPPORTED',
+    '`ack()`, `nak()`, `term()` and `working()` are only for `receive` handlers. Answer a request by returning or throwing.'
+  )
 }

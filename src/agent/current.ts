@@ -1,19 +1,20 @@
+/** Tracks the message being handled, so that messages sent by its handler continue its trace. */
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Message, TraceContext } from '../../protocols/envelope/message.ts'
 import { checkAttributes } from '../../protocols/envelope/validate.ts'
 
 /**
- * Which message is being handled, so that whatever its handler sends follows from it. The asynchronous storage, which
- * costs about 0.3 µs, is for handlers that go on after an await; one that never returned a promise is done when its
- * call is, and only `enter`s and `leave`s.
+ * Costs about 0.3 µs per call, so it is used only for asynchronous handlers. A handler that has never returned a
+ * promise uses just `enter` and `leave`.
  */
 const storage = new AsyncLocalStorage<Followed>()
 let running: Followed | undefined
 
-/** What is sent meanwhile follows from it. */
+/** The parent of messages sent in the current context. */
 type Followed = Pick<Message, 'trace' | 'routing'>
 
-/** What else keeps a trace for this process: OpenTelemetry, whose spans a handler may open around what it sends. */
+/** The process's OpenTelemetry context, in which a handler may open its own spans. */
 export interface Surroundings {
   active(): TraceContext | undefined
   within<T>(trace: TraceContext, run: () => T): T
@@ -21,7 +22,7 @@ export interface Surroundings {
 
 let surroundings: Surroundings | undefined
 
-/** From now on what is active there is the newest word. */
+/** From now on, a span active in `given` takes precedence over the message being handled. */
 export function surroundWith(given: Surroundings): void {
   surroundings = given
 }
@@ -45,7 +46,7 @@ export function within<T>(message: Message, run: () => T): T {
   return storage.run(message, run)
 }
 
-/** What is sent in `run`, now and after each await, goes on with that trace, whatever is being handled. */
+/** Makes `trace` the parent of everything that `run` sends, including after awaits. */
 export function following<T>(trace: TraceContext, run: () => T): T {
   const from = { trace, routing: (running ?? storage.getStore())?.routing }
   if (surroundings !== undefined) return surroundings.within(trace, () => followed(from, run))
@@ -72,8 +73,8 @@ export function currentTrace(): TraceContext | undefined {
 }
 
 /**
- * What a message follows from: the trace that its sender names, else the message being handled. One without `traceparent` names
- * nothing: so a tracer leaves it that has no span open. Throws `ERR_INVALID_MESSAGE`.
+ * Returns the given trace, or else the current one. A carrier without `traceparent`, which is what a tracer with no
+ * open span produces, counts as not given. Throws `ERR_INVALID_MESSAGE`.
  */
 export function parentOf(named: Partial<TraceContext> | undefined): TraceContext | undefined {
   if (named === undefined) return currentTrace()
@@ -85,7 +86,10 @@ export function parentOf(named: Partial<TraceContext> | undefined): TraceContext
   return trace
 }
 
-/** Whether a handler may go on after its call: known for `async` functions and generators, learnt for others. */
+/**
+ * Whether the handler is an `async` function or a generator. Callers detect other asynchronous handlers by their
+ * result.
+ */
 export function isAsynchronous(handler: (...parameters: never[]) => unknown): boolean {
   const kind: unknown = Object.getPrototypeOf(handler)
   return kind === ASYNC_FUNCTION || kind === ASYNC_GENERATOR || kind === GENERATOR

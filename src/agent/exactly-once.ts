@@ -1,3 +1,5 @@
+/** Runs exactly-once handlers: retries on commit conflicts and, for coordinated agents, locks each delivery. */
+
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../core/machine.ts'
@@ -9,24 +11,24 @@ import type { AgentState, Context, Receiver, StateChange } from './types.ts'
 
 export interface ExactlyOnceHost extends ContextHost {
   readonly random: Random
-  /** Where the agents' state and their deliveries are shared with other hosts. */
+  /** Set if the agent's state and delivery log are replicated. */
   readonly coordinator: Coordinator | undefined
 }
 
-/** Runs of one handler for one message. A guess: each conflict means that another commit came through. */
-const MOST_RUNS = 32
-/** ms at most before the first run anew, and before any. Guesses: a read and a commit take less than one. */
-const FIRST_DELAY = 1
-const MOST_DELAY = 64
+/** Maximum runs of a handler for one message. Each conflict means that another commit succeeded. */
+const MAX_RUNS = 32
+/** The range of the backoff between runs. A read and a commit normally take under 1 ms. */
+const FIRST_DELAY_MS = 1
+const MAX_DELAY_MS = 64
 
-/** What a receiving queue runs, given what it handles: `ReceiveContext` is the one it made. */
+/** A handler as `ReceiverQueue` calls it, with the queue's own context. */
 export type Runner = (message: Message, context: ReceiveContext) => Promise<void>
 
-/** A handler whose effect is what it commits: it runs again, with a context of its own each time, until its commit met no conflict. */
+/** Wraps a handler so that it reruns, with a fresh context, until its commit has no conflict. */
 export function exactlyOnce(handler: Receiver, host: ExactlyOnceHost): Runner {
   const { coordinator } = host
   return async (_message, context) => {
-    // A handler may commit in its first breath, and its queue is to hear of it.
+    // The handler may commit synchronously. Let the queue install its `committed` callback first.
     await undefined
     if (coordinator === undefined) await repeat(handler, host, context)
     else await coordinated(handler, host, coordinator, context)
@@ -40,26 +42,33 @@ async function repeat(
   shared?: SharedState
 ): Promise<void> {
   for (let runs = 1; ; runs++) {
-    const fact = shared && new Transaction(host.state, shared)
-    const run = new Run(context, new Transaction(host.state, shared), fact)
+    const deliveryRecord = shared && new Transaction(host.state, shared)
+    const run = new Run(context, new Transaction(host.state, shared), deliveryRecord)
     try {
       await handler(context.message, run)
     } catch (error) {
       if (!(await run.end())) throw error
     }
-    // Of a handler that met a conflict and returned, what it wanted to commit is missing.
+    // Rerun a handler that swallowed a conflict, because its changes were not stored.
     if (!(await run.end())) {
-      if (fact !== undefined && !context.settled) await context.complete(fact, [])
+      if (deliveryRecord !== undefined && !context.settled) await context.complete(deliveryRecord, [])
       return
     }
-    if (runs === MOST_RUNS) throw new MeshError('ERR_CONFLICT', `the state has changed in each of ${runs} runs`)
-    const delay = Math.min(MOST_DELAY, FIRST_DELAY * 2 ** (runs - 1)) * host.random()
+    if (runs === MAX_RUNS)
+      throw new MeshError(
+        'ERR_CONFLICT',
+        `The commit conflicted with other commits in all ${runs} runs of the handler.`
+      )
+    const delay = Math.min(MAX_DELAY_MS, FIRST_DELAY_MS * 2 ** (runs - 1)) * host.random()
     await new Promise<void>((resolve) => void host.clock.after(delay, resolve))
     if (context.settled) return
   }
 }
 
-/** For a message that may come to another host as well: one of them handles it at a time, and one of them ever. */
+/**
+ * The message may also reach other nodes. The lock lets one node handle it at a time, and the delivery log lets only
+ * one commit.
+ */
 async function coordinated(
   handler: Receiver,
   host: ExactlyOnceHost,
@@ -69,7 +78,7 @@ async function coordinated(
   const { source, id, guarantee } = context.message
   if (guarantee?.mode !== 'exactly-once') return repeat(handler, host, context)
   const delivery = `${source} ${id}`
-  const timeout = (context.inbound.timeout ?? ATTEMPT) * SHARE
+  const timeout = (context.inbound.timeout ?? DEFAULT_ATTEMPT_MS) * LOCK_WAIT_FRACTION
   const lock = await coordinator.acquire(delivery, { timeout, signal: context.signal })
   try {
     if (await coordinator.delivered(delivery)) context.again()
@@ -79,33 +88,33 @@ async function coordinated(
   }
 }
 
-/** ms, of a message that nobody gave a time. The specification's delivery timeout. */
-const ATTEMPT = 5_000
-/** Of an attempt's time, for the lock: so that its sender hears why there was none before it gives the attempt up. A guess. */
-const SHARE = 0.6
+/** The attempt timeout for messages that carry none. */
+const DEFAULT_ATTEMPT_MS = 5_000
+/** The fraction of an attempt spent waiting for the lock, so the sender gets the error before it times out. */
+const LOCK_WAIT_FRACTION = 0.6
 
 function shareOf(coordinator: Coordinator, delivery: string, lock: DeliveryLock): SharedState {
   return new SharedState(coordinator, delivery, lock)
 }
 
-/** One run of a handler, whose word counts while it runs. */
+/** The context of one run of a handler. It cannot settle the message after the run has ended. */
 class Run implements Context {
   readonly #context: ReceiveContext
   readonly #transaction: Transaction
-  /** By which other hosts learn that it was handled, before its sender does. */
-  readonly #fact: Transaction | undefined
+  /** Records the delivery in the shared log before the sender gets its acknowledgement. */
+  readonly #deliveryRecord: Transaction | undefined
   #over = false
-  /** A commit met a conflict, and none came through since. */
+  /** A commit conflicted, and none has succeeded since. */
   #conflicted = false
   #commit: Promise<void> | undefined
 
-  constructor(context: ReceiveContext, transaction: Transaction, fact: Transaction | undefined) {
+  constructor(context: ReceiveContext, transaction: Transaction, deliveryRecord: Transaction | undefined) {
     this.#context = context
     this.#transaction = transaction
-    this.#fact = fact
+    this.#deliveryRecord = deliveryRecord
   }
 
-  /** Nothing that it says later counts. Resolves, once its commit has ended, with whether that met a conflict. */
+  /** Ends the run, waits for its commit and resolves with whether that conflicted. */
   async end(): Promise<boolean> {
     this.#over = true
     await this.#commit?.catch(() => {})
@@ -131,9 +140,9 @@ class Run implements Context {
   ack(): void {
     if (this.#over || this.#context.settled) return
     this.#conflicted = false
-    if (this.#fact === undefined) this.#context.ack()
-    // Where that fails the message was refused.
-    else this.#context.complete(this.#fact, []).catch(() => {})
+    if (this.#deliveryRecord === undefined) this.#context.ack()
+    // On failure, `complete` has already rejected the message.
+    else this.#context.complete(this.#deliveryRecord, []).catch(() => {})
   }
 
   nak(delay?: number): void {
@@ -154,7 +163,11 @@ class Run implements Context {
   }
 
   async #complete(changes: readonly StateChange[]): Promise<void> {
-    if (this.#over) throw new MeshError('ERR_SETTLED', 'this run of the handler is over')
+    if (this.#over)
+      throw new MeshError(
+        'ERR_SETTLED',
+        'Cannot commit after the handler has returned. Await `ctx.commit()` inside the handler.'
+      )
     try {
       await this.#context.complete(this.#transaction, changes)
       this.#conflicted = false

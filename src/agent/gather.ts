@@ -1,3 +1,5 @@
+/** Implements `agent.gather()`, which sends one request to every instance of an agent. */
+
 import { setMaxListeners } from 'node:events'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'

@@ -3,19 +3,19 @@ import type { RetryPolicy } from '../core/delivery/retry.ts'
 import { isCount, isDuration, wrong } from './options.ts'
 import type { GuaranteeOptions, SendOptions } from './types.ts'
 
-/** What a sender asks for, filled in and free of contradictions. */
+/** A message's delivery guarantee, resolved from its send options and validated. */
 export interface Guarantee {
   readonly delivery: Delivery
-  /** ms of one attempt. */
+  /** The timeout of one attempt, in ms. */
   readonly timeout: number
   /** The receiver renews `timeout` while its handler runs. */
   readonly lease: boolean
   readonly policy: RetryPolicy
-  /** The receiver's handler has to say that it is done; else a link that takes the message ends it. */
+  /** Whether the receiver must acknowledge. Otherwise the send ends when a link accepts the message. */
   readonly acknowledged: boolean
-  /** A second copy has to be recognised: the message gets a number. */
+  /** The message carries a sequence number so that the receiver can detect duplicates. */
   readonly numbered: boolean
-  /** It is on disk before its sender is told so, and until it is settled. */
+  /** The message is kept on disk until it is settled. */
   readonly durable: boolean
 }
 
@@ -29,7 +29,7 @@ const DELIVERIES: readonly Delivery[] = ['at-most-once', 'at-least-once', 'exact
 const STRATEGIES: readonly RetryStrategy[] = ['fixed', 'linear', 'exponential']
 const MEMBERS = new Set(['timeout', 'retryStrategy', 'maxRetries', 'acknowledgmentRequired', 'duplicateDetection'])
 
-/** What stands beside `guarantee` goes before what stands in it. Throws `ERR_CONFIG` naming the key. */
+/** Top-level options take precedence over those in `guarantee`. Throws `ERR_CONFIG`. */
 export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: GuaranteeDefaults): Guarantee {
   const { guarantee = {}, delivery = implied, durable = false } = options
   checkMembers(guarantee)
@@ -42,7 +42,7 @@ export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: G
   const strategy = memberOf(options, 'retryStrategy') ?? 'exponential'
   if (!STRATEGIES.includes(strategy)) throw wrong(keyOf(options, 'retryStrategy'), `one of ${STRATEGIES.join(', ')}`)
   const maxRetries = memberOf(options, 'maxRetries') ?? defaults.maxRetries
-  if (!isCount(maxRetries)) throw wrong(keyOf(options, 'maxRetries'), 'a whole number, not negative')
+  if (!isCount(maxRetries)) throw wrong(keyOf(options, 'maxRetries'), 'a non-negative integer')
   const acknowledged = flag(options, 'acknowledgmentRequired') ?? delivery !== 'at-most-once'
   const detected = flag(options, 'duplicateDetection') ?? false
   checkTogether(options, delivery, durable, acknowledged, detected)
@@ -51,7 +51,7 @@ export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: G
   return { delivery, timeout, lease, policy: { strategy, maxRetries }, acknowledged, numbered, durable }
 }
 
-/** The same of a message that was stored, where `durable` is whether it is kept on disk. */
+/** Rebuilds the guarantee of a stored message. */
 export function storedGuarantee(
   said: DeliveryGuarantee | undefined,
   durable: boolean,
@@ -78,7 +78,7 @@ function memberOf<K extends Shared>(options: SendOptions, name: K): SendOptions[
   return options[name] ?? options.guarantee?.[name]
 }
 
-/** As the caller wrote it. */
+/** The option's path as the caller wrote it, for error messages. */
 function keyOf(options: SendOptions, name: Shared): string {
   return options[name] === undefined ? `guarantee.${name}` : name
 }
@@ -96,7 +96,7 @@ function checkMembers(guarantee: GuaranteeOptions): void {
   }
 }
 
-/** Whatever contradicts itself is refused: each way of reading it would break a promise in silence. */
+/** Rejects contradictory options, because any interpretation would silently break one of them. */
 function checkTogether(
   options: SendOptions,
   delivery: Delivery,
@@ -105,11 +105,12 @@ function checkTogether(
   detected: boolean
 ): void {
   if (delivery === 'at-most-once') {
-    if (durable) throw wrong('durable', 'false with at-most-once: nothing of it is kept')
+    if (durable) throw wrong('durable', 'false with at-most-once delivery, which stores nothing')
     if (acknowledged) throw wrong(keyOf(options, 'acknowledgmentRequired'), 'false with at-most-once')
-    if (detected) throw wrong(keyOf(options, 'duplicateDetection'), 'false with at-most-once: it is sent once')
+    if (detected)
+      throw wrong(keyOf(options, 'duplicateDetection'), 'false with at-most-once delivery, which sends no duplicates')
   } else if (!acknowledged && (delivery === 'exactly-once' || detected)) {
-    const why = 'true where duplicates are to be recognised: nobody would say which copy was handled'
+    const why = 'true with exactly-once delivery or duplicateDetection, which rely on acknowledgements'
     throw wrong(keyOf(options, 'acknowledgmentRequired'), why)
   }
 }

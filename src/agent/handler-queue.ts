@@ -1,3 +1,5 @@
+/** The base class of handler queues: concurrency slots, prefetch, stuck handlers and the return of surplus jobs. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'

@@ -1,3 +1,5 @@
+/** Tracks a node's running asynchronous message handlers, so they can be aborted. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { Roster } from '../core/delivery/roster.ts'
 import type { ReceiveContext } from './context.ts'
@@ -5,7 +7,6 @@ import type { ReceiveContext } from './context.ts'
 /** The answer to a cancelled message. The code is final, so a total order moves on. */
 export const CANCELLED: MeshError = new MeshError('ERR_TERMINATED', 'The sender cancelled the message.')
 
-/** The messages of a node whose handlers go on after their call: who hears when nobody waits for them any longer. */
 export class Handling {
   readonly #contexts = new Roster<ReceiveContext>()
   /** A message that is suspected of crashing workers is running. A node runs one at a time. */
@@ -20,7 +21,7 @@ export class Handling {
     this.#contexts.delete(context)
   }
 
-  /** A link closed: whoever sent over it tries again elsewhere, or is gone. */
+  /** Aborts the handlers whose sender's link has closed. The sender either retries or is gone. */
   orphaned(reason: MeshError): void {
     for (const context of this.#contexts.values()) if (context.inbound.orphaned) context.abort(reason)
   }
@@ -34,7 +35,7 @@ export class Handling {
     }
   }
 
-  /** The node stops and waits for nobody. */
+  /** Aborts all handlers because the node is stopping. */
   stop(reason: MeshError): void {
     this.stopped = true
     for (const context of this.#contexts.values()) {
@@ -43,7 +44,7 @@ export class Handling {
     }
   }
 
-  /** The node has stopped. Who sent from another host hears that from its link; agents of this one hear it so. */
+  /** Rejects unsettled messages after the node has stopped. Local senders have no closing link to tell them. */
   end(reason: MeshError): void {
     for (const context of this.#contexts.values()) context.refuse(reason)
   }

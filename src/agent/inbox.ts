@@ -1,3 +1,5 @@
+/** Dispatches the messages and requests of one agent instance to its handlers, by type. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../core/flow/queue.ts'
 import type { AgentWork } from '../node/observability/work.ts'
@@ -13,31 +15,30 @@ import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from '.
 export interface InboxHost extends ReceiverHost, ResponderHost {
   /** Whether the rules would let the job's sender use another type. */
   permits(job: Job, type: string): boolean
-  /** The agent may go on at another host. */
+  /** The agent can be moved to another node. */
   readonly placed: boolean
 }
 
 const FINISH_POLL_MS = 20
 
-/** Everything that comes to one instance of an agent, and who handles it. */
 export class Inbox {
   readonly #host: InboxHost
   readonly #defaults: MailboxOptions
   readonly #receivers = new Map<string, ReceiverQueue>()
   readonly #responders = new Map<string, ResponderQueue>()
-  /** For messages of a type that nobody asked for by name. */
+  /** Handles the types that have no handler of their own. */
   #receiver: ReceiverQueue | undefined
   /**
-   * What came before the first handler: bounded, in order. It is given out once the code that registers that handler is
-   * through, so that handlers registered together all get theirs; what none of them takes is refused as it would be
-   * later, since its senders would wait for ever.
+   * Messages that arrived before the first handler. They are dispatched a microtask after it is registered, so that
+   * handlers registered together all get theirs. Unmatched messages are then rejected, or their senders would wait
+   * forever.
    */
   readonly #early: BoundedQueue<Inbound>
   readonly #earlyCalls: BoundedQueue<ServedCall>
   #state: 'waiting' | 'opening' | 'open' = 'waiting'
   #held = false
 
-  /** `defaults`: of the mailboxes of its receivers. */
+  /** `defaults` applies to the mailbox of every `receive` handler. */
   constructor(host: InboxHost, defaults: MailboxOptions = {}) {
     this.#host = host
     this.#defaults = defaults
@@ -47,7 +48,7 @@ export class Inbox {
     this.#earlyCalls = new BoundedQueue(limits, 'reject', () => {})
   }
 
-  /** What its handlers do. */
+  /** The handlers' metrics. */
   get work(): AgentWork {
     return this.#host.work
   }
@@ -61,14 +62,14 @@ export class Inbox {
 
   receive(type: string | undefined, handler: Receiver, options: HandlerOptions): void {
     const known = type === undefined ? this.#receiver !== undefined : this.#receivers.has(type)
-    if (known) throw taken(type ?? 'every type')
-    // What may come to another host too is handled as that needs it, whatever its handler is.
+    if (known) throw alreadyRegistered(type ?? 'every type')
+    // A coordinated agent's messages may also reach another node, so all its handlers are exactly-once.
     const own = this.#host.coordinator === undefined ? options : { ...options, delivery: 'exactly-once' as const }
     const all = { ...this.#defaults, ...own }
     if (this.#host.placed && all.overflow === 'spill-to-disk') {
       throw wrong(
         'overflow',
-        "another than 'spill-to-disk': what waits on this host's disk cannot go on with the agent"
+        "a strategy other than 'spill-to-disk' for a placed agent, because spilled messages cannot move with it"
       )
     }
     const queue = new ReceiverQueue(handler, all, type, this.#host)
@@ -79,7 +80,7 @@ export class Inbox {
   }
 
   handle(type: string, handler: RequestHandler, options: HandlerOptions): void {
-    if (this.#responders.has(type)) throw taken(type)
+    if (this.#responders.has(type)) throw alreadyRegistered(type)
     this.#responders.set(type, new ResponderQueue(handler, options, this.#host))
     this.#open()
   }
@@ -105,7 +106,10 @@ export class Inbox {
       inbound.detach()
       if (this.#early.push(inbound, inbound.bytes)) inbound.release()
       else
-        this.#reject(inbound, new MeshError('ERR_QUEUE_FULL', `${inbound.target} has no handler yet and a full queue`))
+        this.#reject(
+          inbound,
+          new MeshError('ERR_QUEUE_FULL', `Agent "${inbound.target}" has no handler yet, and its queue is full.`)
+        )
       return
     }
     const queue = this.#receivers.get(inbound.message.type) ?? this.#receiver
@@ -118,7 +122,7 @@ export class Inbox {
   serve(call: ServedCall): void {
     if (this.#state !== 'open') {
       if (!this.#earlyCalls.push(call, call.bytes)) {
-        call.fail(new MeshError('ERR_QUEUE_FULL', `${call.target} has no handler yet and a full queue`))
+        call.fail(new MeshError('ERR_QUEUE_FULL', `Agent "${call.target}" has no handler yet, and its queue is full.`))
       }
       return
     }
@@ -175,7 +179,7 @@ export class Inbox {
     for (const queue of this.#queues()) queue.leave()
   }
 
-  /** Begins no message until `resume`; what comes waits. Requests go on. */
+  /** Queues messages without starting them until `resume`. Requests are unaffected. */
   hold(): void {
     this.#held = true
     for (const queue of this.#receiverQueues()) queue.hold()
@@ -197,7 +201,7 @@ export class Inbox {
     this.handBack(new MeshError('ERR_NO_RESPONDERS', 'the agent is closed'))
   }
 
-  /** Refuses what waits, so that its senders try another member; what is being handled goes on. */
+  /** Rejects queued jobs so that their senders try another instance. Running handlers continue. */
   handBack(reason: MeshError): void {
     for (let inbound = this.#early.shift(); inbound !== undefined; inbound = this.#early.shift())
       this.#reject(inbound, reason)
@@ -221,6 +225,6 @@ export class Inbox {
   }
 }
 
-function taken(type: string): MeshError {
-  return new MeshError('ERR_ALREADY_REGISTERED', `a handler for ${type} is registered already`)
+function alreadyRegistered(type: string): MeshError {
+  return new MeshError('ERR_ALREADY_REGISTERED', `A handler for ${type} is already registered.`)
 }

@@ -1,3 +1,5 @@
+/** Validates a handler's mailbox options and fills in the defaults. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { queueLimitsOf } from '../core/flow/queue-options.ts'
 import type { QueueLimits } from '../core/flow/watermarks.ts'
@@ -5,14 +7,14 @@ import type { MailboxLimits } from '../node/config/limits.ts'
 import { partsOf } from './options.ts'
 import type { HandlerOptions, MailboxOptions, MailboxOverflow } from './types.ts'
 
-/** Who takes what finds no room: by default another member of the same name. */
+/** The target of redirected messages. An undefined `name` means another instance of the same agent. */
 export interface Diversion {
   readonly name: string | undefined
   readonly peer: string | undefined
   readonly instance: string | undefined
 }
 
-/** A handler's mailbox as it was asked for. */
+/** Resolved mailbox options. */
 export interface MailboxPlan {
   readonly overflow: MailboxOverflow
   readonly limits: QueueLimits
@@ -28,15 +30,17 @@ export function mailboxOf(options: HandlerOptions, { messages, bytes, ...marks }
   const { overflow = 'reject', redirect, delivery } = options
   if (!OVERFLOWS.includes(overflow)) throw refuse('overflow', `must be one of ${OVERFLOWS.join(', ')}`)
   if (overflow === 'redirect' && delivery === 'exactly-once') {
-    throw refuse('overflow', 'an exactly-once message stays with the member it was sent to: it cannot be redirected')
+    throw refuse(
+      'overflow',
+      "cannot be 'redirect' for an exactly-once handler, whose messages must stay with one instance"
+    )
   }
-  if (redirect !== undefined && overflow !== 'redirect') throw refuse('redirect', `is for overflow: 'redirect'`)
+  if (redirect !== undefined && overflow !== 'redirect') throw refuse('redirect', "requires overflow: 'redirect'")
   const limits = queueLimitsOf(options, { ...marks, maxQueue: { messages, bytes } })
   if (redirect === undefined) return { overflow, limits, diversion: GROUP }
   return { overflow, limits, diversion: partsOf(redirect) }
 }
 
-/** What is left of the options once those of the mailbox are taken out. */
 export function withoutMailbox(options: HandlerOptions): Omit<HandlerOptions, keyof MailboxOptions> {
   const rest = { ...options }
   for (const key of KEYS) delete rest[key]

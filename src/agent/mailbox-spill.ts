@@ -1,3 +1,5 @@
+/** The on-disk tail of a mailbox with `overflow: 'spill-to-disk'`. */
+
 import type { SecurityContext } from '../../protocols/envelope/message.ts'
 import { encodeStandalone, StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
@@ -12,18 +14,18 @@ import type { Spill } from '../runtime/storage/heir.ts'
 import type { SpillHost } from '../runtime/storage/spill-queue.ts'
 
 export interface MailboxSpillHost {
-  /** Throws `ERR_NO_DATA_DIR`. `type`: undefined for every type. */
+  /** `type` is undefined for the catch-all handler. Throws `ERR_NO_DATA_DIR`. */
   openSpill(type: string | undefined, host: SpillHost<Inbound>): Spill<Inbound>
   closeSpill(queue: Spill<Inbound>): void
   dropped(inbound: Inbound, error: unknown): void
-  /** So many messages of a former life wait on disk. */
+  /** Reports the number of messages left on disk by a previous run. */
   reclaimed(messages: number): void
 }
 
-/** Bytes of messages that come back at a time. A guess. */
+/** Maximum bytes read back from disk at a time. */
 const REFILL_BYTES = 2 ** 20
 
-/** What a mailbox has on disk behind what it has in memory. */
+/** Writes overflowing messages to disk and refills the in-memory queue from them, in order. */
 export class MailboxSpill {
   readonly #queue: BoundedQueue<Inbound>
   readonly #limits: QueueLimits
@@ -31,7 +33,7 @@ export class MailboxSpill {
   readonly #refilled: () => void
   readonly #decoder = new StandaloneDecoder()
   readonly #spill: Spill<Inbound>
-  /** What came back beyond the bytes of the queue: less than one batch. */
+  /** Messages read back that did not fit the queue. Always less than one batch. */
   readonly #ahead: Inbound[] = []
   #refilling = false
   #closed = false
@@ -49,7 +51,7 @@ export class MailboxSpill {
     this.#refilled = refilled
     this.#spill = host.openSpill(type, {
       stored: (inbound) => {
-        // Its sender's window is free again, and its bytes are on disk alone.
+        // Return the sender's credit and free the in-memory payload.
         inbound.release()
         if (inbound.timeout !== undefined) (inbound.message as WireMessage).forget()
       },
@@ -73,20 +75,20 @@ export class MailboxSpill {
     return this.#spill.length + this.#ahead.length
   }
 
-  /** True while whatever comes has to go behind what is here. */
+  /** While true, new messages must also be spilled, to keep the order. */
   get active(): boolean {
     return this.#refilling || this.#ahead.length > 0 || this.#spill.active
   }
 
-  /** False where the disk has no more room for it. */
+  /** Returns false if the spill is full. */
   push(inbound: Inbound): boolean {
     const peer = Buffer.from(inbound.peer)
-    const message = encodeStandalone(kept(inbound.message as WireMessage))
+    const message = encodeStandalone(toStoredDraft(inbound.message as WireMessage))
     const guarded = inbound.timeout !== undefined
     return this.#spill.push(Buffer.concat([Buffer.of(peer.length), peer, message]), inbound, guarded)
   }
 
-  /** Reads on once the queue in memory is down to its low watermark. */
+  /** Reads the next batch once the in-memory queue is at its low watermark. */
   refill(): void {
     if (this.#refilling || this.#closed || this.#spill.length === 0) return
     if (this.#queue.length > this.#limits.lowWatermark) return
@@ -122,12 +124,12 @@ export class MailboxSpill {
     }
   }
 
-  /** What came back and stands before anything that is still on disk. */
+  /** Takes a message that was read back but did not fit the queue. */
   shift(): Inbound | undefined {
     return this.#ahead.shift()
   }
 
-  /** Returns what nobody will handle here: its senders have it still. */
+  /** Returns the unhandled messages for the caller to reject. */
   close(): Inbound[] {
     this.#closed = true
     this.#host.closeSpill(this.#spill)
@@ -135,10 +137,10 @@ export class MailboxSpill {
   }
 }
 
-/** With what was proven of it: the disk is this node's own. */
-function kept(message: WireMessage): Draft {
+/** Stores the verified security context with the message. The node trusts its own disk. */
+function toStoredDraft(message: WireMessage): Draft {
   const draft = restate(message)
-  // Spread, since a proof is made when it is asked for.
+  // The spread evaluates the lazy `proof` getter.
   if (message.proven !== undefined) draft.extra = { ...draft.extra, security: { ...message.security } }
   return draft
 }

@@ -1,3 +1,5 @@
+/** The bounded message queue of one handler, with backpressure and overflow strategies. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../core/flow/queue.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
@@ -9,46 +11,45 @@ import type { MailboxOverflow } from './types.ts'
 export interface MailboxHost extends MailboxSpillHost {
   /** The agent's queue passed its high watermark. */
   slow(queued: number): void
-  /** A message that nobody acknowledges was lost. */
+  /** An at-most-once message was lost. */
   dropped(inbound: Inbound, error: unknown): void
-  /** A message found no room: what became of it or, with 'drop-oldest', of the one that made room. */
+  /** The mailbox overflowed. With 'drop-oldest', `inbound` is the evicted message. */
   overflowed(strategy: MailboxOverflow, reason: string, inbound: Inbound): void
-  /** Sends it on; false where nobody else may have it. */
+  /** Forwards the message. Returns false if no other instance can take it. */
   redirect(inbound: Inbound, to: Diversion): boolean
 }
 
 /**
- * What waits for one handler, in order, and what becomes of what finds no room.
+ * FIFO mailbox. With 'reject', senders are paused at the high watermark, so it rarely overflows. The other strategies
+ * pause senders only when they cannot dispose of a message, for example on a full disk.
  *
- * With 'reject' senders are slowed from the high watermark on, so that little ever does. The other strategies are chosen
- * so that senders need not wait: they are slowed only where the strategy has no way out (nobody to redirect to, a disk
- * that is full). What its sender bounds by its credit then keeps that credit and waits; the rest is refused.
+ * A message that still does not fit waits and keeps its sender's credit. If no credit limits its sender, it is
+ * rejected.
  */
 export class Mailbox {
   readonly #plan: MailboxPlan
   readonly #host: MailboxHost
   readonly #queue: BoundedQueue<Inbound>
-  /** What came when the queue was full: it still fills its sender's window, which bounds it. */
+  /** Messages that arrived at a full queue. They keep their senders' credit, which bounds this list. */
   readonly #excess: Inbound[] = []
   readonly #paused = new PausedSenders()
   readonly #spill: MailboxSpill | undefined
 
-  /** `type`: of the messages; undefined for every type. `refilled`: something may be taken where nothing could. */
+  /** `type` is undefined for the catch-all handler. `refilled` is called when spilled messages become available. */
   constructor(plan: MailboxPlan, type: string | undefined, host: MailboxHost, refilled: () => void) {
     this.#plan = plan
     this.#host = host
     const { overflow, limits } = plan
     const strategy = overflow === 'drop-oldest' ? overflow : 'reject'
-    this.#queue = new BoundedQueue(limits, strategy, (oldest) => this.#drop(oldest, 'made room for a newer one'))
+    this.#queue = new BoundedQueue(limits, strategy, (oldest) => this.#drop(oldest, 'was dropped for a newer one'))
     if (overflow === 'spill-to-disk') this.#spill = new MailboxSpill(type, this.#queue, limits, host, refilled)
   }
 
-  /** Messages waiting, wherever. */
+  /** Queued messages, including those on disk. */
   get length(): number {
     return this.#queue.length + this.#excess.length + (this.#spill?.length ?? 0)
   }
 
-  /** True where nothing waits that came before. */
   get isEmpty(): boolean {
     return this.#queue.length + this.#excess.length === 0 && this.#spill?.active !== true
   }
@@ -57,13 +58,13 @@ export class Mailbox {
     inbound.detach()
     if (this.#admits && this.#queue.push(inbound, inbound.bytes)) inbound.release()
     else if (!this.#overflow(inbound)) this.#exceed(inbound)
-    if (this.#slows) this.#slow(inbound)
+    if (this.#pausesSenders) this.#pauseSender(inbound)
   }
 
   shift(): Inbound | undefined {
-    const inbound = this.#queue.shift() ?? this.#spill?.shift() ?? this.#lastOnes()
+    const inbound = this.#queue.shift() ?? this.#spill?.shift() ?? this.#shiftExcess()
     this.#spill?.refill()
-    if (!this.#slows) this.#paused.resume()
+    if (!this.#pausesSenders) this.#paused.resume()
     return inbound
   }
 
@@ -72,12 +73,12 @@ export class Mailbox {
     const extracted = this.#queue.extract(matches)
     for (const inbound of this.#excess.splice(0)) (matches(inbound) ? extracted : this.#excess).push(inbound)
     this.#spill?.refill()
-    if (!this.#slows) this.#paused.resume()
+    if (!this.#pausesSenders) this.#paused.resume()
     return extracted
   }
 
-  /** What fills its senders' windows came last: it follows once nothing waits on disk. */
-  #lastOnes(): Inbound | undefined {
+  /** The excess arrived last, so it is taken only once the spill is empty. */
+  #shiftExcess(): Inbound | undefined {
     if (this.#spill?.active) return undefined
     const inbound = this.#excess.shift()
     while (this.#excess.length > 0 && this.#queue.push(this.#excess[0]!, this.#excess[0]!.bytes)) {
@@ -86,7 +87,7 @@ export class Mailbox {
     return inbound
   }
 
-  /** Refuses everything that waits; what is on disk and nobody's but ours stays there. */
+  /** Rejects all queued messages. Spilled at-most-once messages stay on disk for the next instance. */
   close(reason: MeshError): void {
     const waiting = [...(this.#spill?.close() ?? [])]
     for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) waiting.push(next)
@@ -97,21 +98,21 @@ export class Mailbox {
     this.#paused.resume()
   }
 
-  /** Whatever comes goes behind what waits already. */
+  /** A new message must not overtake spilled or excess ones. */
   get #admits(): boolean {
     return this.#excess.length === 0 && this.#spill?.active !== true
   }
 
-  get #slows(): boolean {
+  get #pausesSenders(): boolean {
     return this.#plan.overflow === 'reject' ? this.#queue.pressed : this.#excess.length > 0
   }
 
-  /** Whether the strategy has dealt with it. */
+  /** Applies the overflow strategy. Returns false if it could not take the message. */
   #overflow(inbound: Inbound): boolean {
     const { overflow, diversion } = this.#plan
     switch (overflow) {
       case 'drop-newest':
-        this.#drop(inbound, 'found no room')
+        this.#drop(inbound, 'was dropped')
         return true
       case 'spill-to-disk':
         if (this.#excess.length > 0 || !this.#spill!.push(inbound)) return false
@@ -126,29 +127,29 @@ export class Mailbox {
     }
   }
 
-  /** Its sender's window bounds it, and it waits there; or it is refused. */
+  /** Keeps the message if its sender's credit bounds it, and rejects it otherwise. */
   #exceed(inbound: Inbound): void {
     if (inbound.bounded) {
       this.#excess.push(inbound)
       return
     }
     this.#host.overflowed('reject', 'queue-full', inbound)
-    this.#refuse(inbound, `${this.length} messages wait for ${inbound.target} already`)
+    this.#refuse(inbound, `The mailbox of agent "${inbound.target}" is full with ${this.length} messages.`)
   }
 
   #drop(inbound: Inbound, why: string): void {
     this.#host.overflowed(this.#plan.overflow, 'queue-full', inbound)
-    this.#refuse(inbound, `the message ${why} in the queue of ${inbound.target}`)
+    this.#refuse(inbound, `The message ${why} because the mailbox of agent "${inbound.target}" is full.`)
   }
 
-  /** Whoever waits for an acknowledgement tries again; of what nobody waits for, this is the only trace. */
+  /** An at-most-once sender gets no answer, so its loss is reported here. Other senders retry. */
   #refuse(inbound: Inbound, why: string): void {
     const error = new MeshError('ERR_QUEUE_FULL', why)
     if (inbound.timeout === undefined) this.#host.dropped(inbound, error)
     inbound.refuse(error)
   }
 
-  #slow(inbound: Inbound): void {
+  #pauseSender(inbound: Inbound): void {
     if (this.#paused.size === 0) this.#host.slow(this.length)
     inbound.pause(this.#paused)
   }

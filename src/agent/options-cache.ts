@@ -1,15 +1,17 @@
+/** Bounded cache of values derived from send options, such as message templates. */
+
 import type { GuaranteeOptions, SendOptions } from './types.ts'
 
-/** Options remembered under each key, and keys: an agent that varies more than that works things out anew for each message. */
-const KEPT = 32
-const KEYS = 16_384
+/** Beyond these limits the oldest entries are evicted and must be recomputed. */
+const MAX_ENTRIES_PER_KEY = 32
+const MAX_KEYS = 16_384
 
 interface Entry<Value> {
   readonly options: SendOptions
   readonly value: Value
 }
 
-/** What was worked out from options. A look-up compares their members, so that a literal at each call costs little. */
+/** Compares options by value, so passing a new object literal on each call still hits the cache. */
 export class OptionsCache<Value> {
   readonly #entries = new Map<string, Entry<Value>[]>()
 
@@ -25,22 +27,22 @@ export class OptionsCache<Value> {
     const entries = this.#entries.get(key)
     const entry = { options: kept(options), value }
     if (entries === undefined) {
-      if (this.#entries.size >= KEYS) this.#entries.delete(this.#entries.keys().next().value!)
+      if (this.#entries.size >= MAX_KEYS) this.#entries.delete(this.#entries.keys().next().value!)
       this.#entries.set(key, [entry])
     } else {
-      if (entries.length >= KEPT) entries.shift()
+      if (entries.length >= MAX_ENTRIES_PER_KEY) entries.shift()
       entries.push(entry)
     }
   }
 }
 
-/** A copy, which the caller does not change. */
+/** Copies the options, because the caller may modify them later. */
 export function kept(options: SendOptions): SendOptions {
   const { guarantee } = options
   return guarantee === undefined ? { ...options } : { ...options, guarantee: { ...guarantee } }
 }
 
-/** Whether all that messages share is said alike. */
+/** Compares the options that affect a template. */
 export function same(a: SendOptions, b: SendOptions): boolean {
   return (
     a.type === b.type &&

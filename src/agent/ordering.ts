@@ -1,26 +1,29 @@
+/** Resolves a message's ordering from its options and type. */
+
 import type { Characteristics, Ordering } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Guarantee } from './guarantee.ts'
 import { wrong } from './options.ts'
 import type { MessageOptions, SendOptions } from './types.ts'
 
-/** What order a message has, and which group gives it where that is total. */
+/** `group` is the consensus group that assigns a total order. */
 export interface Order {
   readonly ordering: Ordering
   readonly group: string | undefined
 }
 
-/** The name of the group that gives a total order: the one given, else the default one, if any. Throws `ERR_CONFIG`. */
+/** Returns the name of the given consensus group, or else of the default one, if any. Throws `ERR_CONFIG`. */
 export type GroupFor = (group: MessageOptions['group']) => string | undefined
 
 export const NO_GROUP: GroupFor = () => undefined
 
 /**
- * What was asked for, else what the type implies. Priority and order contradict each other: who asks for another priority
- * than the type's wants to overtake, or be overtaken, and loses the order that the type alone implies. So does who sends in real
- * time and at most once, since then the order is kept by dropping what comes late (a third of what was sent each 2 ms, where ways
- * took 1 to 10); who sends at most once what the type would have in total order; and who has no group that could give it.
- * Throws `ERR_NO_CONSENSUS` where total order is asked for and no group is there, `ERR_CONFIG`.
+ * An explicit `ordering` wins. Otherwise the type's ordering applies, except in these cases:
+ * - The priority differs from the type's, so the message is meant to overtake or be overtaken.
+ * - The message is real-time and at-most-once. Keeping order would drop every late datagram.
+ * - The type implies total order, but the message is at-most-once or there is no group.
+ *
+ * Throws `ERR_NO_CONSENSUS` if total order is requested without a group, or `ERR_CONFIG`.
  */
 export function orderingOf(
   { ordering, priority, group, delivery, latency }: OrderOptions,
@@ -32,20 +35,27 @@ export function orderingOf(
     throw wrong('ordering', `'none', 'causal' or 'total'`)
   }
   if (group !== undefined && asked !== 'total') {
-    const why = delivery === 'exactly-once' ? ': its receiver was registered with the group that coordinates it' : ''
-    throw wrong('group', `left out unless ordering is 'total'${why}`)
+    const why =
+      delivery === 'exactly-once' ? '. For coordinated delivery, set the group when registering the receiver' : ''
+    throw wrong('group', `omitted unless ordering is 'total'${why}`)
   }
-  const hurried = latency === 'realtime' && delivery === 'at-most-once'
-  const usual = !hurried && (priority === undefined || priority === implied.priority)
+  const isRealtime = latency === 'realtime' && delivery === 'at-most-once'
+  const usual = !isRealtime && (priority === undefined || priority === implied.priority)
   if (ordering === undefined && !usual && group === undefined) return NO_ORDER
   if (asked !== 'total') return { ordering: asked, group: undefined }
   const name = groupFor(group)
   const forced = ordering === 'total' || group !== undefined
   if (forced && delivery === 'at-most-once') {
-    throw wrong('delivery', `another than at-most-once with ordering 'total': what is lost leaves a gap`)
+    throw wrong(
+      'delivery',
+      "stronger than at-most-once with ordering 'total', because a lost message would leave a gap"
+    )
   }
   if (forced && name === undefined) {
-    throw new MeshError('ERR_NO_CONSENSUS', 'total order needs a group: name one, or configure controlPlane')
+    throw new MeshError(
+      'ERR_NO_CONSENSUS',
+      'Total order needs a consensus group. Pass "group" or configure "controlPlane".'
+    )
   }
   return name === undefined || delivery === 'at-most-once' ? NO_ORDER : { ordering: 'total', group: name }
 }
@@ -54,12 +64,12 @@ type OrderOptions = Pick<SendOptions, 'ordering' | 'priority' | 'group' | 'deliv
 
 const NO_ORDER: Order = { ordering: 'none', group: undefined }
 
-/** Where a copy is taken for another message it is out of order: what is ordered is numbered. Throws `ERR_CONFIG`. */
+/** Total order requires duplicate detection, because a duplicate would arrive out of order. Throws `ERR_CONFIG`. */
 export function orderedGuarantee(guarantee: Guarantee, options: SendOptions): Guarantee {
   const detected = options.duplicateDetection ?? options.guarantee?.duplicateDetection ?? true
   if (!guarantee.acknowledged || !detected) {
     const key = guarantee.acknowledged ? 'duplicateDetection' : 'acknowledgmentRequired'
-    throw wrong(key, `true with ordering 'total': what comes next waits for it`)
+    throw wrong(key, "true with ordering 'total', because later messages wait for this one")
   }
   return { ...guarantee, numbered: true }
 }

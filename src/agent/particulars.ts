@@ -1,3 +1,5 @@
+/** Extracts the send options that apply to a single message and are not part of its template. */
+
 import type { SendParticulars } from '../node/delivery/sending.ts'
 import type { AgentNode } from './agent-port.ts'
 import { checkMessage } from './options.ts'
@@ -6,7 +8,7 @@ import type { SendOptions } from './types.ts'
 
 type Sender = Pick<AgentNode, 'parent' | 'wallClock'>
 
-/** What is said of one message alone; undefined for the plain one that most are. */
+/** Returns undefined if there are none, which is the common fast path. */
 export function particularsOf(node: Sender, template: Template, options: SendOptions): SendParticulars | undefined {
   const parent = node.parent(options.trace)
   const { id, key, ttl, timeout, signal, time, extensions } = options
@@ -35,7 +37,10 @@ export function particularsOf(node: Sender, template: Template, options: SendOpt
   return { id, time, parent, extra, key, wish, ttl, timeout, signal }
 }
 
-/** In total order: what has no key of its own is in one sequence, which goes to one member. `place`: of what goes to all. */
+/**
+ * In total order, messages without a key share the key `''` and so go to one instance. `place` is the sequence number
+ * of a `to: 'all'` send.
+ */
 export function orderedParticulars(
   node: Sender,
   template: Template,

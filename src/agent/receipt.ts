@@ -1,3 +1,5 @@
+/** Implementations of the public `Receipt`. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { formatId } from '../../protocols/envelope/id.ts'
 import type { Extra } from '../../protocols/envelope/outgoing.ts'
@@ -5,15 +7,15 @@ import type { Draft } from '../runtime/delivery/composer.ts'
 import type { ConnectionTransport } from '../runtime/ports.ts'
 import type { Receipt } from './types.ts'
 
-/** What carried a message, where that was chosen for it; undefined: the connection that there was. */
+/** The transport selected for a message. Undefined means the peer's default connection. */
 export type Way = 'datagram' | ConnectionTransport | undefined
 
-/** What the node that sent a message keeps of it. */
+/** The sender's log of recent receipts. */
 export interface ReceiptLog {
-  /** What carries messages to a peer for which nothing was chosen. */
+  /** The transport of the peer's default connection. */
   transportTo(peer: string): string
   keep(receipt: SettledReceipt): void
-  /** How many were receipts of what was stored, whose end has one more. */
+  /** The number of interim receipts. Their messages get a second, final receipt. */
   stored: number
 }
 
@@ -21,16 +23,16 @@ export interface ReceiptLog {
 export interface SentFacts {
   readonly attributes: AttributeSet
   readonly extra: Extra | undefined
-  /** Of the data as it was sent: a `DataCode`, and perhaps a `CompressionCode`; and its bytes, compressed or not. */
+  /** The payload's `DataCode` and any `CompressionCode`. `bytes` is its size on the wire. */
   readonly code: number
   readonly bytes: number
-  /** Its bytes before. */
+  /** The payload's size before compression. */
   readonly size: number
   /** Wall-clock ms. */
   readonly at: number
 }
 
-/** A receipt whose message has met its fate. The id becomes text, and the transport is looked up, when asked for. */
+/** A final receipt. The id is formatted and the transport looked up lazily. */
 export class SettledReceipt implements Receipt {
   readonly status: Receipt['status']
   readonly attempts: number
@@ -70,7 +72,7 @@ export class SettledReceipt implements Receipt {
   get way(): Way {
     return this.#way
   }
-  /** Of a request, which is on record before anybody knows what carries it in the end. */
+  /** A request is logged before its final transport is known. */
   set way(way: Way) {
     this.#way = way
   }
@@ -113,7 +115,7 @@ export class SettledReceipt implements Receipt {
 export class StoredReceipt extends SettledReceipt {
   readonly #end: Promise<Receipt>
 
-  /** `peer`: whom it is meant for, or `''`. */
+  /** `peer` is the intended node, or `''`. */
   constructor(
     draft: Draft,
     attempts: number,

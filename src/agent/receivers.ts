@@ -1,3 +1,5 @@
+/** Queues and runs the messages of one `receive` handler. */
+
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
@@ -23,35 +25,32 @@ export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost,
   readonly limits: MailboxLimits
   /** Times out handlers. */
   readonly alarm: Alarm<ReceiveContext>
-  /** Left out where nobody traces. */
+  /** Omitted when tracing is off. */
   readonly recorder?: HandlerRecorder | undefined
 }
 
-/**
- * One handler and its mailbox, in which messages stay in order unless they are urgent, and at most `concurrency` of them being handled. Of the messages with one key at most one is.
- */
+/** Starts messages in arrival order, urgent ones first. At most `concurrency` run at once, and at most one per key. */
 export class ReceiverQueue extends HandlerQueue<Inbound> {
   readonly #handler: (message: Message, context: ReceiveContext) => unknown
   readonly #maxDuration: number | undefined
   readonly #host: ReceiverHost
   readonly #mailboxes: UrgentFirst<Inbound, Mailbox>
-  /** Taken from the mailboxes while another with their key was being handled: these bound them no longer. */
-  readonly #convoys = new Convoys<Inbound>()
-  /** Their key is theirs already, and the handler is busy: they are the next. */
+  /** Messages waiting for their key. They have left the mailboxes and no longer count towards those limits. */
+  readonly #byKey = new Convoys<Inbound>()
+  /** Messages that hold their key and wait for a slot. They start first. */
   readonly #next: Inbound[] = []
   readonly #exactlyOnce: boolean
-  readonly #tally: Tally
+  readonly #stats: Tally
   #asynchronous: boolean
-  /** Handlers that have committed and are not over yet. */
-  #tails = 0
+  /** Handlers that have committed and released their slot, but have not returned. */
+  #committing = 0
   #draining = false
-  /** Nothing is begun for the time being. */
   #held = false
   /** The message that is about to start, or a suspect that is running. No other starts meanwhile. */
   #exclusive: Inbound | undefined
   #preparing = false
 
-  /** `type`: of the messages; undefined for every type. */
+  /** `type` is undefined for the catch-all handler. */
   constructor(handler: Receiver, options: HandlerOptions, type: string | undefined, host: ReceiverHost) {
     super(concurrencyOf(withoutMailbox(options), 1), host)
     this.#exactlyOnce = isExactlyOnce(options)
@@ -60,22 +59,21 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.#asynchronous = isAsynchronous(run)
     this.#maxDuration = maxDurationOf(options)
     this.#host = host
-    this.#tally = host.work.messages
+    this.#stats = host.work.messages
     const plan = mailboxOf(options, host.limits)
     this.returnsJobs = plan.overflow === 'reject'
     const mailbox = (plan: MailboxPlan) => new Mailbox(plan, type, host, () => this.advance())
-    // What is urgent is not dropped, spilled or sent on: there is little of it.
+    // Urgent messages are rare, and are never dropped, spilled or redirected.
     this.#mailboxes = new UrgentFirst(mailbox(plan), () => mailbox({ ...plan, overflow: 'reject' }))
   }
 
-  /** Messages waiting. */
   get length(): number {
-    return this.#mailboxes.length + this.#convoys.waiting + this.#next.length + Number(this.#preparing)
+    return this.#mailboxes.length + this.#byKey.waiting + this.#next.length + Number(this.#preparing)
   }
 
   protected override get blocked(): number {
     // At the high watermark the queue starts nothing else.
-    return this.#convoys.waiting < this.#host.limits.highWatermark ? this.#convoys.waiting : 0
+    return this.#byKey.waiting < this.#host.limits.highWatermark ? this.#byKey.waiting : 0
   }
 
   protected override get suspended(): boolean {
@@ -87,7 +85,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   }
 
   protected override extractAll(matches: (inbound: Inbound) => boolean): Inbound[] {
-    return [...this.#convoys.extract(matches), ...this.extract(matches)]
+    return [...this.#byKey.extract(matches), ...this.extract(matches)]
   }
 
   protected accept(inbound: Inbound): void {
@@ -97,12 +95,12 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     }
     const urgency = urgencyOf(inbound.message)
     this.#mailboxes.for(urgency).push(inbound)
-    // Others may wait for the disk.
+    // A slot may be free while normal messages wait for the disk.
     if (urgency !== undefined) this.advance()
     this.watchQueue()
   }
 
-  /** What waits behind its key holds up nobody else's. */
+  /** Whether a new message can start at once. Messages that wait for their key do not block it. */
   get #free(): boolean {
     const { usual, urgent } = this.#mailboxes
     return usual.isEmpty && urgent === 0 && this.#next.length === 0 && this.#mayTake && !this.#draining
@@ -113,10 +111,10 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   }
 
   get #mayTake(): boolean {
-    return this.#hasSlot && this.#convoys.waiting < this.#host.limits.highWatermark
+    return this.#hasSlot && this.#byKey.waiting < this.#host.limits.highWatermark
   }
 
-  /** Begins nothing until `resume`; what comes waits. */
+  /** Queues messages without starting them until `resume`. */
   hold(): void {
     this.#held = true
   }
@@ -127,7 +125,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.advance()
   }
 
-  /** Refuses everything that waits. */
+  /** Returns or rejects all queued messages. */
   close(reason: MeshError): void {
     this.returnQueued()
     if (this.#preparing) {
@@ -135,15 +133,14 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       this.#next.push(this.#exclusive!)
       this.#exclusive = undefined
     }
-    for (const inbound of this.#convoys.clear()) this.#refuse(inbound, reason)
+    for (const inbound of this.#byKey.clear()) this.#refuse(inbound, reason)
     for (const inbound of this.#next.splice(0)) {
-      this.#behind(inbound.message.routing?.key)
+      this.#nextForKey(inbound.message.routing?.key)
       this.#refuse(inbound, reason)
     }
     for (const mailbox of this.#mailboxes.all()) mailbox.close(reason)
   }
 
-  /** Handles what waits until the handler is busy. */
   protected startQueued(): void {
     if (this.#draining) return
     this.#draining = true
@@ -162,21 +159,21 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   #start(inbound: Inbound): void {
     const key = this.concurrency > 1 || this.#exactlyOnce ? inbound.message.routing?.key : undefined
-    if (key !== undefined && !this.#convoys.enter(key, inbound)) inbound.detach()
+    if (key !== undefined && !this.#byKey.enter(key, inbound)) inbound.detach()
     else this.#work(inbound, key)
   }
 
-  /** Handles a message and those that wait behind its key, as far as their handler is over when its call is. */
+  /** Runs a message, then those waiting for its key, for as long as the handler finishes synchronously. */
   #work(first: Inbound, key: string | undefined): void {
     let next: Inbound | undefined = first
-    while (next !== undefined && this.#run(next, key)) next = this.#behind(key)
+    while (next !== undefined && this.#run(next, key)) next = this.#nextForKey(key)
   }
 
-  /** Whether it is over already: its key, if it has one, is then to be released. */
+  /** Returns true if the run has already finished. The caller must then release its key. */
   #run(inbound: Inbound, key: string | undefined): boolean {
     const expires = inbound.message.qos?.deadline
     if (expires !== undefined && this.#host.clock.now() > expires) {
-      const error = new MeshError('ERR_TTL', 'the message outlived its time before it was handled')
+      const error = new MeshError('ERR_TTL', "The message's ttl expired before it was handled.")
       this.#refuse(inbound, error)
       return true
     }
@@ -220,7 +217,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   /** Calls the handler and returns whether the run is over. Otherwise `ended` is called when it ends or is aborted. */
   #invoke(inbound: Inbound, key: string | undefined, ended?: () => void): boolean {
-    const began = this.#tally.begin()
+    const began = this.#stats.begin()
     const context = new ReceiveContext(inbound, this.#host)
     // At-most-once messages are never paused, because a full queue would drop them.
     const calledAt = inbound.lease === undefined ? -1 : this.beforeCall()
@@ -232,7 +229,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     }
     this.afterCall(calledAt, later === undefined)
     if (later === undefined) {
-      this.#tally.end(began)
+      this.#stats.end(began)
       context.ack()
       return true
     }
@@ -246,7 +243,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     context.refuse(error, undefined, true)
   }
 
-  /** It was not begun. Of what nobody acknowledges this is the only trace. */
+  /** Rejects an unstarted message, and reports its loss if it is at-most-once. */
   #refuse(inbound: Inbound, error: MeshError): void {
     if (inbound.timeout === undefined) this.#host.dropped(inbound, error)
     inbound.refuse(error)
@@ -282,12 +279,12 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     const finish = (): void => {
       over = true
       context.renew = undefined
-      this.#tally.end(began)
+      this.#stats.end(began)
       this.#host.alarm.remove(context)
       this.#host.handling.delete(context)
       if (returned === undefined) ended?.()
       else returned()
-      if (tail) this.#tails--
+      if (tail) this.#committing--
       else {
         this.running--
         this.runEnded(startedAt, returned !== undefined)
@@ -304,9 +301,9 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     // The next handler sees what this one has committed, so it need not wait for the disk. The key stays taken.
     if (this.#exactlyOnce) {
       context.committed = () => {
-        if (over || tail || returned !== undefined || this.#tails >= MOST_TAILS) return
+        if (over || tail || returned !== undefined || this.#committing >= MAX_COMMITTING) return
         tail = true
-        this.#tails++
+        this.#committing++
         this.running--
         this.#host.alarm.remove(context)
         this.runEnded(startedAt, false)
@@ -329,7 +326,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   /** Passes a key to the next message that waits for it, and fills free slots. */
   #proceed(key: string | undefined): void {
-    const next = this.#behind(key)
+    const next = this.#nextForKey(key)
     if (next !== undefined) this.#next.push(next)
     this.advance()
   }
@@ -379,14 +376,14 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     if (retries > 0) renew?.()
   }
 
-  /** The next message with this key, which goes on being handled; where there is none, the key is free. */
-  #behind(key: string | undefined): Inbound | undefined {
-    return key === undefined ? undefined : this.#convoys.next(key)
+  /** Passes the key to the next message that waits for it, or releases the key. */
+  #nextForKey(key: string | undefined): Inbound | undefined {
+    return key === undefined ? undefined : this.#byKey.next(key)
   }
 }
 
-/** Commits of one handler on their way to disk: more wait their turn. A guess: one group of the store. */
-const MOST_TAILS = 256
+/** Maximum committed runs that may wait for the disk without holding a slot. About one commit group of the store. */
+const MAX_COMMITTING = 256
 /** How often a suspect checks whether it is alone. */
 const SUSPECT_POLL_MS = 25
 

@@ -8,10 +8,12 @@ import type { Context } from './types.ts'
 
 type Handler<C extends Context> = (message: Message, context: C) => unknown
 
-/** Puts on record how long handlers take with messages whose trace is sampled. What they send follows from that. */
+/**
+ * Wraps handlers in a tracing span for sampled messages. Messages that a handler sends become children of that span.
+ */
 export class HandlerRecorder {
   readonly #tracer: Tracer
-  /** The agent's. */
+  /** The agent's name. */
   readonly #name: string
 
   constructor(tracer: Tracer, name: string) {
@@ -42,28 +44,30 @@ export class HandlerRecorder {
     const attributes = { ...attributesOf(message), 'phoenix.attempt': attempt }
     const operation = { role, name: 'process', type: 'process', destination: this.#name, attributes } as const
     const span = this.#tracer.start(operation, message.trace)
-    // Of a handler that never returns it is to be seen that its time was up.
+    // End the span on abort, because the handler may never return.
     signal.addEventListener('abort', () => span.end(signal.reason), { once: true })
     return span
   }
 }
 
-/** Where OpenTelemetry runs, a handler's own spans would else follow from whatever was active when this node was made. */
+/**
+ * A no-op span. Without it, a handler's own spans would attach to the span that was active when the node was created.
+ */
 function unrecorded({ trace }: Message): Span | undefined {
   return trace && { trace, set: () => {}, end: () => {} }
 }
 
-/** Whether its trace is sampled. Most messages are asked without a text being made of that. */
+/** Whether the message's trace is sampled. Uses the decoded flag if present, to avoid formatting `traceparent`. */
 export function isOnRecord(message: Message & { sampled?: boolean }): boolean {
   return message.sampled ?? (message.trace !== undefined && isSampled(message.trace))
 }
 
-/** What a message says of itself, as OpenTelemetry calls it; never its data. */
+/** The message's OpenTelemetry attributes. They never include its data. */
 export function attributesOf({ id, type, source }: Message): Operation['attributes'] {
   return { 'messaging.message.id': id, 'cloudevents.event_type': type, 'cloudevents.event_source': source }
 }
 
-/** Runs a handler until all that it gives is there, and ends the span. */
+/** Runs a handler and ends the span when its value, promise or stream is complete. */
 function during(span: Span, run: () => unknown): unknown {
   const ended = (value: unknown): unknown => {
     const parts = streamOf(value)
@@ -86,6 +90,6 @@ function during(span: Span, run: () => unknown): unknown {
   } catch (error) {
     return failed(error)
   }
-  // Followed once: what only looks like a promise may do its work anew each time.
+  // Call `then` only once, because a lazy thenable may repeat its work on each call.
   return isThenable(result) ? Promise.resolve(result).then(ended, failed) : ended(result)
 }

@@ -1,6 +1,8 @@
 import { isGeneratorObject } from 'node:util/types'
 
-/** The replies of a handler that gives many: an async iterable, or what a generator makes. An array is one reply. */
+/**
+ * Returns a handler's result as a reply stream if it is an async iterable or a generator. An array is a single reply.
+ */
 export function streamOf(value: unknown): AsyncIterable<unknown> | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   if (Symbol.asyncIterator in value) return value as AsyncIterable<unknown>

@@ -1,3 +1,5 @@
+/** Queues and runs the requests of one `handle` handler, and writes their replies. */
+
 import type { Priority } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
@@ -18,21 +20,20 @@ import type { HandlerOptions, RequestHandler } from './types.ts'
 
 export interface ResponderHost extends ContextHost, HandlerQueueHost {
   readonly limits: MailboxLimits
-  /** A request is not taken, since the queue for its handler never drains; returns the error to tell. */
+  /** Reports a request shed because the queue is overloaded. Returns the error for its caller. */
   shed(peer: string, priority: Priority | undefined): MeshError
-  /** A request found no room. */
+  /** Reports a request rejected because the queue is full. */
   refused(peer: string): void
-  /** Left out where nobody traces. */
+  /** Omitted when tracing is off. */
   readonly recorder?: HandlerRecorder | undefined
 }
 
-/** Requests answered at once by one handler where it does not say: a guess, above any bench's in-flight window. */
-const CONCURRENCY = 256
+const DEFAULT_CONCURRENCY = 256
 
-/** ms for which a caller may leave a reply unread while others find no room. A guess: far above a round trip. */
-const UNREAD = 1_000
+/** How long an unread reply may hold a slot while other requests wait. Far longer than a round trip. */
+const UNREAD_TIMEOUT_MS = 1_000
 
-/** A reply whose caller does not read. */
+/** A reply that is blocked because its caller is not reading. */
 interface Unread {
   readonly call: ServedCall
   /** Monotonic ms. */
@@ -54,15 +55,15 @@ interface Waiting {
   readonly since: number
 }
 
-/** One handler of requests: a bounded queue, and at most `concurrency` of them being answered. */
+/** A bounded queue of requests, of which at most `concurrency` run at once. */
 export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #handler: RequestHandler
   readonly #maxDuration: number | undefined
   readonly #defaultConcurrency: boolean
   readonly #host: ResponderHost
-  readonly #tally: Tally
+  readonly #stats: Tally
   readonly #queue: UrgentFirst<Waiting, BoundedQueue<Waiting>>
-  /** The one that waits longest first. */
+  /** Oldest first. */
   readonly #unread = new Set<Unread>()
   #overload: Overload | undefined
   #asynchronous: boolean
@@ -70,13 +71,13 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   #cancelled = 0
 
   constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost) {
-    super(concurrencyOf(options, CONCURRENCY), host)
+    super(concurrencyOf(options, DEFAULT_CONCURRENCY), host)
     this.#handler = host.recorder?.responder(handler) ?? handler
     this.#asynchronous = isAsynchronous(handler)
     this.#maxDuration = maxDurationOf(options)
     this.#defaultConcurrency = options.concurrency === undefined
     this.#host = host
-    this.#tally = host.work.requests
+    this.#stats = host.work.requests
     const { messages, bytes, highWatermark, lowWatermark } = host.limits
     const limits = { highWatermark, lowWatermark, maxQueue: { messages, bytes } }
     const queue = () => new BoundedQueue<Waiting>(limits, 'reject', () => {})
@@ -123,7 +124,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       return
     }
     const { priority } = call.message.routing ?? {}
-    // What was seen of a queue that has drained says nothing of this one.
+    // The queue has drained, so earlier delay samples may be stale.
     if (this.#queue.usual.length === 0) this.#overload?.idle(now)
     else if (this.#overload?.sheds(priority)) {
       call.fail(this.#host.shed(call.peer, priority))
@@ -134,7 +135,12 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       this.watchQueue()
     } else {
       this.#host.refused(call.peer)
-      call.fail(new MeshError('ERR_QUEUE_FULL', `${this.#queue.length} requests wait for ${call.target} already`))
+      call.fail(
+        new MeshError(
+          'ERR_QUEUE_FULL',
+          `The queue of agent "${call.target}" is full with ${this.#queue.length} requests.`
+        )
+      )
     }
   }
 
@@ -148,7 +154,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (call.over) return
     const expires = call.message.qos?.deadline
     if (expires !== undefined && this.#host.clock.now() > expires) {
-      call.fail(new MeshError('ERR_TTL', 'the request outlived its time before it was handled'))
+      call.fail(new MeshError('ERR_TTL', "The request's ttl expired before it was handled."))
       return
     }
     call.onCancel = undefined
@@ -165,7 +171,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   }
 
   #answer(call: ServedCall): void {
-    const began = this.#tally.begin()
+    const began = this.#stats.begin()
     const calledAt = this.beforeCall()
     const run: Run = { call, phase: 'handler', stopStream: undefined }
     let work: PromiseLike<void> | undefined
@@ -182,7 +188,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       this.#fail(call, error)
     }
     this.afterCall(calledAt, work === undefined)
-    if (work === undefined) this.#tally.end(began)
+    if (work === undefined) this.#stats.end(began)
     else this.#occupy(work, run, began, calledAt < 0 ? this.#host.clock.monotonic() : calledAt)
   }
 
@@ -198,7 +204,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       over = true
       timer?.cancel()
       returned?.()
-      this.#tally.end(began)
+      this.#stats.end(began)
       this.running--
       this.runEnded(startedAt, returned !== undefined)
       this.advance()
@@ -229,13 +235,13 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (limit === Infinity || isExempt()) return undefined
     return this.#host.clock.after(limit, () => {
       if (call.over || isExempt()) return
-      this.#tally.failed++
+      this.#stats.failed++
       call.abort(exceededMaxDuration(this.#host.name, limit))
     })
   }
 
   #fail(call: ServedCall, error: unknown): void {
-    this.#tally.failed++
+    this.#stats.failed++
     this.reportFailure(call.message, new CallContext(call, this.#host).attempt, error, call.signal)
     call.fail(error, true)
   }
@@ -244,7 +250,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     while (this.#hasSlot) {
       const next = this.#queue.shift()
       if (next === undefined) return
-      // Who goes first says nothing of the queue.
+      // Urgent requests skip the queue, so their delay does not measure it.
       if (urgencyOf(next.call.message) === undefined) {
         const now = this.#host.clock.monotonic()
         this.#overload ??= new Overload(OVERLOAD)
@@ -259,7 +265,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const parts = streamOf(value)
     if (parts !== undefined) return this.#stream(run, parts)
     run.phase = 'reply'
-    // A client that is slow to read keeps its replies here, unwritten: they count as running, and hold up its requests.
+    // Replies to a slow reader stay unwritten and keep their slots, which slows its requests.
     const wait = call.room()
     if (wait !== undefined) return this.#replyLater(call, value, wait)
     this.#reply(call, value)
@@ -277,14 +283,23 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     this.#reply(call, value)
   }
 
-  /** Callers that ask and do not read would else have the handler for themselves: each request that finds no room ends the oldest reply. */
+  /**
+   * Each request that finds no slot evicts the oldest unread reply. Otherwise a caller that never reads could hold
+   * every slot.
+   */
   #dropUnread(now: number): void {
     const [oldest] = this.#unread
-    if (oldest === undefined || now - oldest.since < UNREAD) return
+    if (oldest === undefined || now - oldest.since < UNREAD_TIMEOUT_MS) return
     const { call } = oldest
     this.#unread.delete(oldest)
-    // Its handler has run: no other is to.
-    call.fail(new MeshError('ERR_QUEUE_FULL', 'the reply was not read, and others wait'), true)
+    // The handler has run, so the request must not be retried elsewhere.
+    call.fail(
+      new MeshError(
+        'ERR_QUEUE_FULL',
+        'The reply was dropped because the caller did not read it and other requests were waiting.'
+      ),
+      true
+    )
     call.onCancel?.()
   }
 
@@ -299,7 +314,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
         call.reply(attributes, value)
       }
     } catch (error) {
-      // The reply could not be sent: no word of the handler's.
+      // Sending the reply failed. This is not a handler error.
       call.fail(error)
     }
   }
@@ -315,7 +330,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       void stop()
       throw new MeshError(
         'ERR_UNSUPPORTED',
-        `${call.message.type} answers with a stream: ask for one (stream(), --stream)`
+        `The handler for "${call.message.type}" answers with a stream. Use stream() or --stream.`
       )
     }
     const attributes = this.#host.attributes(call.message.type)

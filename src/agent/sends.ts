@@ -8,7 +8,7 @@ import { scheduleOf } from './schedule-options.ts'
 import type { Template, Templates } from './templates.ts'
 import type { Receipt, SendOptions, Target } from './types.ts'
 
-/** The messages of one agent, to one of a name or to all. */
+/** Implements `agent.send()`: resolves the options and picks the send path, for one instance or all. */
 export class Sends {
   readonly #node: AgentNode
   readonly #templates: Templates
@@ -18,12 +18,12 @@ export class Sends {
     this.#templates = templates
   }
 
-  /** As whom it sends. */
+  /** The CloudEvents source of the agent's messages. */
   get source(): string {
     return this.#templates.source
   }
 
-  /** `place`: in the order of what goes to all. */
+  /** `place` is the total-order number of a `to: 'all'` send. */
   one(target: Target, data: unknown, options: SendOptions, place?: number): Promise<Receipt> {
     checkSendOptions(options)
     const template = this.#templates.for(target, options)
@@ -55,7 +55,7 @@ export class Sends {
     return toEverybody(this.#node, target, options, (member, number) => this.one(member, kept, rest, number), place)
   }
 
-  /** One number for all copies. */
+  /** Obtains one sequence number for all copies. */
   #placeForAll(template: Template, options: SendOptions): Promise<number> {
     const { id, key = '', timeout = Number.POSITIVE_INFINITY, signal } = options
     const place = this.#node.place(template, id, key, Math.min(timeout, template.timeout))

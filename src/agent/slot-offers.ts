@@ -1,3 +1,5 @@
+/** The worker's side of pool balancing: it returns surplus jobs and offers free slots to senders. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { parseReservation } from '../../protocols/jobs/reservation.ts'

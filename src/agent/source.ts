@@ -1,29 +1,31 @@
+/** Formats and parses the CloudEvents `source` URI of an agent. */
+
 /**
- * An agent as the `source` of its messages: `phoenix://<PeerId>/<name>`, the name percent-encoded. `origin`: what somebody
- * outside the mesh calls the source of what it sends through that agent.
+ * Returns `phoenix://<PeerId>/<percent-encoded name>`. `origin` is the source claimed by an external client that sends
+ * through this agent.
  */
 export function sourceOf(peer: string, agent: string, origin?: string): string {
   const source = `phoenix://${peer}/${encodeURIComponent(agent)}`
   return origin === undefined ? source : `${source}?source=${encodeURIComponent(origin)}`
 }
 
-/** Where a message came from before somebody sent it on, or into the mesh. */
+/** The original source of a message that was forwarded or came through a gateway. */
 export function originOf(source: string): string {
   const query = source.startsWith('phoenix://') ? source.indexOf('?source=') : -1
   return query < 0 ? source : decoded(source.slice(query + '?source='.length))
 }
 
-/** Of somebody outside the mesh who speaks through a node of it. */
+/** Whether the source is an external client that sends through a node. */
 export function isForeign(source: string): boolean {
   return source.includes('?source=')
 }
 
-/** Who speaks, by a source of this mesh. */
+/** The peer and agent of a `phoenix://` source. */
 export function authorOf(source: string): { peer: string; agent: string } {
   return { peer: source.slice(10, source.indexOf('/', 10)), agent: agentOf(source) }
 }
 
-/** The agent's name in a source; the whole source where it is none of ours. */
+/** The agent name of a `phoenix://` source. Other sources are returned unchanged. */
 export function agentOf(source: string): string {
   if (!source.startsWith('phoenix://')) return source
   const query = source.indexOf('?')

@@ -1,3 +1,5 @@
+/** Storage backends for agent state: the node's local store, or a consensus group. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { CommitRetry, Inbound } from '../runtime/delivery/inbound.ts'
 import type { Clock, Coordinator, DeliveryLock, SharedValue } from '../runtime/ports.ts'
@@ -7,28 +9,29 @@ import { isRetryableWrite, WRITE_RETRY_MS } from '../runtime/storage/write-retry
 /** How long a message's commit is retried on a disk that refuses it, before its handler is told. */
 const COMMIT_RETRY_MS = 30_000
 
-/** Where an agent's state is kept, and what it takes to change it. */
 export type StateHome = HostState | SharedState
 
-interface Home {
+interface Backend {
   get(key: string): Promise<Uint8Array | undefined>
-  /** Resolves once all that could be read until now is on disk; with false where some of it will never be. */
+  /** Resolves once everything readable so far is on disk. Resolves with false if one of those writes failed. */
   settled(): Promise<boolean>
   /**
-   * Stores the changes if every key of `reads` has that version still, in one atomic write with the fact that `inbound` was
-   * handled, which is acknowledged then. `ERR_CONFLICT`, thrown at once where it is `ordered`; rejects with `ERR_STORAGE`, or
-   * `ERR_COORDINATION_TIMEOUT` where it is shared.
+   * Stores the changes if every key in `reads` still has its version. The same atomic write marks `inbound` as handled,
+   * and it is then acknowledged.
+   *
+   * Fails with `ERR_CONFLICT` (synchronously if `ordered`), `ERR_STORAGE` or, if replicated,
+   * `ERR_COORDINATION_TIMEOUT`.
    */
   store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Inbound | undefined): Promise<void>
 }
 
-/** State of this host alone: in its own store, beside the record of its deliveries. One for all agents of a node. */
-export class HostState implements Home {
-  /** What is given to it is seen by readers at once, and takes effect in that order, or fails with all behind it. */
+/** Keeps state in the node's store, alongside the delivery records. One instance serves all agents of a node. */
+export class HostState implements Backend {
+  /** Writes are visible immediately and reach the disk in order. If one fails, so do all that follow it. */
   readonly ordered = true
   readonly #store: Store
   readonly #clock: Clock
-  /** The last that was given to be written: when it is on disk, so is all before it. */
+  /** The latest write. Once it is on disk, so are all earlier ones. */
   #last: Promise<void> | undefined
 
   constructor(store: Store, clock: Clock) {
@@ -97,8 +100,8 @@ export class HostState implements Home {
   }
 }
 
-/** State that agents share wherever they live; `lock` and `delivery` where it is one delivery's to record. */
-export class SharedState implements Home {
+/** Keeps state in a consensus group. With `delivery` and `lock`, a commit also records that delivery. */
+export class SharedState implements Backend {
   readonly ordered = false
   readonly #coordinator: Coordinator
   readonly #delivery: string | undefined
@@ -114,7 +117,7 @@ export class SharedState implements Home {
     return this.#coordinator.read(key, this.#lock)
   }
 
-  /** In the order of the keys, as they are at one moment. */
+  /** A consistent snapshot, in key order. */
   list(prefix: string): Promise<(readonly [key: string, shared: SharedValue])[]> {
     return this.#coordinator.list(prefix, this.#lock)
   }
@@ -123,7 +126,7 @@ export class SharedState implements Home {
     return (await this.read(key)).value
   }
 
-  /** What it shows was recorded. */
+  /** Reads only ever return committed values. */
   async settled(): Promise<boolean> {
     return true
   }

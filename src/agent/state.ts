@@ -1,3 +1,5 @@
+/** An agent's key-value state: key layout, value encoding and reads. */
+
 import { decodeData, encodeData } from '../../protocols/envelope/data.ts'
 import type { Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -5,16 +7,16 @@ import type { Change } from '../runtime/storage/types.ts'
 import type { HostState, SharedState, StateHome } from './state-home.ts'
 import type { AgentState, StateChange } from './types.ts'
 
-/** Bytes of a key: as many as of an id. */
+/** The same limit as for message ids. */
 const MAX_KEY_BYTES = 1_024
 
 /**
- * What the instances of one agent on one host remember together: keys and values, the values encoded as a message's data
- * are. Kept under `state/<agent>/<key>`, the agent's name escaped so that none begins another's.
+ * The state shared by an agent's instances. Values are encoded as MessagePack under `state/<agent>/<key>`. The name is
+ * escaped so that no agent's prefix is a prefix of another's.
  */
 export class StateSpace implements AgentState {
   readonly home: StateHome
-  /** Begins every key's place. Stored under it itself, nothing: its version tells that keys came or went. */
+  /** The prefix is also the key of an empty marker, whose version changes whenever keys are added or removed. */
   readonly prefix: string
 
   constructor(agent: string, home: StateHome) {
@@ -22,7 +24,7 @@ export class StateSpace implements AgentState {
     this.prefix = `state/${encodeURIComponent(agent)}/`
   }
 
-  /** As it is on disk: whoever acts on it must not find it gone after a crash. */
+  /** Waits until the value is on disk, so the caller never acts on a value that a crash could undo. */
   async get(key: string): Promise<Payload | undefined> {
     for (;;) {
       const [value, settled] = await Promise.all([this.peek(key), this.home.settled()])
@@ -42,9 +44,9 @@ export class StateSpace implements AgentState {
     }
   }
 
-  // ---- for whoever fails with what it has read -----------------------------------------------------------------------
+  // The methods below serve transactions, which fail together with any unsynced write that they have read.
 
-  /** What is on its way to disk included, here and below. */
+  /** Includes writes that are not yet on disk. */
   async peek(key: string): Promise<Payload | undefined> {
     const bytes = await this.home.get(this.place(key))
     return bytes === undefined ? undefined : decoded(bytes)
@@ -61,7 +63,7 @@ export class StateSpace implements AgentState {
     return { value: value && decoded(value), version }
   }
 
-  /** All keys, and what tells whether any came or went. */
+  /** Returns all entries and the version of the key-set marker. */
   async list(
     home: SharedState
   ): Promise<{ version: number; values: { place: string; key: string; value: Payload; version: number }[] }> {
@@ -74,22 +76,22 @@ export class StateSpace implements AgentState {
     return { version: keys, values }
   }
 
-  /** Where a key is stored. Throws `ERR_CONFIG` for what can be none. */
+  /** Returns the storage key. Throws `ERR_CONFIG` if `key` is invalid. */
   place(key: string): string {
     if (typeof key !== 'string' || key === '' || !key.isWellFormed() || Buffer.byteLength(key) > MAX_KEY_BYTES) {
-      throw wrong('key', `a text of 1 to ${MAX_KEY_BYTES} bytes`)
+      throw wrong('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
     }
     return this.prefix + key
   }
 
   /**
-   * `known` tells the version of a place, undefined where it does not know it. Throws `ERR_CONFIG`, and `ERR_UNREPRESENTABLE` for a value
-   * that no message could carry.
+   * Encodes the changes, and updates the key-set marker if they may add or remove a key. Throws `ERR_CONFIG` or
+   * `ERR_UNREPRESENTABLE`.
    */
   encode(changes: readonly StateChange[], known: { version(place: string): number | undefined }): Change[] {
     if (!Array.isArray(changes)) throw wrong('changes', 'a list of puts and deletes')
     const encoded = changes.map((change: StateChange) => this.#encode(change))
-    // Where that is not known a key may have come or gone.
+    // If a version is unknown, assume that the key set changes.
     const same = encoded.every(({ key, value }) => {
       const version = known.version(key)
       return version !== undefined && (version === 0) === (value === undefined)
@@ -112,7 +114,7 @@ export class StateSpace implements AgentState {
 
 const NOTHING = new Uint8Array(0)
 
-/** The bytes may be the store's own, and whoever gets the value may write into what it holds. */
+/** Copies first, because the bytes may belong to the store and the caller may modify the decoded value. */
 function decoded(bytes: Uint8Array): Payload {
   return decodeData(new Uint8Array(bytes), 'messagepack')
 }

@@ -25,37 +25,43 @@ import { OptionsCache } from './options-cache.ts'
 import { type GroupFor, NO_GROUP, type Order, orderedGuarantee, orderingOf } from './ordering.ts'
 import type { MessageOptions, SendOptions, Target } from './types.ts'
 
-/** What the messages of one sender to one target have in common, worked out once. */
+/**
+ * A message template: the attributes and policy shared by messages with the same sender, target and options. It is
+ * computed once and cached.
+ */
 export interface Template extends Guarantee {
   readonly attributes: AttributeSet
   readonly name: string
-  /** Whom its messages are for, unless one of them says more. */
+  /** The default destination key. An individual message may narrow it. */
   readonly destination: string
-  /** What its receiver may pause. */
+  /** The flow that the receiver can pause. */
   readonly flow: string
   readonly peer: string | undefined
   readonly instance: string | undefined
   readonly lane: Lane
   readonly ordering: Ordering
-  /** Who gives the total order; undefined where there is none. */
+  /** The consensus group that assigns a total order, if any. */
   readonly group: string | undefined
-  /** By what its messages are protected; undefined: as all that their hosts say. */
+  /** End-to-end protection. If undefined, only the connection's encryption applies. */
   readonly safeguard: Safeguard | undefined
-  /** Acknowledged and nothing more: what most acknowledged messages are. */
+  /** At-least-once without deduplication, the common fast path. */
   readonly plain: boolean
 }
 
-/** The specification's plain message between agents. */
+/** The type of messages that do not set one. */
 export const DEFAULT_TYPE = 'phoenix.agent.message.send'
 
-/** What protects messages of `source` to an agent. Throws `ERR_UNTRUSTED` where they must be protected and cannot be. */
+/**
+ * Resolves the protection of messages from `source` to an agent. Throws `ERR_UNTRUSTED` if it is required but
+ * impossible.
+ */
 export type Protect = (source: string, to: string, type: string, asked: ProtectionOptions) => Safeguard | undefined
 
 const NO_PROTECTION: Protect = () => undefined
 
-/** The templates of one agent. */
+/** Builds and caches the templates of one agent. */
 export class Templates {
-  /** Of the agent whose they are. */
+  /** The sending agent's source URI. */
   readonly source: string
   readonly #lineage: string
   readonly #pattern: Pattern
@@ -64,8 +70,8 @@ export class Templates {
   readonly #groupFor: GroupFor
   readonly #protect: Protect
   readonly #byName = new OptionsCache<Template>()
-  /** Of targets that name a host or an instance, by all that they name. */
-  readonly #byPlace = new OptionsCache<Template>()
+  /** Templates of targets that name a peer or an instance. */
+  readonly #byAddress = new OptionsCache<Template>()
 
   constructor(
     source: string,
@@ -92,7 +98,7 @@ export class Templates {
     const { name, peer, instance } = partsOf(target)
     if (peer === undefined && instance === undefined) return this.for(name, options)
     const key = JSON.stringify([name, peer, instance])
-    return this.#byPlace.get(key, options) ?? this.#add(this.#byPlace, key, { name, peer, instance }, options)
+    return this.#byAddress.get(key, options) ?? this.#add(this.#byAddress, key, { name, peer, instance }, options)
   }
 
   #add(cache: OptionsCache<Template>, key: string, target: Target, options: SendOptions): Template {
@@ -101,12 +107,12 @@ export class Templates {
     return template
   }
 
-  /** Only messages have an order: a request is followed by its reply. */
+  /** Ordering does not apply to requests. */
   #orderingOf(options: SendOptions, implied: Readonly<Characteristics>): Order {
     if (this.#pattern === 'point-to-point') return orderingOf(options, implied, this.#groupFor)
     const { ordering = 'none', group } = options
     if (ordering === 'causal' || ordering === 'total')
-      throw new MeshError('ERR_UNSUPPORTED', `${ordering} order is of messages and publications, not of requests`)
+      throw new MeshError('ERR_UNSUPPORTED', `Requests do not support ${ordering} order. Use send() or publish().`)
     return orderingOf({ ordering, group }, implied, NO_GROUP)
   }
 
@@ -114,7 +120,7 @@ export class Templates {
     const { name, peer, instance } = partsOf(target)
     const type = options.type ?? DEFAULT_TYPE
     const implied = characteristicsOf(type)
-    // A request is sent again by whoever asks: its type may imply what a message's type does.
+    // Requests cannot be exactly-once, even if their type implies it. Callers retry them.
     const asked = this.#pattern !== 'point-to-point' && implied.delivery === 'exactly-once'
     const said = guaranteeOf(options, asked ? 'at-least-once' : implied.delivery, this.#defaults)
     const order = this.#orderingOf({ ...options, delivery: said.delivery }, implied)
@@ -131,7 +137,7 @@ export class Templates {
       subject,
       datacontenttype,
       dataschema,
-      guarantee: delivery === 'at-most-once' ? { mode: delivery, ordering } : saidOf(guarantee, order),
+      guarantee: delivery === 'at-most-once' ? { mode: delivery, ordering } : wireGuarantee(guarantee, order),
       routing: {
         ...this.#routing,
         pattern: this.#pattern,
@@ -172,7 +178,7 @@ export function destinationOf(agent: string, peer = '', instance = ''): string {
   return `${agent}\0${peer}\0${instance}`
 }
 
-/** The template of a message that was stored; `durable`: it still is, on disk. */
+/** Rebuilds the template of a stored message. */
 export function storedTemplate(
   attributes: AttributeSet,
   durable: boolean,
@@ -197,7 +203,7 @@ export function storedTemplate(
   }
 }
 
-function saidOf(guarantee: Guarantee, { ordering, group }: Order): DeliveryGuarantee {
+function wireGuarantee(guarantee: Guarantee, { ordering, group }: Order): DeliveryGuarantee {
   const { delivery: mode, timeout, policy, acknowledged, numbered } = guarantee
   const { strategy: retryStrategy, maxRetries } = policy
   const order = group === undefined ? { ordering } : { ordering, group }
@@ -222,8 +228,8 @@ export function laneOf(priority: Priority): Lane {
 }
 
 /**
- * The rules of CloudEvents and of the wire, checked once for all messages that share these attributes, wherever they go.
- * Throws `ERR_INVALID_MESSAGE`, `ERR_MESSAGE_TOO_LARGE`, `ERR_UNREPRESENTABLE`.
+ * Checks the CloudEvents and wire rules once for all messages that share these attributes, including local ones. Throws
+ * `ERR_INVALID_MESSAGE`, `ERR_MESSAGE_TOO_LARGE` or `ERR_UNREPRESENTABLE`.
  */
 export function checkAttributes(set: AttributeSet): void {
   const { lineage: _, ...attributes } = set

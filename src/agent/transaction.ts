@@ -5,19 +5,19 @@ import type { StateHome } from './state-home.ts'
 import type { AgentState, StateChange } from './types.ts'
 
 /**
- * The state as one handler reads it, and what it has read: at its commit all of that must be as it was (Kung and Robinson,
- * "On Optimistic Methods for Concurrency Control", 1981). The first of two who read the same wins, so one always does.
+ * An optimistic transaction on agent state. It commits only if nothing that it read has changed (Kung and Robinson, "On
+ * Optimistic Methods for Concurrency Control", 1981). The first committer wins, so one always makes progress.
  */
 export class Transaction implements AgentState {
   readonly #space: StateSpace
   readonly #home: StateHome
   readonly #early: boolean
-  /** Where what was read is stored → its version at the first read: taken before it, so that no change is missed, or with it. */
+  /** The version of each storage key at its first read. It is taken no later than the value, so no change is missed. */
   readonly #reads = new Map<string, number>()
 
   /**
-   * `home`: where the state is changed, if that is more than the space's own. `early`: what is on its way to disk is read
-   * too, since the commit fails with it; a reply would not.
+   * `home` overrides the state's backend. `early` allows reading unsynced writes, which is safe for a commit because it
+   * fails with them, but not for a reply.
    */
   constructor(space: StateSpace, home: StateHome = space.home, early = true) {
     this.#space = space
@@ -25,7 +25,7 @@ export class Transaction implements AgentState {
     this.#early = early
   }
 
-  /** What is committed is seen by readers at once. */
+  /** Whether a commit is visible to readers immediately. */
   get ordered(): boolean {
     return this.#home.ordered
   }
@@ -61,18 +61,18 @@ export class Transaction implements AgentState {
     }
   }
 
-  /** Throws what can be known at once; see `Home.store`. */
+  /** May throw synchronously; see the backend's `store`. */
   commit(changes: readonly StateChange[], inbound: Inbound | undefined): Promise<void> {
     const home = this.#home
     return home.store(this.#reads, this.#space.encode(changes, home.ordered ? home : this), inbound)
   }
 
-  /** Of what was read. */
+  /** The version that was read, if any. */
   version(place: string): number | undefined {
     return this.#reads.get(place)
   }
 
-  /** What was read counts no longer: it is read anew. */
+  /** Clears the read set. */
   reset(): void {
     this.#reads.clear()
   }
@@ -81,12 +81,12 @@ export class Transaction implements AgentState {
     if (!this.#reads.has(place)) this.#reads.set(place, version)
   }
 
-  /** It came with what was read; what is read twice and has changed in between must not be taken for what it was. */
+  /** Records a version. If two reads of one key disagree, the commit must conflict. */
   #found(place: string, version: number): void {
     const known = this.#reads.get(place)
     this.#reads.set(place, known === undefined || known === version ? version : CHANGED)
   }
 }
 
-/** No key ever has it. */
+/** A version that no key has. */
 const CHANGED = Number.MAX_SAFE_INTEGER

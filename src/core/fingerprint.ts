@@ -1,10 +1,14 @@
 /**
- * Fingerprints of sets: the sum of its members' fingerprints, so that order says nothing, and who adds or takes away one
- * member adds or takes away one number. They have 52 bits, so that the sum of two is exact.
+ * Order-independent set fingerprints. A set's fingerprint is the sum of its members', so it can be updated
+ * incrementally.
  */
+
+/** 52 bits, so that the sum of two is exact. */
 const FINGERPRINTS = 2 ** 52
 
-/** Two FNV-1a hashes of 26 bits' worth each, as one whole number: nobody gains by a collision but himself. */
+/**
+ * Combines two 26-bit FNV-1a hashes. It is not cryptographic: a forced collision affects only the peer that forces it.
+ */
 export function fingerprint(text: string): number {
   let low = 0x811c9dc5
   let high = 0x050c5d1f

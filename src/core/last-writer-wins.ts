@@ -1,7 +1,6 @@
 /**
- * A map in which the last write to a key counts, whatever order writes come in: whoever has heard of the same writes holds the same.
- * Which of two is the last, `outranks` says; it is the same everywhere. The membership view keeps what members say of themselves in
- * it, by version, and the gossip maps their values, by time.
+ * A last-writer-wins map. Replicas that have seen the same writes agree, regardless of arrival order, provided they use
+ * the same `outranks`. Membership ranks writes by version, and gossip maps by timestamp.
  */
 export class LastWriterWins<Write extends { readonly key: string }> {
   readonly #winners = new Map<string, Write>()
@@ -11,12 +10,12 @@ export class LastWriterWins<Write extends { readonly key: string }> {
     this.#outranks = outranks
   }
 
-  /** The write that counts, by key. */
+  /** The winning write of each key. */
   get winners(): ReadonlyMap<string, Write> {
     return this.#winners
   }
 
-  /** Returns the write that lost: `write` itself where it came too late, undefined where there was no other. */
+  /** Returns the losing write, which may be `write` itself. Returns undefined if the key was new. */
   put(write: Write): Write | undefined {
     const other = this.#winners.get(write.key)
     if (other !== undefined && !this.#outranks(write, other)) return write
@@ -24,7 +23,7 @@ export class LastWriterWins<Write extends { readonly key: string }> {
     return other
   }
 
-  /** For whoever knows by other means that the key is gone: a write that comes later wins, whatever it is. */
+  /** Forgets the key without a tombstone, so any later write wins. */
   delete(key: string): boolean {
     return this.#winners.delete(key)
   }

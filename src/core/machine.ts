@@ -1,9 +1,9 @@
 /**
- * A decision, apart from the deed: one input and the time go in, effects come out. No machine reads a clock, throws
- * dice that were not handed to it, or waits. Timers are values: a machine asks for one and is told that it fired.
+ * The interface of a pure state machine: it takes an input and the time, and produces effects. A machine never reads a
+ * clock or waits, and its randomness is injected. It requests timers as effects and receives their expiry as inputs.
  */
 export interface Machine<Input, Effect> {
-  /** `now` is monotonic ms. Effects are pushed into `sink`, so that the hot path makes no array for each input. */
+  /** `now` is monotonic ms. Effects go to `sink` to avoid allocating an array per input. */
   handle(input: Input, now: number, sink: Sink<Effect>): void
 }
 
@@ -11,5 +11,5 @@ export interface Sink<Effect> {
   push(effect: Effect): unknown
 }
 
-/** Uniform in [0, 1), seeded by whoever hands it in. */
+/** Injected randomness, uniform in [0, 1). */
 export type Random = () => number

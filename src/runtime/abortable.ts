@@ -1,6 +1,6 @@
 import { MeshError } from '../../protocols/errors.ts'
 
-/** Bounds the wait, not the work: rejects with `ERR_ABORTED` as soon as the signal says so. */
+/** Waits for a promise, but rejects with `ERR_ABORTED` when the signal aborts. The underlying work continues. */
 export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return promise
   const { promise: aborted, reject } = Promise.withResolvers<never>()

@@ -1,16 +1,17 @@
 /**
- * Does the deed for each, also after one that throws: what has nothing to do with a mistake must not be lost to it. The
- * mistake is thrown at the end, so that it is heard of as it would have been.
+ * Calls a function for every item, even if some calls throw, so one failure cannot lose unrelated work. Errors are
+ * rethrown at the end.
  */
-export function attemptAll<T>(items: Iterable<T>, deed: (item: T) => void): void {
+export function attemptAll<T>(items: Iterable<T>, action: (item: T) => void): void {
   let errors: unknown[] | undefined
   for (const item of items) {
     try {
-      deed(item)
+      action(item)
     } catch (error) {
       if (errors === undefined) errors = [error]
       else errors.push(error)
     }
   }
-  if (errors !== undefined) throw errors.length === 1 ? errors[0] : new AggregateError(errors, 'several deeds failed')
+  if (errors !== undefined)
+    throw errors.length === 1 ? errors[0] : new AggregateError(errors, 'Several callbacks failed.')
 }

@@ -1,8 +1,8 @@
 import type { Broadcast } from './ports.ts'
 
 /**
- * A part of a broadcast for one more protocol: the channels whose names begin with `prefix`. The others are told of as before, to
- * whoever listened when this was called.
+ * Lets another protocol share a broadcast by claiming the channels that start with `prefix`. Other channels still go to
+ * the listener that was installed before this call.
  */
 export function channelsOf(broadcast: Broadcast, prefix: string): Broadcast {
   const before = broadcast.onMessage

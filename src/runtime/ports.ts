@@ -1,26 +1,26 @@
+/**
+ * The interfaces through which a node reaches the outside: clock, randomness, network and disk. Production implements
+ * them with libp2p and the operating system, and the test kit with a simulation.
+ */
+
 import type { LookupFunction, Server, Socket } from 'node:net'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 import type { GateRules } from '../core/admission/options.ts'
 import type { Change } from './storage/types.ts'
 
-/**
- * What the node needs of the world, and nothing more. Production hands in libp2p and the system's clock; the test kit
- * hands in a simulated network and a virtual clock, and the drivers cannot tell.
- */
-
 export interface Timer {
   cancel(): void
 }
 
 export interface Clock {
-  /** Wall-clock ms since the epoch: for what people and peers read. */
+  /** Wall-clock ms since the Unix epoch. Use it for timestamps that users or peers see. */
   now(): number
-  /** Monotonic ms, fractions included: for every duration and deadline. */
+  /** Monotonic, fractional ms. Use it for all durations and deadlines. */
   monotonic(): number
   /** Calls `fn` once after `ms`. Never keeps the process alive by itself. */
   after(ms: number, fn: () => void): Timer
-  /** Calls `fn` after everything that this turn of the event loop still has to do. */
+  /** Calls `fn` at the end of the current event-loop iteration. */
   endOfTurn(fn: () => void): void
   /** The context for user callbacks, if this clock needs one of its own. */
   readonly scope?: AsyncScope
@@ -43,25 +43,27 @@ export interface Dice {
 }
 
 /**
- * One ordered, reliable, bidirectional byte stream to a peer whose identity the network vouches for.
- * The owner sets the three callbacks before it returns to the event loop; bytes that came earlier are kept until then.
+ * An ordered, reliable, bidirectional byte stream to an authenticated peer. The owner must set the three callbacks
+ * before returning to the event loop. Earlier bytes are buffered until then.
  */
 export interface Channel {
-  /** PeerId, as text. */
+  /** The remote peer ID. */
   readonly peer: string
   readonly protocol: string
   readonly direction: 'inbound' | 'outbound'
-  /** What carries it; left out where that is not known. */
+  /** Omitted if unknown. */
   readonly transport?: ConnectionTransport | undefined
-  /** The chunk is its receiver's alone: nobody else holds its memory. */
+  /** The callback owns the chunk's memory exclusively. */
   onBytes: (chunk: Uint8Array) => void
   onDrain: () => void
-  /** Called exactly once. Without `error` the peer closed in good order. */
+  /** Called exactly once, without `error` after a graceful close. */
   onClose: (error?: Error) => void
   /**
-   * Takes the bytes whatever it returns; `false` asks to wait for `onDrain`. The caller never writes to `bytes` again; it
-   * may give their memory back once the turn has ended in which `true` was returned or `onDrain` came. `evidence`: what proves the
-   * messages that end in them, for a channel on which they are signed.
+   * Always accepts the bytes. Returns false to ask the caller to wait for `onDrain`.
+   *
+   * The caller must not modify `bytes` afterwards. It may free them after the event-loop iteration in which `write`
+   * returned true or `onDrain` was called. On a signing channel, `evidence` is the proof material for the messages that
+   * end in these bytes.
    */
   write(bytes: Uint8Array, evidence?: Uint8Array): boolean
   /** Stops and restarts `onBytes`. */
@@ -77,19 +79,19 @@ export interface WaitOptions {
   signal?: AbortSignal | undefined
 }
 
-/** What carries a connection to a peer: 'relay' is one through a peer that both have, 'memory' the test kit's own. */
+/** The transport of a connection. 'relay' goes through a third peer, and 'memory' is the test kit's. */
 export type ConnectionTransport = 'tcp' | 'quic' | 'relay' | 'memory'
 
 export interface OpenOptions extends WaitOptions {
-  /** On a connection of this transport. Left out: on the one that `transportTo` names, and by whatever address answers. */
+  /** The transport to use. Default: the one that `transportTo` returns, or any address that answers. */
   transport?: ConnectionTransport | undefined
-  /** Take no detour over other peers. Default false. */
+  /** Do not relay through other peers. Default false. */
   direct?: boolean | undefined
 }
 
 export interface OpenConnection {
   readonly transport: ConnectionTransport
-  /** ms, as the transport itself measures it; undefined where it does not tell. */
+  /** The transport's own round-trip estimate in ms, if it has one. */
   readonly roundTrip: number | undefined
 }
 
@@ -99,49 +101,48 @@ export interface Reachability {
   readonly addresses: readonly string[]
 }
 
-/** Dials, listens, vouches for identities. PeerIds and multiaddrs are texts here. */
+/** Dials, listens and authenticates peers. Peer IDs and multiaddrs are strings. */
 export interface Host {
   readonly peer: string
   /** Dialable multiaddrs, each ending in /p2p/<peer>. Empty until started. */
   addresses(): string[]
   start(): Promise<void>
-  /** Bounded by the host itself; safe in any state, more than once. */
+  /** Has its own timeout, and is safe to call repeatedly and in any state. */
   stop(): Promise<void>
-  /** Throws `ERR_LISTEN` naming the address that cannot be had. */
+  /** Accepts inbound streams of a protocol. */
   handle(protocol: string, accept: (channel: Channel) => void): void
   /**
-   * Opens a stream, dialling first where there is no connection, and looking for a way over others, for the next attempt,
-   * where that fails, unless it is to be `direct`. `ERR_PEER_UNREACHABLE`, `ERR_UNSUPPORTED` (protocol).
+   * Opens a stream, dialling if necessary. Unless `direct` is set, a failed dial starts a search for a relay for the
+   * next attempt. Rejects with `ERR_PEER_UNREACHABLE`, or `ERR_UNSUPPORTED` if the peer lacks the protocol.
    */
   open(peer: string, protocol: string, options?: OpenOptions): Promise<Channel>
   /** Dials a multiaddr (or a known peer) and resolves with the PeerId reached. */
   dial(target: string, options?: WaitOptions): Promise<string>
   hangUp(peer: string): Promise<void>
-  /** The mesh needs the connection no longer: it is closed, unless the host itself has use for it, as for a relay. */
+  /** Closes a connection that the mesh no longer needs, unless the host uses it, for example for relaying. */
   letGo(peer: string): Promise<void>
-  /** Adds to the address book what membership or a directory said. */
+  /** Adds addresses from membership or the directory to the address book. */
   learn(peer: string, addresses: readonly string[]): void
   connected(): string[]
   isConnected(peer: string): boolean
-  /** What carries messages to the peer now where nobody asks for another; undefined where not connected. */
+  /** The transport of the default connection to the peer. Undefined if not connected. */
   transportTo(peer: string): ConnectionTransport | undefined
-  /** By what the peer can be reached, as the addresses say that are known of it; the preferred first. */
+  /** The transports of the peer's known addresses, in order of preference. */
   offers(peer: string): readonly ConnectionTransport[]
-  /** One for each connection that is open to the peer. */
   connections(peer: string): OpenConnection[]
   onConnect: (peer: string) => void
   onDisconnect: (peer: string) => void
-  /** A peer that was reached through a relay is connected directly from now on. */
+  /** Called when a relayed connection has been upgraded to a direct one. */
   onDirect?: (peer: string) => void
-  /** Peers have tried to dial this host: where they could, or nowhere. */
+  /** Called when peers have tested whether they can dial this host. */
   onReachability?: (reachability: Reachability) => void
-  /** What they last said; undefined where nobody was asked. */
+  /** The latest result, if any. */
   readonly reachability?: Reachability | undefined
-  /** Set by whoever finds ways over other peers: a channel to one that cannot be dialled, for the host to connect over. */
+  /** Set by the overlay. Opens a multi-hop channel over which the host connects to a peer that it cannot dial. */
   detour?: (peer: string, options: WaitOptions) => Promise<Channel>
-  /** Takes the far end of such a channel, by which `peer` will connect. */
+  /** Accepts the remote end of such a channel from `peer`. */
   welcome?(channel: Channel, peer: string): void
-  /** Set by whoever measures: ms of a round trip to the peer, by which the host sizes what may be under way to it. */
+  /** Set by the node. Returns the round-trip time in ms, from which the host sizes its flow-control windows. */
   roundTrip?: (peer: string) => number | undefined
   /** Set by the node. The host keeps the addresses of members, and may forget those of other unconnected peers. */
   isMember?: (peer: string) => boolean
@@ -149,131 +150,132 @@ export interface Host {
   verify(peer: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean>
 }
 
-/** Epidemic broadcast by channel: gossipsub in production. */
 /**
- * What a receiver makes of a broadcast, where the medium can wait for that before it hands it on: only what is genuine goes on. What its publisher
- * cannot have sent counts against whoever brought it; what nobody has looked into, since it is old or known or there is too much, against nobody.
+ * The result of validating a broadcast. A medium that waits for validation forwards only 'genuine' messages. 'forged'
+ * penalizes the peer that delivered it. 'unproven' has no penalty: the message was not checked because it was old, a
+ * duplicate or over a limit.
  */
 export type Verdict = 'genuine' | 'forged' | 'unproven'
 
+/** Epidemic broadcast on named channels, implemented by gossipsub or Plumtree. */
 export interface Broadcast {
-  /** Channels joined get `onMessage`. */
+  /** Starts delivering the channel's messages to `onMessage`. */
   join(channel: string): void
   leave(channel: string): void
   publish(channel: string, bytes: Uint8Array): Promise<void>
   /** Directly connected peers known to have joined. */
   subscribers(channel: string): string[]
-  /** Something that the medium carries came another way: its peers will bring it all the same. */
+  /** Signals that a message arrived by another path, and that peers will still deliver it through this medium. */
   expect?(): void
-  /** `hops`: connections that it came over, from 1. */
+  /** `hops` is the number of connections traversed, at least 1. */
   onMessage: (channel: string, bytes: Uint8Array, hops: number) => Verdict | Promise<Verdict>
 }
 
-/** A distributed hash table: Kademlia in production. Keys are texts, prefixed by the caller. */
+/** A distributed hash table, Kademlia in production. Callers prefix their keys. */
 export interface ContentRouting {
   provide(key: string, options?: WaitOptions): Promise<void>
   findProviders(key: string, options?: WaitOptions): AsyncIterable<string>
-  /** Resolves with how many peers took the value; every one of them has validated it. */
+  /** Resolves with the number of peers that validated and stored the value. */
   put(key: string, value: Uint8Array, options?: WaitOptions): Promise<number>
   get(key: string, options?: WaitOptions): Promise<Uint8Array | undefined>
-  /** Called for every value stored or fetched: false refuses it. One per key prefix (`'/phoenix-host/'`). */
+  /** Sets the validator for a key prefix such as `'/phoenix-host/'`. It checks every value stored or fetched. */
   validate(prefix: string, check: (key: string, value: Uint8Array) => Promise<boolean>): void
-  /** Which of several values of one key is best: an index. */
+  /** Sets the function that returns the index of the best among several values of a key. */
   select(prefix: string, choose: (key: string, values: Uint8Array[]) => number): void
 }
 
-/** Datagrams (UDP in production): each may be lost, doubled or forged, and come at any time. */
+/** Datagrams, UDP in production. They may be lost, duplicated, delayed or forged. */
 export interface Datagrams {
-  /** Port 0 is one that is free. `ERR_LISTEN` naming the address that cannot be had. */
+  /** Port 0 picks a free port. Rejects with `ERR_LISTEN`. */
   bind(at: Endpoint): Promise<DatagramSocket>
 }
 
 export interface DatagramSocket {
   readonly local: Endpoint
-  /** Bytes that leave this host in one piece. */
+  /** The largest datagram that this host sends unfragmented, in bytes. */
   readonly largest: number
-  /** The bytes are its receiver's alone. Set before the event loop goes on. */
+  /** The callback owns the bytes. Set it before returning to the event loop. */
   onDatagram: (bytes: Buffer, from: Endpoint) => void
-  /** Never throws and never waits: what cannot leave is lost. Nobody writes to `bytes` again. */
+  /** Never throws or blocks, and drops what cannot be sent. The caller must not modify `bytes` afterwards. */
   send(bytes: Uint8Array, to: Endpoint): void
   close(): Promise<void>
 }
 
-/** The right to handle one delivery, which at most one host has at a time. */
+/** A lock on one delivery, held by at most one node at a time. */
 export interface DeliveryLock {
-  /** Lets go of it; what is held no longer is no error. */
+  /** Succeeds even if the lock is no longer held. */
   release(): Promise<void>
 }
 
-/** One atomic step of the log that hosts share. */
+/** One atomic commit to the replicated log. */
 export interface CoordinatedStep {
-  /** Recorded as delivered; undefined where nothing was. */
+  /** The delivery to record as handled, if any. */
   readonly delivery: string | undefined
-  /** The delivery’s: where it was lost the step is refused with `ERR_COORDINATION_TIMEOUT`. */
+  /** The delivery's lock. If it has been lost, the commit fails with `ERR_COORDINATION_TIMEOUT`. */
   readonly lock: DeliveryLock | undefined
   /** Versions that keys must still have, else `ERR_CONFLICT`. */
   readonly reads: ReadonlyMap<string, number>
   readonly changes: readonly Change[]
 }
 
-/** What hosts share under one key; `version` 0 where there is nothing. */
+/** A replicated value. `version` is 0 if the key is not set. */
 export interface SharedValue {
   readonly value: Uint8Array | undefined
   readonly version: number
 }
 
 /**
- * What hosts share so that an agent's deliveries and its state go with it from one to another: a lock for each delivery, a
- * log of what was delivered, and the state that changes with it. A delivery is named by its message's source and id.
+ * Replicated delivery locks, delivery log and state, which let an agent fail over between nodes. A delivery is
+ * identified by its message's source and id.
  *
- * Who holds a delivery's lock reads all that was recorded until it was granted, or later; who gives no lock reads all that was
- * recorded before it asked. All of it rejects with `ERR_COORDINATION_TIMEOUT` where the hosts that decide cannot be reached.
+ * A read with a lock sees at least everything committed before the lock was granted. A read without one sees everything
+ * committed before the call. All methods reject with `ERR_COORDINATION_TIMEOUT` if there is no quorum.
  */
 export interface Coordinator {
-  /** Waits until no other host has it, `timeout` ms at most. */
+  /** Waits up to `timeout` ms for the lock. */
   acquire(delivery: string, options: WaitOptions & { timeout: number }): Promise<DeliveryLock>
-  /** For whoever holds its lock. `ERR_GAP` where that is not known any more. */
+  /** The caller must hold the delivery's lock. Rejects with `ERR_GAP` if the log no longer covers it. */
   delivered(delivery: string): Promise<boolean>
-  /** The lock goes with a step that records its delivery. `ERR_CONFLICT`. */
+  /** Recording a delivery also releases its lock. Rejects with `ERR_CONFLICT`. */
   record(step: CoordinatedStep): Promise<void>
   read(key: string, lock: DeliveryLock | undefined): Promise<SharedValue>
-  /** All keys that begin so, in their order, as they were at one moment. */
+  /** A consistent snapshot of the keys with this prefix, in key order. */
   list(prefix: string, lock: DeliveryLock | undefined): Promise<(readonly [key: string, shared: SharedValue])[]>
 }
 
-/** Decides who may connect with this host. */
+/** Enforces the connection filters and limits. */
 export interface Gatekeeper {
   readonly rules: GateRules
-  /** Other rules from now on. Connections that they do not allow are closed. */
+  /** Replaces the rules and closes the connections that they forbid. */
   use(rules: GateRules): void
-  /** Has a server refuse whom the rules and bounds do not let in, before it makes a socket. */
+  /** Makes a server enforce the rules and limits before it creates a socket. */
   attend(server: Server): void
-  /** Such a server has accepted one: it counts among those from its address, and ends where other rules do not allow it. */
+  /** Counts an accepted socket against its address's limits, and closes it if later rules forbid it. */
   guest(socket: Socket): void
   /** Whether the rules permit traffic with an IP address, optionally for a known peer. */
   permitsAddress(ip: string, peer?: string): boolean
   /** Opens an outbound socket, and closes it if later rules forbid its address. See `gatedConnect`. */
   connect<S extends Socket>(host: string, open: (lookup: LookupFunction) => S): S
-  /** Something that the peer sent was refused. Whoever earns that too often is shut out for a while. */
+  /** Records that input from the peer was rejected. Repeat offenders are banned temporarily. */
   misconduct(peer: string): void
   /**
-   * `who`: a PeerId, or an IP address or subnet where it did not get as far as to have one. `protocol`: of the stream that was refused;
-   * undefined where it was the connection.
+   * `who` is a peer ID, or an IP address or subnet before authentication. `protocol` is set if a stream, not a
+   * connection, was rejected.
    */
   onRefused: (who: string, error: MeshError, protocol?: string) => void
 }
 
 export interface Network {
   host: Host
-  /** Left out where nobody from outside can connect. */
+  /** Omitted in simulations. */
   gate?: Gatekeeper
   broadcast: Broadcast
   routing: ContentRouting
 }
 
 /**
- * A folder of the node's own. What a process or a machine leaves behind when it dies is what was synced: the bytes of a
- * file by the file's `sync`, its name by the folder's. All the rest may be there, in part or not at all.
+ * A folder owned by the node. Only synced data is sure to survive a crash: a file's contents need the file's `sync`,
+ * and its name needs the folder's. Unsynced changes may survive fully, partly or not at all.
  */
 export interface Disk {
   /** The folder's name in messages. */
@@ -282,14 +284,14 @@ export interface Disk {
   folders?(): Promise<string[]>
   /** Names of the files in it, in no order. */
   list(): Promise<string[]>
-  /** Opens for reading and writing; a file that is not there is made, empty. */
+  /** Opens a file for reading and writing, creating it if necessary. */
   open(name: string): Promise<DiskFile>
   remove(name: string): Promise<void>
-  /** Replaces `to` where it is there: at once, or not at all. */
+  /** Atomically replaces `to` if it exists. */
   rename(from: string, to: string): Promise<void>
-  /** Names made, removed and renamed until now survive a crash once it resolves. */
+  /** Makes all earlier creations, removals and renames durable. */
   sync(): Promise<void>
-  /** A folder inside this one, made by the first file that is opened there. */
+  /** A subfolder, created when its first file is opened. */
   folder(name: string): Disk
 }
 
@@ -298,12 +300,12 @@ export interface DiskFile {
   readonly size: number
   /** The bytes must not change before it settles. */
   write(bytes: Uint8Array, at: number): Promise<void>
-  /** `write`, then `sync`, in one call: left out where that is no faster. */
+  /** Combines `write` and `sync`. Omitted if that is no faster. */
   writeThrough?(bytes: Uint8Array, at: number): Promise<void>
-  /** Fewer bytes than asked for where the file ends. */
+  /** Returns fewer bytes at the end of the file. */
   read(at: number, length: number): Promise<Uint8Array>
   truncate(size: number): Promise<void>
-  /** fdatasync: what was written or cut off before survives a crash once it resolves. After a rejection nobody knows what did. */
+  /** fdatasync: makes earlier writes and truncations durable. After a rejection, their state is unknown. */
   sync(): Promise<void>
   close(): Promise<void>
 }

@@ -1,25 +1,24 @@
+/** A periodic timer for timeout checks that tolerates stalls of the local process. */
+
 import type { Clock, Timer } from './ports.ts'
 
-/** ms by which a round may be late. Beyond it the node itself has stood still, suspended or busy. A guess. */
-const LATE = 5_000
+/** A tick this late means that the process was suspended or blocked. */
+const STALL_MS = 5_000
 
-/**
- * Looks now and then at who is late. After the node itself has stood still it looks one round later: what others said meanwhile waits to be
- * read, and they would be blamed for it.
- */
+/** Skips the tick after a stall. Peers' messages are then still unread, so they would be timed out wrongly. */
 export class Rounds {
-  /** Monotonic ms of the next. */
+  /** The time of the next tick, in monotonic ms. */
   next: number
   readonly #clock: Clock
   readonly #interval: number
-  readonly #look: (now: number) => void
+  readonly #tick: (now: number) => void
   #timer: Timer | undefined
 
-  /** `interval`: ms. */
-  constructor(clock: Clock, interval: number, look: (now: number) => void) {
+  /** `interval` is in ms. */
+  constructor(clock: Clock, interval: number, tick: (now: number) => void) {
     this.#clock = clock
     this.#interval = interval
-    this.#look = look
+    this.#tick = tick
     this.next = clock.monotonic()
   }
 
@@ -27,9 +26,9 @@ export class Rounds {
     this.next = this.#clock.monotonic() + this.#interval
     this.#timer = this.#clock.after(this.#interval, () => {
       const now = this.#clock.monotonic()
-      const isLate = now - this.next > LATE
+      const isLate = now - this.next > STALL_MS
       this.start()
-      if (!isLate) this.#look(now)
+      if (!isLate) this.#tick(now)
     })
   }
 

@@ -1,8 +1,8 @@
 import type { Clock, Timer } from './ports.ts'
 
 /**
- * One timer for the next moment at which a machine has something to do. Most such moments are called off or put off long before they
- * come: so for a later one the timer stays as it is, and wakes in vain.
+ * A single timer for a state machine's next deadline. Most deadlines are cancelled or postponed, so the timer is reset
+ * only for an earlier one and may fire with nothing to do.
  */
 export class Wakeup {
   readonly #clock: Clock
@@ -11,20 +11,20 @@ export class Wakeup {
   #timer: Timer | undefined
   #at = Number.POSITIVE_INFINITY
 
-  /** `next`: monotonic ms when the machine wants to be woken; `wake` is told when it is. */
+  /** `next` returns the next deadline in monotonic ms. */
   constructor(clock: Clock, next: () => number, wake: (now: number) => void) {
     this.#clock = clock
     this.#next = next
     this.#wake = wake
   }
 
-  /** The machine may want to be woken sooner than before. */
+  /** Call whenever the next deadline may have moved earlier. */
   arm(): void {
     const next = this.#next()
     if (next >= this.#at) return
     this.#timer?.cancel()
     this.#at = next
-    // In whole ms, one at least, as Node.js has them: with a fraction it would be early.
+    // Node.js timers use whole ms. Round up so that the timer does not fire early.
     this.#timer = this.#clock.after(Math.max(1, Math.ceil(next - this.#clock.monotonic())), () => {
       this.#at = Number.POSITIVE_INFINITY
       try {
@@ -35,7 +35,7 @@ export class Wakeup {
     })
   }
 
-  /** For good. */
+  /** Stops permanently. Later calls to `arm` have no effect. */
   stop(): void {
     this.#timer?.cancel()
     this.#at = Number.NEGATIVE_INFINITY

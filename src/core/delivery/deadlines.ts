@@ -1,10 +1,12 @@
-/** Something with a time at which it is due. The queue keeps its place in `slot`; -1 outside any queue. */
+/** A min-heap of deadlines, which lets many timeouts share one timer. */
+
+/** An item due at time `at`. `slot` is its heap index, or -1 outside a heap. */
 export interface Due {
   at: number
   slot: number
 }
 
-/** A binary heap by `at`, from which members can be taken anywhere: all timers of one kind behind one real timer. */
+/** Intrusive binary heap ordered by `at`, with O(log n) removal of any item. */
 export class Deadlines<T extends Due> {
   readonly #heap: T[] = []
 
@@ -12,7 +14,7 @@ export class Deadlines<T extends Due> {
     return this.#heap.length
   }
 
-  /** When the next member is due; Infinity when there is none. */
+  /** The earliest deadline, or Infinity if the heap is empty. */
   get next(): number {
     return this.#heap[0]?.at ?? Number.POSITIVE_INFINITY
   }
@@ -32,7 +34,7 @@ export class Deadlines<T extends Due> {
     this.#down(last.slot, last)
   }
 
-  /** Takes one member that is due, if any. */
+  /** Removes and returns the earliest item if it is due. */
   take(now: number): T | undefined {
     const first = this.#heap[0]
     if (first === undefined || first.at > now) return undefined

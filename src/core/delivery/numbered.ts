@@ -1,25 +1,27 @@
-/** Something that a peer names by an integer. */
+/** A hash table of short-lived entries with integer ids, designed for low garbage-collection cost. */
+
 export interface Numbered {
   readonly number: number
 }
 
-const LEAST = 16
+const INITIAL_CAPACITY = 16
 
 /**
- * What is open, by number: open addressing with linear probing, at most half full, never smaller again. Not a `Map`,
- * because each table that a Map outgrows points to its successor: once one of them is old, every later one and all that
- * was ever in it outlives the young generation. 256 entries coming and going at a time, 2 million in all, cost 840 ms of
- * collections up to 44 ms long in a Map, and 80 up to 6 here (measured).
+ * Open addressing with linear probing. The table is at most half full and never shrinks.
  *
- * Numbers are chosen by the peer, so where they land depends on a secret.
+ * In V8, each table that a `Map` discards points to its successor. Once one reaches the old generation, it keeps all
+ * later tables and their entries alive. For 2 million entries, 256 at a time, collections took 840 ms with a `Map` and
+ * 80 ms with this table.
+ *
+ * Peers choose the ids, so the hash is keyed with a secret.
  */
 export class NumberedTable<T extends Numbered> {
   readonly #secret: number
-  #entries: (T | undefined)[] = new Array(LEAST).fill(undefined)
-  #shift = 32 - Math.log2(LEAST)
+  #entries: (T | undefined)[] = new Array(INITIAL_CAPACITY).fill(undefined)
+  #shift = 32 - Math.log2(INITIAL_CAPACITY)
   #size = 0
 
-  /** `entropy`: any integer. */
+  /** `entropy` is a random integer that keys the hash. */
   constructor(entropy: number) {
     this.#secret = entropy | 0
   }
@@ -32,7 +34,7 @@ export class NumberedTable<T extends Numbered> {
     return this.#entries[this.#find(number)]
   }
 
-  /** The number must not be in it. */
+  /** The entry's number must not be in the table yet. */
   add(entry: T): void {
     if (2 * ++this.#size > this.#entries.length) this.#grow()
     this.#entries[this.#find(entry.number)] = entry
@@ -42,7 +44,7 @@ export class NumberedTable<T extends Numbered> {
     let hole = this.#find(number)
     if (this.#entries[hole] === undefined) return
     this.#size--
-    // What follows moves up, so that no search ends at the hole before it has reached what it looks for.
+    // Shift later entries back, so that the hole does not cut a probe sequence short.
     const mask = this.#entries.length - 1
     for (let at = (hole + 1) & mask; ; at = (at + 1) & mask) {
       const entry = this.#entries[at]
@@ -55,12 +57,12 @@ export class NumberedTable<T extends Numbered> {
     this.#entries[hole] = undefined
   }
 
-  /** What is in it now: deleting meanwhile is safe. */
+  /** Returns a copy, so entries can be deleted during iteration. */
   values(): T[] {
     return this.#entries.filter((entry) => entry !== undefined)
   }
 
-  /** Where the number is, or would be. */
+  /** The slot that holds the number, or the empty slot where it belongs. */
   #find(number: number): number {
     const mask = this.#entries.length - 1
     let at = this.#home(number)
@@ -71,7 +73,7 @@ export class NumberedTable<T extends Numbered> {
     return at
   }
 
-  /** The finalizer of MurmurHash3: numbers that follow each other, as most do, spread evenly. */
+  /** The MurmurHash3 finalizer, which spreads consecutive numbers evenly. */
   #home(number: number): number {
     let hash = (number ^ this.#secret) | 0
     hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)

@@ -1,8 +1,8 @@
 /**
- * A set of whole numbers as the ranges that they form. Numbers mostly come in order, so the usual set is one range and
- * what happens to it happens at its end; everything else is a binary search.
+ * A set of integers stored as ranges. Numbers mostly arrive in order, so the last range is checked before a binary
+ * search.
  *
- * Invariants of `bounds` (first, last, first, last …): rising, and between two ranges at least one number is missing.
+ * Invariant: `bounds` holds inclusive first and last pairs in ascending order, and no two ranges touch.
  */
 export class Ranges {
   #bounds: number[]
@@ -15,7 +15,7 @@ export class Ranges {
     return this.#bounds
   }
 
-  /** How many ranges there are. */
+  /** The number of ranges. */
   get count(): number {
     return this.#bounds.length >> 1
   }
@@ -25,7 +25,6 @@ export class Ranges {
     return at >= 0 && number <= this.#bounds[at + 1]!
   }
 
-  /** Leaves a number alone that is in it. */
   add(number: number): void {
     const bounds = this.#bounds
     const at = this.#find(number)
@@ -48,7 +47,6 @@ export class Ranges {
     else bounds.splice(from, to - from + 2, Math.min(first, bounds[from]!), Math.max(last, bounds[to + 1]!))
   }
 
-  /** Leaves a number alone that is not in it. */
   delete(number: number): void {
     const bounds = this.#bounds
     const at = this.#find(number)
@@ -61,7 +59,7 @@ export class Ranges {
     else bounds.splice(at + 1, 0, number - 1, number + 1)
   }
 
-  /** Takes out every number below. */
+  /** Removes every number less than `number`. */
   dropBelow(number: number): void {
     const bounds = this.#bounds
     if (bounds.length === 0 || bounds[0]! >= number) return
@@ -77,7 +75,7 @@ export class Ranges {
     this.#bounds = []
   }
 
-  /** Where the last range stands that begins at or before the number; -2 where none does. */
+  /** The index in `bounds` of the last range that starts at or before the number, or -2. */
   #find(number: number): number {
     const bounds = this.#bounds
     let low = 0

@@ -1,9 +1,11 @@
-/** Something that is open somewhere and knows its place there; -1 while it is not. */
+/** An unordered intrusive set for short-lived objects. */
+
+/** `place` is the member's index in its set, or -1 outside one. */
 export interface Enlisted {
   place: number
 }
 
-/** What is open now, in no order; a `Set` would keep what has left alive, as `NumberedTable` says of a `Map`. */
+/** Replaces `Set` on hot paths, where V8's discarded hash tables would keep deleted members alive. */
 export class Roster<T extends Enlisted> {
   readonly #members: T[] = []
 
@@ -16,7 +18,7 @@ export class Roster<T extends Enlisted> {
     this.#members.push(member)
   }
 
-  /** Leaves alone what is not in it. */
+  /** Does nothing if the member is in no set. */
   delete(member: T): void {
     const { place } = member
     if (place < 0) return
@@ -27,7 +29,7 @@ export class Roster<T extends Enlisted> {
     last.place = place
   }
 
-  /** What is in it now: deleting meanwhile is safe. */
+  /** Returns a copy, so members can be deleted during iteration. */
   values(): T[] {
     return this.#members.slice()
   }

@@ -1,12 +1,14 @@
-/** What stands in line. `gone` may become true while it waits: then nobody comes to it any more. */
+/** A FIFO queue with lazy removal from the middle. */
+
+/** A member is skipped once `gone` is true. */
 export interface InLine {
   readonly gone: boolean
 }
 
-/** Places ahead of the first that are given back at once. A guess. */
+/** Unused slots tolerated before the array is compacted. */
 const SLACK = 64
 
-/** A queue from whose middle members go away: they are passed over, and their places given back in time. */
+/** To remove a member, set its `gone` and call `forget()`. Its slot is reclaimed later. */
 export class WaitingLine<T extends InLine> {
   #items: (T | undefined)[] = []
   #head = 0
@@ -21,7 +23,7 @@ export class WaitingLine<T extends InLine> {
     this.#items.push(item)
   }
 
-  /** To the front, behind so many: what was taken and could not be used. */
+  /** Puts an item back at the front, after the first `behind` items. */
   unshift(item: T, behind = 0): void {
     if (this.#head === 0) {
       this.#items.splice(behind, 0, item)
@@ -35,7 +37,7 @@ export class WaitingLine<T extends InLine> {
     while (this.#head < this.#items.length) {
       const item = this.#items[this.#head]!
       this.#items[this.#head++] = undefined
-      // A line that is empty most of the time keeps its array: a new one for each member was a sixteenth of a message.
+      // Keep the array of a mostly empty queue. Reallocating it per item cost about 6% of a send.
       if (this.#head > SLACK && 2 * this.#head > this.#items.length) {
         this.#items = this.#items.slice(this.#head)
         this.#head = 0
@@ -46,7 +48,7 @@ export class WaitingLine<T extends InLine> {
     return undefined
   }
 
-  /** One of its members is gone now. */
+  /** Call after setting a member's `gone`. */
   forget(): void {
     if (++this.#gone <= SLACK || this.#gone < this.length) return
     this.#items = this.#items.slice(this.#head).filter((item) => !item!.gone)

@@ -1,30 +1,31 @@
+/** A bounded set of token buckets, one per key, holding this node's share of a rate limit. */
+
 import { type RateDefinition, TokenBucket } from './token-bucket.ts'
 
-/** Buckets looked at for one that can go, when a new key comes and there is no room. */
-const LOOKED_AT = 16
+/** Buckets examined for eviction when a new key arrives at the limit. */
+const EVICTION_SCAN = 16
 
 /**
- * The buckets of one definition, one for each key, of which `share` (0 to 1) is here: they refill at that share of the
- * rate and hold that share of the capacity. A key that never came is like one that nobody took from, so a bucket can go
- * as soon as it holds what such a one would, and going never gives more. While none can go, a new key has no tokens.
+ * `share` (0 to 1) scales both the refill rate and the capacity. A bucket can be evicted once it is as full as an
+ * unused one, so eviction never creates tokens. If none can be evicted, a new key gets no tokens.
  *
- * Invariant: no bucket holds more than `share · (capacity + burst)`, at any time: what a loss of share cuts off is lost.
+ * Invariant: no bucket holds more than `share · (capacity + burst)`. Reducing the share discards the excess.
  */
 export class KeyedBuckets {
   readonly #definition: RateDefinition
-  readonly #most: number
+  readonly #maxKeys: number
   /** Least recently used first. */
   readonly #buckets = new Map<string, TokenBucket>()
-  /** What a bucket holds that nobody took from. */
+  /** The level of a key that has never been used. */
   readonly #untouched = new TokenBucket(0, 0)
   #share = 0
   #inflow = 0
   #now: number
 
-  /** `keys`: buckets held at most. */
+  /** `keys` is the maximum number of buckets. */
   constructor(definition: RateDefinition, keys: number, now: number) {
     this.#definition = definition
-    this.#most = keys
+    this.#maxKeys = keys
     this.#now = now
   }
 
@@ -36,21 +37,22 @@ export class KeyedBuckets {
     return this.#share
   }
 
-  /** Tokens that a bucket may hold now. */
+  /** The maximum level at the current share. */
   get #full(): number {
     const { capacity, burst } = this.#definition
     return this.#share * (capacity + burst)
   }
 
-  /** `now` never goes back. */
+  /** `now` must not decrease. */
   advance(now: number): void {
     this.#inflow += (this.#share * this.#definition.refillRate * (now - this.#now)) / 1_000
     this.#now = now
   }
 
-  /** Another share from now on. What has come with it, `poured`, is a part of a capacity that nobody ever drew on. */
+  /** Changes the share. `poured` is the fraction of the initial, never used capacity that comes with it. */
   reshare(share: number, poured = 0): void {
-    // By the former share first: a gain holds for the time to come, and a loss is cut off by whoever looks next, or here.
+    // Refill under the old share first. An increase applies only from now on, and a decrease is clamped at the next
+    // read.
     for (const bucket of this.#all()) bucket.level(this.#inflow, this.#full)
     this.#share = share
     if (poured === 0) return
@@ -72,17 +74,17 @@ export class KeyedBuckets {
     return bucket?.take(tokens, this.#inflow, this.#full) === true
   }
 
-  /** Taken whether or not it is there: a key may come to owe. */
+  /** Takes tokens unconditionally. The level may become negative. */
   charge(key: string, tokens: number): void {
     this.#bucket(key)?.pour(-tokens, this.#inflow, this.#full)
   }
 
   /** Whether the key has a bucket, or may have one now. */
   admits(key: string): boolean {
-    return this.#buckets.has(key) || this.#buckets.size < this.#most || this.#evict()
+    return this.#buckets.has(key) || this.#buckets.size < this.#maxKeys || this.#evict()
   }
 
-  /** ms until so many can be taken; Infinity where the share does not allow it. */
+  /** The time in ms until `tokens` are available, or Infinity if the share is too small. */
   wait(key: string, tokens: number): number {
     const missing = tokens - this.level(key)
     if (missing <= 0) return 0
@@ -97,7 +99,7 @@ export class KeyedBuckets {
       this.#buckets.set(key, known)
       return known
     }
-    if (this.#buckets.size >= this.#most && !this.#evict()) return undefined
+    if (this.#buckets.size >= this.#maxKeys && !this.#evict()) return undefined
     const fresh = new TokenBucket(this.#untouched.level(this.#inflow, this.#full), this.#inflow)
     this.#buckets.set(key, fresh)
     return fresh
@@ -105,7 +107,7 @@ export class KeyedBuckets {
 
   #evict(): boolean {
     const untouched = this.#untouched.level(this.#inflow, this.#full)
-    let left = LOOKED_AT
+    let left = EVICTION_SCAN
     for (const [key, bucket] of this.#buckets) {
       if (bucket.level(this.#inflow, this.#full) >= untouched) return this.#buckets.delete(key)
       if (--left === 0) break

@@ -1,15 +1,17 @@
+/** Detects overload from queueing delay and decides which priorities to shed. */
+
 import type { Priority } from '../../../protocols/envelope/message.ts'
 
 export interface OverloadSettings {
-  /** ms that something may wait to be looked at. */
+  /** The acceptable queueing delay, in ms. */
   target: number
-  /** ms in which at least one must have waited no longer. */
+  /** The measurement window in ms. At least one delay in each window must meet the target. */
   interval: number
 }
 
 /**
- * Of the event loop, and of requests that queue for one handler: a tenth of their default timeout, and twice that. Guesses.
- * With a target of 100 ms for the loop, hosts on a machine that others kept busy refused what they would have answered in time.
+ * Used for the event loop and for request queues. The target is a tenth of the default request timeout. At 100 ms,
+ * nodes on a busy machine shed requests that they could have answered in time.
  */
 export const OVERLOAD: OverloadSettings = { target: 500, interval: 1_000 }
 
@@ -20,19 +22,19 @@ const SHED_FROM: Readonly<Record<Priority, number>> = {
   high: Number.POSITIVE_INFINITY,
   critical: Number.POSITIVE_INFINITY
 }
-const HIGHEST = 2
+const MAX_LEVEL = 2
 
 /**
- * Whether something is overloaded, told by how long what comes waits there. The measure is CoDel's (Nichols and Jacobson,
- * "Controlling Queue Delay", 2012): the least wait in an interval, because a good queue drains now and then and a bad one
- * never does, so a burst or a pause for garbage is no overload. What then happens is DAGOR's (Zhou et al., "Overload Control
- * for Scaling WeChat Microservices", 2018): each interval that is bad raises the level, each good one lowers it, and a level
- * sheds one more priority. At 0 nothing is.
+ * Measures the minimum delay per interval, as CoDel does (Nichols and Jacobson, "Controlling Queue Delay", 2012). A
+ * healthy queue drains occasionally, so a burst or a GC pause does not count as overload.
+ *
+ * Reacts as DAGOR does (Zhou et al., "Overload Control for Scaling WeChat Microservices", 2018). A bad interval raises
+ * the level, a good one lowers it, and each level above 0 sheds one more priority.
  */
 export class Overload {
   readonly #settings: OverloadSettings
   #level = 0
-  #least = Number.POSITIVE_INFINITY
+  #minDelay = Number.POSITIVE_INFINITY
   #until = Number.NEGATIVE_INFINITY
 
   constructor(settings: OverloadSettings) {
@@ -44,15 +46,15 @@ export class Overload {
     return this.#level
   }
 
-  /** Something waited `delay` ms until now, monotonic ms. */
+  /** Records a wait of `delay` ms that ended at the monotonic time `now`. */
   observe(delay: number, now: number): void {
-    // Nothing waited at all for an interval before it came.
+    // The queue was empty for a whole interval before this item arrived.
     if (now - delay >= this.#until + this.#settings.interval) this.#begin(0, now)
-    else if (now >= this.#until) this.#begin(this.#judged, now)
-    if (delay < this.#least) this.#least = delay
+    else if (now >= this.#until) this.#begin(this.#nextLevel, now)
+    if (delay < this.#minDelay) this.#minDelay = delay
   }
 
-  /** Nothing waits now, nor did since what was last observed. */
+  /** Records that the queue has been empty since the last sample. */
   idle(now: number): void {
     if (now >= this.#until + this.#settings.interval) this.#begin(0, now)
   }
@@ -61,13 +63,13 @@ export class Overload {
     return this.#level >= SHED_FROM[priority]
   }
 
-  get #judged(): number {
-    return this.#least > this.#settings.target ? Math.min(HIGHEST, this.#level + 1) : Math.max(0, this.#level - 1)
+  get #nextLevel(): number {
+    return this.#minDelay > this.#settings.target ? Math.min(MAX_LEVEL, this.#level + 1) : Math.max(0, this.#level - 1)
   }
 
   #begin(level: number, now: number): void {
     this.#level = level
-    this.#least = Number.POSITIVE_INFINITY
+    this.#minDelay = Number.POSITIVE_INFINITY
     this.#until = now + this.#settings.interval
   }
 }

@@ -1,17 +1,17 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueLimits } from './watermarks.ts'
 
-/** What a caller may say of a queue; the rest is filled in. */
+/** User options for a bounded queue, which `queueLimitsOf` validates and completes. */
 export interface QueueOptions {
   highWatermark?: number | undefined
   lowWatermark?: number | undefined
   maxQueue?: { messages?: number | undefined; bytes?: number | undefined } | undefined
 }
 
-/** Watermarks left out keep their place below a bound that is lower than theirs. Throws `ERR_CONFIG` naming the key. */
+/** Default watermarks are lowered to fit a smaller `maxQueue`. Throws `ERR_CONFIG`. */
 export function queueLimitsOf(options: QueueOptions, defaults: QueueLimits): QueueLimits {
   const given = options.maxQueue ?? {}
-  if (Object(given) !== given) throw refuse('maxQueue', 'not an object')
+  if (Object(given) !== given) throw refuse('maxQueue', 'must be an object')
   for (const key of Object.keys(given)) {
     if (key !== 'messages' && key !== 'bytes') throw refuse(`maxQueue.${key}`, 'not supported')
   }
@@ -22,13 +22,14 @@ export function queueLimitsOf(options: QueueOptions, defaults: QueueLimits): Que
   whole('maxQueue.bytes', bytes, 1)
   whole('highWatermark', highWatermark, 1)
   whole('lowWatermark', lowWatermark, 0)
-  if (highWatermark > messages) throw refuse('highWatermark', 'above maxQueue.messages')
-  if (lowWatermark >= highWatermark) throw refuse('lowWatermark', 'not below highWatermark')
+  if (highWatermark > messages) throw refuse('highWatermark', 'must not exceed maxQueue.messages')
+  if (lowWatermark >= highWatermark) throw refuse('lowWatermark', 'must be below highWatermark')
   return { highWatermark, lowWatermark, maxQueue: { messages, bytes } }
 }
 
 function whole(key: string, value: number, least: number): void {
-  if (!Number.isSafeInteger(value) || value < least) throw refuse(key, `${value} is not a whole number from ${least}`)
+  if (!Number.isSafeInteger(value) || value < least)
+    throw refuse(key, `must be an integer of at least ${least}, not ${value}`)
 }
 
 function refuse(key: string, why: string): MeshError {

@@ -1,31 +1,32 @@
+/** A bounded ring-buffer queue with watermarks, used by mailboxes and subscriptions. */
+
 import { type QueueLimits, Watermarks } from './watermarks.ts'
 
 /**
- * A bounded queue with watermarks: what agents' mailboxes and subscriptions hold between arrival and reading.
+ * What happens when an item does not fit:
+ * - `drop-oldest`: the oldest items are evicted.
+ * - `drop-newest`: the new item is dropped.
+ * - `reject`: `push` returns false. The caller should slow its source while `pressed`.
  *
- * - `drop-oldest`: the newest is taken, the oldest make room.
- * - `drop-newest`: what does not fit is dropped.
- * - `reject`: what does not fit is refused, and the caller is expected to have slowed its source while `pressed`.
- *
- * An item that exceeds the byte bound by itself is taken into an empty queue: one large message must not be impossible.
+ * An empty queue accepts an item of any size, so a large message can always be delivered.
  */
 export type Overflow = 'drop-oldest' | 'drop-newest' | 'reject'
 
-const SMALLEST = 16
-/** Above this an emptied ring gives its memory back. */
-const KEPT = 256
+const INITIAL_CAPACITY = 16
+/** A ring larger than this shrinks when it becomes empty. */
+const MAX_IDLE_CAPACITY = 256
 
 /** Invariants: `length` ≤ maxQueue.messages; `bytes` ≤ maxQueue.bytes unless `length` is 1. */
 export class BoundedQueue<T> {
   readonly #marks: Watermarks
   readonly #overflow: Overflow
   readonly #dropped: (item: T, bytes: number) => void
-  #items: (T | undefined)[] = new Array(SMALLEST).fill(undefined)
-  #sizes: number[] = new Array(SMALLEST).fill(0)
-  #mask = SMALLEST - 1
+  #items: (T | undefined)[] = new Array(INITIAL_CAPACITY).fill(undefined)
+  #sizes: number[] = new Array(INITIAL_CAPACITY).fill(0)
+  #mask = INITIAL_CAPACITY - 1
   #head = 0
 
-  /** `dropped` hears of each item that the strategy dropped, `reject`'s aside, which `push` tells. */
+  /** `dropped` is called for each dropped item, but not for rejected ones. */
   constructor(limits: QueueLimits, overflow: Overflow, dropped: (item: T, bytes: number) => void) {
     this.#marks = new Watermarks(limits)
     this.#overflow = overflow
@@ -40,12 +41,12 @@ export class BoundedQueue<T> {
     return this.#marks.bytes
   }
 
-  /** True from the high watermark, in messages or the same share of the bytes, until the low one. */
+  /** Whether the source should be slowed; see `Watermarks`. */
   get pressed(): boolean {
     return this.#marks.pressed
   }
 
-  /** False where the item was not taken. */
+  /** Returns false if the item was not queued. */
   push(item: T, bytes: number): boolean {
     if (!this.#marks.fits(bytes)) {
       if (this.#overflow === 'reject') return false
@@ -91,7 +92,7 @@ export class BoundedQueue<T> {
   shift(): T | undefined {
     if (this.#marks.messages === 0) return undefined
     const item = this.#take()
-    if (this.#marks.messages === 0 && this.#mask >= KEPT) this.#resize(SMALLEST)
+    if (this.#marks.messages === 0 && this.#mask >= MAX_IDLE_CAPACITY) this.#resize(INITIAL_CAPACITY)
     return item
   }
 
@@ -119,7 +120,7 @@ export class BoundedQueue<T> {
 
   clear(): void {
     this.#marks.clear()
-    this.#resize(SMALLEST)
+    this.#resize(INITIAL_CAPACITY)
   }
 
   #resize(capacity: number): void {

@@ -1,21 +1,20 @@
 /**
- * The token bucket, with the fields of the specification. A bucket begins with `capacity` tokens and gets `refillRate` a
- * second for as long as it holds fewer than `capacity + burst`: `capacity` is what a caller may count on, `burst` what a
- * bucket that is left alone collects beyond it. In any `w` seconds at most `capacity + burst + refillRate · w` are taken.
+ * The parameters of a token bucket. It starts with `capacity` tokens and gains `refillRate` per second, up to
+ * `capacity + burst`. In any `w` seconds, at most `capacity + burst + refillRate · w` tokens can be taken.
  */
 export interface RateDefinition {
   readonly capacity: number
-  /** Tokens a second. */
+  /** Tokens per second. */
   readonly refillRate: number
   readonly burst: number
 }
 
-/** Tokens that rounding may have lost: a bucket that must be full is. */
+/** Tolerance for floating-point error, in tokens. */
 const ROUNDING = 1e-6
 
 /**
- * One level. Time comes as *inflow*, the tokens that any bucket of the definition was given since the definition's own
- * beginning, so that thousands of them are refilled by one addition and none of them needs a timer.
+ * A lazily refilled token bucket. Time is passed as `inflow`, the cumulative tokens granted to each bucket of a
+ * definition. One addition therefore refills all of them, without timers.
  */
 export class TokenBucket {
   #level: number
@@ -26,21 +25,21 @@ export class TokenBucket {
     this.#inflow = inflow
   }
 
-  /** `most`: what it may hold. */
-  level(inflow: number, most: number): number {
-    this.#level = Math.min(most, this.#level + inflow - this.#inflow)
+  /** Refills the bucket up to the given maximum and returns its level. */
+  level(inflow: number, max: number): number {
+    this.#level = Math.min(max, this.#level + inflow - this.#inflow)
     this.#inflow = inflow
     return this.#level
   }
 
-  take(tokens: number, inflow: number, most: number): boolean {
-    const level = this.level(inflow, most)
+  take(tokens: number, inflow: number, max: number): boolean {
+    const level = this.level(inflow, max)
     if (level + ROUNDING < tokens) return false
     this.#level = Math.max(0, level - tokens)
     return true
   }
 
-  pour(tokens: number, inflow: number, most: number): void {
-    this.#level = this.level(inflow, most) + tokens
+  pour(tokens: number, inflow: number, max: number): void {
+    this.#level = this.level(inflow, max) + tokens
   }
 }

@@ -5,15 +5,15 @@ interface Queue<T> {
   shift(): T | undefined
 }
 
-/** What waits for one handler: what is critical is taken first, then what is high; all else keeps its order. */
+/** A three-level priority queue for one handler: critical, then high, then everything else. Each level is FIFO. */
 export class UrgentFirst<T, Q extends Queue<T>> {
-  /** Of what is not urgent. */
+  /** The queue of non-urgent items. */
   readonly usual: Q
   readonly #make: () => Q
   #critical: Q | undefined
   #high: Q | undefined
 
-  /** `make`: a queue for what is urgent; most handlers never need one. */
+  /** `make` creates the urgent queues on demand. Most handlers never need them. */
   constructor(usual: Q, make: () => Q) {
     this.usual = usual
     this.#make = make
@@ -28,7 +28,7 @@ export class UrgentFirst<T, Q extends Queue<T>> {
     return this.urgent + this.usual.length
   }
 
-  /** Urgent ones that wait. */
+  /** The number of queued urgent items. */
   get urgent(): number {
     return (this.#critical?.length ?? 0) + (this.#high?.length ?? 0)
   }

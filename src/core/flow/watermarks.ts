@@ -1,7 +1,9 @@
+/** Queue limits, and high and low watermarks for backpressure. */
+
 export interface QueueLimits {
-  /** Messages from which the source should be slowed. Default 1,000 (a guess). */
+  /** The length at which the source should be slowed. Default 1,000. */
   highWatermark: number
-  /** Messages from which it may go on. Default 250 (a guess): far enough below that the source is not toggled for each message. */
+  /** The length at which the source resumes. Default 250, low enough to avoid toggling on each message. */
   lowWatermark: number
   /** Default 2,000 messages and 2²⁴ bytes. */
   maxQueue: { messages: number; bytes: number }
@@ -14,8 +16,8 @@ export const DEFAULT_QUEUE_LIMITS: QueueLimits = {
 }
 
 /**
- * How full a queue is, with hysteresis: `pressed` from the high watermark, in messages or the same share of the bytes, until
- * both are at the low one.
+ * Tracks a queue's size with hysteresis. `pressed` becomes true when messages or bytes reach the high watermark, and
+ * false when both are at the low one. The byte watermarks are proportional to the message watermarks.
  */
 export class Watermarks {
   readonly #limits: QueueLimits
@@ -32,7 +34,7 @@ export class Watermarks {
     this.#lowBytes = (maxQueue.bytes * lowWatermark) / maxQueue.messages
   }
 
-  /** Whether one more is within the bounds; into an empty queue anything fits. */
+  /** Whether one more item fits. Any item fits an empty queue. */
   fits(bytes: number): boolean {
     const { maxQueue } = this.#limits
     return this.messages === 0 || (this.messages < maxQueue.messages && this.bytes + bytes <= maxQueue.bytes)

@@ -1,12 +1,12 @@
-/** Whether a valid pattern matches a valid topic: for one pattern; many are matched by a trie. */
+/** Whether a valid pattern matches a valid topic. To match many patterns, use `PatternTrie`. */
 export function matches(pattern: string, topic: string): boolean {
   if (pattern === '>' || pattern === topic) return true
   return covers(pattern, topic)
 }
 
 /**
- * Whether `wide` matches every topic that `narrow` matches. Both are valid patterns; a topic is one that matches itself. Rules are held
- * against a name a thousand times, so nothing is split.
+ * Whether `wide` matches every topic that `narrow` matches. Both must be valid patterns or topics. It avoids `split`,
+ * because authorization calls it for every rule.
  */
 export function covers(wide: string, narrow: string): boolean {
   let [at, from] = [0, 0]

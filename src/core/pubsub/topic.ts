@@ -1,3 +1,5 @@
+/** Validates topics and patterns, and maps them to broadcast channels. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { CHANNELS, MAX_TOPIC_LENGTH, MAX_TOPIC_TOKENS } from '../../../protocols/publish-subscribe/constants.ts'
 
@@ -6,7 +8,7 @@ function tokens(text: string, what: 'topic' | 'pattern'): string[] {
     new MeshError('ERR_INVALID_TOPIC', `${what} ${JSON.stringify(String(text).slice(0, 64))} ${why}`, {
       details: { [what]: text }
     })
-  if (typeof text !== 'string') throw refuse('is no text')
+  if (typeof text !== 'string') throw refuse('is not a string')
   if (text.length === 0) throw refuse('is empty')
   if (text.length > MAX_TOPIC_LENGTH) throw refuse(`is longer than ${MAX_TOPIC_LENGTH} characters`)
   const list = text.split('.')
@@ -15,7 +17,8 @@ function tokens(text: string, what: 'topic' | 'pattern'): string[] {
     if (token === '') throw refuse('has an empty token')
     if (token.length > 1 ? /[\s*>]/.test(token) : /\s/.test(token))
       throw refuse(`has a bad token ${JSON.stringify(token)}`)
-    if (what === 'topic' && (token === '*' || token === '>')) throw refuse('has a wildcard: only subscriptions may')
+    if (what === 'topic' && (token === '*' || token === '>'))
+      throw refuse('has a wildcard, which only subscription patterns may have')
     if (token === '>' && index < list.length - 1) throw refuse('has a ">" before its end')
   }
   if (!text.isWellFormed()) throw refuse('is not well-formed Unicode')
@@ -32,7 +35,10 @@ export function validatePattern(pattern: string): void {
   tokens(pattern, 'pattern')
 }
 
-/** FNV-1a over the first token: the same for a topic and for every pattern that can match it, leading wildcards aside. */
+/**
+ * Hashes the first token with FNV-1a, so a topic shares its channel with every matching pattern that has no leading
+ * wildcard.
+ */
 export function channelOf(topic: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < topic.length; i++) {
@@ -43,7 +49,7 @@ export function channelOf(topic: string): number {
   return (hash >>> 0) % CHANNELS
 }
 
-/** The one channel that carries all a pattern can match; undefined for a leading wildcard, which no channel serves. */
+/** The channel of all topics that the pattern matches. Undefined if it starts with a wildcard. */
 export function channelOfPattern(pattern: string): number | undefined {
   return /^[*>](\.|$)/.test(pattern) ? undefined : channelOf(pattern)
 }

@@ -1,10 +1,12 @@
+/** A trie that finds the subscription patterns matching a topic. */
+
 interface Node<T> {
   children: Map<string, Node<T>> | undefined
   /** The child for `*`. */
   any: Node<T> | undefined
-  /** A pattern that ends at this node. */
+  /** The value of the pattern that ends here. */
   here: T | undefined
-  /** A pattern that ends in `>` behind this node. */
+  /** The value of the pattern that continues with `>`. */
   tail: T | undefined
 }
 
@@ -14,10 +16,10 @@ const isEmpty = <T>(node: Node<T>) =>
   node.children === undefined && node.any === undefined && node.here === undefined && node.tail === undefined
 
 /**
- * Patterns to values, one each. Matching walks at most two branches a token, so its cost follows the topic's length and
- * not the number of patterns. Patterns and topics are taken as valid.
+ * Maps each pattern to one value. Matching follows at most two branches per token, so its cost depends on the topic's
+ * length, not on the number of patterns. Inputs must be valid.
  *
- * Invariant: no node but the root is empty.
+ * Invariant: only the root may be empty.
  */
 export class PatternTrie<T extends object> {
   readonly #root: Node<T> = leaf()
@@ -80,7 +82,7 @@ export class PatternTrie<T extends object> {
     return into
   }
 
-  /** `from` is where the next token begins; past the end when none is left. */
+  /** `from` is the offset of the next token, or past the end if none is left. */
   #walk(node: Node<T>, topic: string, from: number, into: T[]): void {
     if (from > topic.length) {
       if (node.here !== undefined) into.push(node.here)
@@ -95,7 +97,7 @@ export class PatternTrie<T extends object> {
     if (node.any !== undefined) this.#walk(node.any, topic, end + 1, into)
   }
 
-  /** Nodes held, the root included: for proving that nothing leaks. */
+  /** Counts the nodes, including the root, for leak tests. */
   nodes(): number {
     const count = (node: Node<T>): number => {
       let total = 1 + (node.any === undefined ? 0 : count(node.any))

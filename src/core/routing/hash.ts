@@ -1,6 +1,6 @@
 /**
- * Rendezvous hashing (Thaler and Ravishankar, "Using Name-Based Mappings to Increase Hit Rates", 1998) needs a hash that
- * is the same on every node and mixes well; it guards nothing, so it need not be cryptographic.
+ * Hash functions for rendezvous hashing (Thaler and Ravishankar, "Using Name-Based Mappings to Increase Hit Rates",
+ * 1998). They must mix well and give the same result on every node, but need not be cryptographic.
  */
 
 /** FNV-1a over UTF-16 code units, 32 bits. */
@@ -10,12 +10,15 @@ export function hashText(text: string): number {
   return mix(hash)
 }
 
-/** The hash of one instance on one node: the same on every node, its own included. */
+/** The hash of an agent instance. */
 export function memberHash(peer: string, instance: string): number {
   return hashText(`${peer}/${instance}`)
 }
 
-/** How much `member` wants `key`: the member with the highest score owns it. `key` is a result of `hashText`, `member` one of `memberHash`. */
+/**
+ * The rendezvous score. The member with the highest score owns the key. `key` comes from `hashText`, and `member` from
+ * `memberHash`.
+ */
 export function affinity(key: number, member: number): number {
   return mix(key ^ Math.imul(member, 0x9e3779b1))
 }

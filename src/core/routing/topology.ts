@@ -1,27 +1,29 @@
-/** How far away a member is, nearest first: this node, its zone, its region, the rest. */
+/** Classifies nodes by locality: same node, zone, region or elsewhere. */
+
+/** An index into `TIER_NAMES`, nearest first. */
 export type Tier = 0 | 1 | 2 | 3
 
 export const TIER_NAMES = ['same node', 'same zone', 'same region', 'elsewhere'] as const
 
-/** Where a node says it stands. */
+/** A node's self-reported location. */
 export interface Location {
   peer: string
   region: string | undefined
   zone: string | undefined
-  /** It is no node of the mesh: others may not know it. */
+  /** An external host behind a gateway, which other nodes may not know. */
   foreign?: boolean | undefined
 }
 
-/** A node as the router sees it: one object for all members that live there, so a new measurement costs one write. */
+/** The router's record of a node. All instances on the node share it, so a new measurement is one write. */
 export interface Place extends Location {
   readonly tier: Tier
   /** Measured round trip in ms; undefined until there is one. */
   rtt: number | undefined
-  /** What the node says of itself: 0 idle, 1 saturated. */
+  /** Self-reported load, from 0 (idle) to 1 (saturated). */
   load: number
 }
 
-/** A zone or region that nobody named is no common ground: two nodes without one are not neighbours. */
+/** An unset zone or region matches nothing, not even another unset one. */
 export function tierOf(self: Location, other: Location): Tier {
   if (self.peer === other.peer) return 0
   if (self.zone !== undefined && self.zone === other.zone && self.region === other.region) return 1

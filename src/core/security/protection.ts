@@ -1,28 +1,30 @@
+/** Converts message protection between send options, message flags and bit masks. */
+
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 
 export interface ProtectionOptions {
-  /** Signed by the sending agent's key: proven to others too. */
+  /** Signs the message with the agent's key, so third parties can verify it. */
   sign?: boolean | undefined
-  /** Comes from that agent, unaltered: proven to its receiver alone. */
+  /** Proves the message's origin and integrity to its receiver only. */
   authenticate?: boolean | undefined
-  /** Read by nobody but the receiving agent's host. */
+  /** Only the receiving agent's node can read the message. */
   encrypt?: boolean | undefined
 }
 
-/** What a message says, or its receiver has found, of its protection. */
+/** The protection that a message claims, or that its receiver has verified. */
 export interface ProtectionMarks {
   readonly signed?: boolean | undefined
   readonly authenticated?: boolean | undefined
   readonly encrypted?: boolean | undefined
 }
 
-/** As bits. Whoever signs or encrypts proves who it is as well. */
+/** Returns the bit mask. Signing and encryption imply authentication. */
 export function protectionOf({ sign, authenticate, encrypt }: ProtectionOptions): number {
   const asked = (sign ? Protection.signed : 0) | (encrypt ? Protection.encrypted : 0)
   return asked !== 0 || authenticate ? asked | Protection.authenticated : 0
 }
 
-/** Those that are set. */
+/** Returns only the flags that are set. */
 export function marksOf(protection: number): ProtectionMarks {
   return {
     ...((protection & Protection.signed) !== 0 && { signed: true }),
@@ -35,12 +37,12 @@ export function protectionSaid(marks: ProtectionMarks): number {
   return protectionOf(optionsFor(marks))
 }
 
-/** What asks for the same again. */
+/** The options that request the same protection. */
 export function optionsFor({ signed, authenticated, encrypted }: ProtectionMarks): ProtectionOptions {
   return { sign: signed, authenticate: authenticated, encrypt: encrypted }
 }
 
-/** For people. */
+/** Formats a bit mask for display. */
 export function describe(protection: number): string {
   return Object.keys(marksOf(protection)).join(', ') || 'none'
 }

@@ -1,3 +1,5 @@
+/** Creates, registers and closes a node's agents. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Agent } from '../../agent/agent.ts'
@@ -49,14 +51,13 @@ export interface AgentsParts {
   alarm: Alarm<ReceiveContext>
   handling: Handling
   offers: SlotOffers
-  /** Where the state is kept of agents that share it with no other host. */
+  /** The state backend of agents that are not coordinated. */
   home: () => StateHome
-  /** What agents share by a group, by the control plane where it is undefined. `ERR_NO_CONSENSUS`, `ERR_CONFIG`. */
+  /** The coordinator of a group, by default the control plane. Throws `ERR_NO_CONSENSUS` or `ERR_CONFIG`. */
   coordinator: (group: unknown) => { coordinator: Coordinator; parts: GroupParts }
   limits: Limits
-  /** The group that gives total order. */
   groupFor: GroupFor
-  /** What protects the messages of this node's agents, and of those that speak through it from outside the mesh. */
+  /** `protect` applies to this node's agents, and `protectGuest` to external clients. */
   protect: Protect
   protectGuest: Protect
   mailboxes: Mailboxes
@@ -65,18 +66,18 @@ export interface AgentsParts {
   node: Omit<AgentNode, 'closeAgent'>
   emit: (event: NodeEventBody) => void
   authority: Pick<NodeAuthority, 'mayHost'>
-  /** Of an agent's handlers; left out where nobody traces. */
+  /** Omitted when tracing is off. */
   recorder?: ((agent: string) => HandlerRecorder) | undefined
 }
 
 interface Hosted extends LocalAgent {
-  /** The group by which it knows what was handled elsewhere. */
+  /** The name of the consensus group that holds its delivery log. */
   readonly coordinated: string | undefined
-  /** Says when it is here, where it is not always. */
+  /** Set for a placed agent, which is active only while it is assigned to this node. */
   placed: PlacedAgent | undefined
 }
 
-/** Registers agents: here, in the view and in the directory. */
+/** Keeps the local registry, the membership record and the directory in step with the node's agents. */
 export class Agents {
   readonly #parts: AgentsParts
   readonly #local = new Map<Agent, Hosted>()
@@ -108,7 +109,7 @@ export class Agents {
       if (local.placed === undefined) await this.#announce(local, options)
       else await bounded(this.#offered(name, local.placed), clock, options)
     } catch (error) {
-      // Its caller has nothing to close it by.
+      // The caller never gets the agent, so it cannot close it.
       void agent.close()
       throw error
     }
@@ -116,8 +117,8 @@ export class Agents {
   }
 
   /**
-   * An agent outside the mesh that speaks through this node: it sends, asks, publishes and subscribes as any other, and nobody
-   * finds it. `name`: what it has proved to be.
+   * Creates a proxy agent for an external client whose authenticated name is `name`. It can send, request, publish and
+   * subscribe, but is not announced to the mesh.
    */
   guest(name: string, origin: Origin = {}): Agent {
     const instance = Buffer.from(this.#parts.dice.bytes(5)).toString('hex')
@@ -130,7 +131,7 @@ export class Agents {
     return this.#parts.node.delegate(agent, holder, options)
   }
 
-  /** The mesh is to find it here; the registry has it. */
+  /** Announces an agent that is already in the registry. */
   async #announce(local: Hosted, options: WaitOptions): Promise<void> {
     const { atlas, membership, directory, clock } = this.#parts
     const { name, instance, coordinated } = local
@@ -138,11 +139,11 @@ export class Agents {
     const version = membership.set(agentKey(name, instance), coordinated === undefined ? {} : { coordinated })
     directory.provide(name)
     await bounded(membership.announced(version), clock, options)
-    // Beyond the view others find it by the directory alone.
+    // Nodes outside the membership view can find it only through the directory.
     if (membership.crowded) await bounded(directory.provided(name), clock, options)
   }
 
-  /** Whether the host has registered the agent as one that is placed, as far as this node knows, and may have it. */
+  /** Whether the peer is known to have registered the agent with `placed`, and is authorized to host it. */
   mayHave(name: string, peer: string): boolean {
     const { self, membership, authority } = this.#parts
     if (!authority.mayHost(name, peer)) return false
@@ -150,15 +151,15 @@ export class Agents {
     return this.#local.values().some((local) => local.name === name && local.placed !== undefined)
   }
 
-  /** Whether this node finds the agent there. */
+  /** Whether the router has the agent on that peer. */
   isUp(name: string, peer: string): boolean {
     return this.#parts.router.group(name)?.targets.has(peer) === true
   }
 
-  /** Of two on one host that are placed nobody could say which of them moves. */
+  /** Placement identifies only a node, so two instances on one node would be ambiguous. */
   #checkAlone(name: string): void {
     if (!this.mayHave(name, this.#parts.self)) return
-    throw new MeshError('ERR_ALREADY_REGISTERED', `${name} is registered here already, and is placed`)
+    throw new MeshError('ERR_ALREADY_REGISTERED', `The placed agent "${name}" is already registered on this node.`)
   }
 
   #placed(local: Hosted, { client }: GroupParts): PlacedAgent {
@@ -176,7 +177,7 @@ export class Agents {
     })
   }
 
-  /** Everybody knows that it may be moved here. */
+  /** Announces this node as a candidate for the agent, and waits for its placement to be known. */
   async #offered(name: string, placed: PlacedAgent): Promise<void> {
     const { membership } = this.#parts
     await Promise.all([placed.known, membership.announced(membership.set(candidateKey(name), {}))])
@@ -197,7 +198,7 @@ export class Agents {
     if (version !== undefined) await membership.announced(version)
   }
 
-  /** The node is leaving: nobody is told, since they were told that. */
+  /** Closes all agents. Peers already know that the node is leaving. */
   stop(): void {
     for (const agent of this.#local.keys()) void agent.close({ drain: false })
   }

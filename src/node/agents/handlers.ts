@@ -1,3 +1,5 @@
+/** Validates the arguments of `node.agent()` and installs the initial handlers. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_NAME_BYTES } from '../../../protocols/point-to-point/constants.ts'
 import type { Agent } from '../../agent/agent.ts'
@@ -9,8 +11,6 @@ import type {
   RequestHandler,
   WithOptions
 } from '../../agent/types.ts'
-
-/** What an agent is registered with, checked where it enters. */
 
 const KEYS = new Set([
   'receive',
@@ -28,23 +28,22 @@ const KEYS = new Set([
 
 /** Throws `ERR_CONFIG` naming the key. */
 export function checked(handlers: AgentHandlers): AgentHandlers {
-  if (!isRecord(handlers)) throw noHandlers('handlers', 'must be an object')
+  if (!isRecord(handlers)) throw invalidDefinition('handlers', 'must be an object')
   const { receive, handle } = handlers
-  for (const key of Object.keys(handlers)) if (!KEYS.has(key)) throw noHandlers(key, 'is not supported')
+  for (const key of Object.keys(handlers)) if (!KEYS.has(key)) throw invalidDefinition(key, 'is not supported')
   if (receive !== undefined && !isHandler(receive) && !isRecord(receive)) {
-    throw noHandlers('receive', 'must be a function, or one for each type')
+    throw invalidDefinition('receive', 'must be a function, or an object of functions by message type')
   }
   if (handle !== undefined && (!isRecord(handle) || isHandler(handle))) {
-    throw noHandlers('handle', 'must have a function for each type')
+    throw invalidDefinition('handle', 'must be an object of functions by message type')
   }
   for (const key of ['coordinated', 'placed'] as const) {
-    if (!isGrouped(handlers[key])) throw noHandlers(key, 'must be true, false or { group }')
+    if (!isGrouped(handlers[key])) throw invalidDefinition(key, 'must be true, false or { group }')
   }
   if (isAsked(handlers.placed)) checkPlaced(handlers, handlers.placed)
   return handlers
 }
 
-/** Gives the agent the handlers that it starts with. */
 export function equip(agent: Agent, receive: AgentHandlers['receive'], handle: AgentHandlers['handle']): void {
   if (isHandler(receive)) agent.receive(...optionsOf<Receiver>(receive))
   else {
@@ -53,7 +52,7 @@ export function equip(agent: Agent, receive: AgentHandlers['receive'], handle: A
   for (const [type, given] of Object.entries(handle ?? {})) agent.handle(type, ...optionsOf<RequestHandler>(given))
 }
 
-/** A function, or the pair of one and its options: not one for each type. */
+/** Distinguishes a function or `[handler, options]` pair from an object of handlers. */
 function isHandler(value: unknown): value is WithOptions<Receiver> {
   return typeof value === 'function' || Array.isArray(value)
 }
@@ -66,7 +65,6 @@ function isRecord(value: unknown): boolean {
   return typeof value === 'object' && value !== null
 }
 
-/** What goes by a group: it may be named. */
 function isGrouped(value: unknown): value is Grouped | undefined {
   if (value === undefined || typeof value === 'boolean') return true
   if (typeof value !== 'object' || value === null || Object.keys(value).join() !== 'group') return false
@@ -77,22 +75,22 @@ export function isAsked(value: Grouped | undefined): value is Exclude<Grouped, f
   return value !== undefined && value !== false
 }
 
-/** Undefined: the control plane. */
+/** Returns undefined for the control plane. */
 export function groupOf(value: Exclude<Grouped, false>): unknown {
   return value === true ? undefined : value.group
 }
 
 function checkPlaced({ coordinated }: AgentHandlers, placed: Exclude<Grouped, false>): void {
   const agreed = coordinated === undefined || (isAsked(coordinated) && nameOf(coordinated) === nameOf(placed))
-  if (!agreed) throw noHandlers('coordinated', 'is implied by placed, with the same group')
+  if (!agreed) throw invalidDefinition('coordinated', 'must be omitted or name the same group as placed')
 }
 
 function nameOf(value: Exclude<Grouped, false>): string | undefined {
   return value === true ? undefined : value.group.name
 }
 
-function noHandlers(key: string, why: string): MeshError {
-  return new MeshError('ERR_CONFIG', `an agent's handlers: ${key} ${why}`, { details: { key } })
+function invalidDefinition(key: string, why: string): MeshError {
+  return new MeshError('ERR_CONFIG', `Invalid agent definition: ${key} ${why}`, { details: { key } })
 }
 
 /** Throws `ERR_CONFIG`. */
@@ -106,7 +104,7 @@ export function checkName(name: string): void {
   if (!valid) {
     throw new MeshError(
       'ERR_CONFIG',
-      `an agent's name is a text of 1 to ${MAX_NAME_BYTES} bytes without control characters`,
+      `An agent name must be a string of 1 to ${MAX_NAME_BYTES} bytes without control characters.`,
       {
         details: { key: 'name' }
       }

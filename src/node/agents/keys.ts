@@ -1,56 +1,62 @@
+/** The public `node.keys` API. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { KeysDriver } from '../../runtime/keys/driver.ts'
 import type { ProvenMessage } from '../../runtime/keys/proof.ts'
 import type { KeyCertificate } from '../../runtime/keys/types.ts'
 import { nobody } from './registry.ts'
 
-/** A key of an agent here. Times are wall-clock ms. */
+/** A local agent's key. It is valid from `from` to `until`, in ms since the Unix epoch. */
 export interface AgentKey {
   readonly id: string
   readonly agent: string
   readonly algorithm: 'ed25519' | 'p256'
   readonly from: number
   readonly until: number
-  /** What the agent signs with now; the others are good for what is under way. */
+  /** Whether the agent currently signs with this key. Older keys remain valid for messages in flight. */
   readonly inUse: boolean
 }
 
-/** A key, or with `key` left out a host and all that it vouches for, that is good no more. */
+/** A revoked key. If `key` is undefined, the node `peer` and all its keys are revoked. */
 export interface RevokedKey {
   readonly peer: string
   readonly key: string | undefined
-  /** PeerId of who revoked it. */
+  /** The peer ID of the node that revoked it. */
   readonly issuer: string
-  /** When nobody needs to know any longer: the key is over anyway. Wall-clock ms. */
+  /** When the revocation can be forgotten because the key has expired, in ms since the Unix epoch. */
   readonly until: number
 }
 
-/** The keys by which agents of this node prove who they are: see docs/security.md. */
+/** Manages the keys that authenticate this node's agents. See docs/security.md. */
 export interface AgentKeys {
-  /** Those that are good; an agent has none before its first message that needs one. */
+  /** Lists the valid keys. An agent gets its first key when a message needs one. */
   list(): AgentKey[]
-  /** What this node knows to be revoked, by whomever. */
+  /** Lists the revocations that this node knows, from any issuer. */
   revoked(): RevokedKey[]
   /**
-   * Gives an agent of this node another key, which is used once the mesh can know it. The former stays good for its time, so that nothing is
-   * lost; `revoke` ends it. Throws `ERR_NO_RESPONDERS` where the agent is not here.
+   * Creates a new key for a local agent, which uses it once peers have had time to learn it. The old key stays valid
+   * until it expires or is revoked, so no messages are lost. Throws `ERR_NO_RESPONDERS` if the agent is not on this
+   * node.
    *
    * @example
    * node.keys.rotate('planner')
    */
   rotate(agent: string): AgentKey
   /**
-   * Takes back a key by its id, or a host by its PeerId with all that it vouches for, on every node and for good: what is under way by it is
-   * refused. Resolves once it is on disk here and on its way to the others. A node revokes its own; those of others where the rules let it
-   * `admin` them. Rejects with `ERR_FORBIDDEN`, `ERR_CONFIG` for a key that nobody here knows.
+   * Permanently revokes a key by id, or a node and all its keys by peer ID, across the mesh. Messages in flight that
+   * use them are rejected. Resolves once the revocation is stored locally and is being spread.
+   *
+   * Revoking another node or its keys needs the `admin` permission (`ERR_FORBIDDEN`). Rejects with `ERR_CONFIG` if the
+   * key is unknown.
    *
    * @example
    * await node.keys.revoke(node.keys.list()[0].id)
    */
   revoke(keyOrPeer: string): Promise<RevokedKey>
   /**
-   * What `message.security.proof` proves, also to a node that was not there, and without asking anybody: which agent signed what, and when by
-   * its host's clock. Throws `ERR_UNTRUSTED` where nobody signed that, the key was not good then or is revoked, and `ERR_MALFORMED`.
+   * Verifies a `message.security.proof` offline, on any node. Returns which agent signed what, and when by the signer's
+   * clock. Throws `ERR_UNTRUSTED` if the signature is invalid, or the key is revoked or was not valid then. Throws
+   * `ERR_MALFORMED` if the proof cannot be parsed.
    *
    * @example
    * const { agent, peer, message } = node.keys.verify(proof)
@@ -58,7 +64,7 @@ export interface AgentKeys {
   verify(proof: Uint8Array): ProvenMessage
 }
 
-/** `node.keys`. `running` throws where the node is not. */
+/** `running` throws unless the node is running. */
 export function agentKeys(keys: KeysDriver, hosts: (agent: string) => boolean, running: () => void): AgentKeys {
   const facts = ({ id, agent, algorithm, from, until }: KeyCertificate): AgentKey => {
     return { id, agent, algorithm, from, until, inUse: keys.inUse(agent)?.id === id }
@@ -77,7 +83,7 @@ export function agentKeys(keys: KeysDriver, hosts: (agent: string) => boolean, r
     revoke: async (keyOrPeer) => {
       running()
       if (typeof keyOrPeer !== 'string' || keyOrPeer === '') {
-        throw new MeshError('ERR_CONFIG', 'what is revoked must be the id of a key or a PeerId', {
+        throw new MeshError('ERR_CONFIG', '`revoke()` needs a key id or a peer ID.', {
           details: { key: 'key' }
         })
       }
@@ -86,7 +92,7 @@ export function agentKeys(keys: KeysDriver, hosts: (agent: string) => boolean, r
     },
     verify: (proof) => {
       if (proof instanceof Uint8Array) return keys.verify(proof)
-      throw new MeshError('ERR_CONFIG', 'a proof must be bytes: what message.security.proof has', {
+      throw new MeshError('ERR_CONFIG', '`verify()` needs the Uint8Array from `message.security.proof`.', {
         details: { key: 'proof' }
       })
     }

@@ -1,3 +1,5 @@
+/** Connects mailboxes to the node's counters, events, spill folders and forwarder. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { MailboxHost } from '../../agent/mailbox.ts'
 import type { Inbound } from '../../runtime/delivery/inbound.ts'
@@ -6,12 +8,11 @@ import { type LossParts, lost } from '../delivery/losses.ts'
 import type { Forwarder } from '../routing/forwarder.ts'
 
 export interface MailboxesParts extends LossParts {
-  /** Undefined where there is no data folder. */
+  /** Returns undefined without a `dataDir`. */
   spills: () => SpillFolders | undefined
   forwarder: () => Forwarder
 }
 
-/** What the mailboxes of a node's agents ask of it: to be told of what they do, and where to with what finds no room. */
 export class Mailboxes {
   readonly #parts: MailboxesParts
 
@@ -19,7 +20,7 @@ export class Mailboxes {
     this.#parts = parts
   }
 
-  /** A request found no room. */
+  /** Counts a request rejected by a full queue. */
   refused(): void {
     this.#parts.counters.refused++
   }

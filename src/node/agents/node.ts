@@ -1,3 +1,5 @@
+/** Implements `AgentNode` on the node's services, adding authorization and protection to publish and subscribe. */
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -41,17 +43,16 @@ interface AgentNodeParts {
   unsealing: Unsealing
   readers: Readers
   tracer: Tracer | undefined
-  /** The id of the key by which an agent of this node signs. */
+  /** The id of a local agent's signing key. */
   keyOf: (agent: string) => string
-  /** ms. */
+  /** In ms. */
   requestTimeout: number
 }
 
-/** What the agents of a node may ask of it, but for being registered. */
 export function agentNode(parts: AgentNodeParts): Omit<AgentNode, 'closeAgent'> {
   const { clock, resolver, delivery, caller, pubsub, publications, requestTimeout } = parts
   const { authority, identity, self, policy, sealer, unsealing, readers, keyOf, tracer } = parts
-  /** Open subscriptions, and why they may not be open any longer. */
+  /** Open subscriptions, each with its authorization check, which is repeated when the rules change. */
   const reading = new Map<OpenedSubscription, () => MeshError | undefined>()
   authority.onChange(() => {
     for (const [subscription, refusal] of reading) {
@@ -122,10 +123,10 @@ export function agentNode(parts: AgentNodeParts): Omit<AgentNode, 'closeAgent'> 
   }
 }
 
-/** Who is outside the mesh speaks through this node, which cannot prove who that is. */
+/** This node cannot prove an external client's identity to others. */
 function unproven(source: string, topic: string): MeshError {
   return new MeshError(
     'ERR_UNTRUSTED',
-    `what is published to ${topic} must be protected, and ${source} is outside the mesh`
+    `Publications to ${topic} must be protected, which is impossible for the external client ${source}.`
   )
 }

@@ -1,3 +1,5 @@
+/** The table of local agent instances. It authorizes incoming messages and requests and picks an instance for each. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
@@ -11,7 +13,6 @@ import type { Gate } from '../authority/gate.ts'
 import type { LoadShedder } from '../load-shedder.ts'
 import type { AgentWork } from '../observability/work.ts'
 
-/** An instance that lives here. */
 export interface LocalAgent {
   readonly name: string
   readonly instance: string
@@ -24,15 +25,15 @@ interface Entry {
 }
 
 /**
- * Instances compared for one message: the next in turn, one of whom is idle unless nearly all are busy. With all 200 of a
- * group compared a message took 34 µs. A guess, above the two that suffice (Mitzenmacher, 2001).
+ * Instances compared per message. Comparing all 200 of a large pool took 34 µs, and two choices already balance well
+ * (Mitzenmacher, 2001).
  */
 const COMPARED = 8
 
 /**
- * The agents of this node, by name. Of the next few instances of a name the one with the least to do gets a message;
- * a key's messages go to the instance that owns it. The sender chose this node by the same hashes, so that one owns the
- * key in the whole mesh, and it still does where the sender knows this node's instances in part only.
+ * A message without a key goes to the least busy of the next few instances. A keyed message goes to its rendezvous
+ * owner. The sender picked this node with the same hashes, so the owner is the same mesh-wide, even if the sender knows
+ * only some of this node's instances.
  */
 export class AgentRegistry {
   readonly #groups = new Map<string, Entry[]>()
@@ -45,7 +46,7 @@ export class AgentRegistry {
   #size = 0
   #turn = 0
 
-  /** `lost` hears of a message for an agent that is gone, where nobody acknowledges it. `gate`: what may come in; default: all. */
+  /** `lost` reports an at-most-once message whose agent is gone. The default `gate` admits everything. */
   constructor(
     self: string,
     limit: number,
@@ -70,12 +71,11 @@ export class AgentRegistry {
     return this.#groups.has(name)
   }
 
-  /** Every name, with its instances. */
   *groups(): Iterable<readonly [name: string, agents: readonly LocalAgent[]]> {
     for (const [name, group] of this.#groups) yield [name, group.map(({ agent }) => agent)]
   }
 
-  /** What the instances of that name count together; undefined where there is none. */
+  /** The metrics shared by the instances of a name, if it has any. */
   workOf(name: string): AgentWork | undefined {
     return this.#groups.get(name)?.[0]?.agent.inbox.work
   }
@@ -86,7 +86,7 @@ export class AgentRegistry {
 
   add(agent: LocalAgent): void {
     if (this.#size >= this.#limit)
-      throw new MeshError('ERR_LIMIT', `more than ${this.#limit} agents on one node (limits.agents)`)
+      throw new MeshError('ERR_LIMIT', `This node has reached its limit of ${this.#limit} agents. Raise limits.agents.`)
     const group = this.#groups.get(agent.name)
     const entry = { agent, hash: memberHash(this.#self, agent.instance) }
     if (group === undefined) this.#groups.set(agent.name, [entry])
@@ -109,7 +109,7 @@ export class AgentRegistry {
     else inbound.refuse(refusal)
   }
 
-  /** What was let in here already, for whomever it is now. */
+  /** Delivers a message that has already passed the gate, such as a redirected one. */
   readonly accept = (inbound: Inbound): void => {
     if (this.#offers?.intercept(inbound)) return
     const agent = this.#pick(inbound.target, inbound.instance, inbound.message)
@@ -199,7 +199,7 @@ export class AgentRegistry {
 const OPEN = { refusal: () => undefined, permits: () => true }
 const NEVER_OVERLOADED = { level: 0, refuses: () => undefined }
 
-/** The rule of `Group.owner`, among the instances of one node. */
+/** Rendezvous hashing among local instances. It must match the router's choice, including ties. */
 function ownerOf(key: string, group: readonly Entry[]): LocalAgent | undefined {
   const hash = hashText(key)
   let best: LocalAgent | undefined
@@ -214,9 +214,8 @@ function ownerOf(key: string, group: readonly Entry[]): LocalAgent | undefined {
   return best
 }
 
-/** `unbelieved`: hosts that say they have one, and may not by the rules here. */
+/** `unbelieved` counts the nodes that announce the agent but are not authorized to host it. */
 export function nobody(name: string, unbelieved = 0): MeshError {
-  const why =
-    unbelieved === 0 ? '' : `: ${unbelieved} said to have one may not, since no host rule binds the name there`
+  const why = unbelieved === 0 ? '' : `; ${unbelieved} node(s) announce it, but no host rule binds the name to them`
   return new MeshError('ERR_NO_RESPONDERS', `no agent named ${name} is known${why}`, { details: { agent: name } })
 }

@@ -1,12 +1,14 @@
-/** What a call needs of an `AbortSignal`. */
+/** A lightweight substitute for `AbortSignal` on hot paths. */
+
+/** The subset of `AbortSignal` that calls use. */
 export type Cancellable = Pick<AbortSignal, 'aborted' | 'reason'> & {
   addEventListener(type: 'abort', listener: () => void, options?: { once: boolean }): void
   removeEventListener(type: 'abort', listener: () => void): void
 }
 
 /**
- * The signal of one call that is made for each of many: one listener at a time, and nothing else. The platform's own takes half
- * of a pipeline's stage (measured: 12 µs against 6), and outlives the young generation.
+ * Supports one listener at a time. A native signal doubles the cost of a pipeline stage, from 6 to 12 µs, and survives
+ * young-generation collections.
  */
 export class Cancellation implements Cancellable {
   aborted = false

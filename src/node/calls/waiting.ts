@@ -8,8 +8,8 @@ export interface Bounds {
 }
 
 /**
- * The promise, or `ERR_TIMEOUT` after `timeout` ms, or `ERR_ABORTED` when the signal aborts, whichever comes first. It
- * bounds the caller's wait: what the promise stands for goes on.
+ * Waits for a promise, but rejects with `ERR_TIMEOUT` after `timeout` ms or with `ERR_ABORTED` when `signal` aborts.
+ * The underlying work is not cancelled.
  */
 export function bounded<T>(
   promise: Promise<T>,
@@ -24,7 +24,9 @@ export function bounded<T>(
   const timer =
     timeout === undefined
       ? undefined
-      : clock.after(timeout, () => reject(late?.() ?? new MeshError('ERR_TIMEOUT', `not done within ${timeout} ms`)))
+      : clock.after(timeout, () =>
+          reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The operation timed out after ${timeout} ms.`))
+        )
   const abort = (): void => reject(aborted(signal!))
   if (signal?.aborted) abort()
   else signal?.addEventListener('abort', abort, { once: true })

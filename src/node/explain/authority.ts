@@ -1,3 +1,5 @@
+/** Explains whether the access rules allow a message or publication. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Choice } from '../../core/selection/choice.ts'
 import type { NodeAuthority } from '../authority/authority.ts'
@@ -9,12 +11,9 @@ export interface AuthorityParts {
   atlas: Pick<Atlas, 'unbelieved'>
 }
 
-const NO_SOURCE = { chosen: 'unknown', reason: 'it depends on who sends it: give the message a source' } as const
+const NO_SOURCE = { chosen: 'unknown', reason: 'it depends on the sender: give the message a source' } as const
 
-/**
- * What is known here of whether the message may be sent: whoever receives it decides by rules of his own. `at`: the host that would;
- * undefined where there is none.
- */
+/** Only local rules are known, and a remote receiver applies its own. `at` is the receiving node, if any. */
 export function authorityOf(
   { authority, atlas }: AuthorityParts,
   { source, type = '', security, routing }: Partial<Message>,
@@ -27,22 +26,22 @@ export function authorityOf(
     const hosts = strangers === 1 ? 'a host' : `${strangers} hosts`
     return {
       chosen: 'refused',
-      reason: `${hosts} said to have ${name} may not have an agent of that name, by the rules here`
+      reason: `${hosts} announced ${name}, but this node's rules do not allow hosting it there`
     }
   }
-  const elsewhere = 'its receiver decides by rules of its own'
+  const elsewhere = 'the receiver applies its own rules'
   if (authority.open) {
-    return { chosen: at === self ? 'allowed' : 'unknown', reason: at === self ? 'there are no rules here' : elsewhere }
+    return { chosen: at === self ? 'allowed' : 'unknown', reason: at === self ? 'this node has no rules' : elsewhere }
   }
   if (source === undefined) return NO_SOURCE
   const action = routing?.pattern === 'request-response' ? 'request' : 'send'
   const { refusal } = authority.judge(action, principalOf({ source }, self), name, type, security?.delegation)
   const said = refusal === undefined ? `a rule lets it ${action}` : refusal.message
-  if (at !== self) return { chosen: 'unknown', reason: `${elsewhere}; by those here: ${said}` }
+  if (at !== self) return { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${said}` }
   return { chosen: refusal === undefined ? 'allowed' : 'refused', reason: said }
 }
 
-/** The same of what is published, which this node looks at before it leaves. `isHeard`: by other hosts too. */
+/** Publications are also checked by their sender. `isHeard` is true if other nodes would receive it. */
 export function authorityToPublish(
   { authority }: Pick<AuthorityParts, 'authority'>,
   { source, type = '', security }: Partial<Message>,
@@ -50,15 +49,15 @@ export function authorityToPublish(
   self: string,
   isHeard: boolean
 ): Choice<'allowed' | 'refused' | 'unknown'> {
-  const elsewhere = 'each host that hears it decides by rules of its own'
+  const elsewhere = 'each receiving node applies its own rules'
   if (authority.open) {
-    return { chosen: isHeard ? 'unknown' : 'allowed', reason: isHeard ? elsewhere : 'there are no rules here' }
+    return { chosen: isHeard ? 'unknown' : 'allowed', reason: isHeard ? elsewhere : 'this node has no rules' }
   }
   if (source === undefined) return NO_SOURCE
   const { refusal } = authority.judge('publish', principalOf({ source }, self), topic, type, security?.delegation)
   if (refusal !== undefined) return { chosen: 'refused', reason: refusal.message }
   const said = 'a rule lets it publish'
   return isHeard
-    ? { chosen: 'unknown', reason: `${elsewhere}; by those here: ${said}` }
+    ? { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${said}` }
     : { chosen: 'allowed', reason: said }
 }

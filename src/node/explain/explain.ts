@@ -1,3 +1,5 @@
+/** Builds the `node.explain()` result for a message or request to an agent. */
+
 import type { Characteristics, Message, Ordering, Pattern, Priority } from '../../../protocols/envelope/message.ts'
 import { characteristicsOf } from '../../../protocols/envelope/taxonomy.ts'
 import type { Lane } from '../../../protocols/framing/constants.ts'
@@ -14,7 +16,7 @@ import { OUTSIDE } from './outside.ts'
 import { type Sent, transportOf } from './transport.ts'
 import type { ExplainParts, Explanation } from './types.ts'
 
-/** `size`: bytes of the data as written. `sent`: how it has left; undefined: it would now. */
+/** `size` is the encoded payload size. `sent` is undefined for a dry run. */
 export function explain(
   parts: ExplainParts,
   message: Partial<Message> & { data: unknown },
@@ -46,7 +48,7 @@ export function explain(
     sent: undefined,
     pattern: {
       chosen: routing?.pattern ?? 'point-to-point',
-      reason: routing?.pattern === undefined ? 'a message to one agent' : 'the message says so'
+      reason: routing?.pattern === undefined ? 'a message to one agent' : 'set by the message'
     },
     characteristics,
     guarantee: guaranteeOf(characteristics, type, routing?.pattern),
@@ -66,10 +68,10 @@ export function explain(
   }
 }
 
-/** What the message says, and where it says nothing its type. */
+/** The message's own characteristics, with defaults from its type. */
 export function characteristicsFor({ guarantee, routing, qos }: Partial<Message>, type: string): Characteristics {
   const { priority, consistency, ordering, delivery } = characteristicsOf(type)
-  // Whoever asks tries again, whatever the type implies of messages.
+  // Requests are never exactly-once or ordered, whatever their type implies.
   const asked = routing?.pattern === 'request-response'
   return {
     priority: routing?.priority ?? priority,
@@ -81,7 +83,7 @@ export function characteristicsFor({ guarantee, routing, qos }: Partial<Message>
 
 function guaranteeOf({ delivery }: Characteristics, type: string, pattern: Pattern | undefined): Choice<string> {
   if (pattern === 'request-response')
-    return { chosen: delivery, reason: 'one reply or an error: whoever asks tries again' }
+    return { chosen: delivery, reason: 'a request gets one reply or an error, and the caller retries' }
   const isImplied = delivery === characteristicsOf(type).delivery
   return { chosen: delivery, reason: isImplied ? `implied by the type ${type}` : 'the message asks for it' }
 }
@@ -95,21 +97,22 @@ export function orderingChoice(
   const implied = characteristicsOf(type)
   const { ordering: asked, group: named, mode: delivery = implied.delivery } = guarantee ?? {}
   const { pattern, priority, topic, key } = routing ?? {}
-  if (pattern === 'request-response') return { chosen: 'none', reason: 'a request has none: its reply follows it' }
+  if (pattern === 'request-response') return { chosen: 'none', reason: 'requests are not ordered' }
   const why = asked === undefined ? `implied by the type ${type}` : 'the message asks for it'
   const group = groupFor(named === undefined ? undefined : { name: named })
   if (asked === 'total' && group === undefined) {
-    return { chosen: 'none', reason: 'total order needs a group, and there is none: to send it is ERR_NO_CONSENSUS' }
+    return { chosen: 'none', reason: 'total order needs a consensus group: sending would fail with ERR_NO_CONSENSUS' }
   }
   const weaker = topic === undefined ? delivery : undefined
   const latency = qos?.latency
   const hurried = latency === 'realtime' && weaker === 'at-most-once'
   const { ordering } = orderingOf({ ordering: asked, priority, delivery: weaker, latency }, implied, () => group)
-  if (ordering === 'causal') return { chosen: ordering, reason: `${why}: it is handed out after all that it follows` }
+  if (ordering === 'causal')
+    return { chosen: ordering, reason: `${why}: it is delivered after its causal dependencies` }
   if (ordering === 'total') {
     const under = key ? ` under the key ${key}` : ''
     const what = topic === undefined ? `sent to ${name}${under}` : key ? `published${under}` : `published to ${topic}`
-    return { chosen: ordering, reason: `${why}: the group ${group} numbers all that is ${what}` }
+    return { chosen: ordering, reason: `${why}: the group ${group} numbers everything ${what}` }
   }
   return { chosen: 'none', reason: whyNone(implied.ordering, asked, priority, implied.priority, hurried, type) }
 }
@@ -124,12 +127,11 @@ function whyNone(
 ): string {
   if (asked === undefined && implied !== 'none') {
     if (priority !== undefined && priority !== usual)
-      return `priority ${priority} asks to overtake, or be overtaken: the order implied by ${type} goes`
-    if (hurried)
-      return `in real time and at most once nothing waits: the order implied by ${type} goes, or what comes late would`
-    return `the total order implied by ${type} needs a group, and acknowledgements; one lane of one link keeps the order of sending`
+      return `priority ${priority} overrides the order implied by ${type}`
+    if (hurried) return `real-time at-most-once messages skip the order implied by ${type}, which would drop late ones`
+    return `the total order implied by ${type} needs a group and acknowledgements; messages on one lane of a link stay in order`
   }
-  return 'nothing more was asked for; one lane of one link keeps the order of sending'
+  return 'no ordering was requested; messages on one lane of a link stay in order'
 }
 
 function coordinationOf(
@@ -138,26 +140,25 @@ function coordinationOf(
   known: boolean,
   group: string | undefined
 ): Choice<string> {
-  if (!known) return { chosen: 'none', reason: 'there is nobody to reach' }
+  if (!known) return { chosen: 'none', reason: 'no receiver is available' }
   if (group === undefined) {
-    const bound = delivery === 'exactly-once' ? ': once it was transmitted it goes nowhere else' : ''
-    return { chosen: 'none', reason: `${name} shares what was delivered with no other host${bound}` }
+    const bound = delivery === 'exactly-once' ? ': once transmitted, the message stays with that node' : ''
+    return { chosen: 'none', reason: `${name} is not coordinated${bound}` }
   }
-  const shared = `the hosts of ${name} share its state and what was delivered through the group ${group}`
-  const then =
-    delivery === 'exactly-once' ? 'it goes on at another of them where its host is gone' : 'a copy changes nothing'
+  const shared = `the nodes of ${name} share its state and delivery log through the group ${group}`
+  const then = delivery === 'exactly-once' ? 'the message fails over to another of them' : 'a duplicate changes nothing'
   return { chosen: group, reason: `${shared}: ${then}, and its effect happens once` }
 }
 
-/** What is chosen for data that is written, unless there is nothing to choose. `size`: bytes as written. */
+/** Raw bytes and empty payloads need no format. Other data uses `usual`. */
 export function formatFor(data: unknown, size: number, usual: Choice<string>): Choice<string> {
   return data instanceof Uint8Array ? BYTES : size === 0 ? NO_DATA : usual
 }
 
-export const BYTES: Choice<string> = { chosen: 'bytes', reason: 'bytes travel as they are' }
+export const BYTES: Choice<string> = { chosen: 'bytes', reason: 'bytes are sent unchanged' }
 export const NO_DATA: Choice<string> = { chosen: 'none', reason: 'the message has no data' }
 
-/** `peer`: whose node reads it; undefined where there is nobody. */
+/** Explains the format and compression for the receiving `peer`, if there is one. */
 function writingOf(
   { host, composer, links }: ExplainParts,
   message: Partial<Message> & { data: unknown },
@@ -166,7 +167,7 @@ function writingOf(
 ): Pick<Explanation, 'format' | 'compression'> {
   const none = (reason: string): Choice<string> => ({ chosen: 'none', reason })
   if (peer === undefined) {
-    const reason = 'nobody would read it'
+    const reason = 'no receiver is available'
     return { format: none(reason), compression: none(reason) }
   }
   if (peer === host.peer) {
@@ -180,7 +181,7 @@ function writingOf(
 function laneFor({ priority }: Characteristics, size: number): Choice<Lane> {
   const lane = laneOf(priority)
   if (lane === 'normal' && size > BULK_BYTES) {
-    return { chosen: 'bulk', reason: `${size} bytes would hold up what is small (more than ${BULK_BYTES})` }
+    return { chosen: 'bulk', reason: `${size} bytes would delay small messages (more than ${BULK_BYTES})` }
   }
   return { chosen: lane, reason: `priority ${priority}` }
 }
@@ -193,8 +194,8 @@ function routeOf(
   if (chosen === undefined)
     return {
       chosen: 'none',
-      reason: candidates.length === 0 ? 'nobody of that name is known' : 'every circuit is open'
+      reason: candidates.length === 0 ? 'no agent of that name is known' : 'every circuit is open'
     }
-  const reason = candidates.find((candidate) => candidate.peer === chosen.peer)?.reason ?? 'the only member'
+  const reason = candidates.find((candidate) => candidate.peer === chosen.peer)?.reason ?? 'the only instance'
   return { chosen: transport === 'local' ? 'local' : transport === 'relay' ? 'relayed' : 'direct', reason }
 }

@@ -9,7 +9,7 @@ import { explainPublication } from './publication.ts'
 import { explainPublished, explainSent } from './sent.ts'
 import type { ExplainParts, Explanation } from './types.ts'
 
-/** Answers for a node what it is asked of its messages: those that it would send, and those that it has sent. */
+/** Implements `node.explain()`, for both dry runs and recently sent messages. */
 export function explainer(services: Services): Node['explain'] {
   const { router, host, clock, composer, foreign, links, overlay, paths, roads, sent, authority, atlas } = services
   const { pubsub, membership, consensus, policy } = services
@@ -27,13 +27,13 @@ export function explainer(services: Services): Node['explain'] {
     const found = message instanceof SettledReceipt ? message : sent.find(id)
     if (found instanceof SettledReceipt) return explainSent(parts, found)
     if (found !== undefined) return explainPublished(parts, found)
-    throw new MeshError('ERR_NO_SUCH_MESSAGE', `${id} is none of the last messages that this node has sent`, {
+    throw new MeshError('ERR_NO_SUCH_MESSAGE', `Message ${id} is not among this node's recently sent messages.`, {
       details: { id }
     })
   }
 }
 
-/** With anything beside it, it is no topic but a target that is wrong. */
+/** An object with other keys is treated as a target, and fails its validation. */
 function isTopic(to: Target | { topic: string } | undefined): to is { topic: string } {
   return typeof to === 'object' && to !== null && 'topic' in to && Object.keys(to).length === 1
 }

@@ -1,24 +1,24 @@
 import type { Choice } from '../../core/selection/choice.ts'
 import type { ForeignHost } from '../../runtime/foreign/types.ts'
 
-/** What follows from the protocol by which a message leaves the mesh, whatever it asks for. */
+/** Explanations for messages that leave through a gateway, whose protocol fixes ordering, format and compression. */
 export const OUTSIDE: Readonly<
   Record<ForeignHost['transport'], Record<'ordering' | 'format' | 'compression', Choice<string>>>
 > = {
   http2: {
     ordering: {
       chosen: 'none',
-      reason: 'each message is a request of its own, and may overtake others: await one before what is to follow it'
+      reason: 'each message is a separate HTTP request and may overtake others: await each send to keep the order'
     },
-    format: { chosen: 'json', reason: 'what any HTTP client reads; text and bytes travel as they are' },
-    compression: { chosen: 'none', reason: 'who is asked over HTTP/2 takes no compressed body' }
+    format: { chosen: 'json', reason: 'every HTTP client can read it; text and bytes are sent unchanged' },
+    compression: { chosen: 'none', reason: 'HTTP/2 request bodies are not compressed' }
   },
   erlang: {
     ordering: {
       chosen: 'none',
-      reason: 'causal order ends with the mesh; the one connection keeps the order of sending'
+      reason: 'causal order does not extend beyond the mesh; the single connection keeps messages in order'
     },
-    format: { chosen: 'erlang-term', reason: 'what Erlang nodes speak with each other' },
-    compression: { chosen: 'none', reason: 'Erlang nodes do not compress what they say' }
+    format: { chosen: 'erlang-term', reason: 'the native format of Erlang nodes' },
+    compression: { chosen: 'none', reason: 'Erlang distribution does not compress messages' }
   }
 }

@@ -1,3 +1,5 @@
+/** Builds the `node.explain()` result for a publication. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Reader, RouteExplanation } from '../../core/pubsub/explain.ts'
 import type { Path } from '../../core/pubsub/route.ts'
@@ -9,7 +11,7 @@ import { characteristicsFor, formatFor, orderingChoice } from './explain.ts'
 import type { TransportChoice } from './transport.ts'
 import type { ExplainParts, Explanation } from './types.ts'
 
-/** `size`: bytes of the data as written. Throws `ERR_INVALID_TOPIC`. */
+/** `size` is the encoded payload size. Throws `ERR_INVALID_TOPIC`. */
 export function explainPublication(
   parts: ExplainParts,
   message: Partial<Message> & { data: unknown },
@@ -30,10 +32,10 @@ export function explainPublication(
     characteristics: { ...characteristicsFor(message, type), delivery: 'at-most-once' },
     guarantee: guaranteeOf(readers),
     ordering,
-    coordination: { chosen: 'none', reason: 'it is for everybody who subscribes' },
+    coordination: { chosen: 'none', reason: 'publications are not coordinated' },
     format: formatFor(message.data, size, format),
     compression,
-    lane: { chosen: 'normal', reason: 'all that is published shares one, whatever its priority' },
+    lane: { chosen: 'normal', reason: 'all publications share one lane, regardless of priority' },
     transport: carrierOf(parts, path.chosen, readers),
     route: path,
     authority: authorityToPublish(parts, { ...message, type }, topic, host.peer, isHeard),
@@ -44,7 +46,7 @@ export function explainPublication(
   }
 }
 
-/** In total order: what would be chosen without is the runner-up. */
+/** Explains a totally ordered route. The unordered route becomes the runner-up. */
 function inGroup(
   { groupFor, membership }: ExplainParts,
   { path, readers }: RouteExplanation,
@@ -59,7 +61,7 @@ function inGroup(
   return {
     path: {
       chosen: 'group',
-      reason: `the log of the group ${group} has all in one order, and who subscribes reads it`
+      reason: `subscribers read it in total order from the log of the group ${group}`
     },
     runnersUp: [{ chosen: path.chosen, reason: `without total order: ${path.reason}` }],
     readers: readers.map((reader) => ({ ...reader, path: 'group', reason: reasonFor(reader.peer) }))
@@ -68,21 +70,22 @@ function inGroup(
 
 function guaranteeOf(readers: readonly Reader[]): Choice<string> {
   const assured = readers.filter(({ delivery }) => delivery === 'at-least-once')
-  const others = assured.length === 0 ? 'nobody asks for more' : `at-least-once at ${assured.length}, as asked there`
-  return { chosen: 'at-most-once', reason: `what a subscription has by default; ${others}` }
+  const others =
+    assured.length === 0 ? 'no subscriber requests more' : `at-least-once on ${assured.length} node(s) that request it`
+  return { chosen: 'at-most-once', reason: `the default for subscriptions; ${others}` }
 }
 
-/** What carries it, or has carried it, on that path. */
+/** The transport that a publication uses on `path`. */
 export function carrierOf({ host, overlay }: ExplainParts, path: Path, readers: readonly Reader[]): TransportChoice {
   const only = (chosen: string, reason: string): TransportChoice => ({ chosen, reason, runnersUp: [] })
   if (path === 'local') return only('local', 'it does not leave this node')
-  if (path === 'group') return only('raft', 'the group brings its log to each host that reads it')
+  if (path === 'group') return only('raft', 'the group replicates its log to the subscribing nodes')
   if (path === 'gossip') {
     const chosen = overlay.type === 'full-mesh' ? 'gossipsub' : 'plumtree'
-    return only(chosen, `what broadcasts go by where the overlay is ${overlay.type}`)
+    return only(chosen, `the broadcast protocol of the ${overlay.type} overlay`)
   }
   const others = readers.filter(({ peer }) => peer !== host.peer)
   const open = new Set(others.map(({ peer }) => host.transportTo(peer) ?? 'tcp'))
-  if (open.size === 0) return only('none', 'no host that wanted it is known any more')
-  return only([...open].sort().join(', '), 'what the hosts are connected by')
+  if (open.size === 0) return only('none', 'none of the subscribing nodes is still known')
+  return only([...open].sort().join(', '), 'the open connections to the subscribing nodes')
 }

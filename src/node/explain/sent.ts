@@ -11,19 +11,18 @@ import type { SentPublication } from './sent-log.ts'
 import type { ExplainParts, Explanation } from './types.ts'
 
 /**
- * How a message has travelled. What happened is its receipt's to say; the reasons are worked out now, from what is known of the
- * peer and, where the transport has changed since, from what spoke for it then: to note reasons for each message would
- * cost all of them.
+ * Explains a message that was already sent. The facts come from its receipt. The reasons are reconstructed from current
+ * state and the transport history, because recording them would slow every send.
  */
 export function explainSent(parts: ExplainParts, receipt: SettledReceipt): Explanation {
   const { id, status, attempts, peer, transport, route, facts } = receipt
   const { attributes, extra, code, size, at } = facts
   const name = attributes.routing?.target ?? ''
   const wish = peer === '' ? name : { name, peer }
-  // Between agents of one node, and out of the mesh, nothing is written.
+  // Local and gateway messages do not use a link format.
   const outside = parts.foreign.at(peer) !== undefined
   const written = peer !== parts.host.peer && !outside
-  const said = asSaid(attributes, extra?.key)
+  const said = explicitOptions(attributes, extra?.key)
   const usual = explain(parts, said, wish, written ? size : 0, { at, peer, transport })
   return {
     ...usual,
@@ -33,22 +32,23 @@ export function explainSent(parts: ExplainParts, receipt: SettledReceipt): Expla
       format: formatThen(usual.format, formatOf(code)),
       compression: compressionThen(usual.compression, facts)
     }),
-    route: happened(usual.route, route, 'the peer was reached so'),
+    route: pastChoice(usual.route, route, 'the route at the time'),
     member: usual.member ?? (peer === '' ? undefined : { peer, instance: '' })
   }
 }
 
 /**
- * How a publication has travelled. Who wants it is known as it is now: of each publication to keep who did would cost a copy of them all.
+ * Explains a publication that was already sent. It lists the current subscribers, because recording them per
+ * publication would cost a copy of the list.
  */
 export function explainPublished(parts: ExplainParts, sent: SentPublication): Explanation {
   const { id, evidence, attributes, extra, size, at } = sent
   const code = codeBeforeSealing(sent)
   const { topic, path, subscribers, acknowledged } = evidence
-  const said = asSaid(attributes, extra?.key)
+  const said = explicitOptions(attributes, extra?.key)
   const usual = explainPublication(parts, said, topic, size)
   const many = `${subscribers} ${subscribers === 1 ? 'subscription' : 'subscriptions'}`
-  const then = acknowledged ? `${many} had it` : `${many} known then`
+  const then = acknowledged ? `${many} acknowledged it` : `${many} known then`
   return {
     ...usual,
     sent: { id, status: acknowledged ? 'delivered' : 'sent', attempts: 1, at },
@@ -60,17 +60,16 @@ export function explainPublished(parts: ExplainParts, sent: SentPublication): Ex
   }
 }
 
-/** What is sealed travels as bytes; its seal says what they were. */
+/** A sealed payload is sent as bytes, and the seal records its original format. */
 function codeBeforeSealing({ code, extra }: SentFacts): number {
   const { proof } = (extra?.['security'] ?? {}) as { proof?: Uint8Array }
   return (proof && decodeProtection(proof).seal?.code) ?? code
 }
 
-/** What the sender may have said itself: what its type implies is left out, so that the reasons tell the two apart. */
-function asSaid(attributes: AttributeSet, key: string | undefined): Partial<Message> & { data: undefined } {
+/** Reconstructs the sender's explicit options, so that reasons can distinguish them from the type's defaults. */
+function explicitOptions(attributes: AttributeSet, key: string | undefined): Partial<Message> & { data: undefined } {
   const { source, type, guarantee, routing, security, qos, datacontenttype, dataschema } = attributes
   const { pattern, priority, topic } = routing ?? {}
-  // What is usual is not said.
   const isPlain = pattern === undefined || pattern === 'point-to-point'
   const implied = characteristicsOf(type)
   const { mode = implied.delivery, ordering, group, duplicateDetection } = guarantee ?? {}
@@ -82,12 +81,12 @@ function asSaid(attributes: AttributeSet, key: string | undefined): Partial<Mess
   }
 }
 
-/** The choice as it was: with the present reasons where the same would be chosen now. */
-function happened(usual: Choice<string>, chosen: string, otherwise: string): Choice<string> {
+/** Reports the past choice, with the current reason if the choice would be the same now. */
+function pastChoice(usual: Choice<string>, chosen: string, otherwise: string): Choice<string> {
   return usual.chosen === chosen ? usual : { chosen, reason: `${otherwise}; now ${usual.chosen}: ${usual.reason}` }
 }
 
-/** What the type implies, unless the message was sent in another order than that would give. */
+/** Keeps the type's default explanation unless the message used a different ordering. */
 function orderingThen(
   parts: ExplainParts,
   usual: Choice<string>,
@@ -101,10 +100,10 @@ function orderingThen(
 function formatThen(usual: Choice<string>, format: string): Choice<string> {
   if (format === 'bytes') return BYTES
   if (format === 'none') return NO_DATA
-  return happened(usual, format, 'nothing was known of the peer yet but what every node reads')
+  return pastChoice(usual, format, "the peer's formats were not yet known")
 }
 
 function compressionThen(usual: Choice<string>, { code, bytes, size }: SentFacts): Choice<string> {
   if (isCompressed(code)) return { chosen: compressionOf(code), reason: `${size} bytes became ${bytes}` }
-  return happened(usual, 'none', 'the peer had not said yet what it can read, or it had not become smaller')
+  return pastChoice(usual, 'none', "the peer's compression support was not yet known, or the data did not shrink")
 }

@@ -1,3 +1,5 @@
+/** Explains the choice of transport for a message. */
+
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import type { Choice } from '../../core/selection/choice.ts'
 import { SMALL, type Traffic } from '../../core/selection/scenario.ts'
@@ -7,9 +9,9 @@ import type { Host } from '../../runtime/ports.ts'
 import type { Paths } from '../../runtime/selection/paths.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 
-/** What would carry a message, and what else could. */
+/** The chosen transport and its alternatives. */
 export interface TransportChoice extends Choice<string> {
-  /** Other transports to the same host, each with its measured cost where there is one, and why it is not taken. */
+  /** Other transports to the same node, each with its cost, if measured, and the reason it was not chosen. */
   readonly runnersUp: readonly Candidate[]
 }
 
@@ -20,43 +22,43 @@ export interface TransportParts {
   roads: Roads
 }
 
-/** A message, as far as its transport depends on it. */
+/** The properties of a message that affect its transport. */
 export interface Carried {
   readonly traffic: Traffic
   readonly lane: Lane
-  /** Its receiver recognises a second copy. */
+  /** The receiver deduplicates it. */
   readonly numbered: boolean
-  /** Agents prove or hide what they say to each other. */
+  /** It has end-to-end protection. */
   readonly safeguarded: boolean
-  /** Undefined: it would leave now. */
+  /** Undefined for a dry run. */
   readonly sent: Sent | undefined
 }
 
-/** How a message has left. */
+/** When, where and how a message was sent. */
 export interface Sent {
   /** Wall-clock ms. */
   readonly at: number
-  /** Whose host it went to; `''` for nobody's. */
+  /** The receiving node, or `''` if there was none. */
   readonly peer: string
   readonly transport: string
 }
 
-/** `peer`: the host that the message goes to; undefined where it goes to nobody. */
+/** `peer` is the receiving node, if any. */
 export function transportOf(parts: TransportParts, peer: string | undefined, carried: Carried): TransportChoice {
   const { host, foreign } = parts
-  if (peer === undefined) return only('none', 'there is nobody to reach')
+  if (peer === undefined) return only('none', 'no receiver is available')
   if (peer === host.peer) return only('local', 'the receiver is on this node')
   const outside = foreign.at(peer)
-  if (outside !== undefined) return only(outside.transport, 'the agent is outside the mesh, and its host speaks that')
+  if (outside !== undefined) return only(outside.transport, 'the agent is outside the mesh, behind this gateway')
   const { traffic, lane, sent } = carried
   const hasLeft = sent !== undefined && sent.transport !== 'datagram'
   const stream = hasLeft ? streamThen(parts, peer, lane, sent) : streamNow(parts, peer, lane)
   if (traffic.latency !== 'realtime') return stream
-  const why = whyNone(parts, peer, carried)
-  if (why !== undefined) return besides(stream, 'datagram', why)
-  const reason = 'small and in real time: nothing that was lost before holds it up'
+  const why = whyNoDatagram(parts, peer, carried)
+  if (why !== undefined) return withRunnerUp(stream, 'datagram', why)
+  const reason = 'small and real-time: earlier packet loss cannot delay it'
   return {
-    ...besides(stream, stream.chosen as Candidate['transport'], 'for what does not fit'),
+    ...withRunnerUp(stream, stream.chosen as Candidate['transport'], 'the fallback for larger messages'),
     chosen: 'datagram',
     reason
   }
@@ -76,7 +78,7 @@ function streamNow({ host, paths }: TransportParts, peer: string, lane: Lane): T
 
 const RELAYED = 'the peer cannot be dialled directly: a common peer relays, end-to-end encrypted'
 
-/** By what was known when it left. */
+/** Uses the transport selection at the time of sending. */
 function streamThen({ paths }: TransportParts, peer: string, lane: Lane, { at, transport }: Sent): TransportChoice {
   const selection = paths.explain(peer, lane, at)
   if (selection?.transport === transport) {
@@ -86,28 +88,28 @@ function streamThen({ paths }: TransportParts, peer: string, lane: Lane, { at, t
   return { chosen: transport, reason: transport === 'relay' ? RELAYED : 'the connection that was open', runnersUp }
 }
 
-/** Why it goes over a stream although it is wanted in real time; undefined: it does not. */
-function whyNone(
+/** Why a real-time message does not use a datagram, or undefined if it does. */
+function whyNoDatagram(
   { paths, roads }: TransportParts,
   peer: string,
   { traffic, numbered, safeguarded, sent }: Carried
 ): string | undefined {
   if (sent?.transport === 'datagram') return undefined
-  if (numbered) return 'what is recognised where it comes twice is numbered on streams'
-  if (safeguarded) return 'what agents protect between each other goes over links of its own'
+  if (numbered) return 'duplicate detection requires a stream'
+  if (safeguarded) return 'end-to-end protection requires a secure link'
   if (!paths.isRealTime(peer, traffic)) {
     return traffic.size > SMALL
-      ? `${traffic.size} bytes: not every path has room for more than ${SMALL} in one`
-      : 'strong consistency rests on streams, which lose nothing'
+      ? `${traffic.size} bytes exceed the safe datagram size of ${SMALL}`
+      : 'strong consistency requires a reliable stream'
   }
   if (roads.datagram === undefined) return 'switched off at this node (transports.datagram)'
   if (sent !== undefined) {
-    return 'then none got through to the peer or had room, or what it follows was still on its way over the stream'
+    return 'the datagram path was down or congested, or a causal dependency was still in flight on the stream'
   }
-  return roads.datagram.isOpen(peer) ? undefined : 'none got through to the peer yet'
+  return roads.datagram.isOpen(peer) ? undefined : 'no datagram has reached the peer yet'
 }
 
-function besides(choice: TransportChoice, transport: Candidate['transport'], reason: string): TransportChoice {
+function withRunnerUp(choice: TransportChoice, transport: Candidate['transport'], reason: string): TransportChoice {
   return { ...choice, runnersUp: [{ transport, cost: undefined, reason }, ...choice.runnersUp] }
 }
 

@@ -18,41 +18,41 @@ import type { PubSub } from '../../runtime/pubsub/types.ts'
 import type { AuthorityParts } from './authority.ts'
 import type { TransportChoice, TransportParts } from './transport.ts'
 
-/** How a message would travel now, or has travelled, and why. */
+/** The result of `node.explain()`: each decision about how a message is sent, with its reason. */
 export interface Explanation {
-  /** What became of it; undefined for a dry run, in which nothing is sent. Of a request that it was sent: its reply says the rest. */
+  /** The outcome, or undefined for a dry run. A request always shows `'sent'`. */
   sent: { id: string; status: Receipt['status']; attempts: number; at: number } | undefined
   pattern: Choice<string>
   characteristics: Characteristics
   guarantee: Choice<string>
   ordering: Choice<string>
-  /** The group through which the agent's hosts share its state and what was delivered, or 'none'. */
+  /** The consensus group that replicates the agent's state and delivery log, or `'none'`. */
   coordination: Choice<string>
   format: Choice<string>
   compression: Choice<string>
   lane: Choice<Lane>
   transport: TransportChoice
   route: Choice<string>
-  /** Whether it may be sent, as far as that is known here. */
+  /** Whether the access rules allow it, as far as this node can tell. */
   authority: Choice<'allowed' | 'refused' | 'unknown'>
-  /** Which connections this node keeps, whatever it sends. */
+  /** This node's overlay topology, which does not depend on the message. */
   overlay: Choice<OverlayType>
-  /** The member that would get it; undefined where nobody would, and for a publication. */
+  /** The receiving instance. Undefined if there is none, and for publications. */
   member: { peer: string; instance: string } | undefined
-  /** Everybody that could, nearest first, each with the reason for or against. */
+  /** The other candidate instances, nearest first, each with a reason. */
   runnersUp: CandidateExplanation[]
-  /** Who gets it; undefined for a message to an agent. */
+  /** The subscribers. Undefined for a message to an agent. */
   publication: PublicationExplanation | undefined
 }
 
-/** Who gets a publication, as far as this node knows. */
+/** The known recipients of a publication. */
 export interface PublicationExplanation {
   readonly topic: string
-  /** Hosts that want it, this one included. */
+  /** The number of subscribing nodes, including this one. */
   readonly hosts: number
-  /** One for each of them and kind of delivery. */
+  /** One entry per node and delivery guarantee. */
   readonly readers: readonly Reader[]
-  /** The other ways that it could go, and why it does not. */
+  /** The alternative routes, and why they were not chosen. */
   readonly runnersUp: readonly Choice<Path>[]
 }
 

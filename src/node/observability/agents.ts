@@ -1,24 +1,25 @@
+/** Per-agent metrics, labelled by agent name. */
+
 import type { Tally } from '../../core/flow/tally.ts'
 import type { AgentRegistry, LocalAgent } from '../agents/registry.ts'
 import { by, counter, gauge, type Metric, type Sample } from './metric.ts'
 import type { AgentWork } from './work.ts'
 
 /**
- * Agents' names that have values of their own, those registered first: nine each, and a node may have 30,000 agents. As many as this are 0.6 MB
- * for each scrape, and 40 ms of the processor (measured, on a busy machine).
+ * Only the first names registered get their own series. Each has nine, so 1,000 names already cost about 0.6 MB and 40
+ * ms of CPU per scrape.
  */
-const NAMED = 1_000
+const MAX_LABELLED_AGENTS = 1_000
 
-/** What each agent of this node does, by its name. */
 export function agentMetrics(registry: AgentRegistry): Metric[] {
-  const named = [...take(registry.groups(), NAMED)]
+  const named = [...take(registry.groups(), MAX_LABELLED_AGENTS)]
   const each = (of: (tally: Tally) => number): Sample[] =>
     named.flatMap(([agent, [first]]) => kinds(first!.inbox.work, agent, of))
   return [
-    gauge('phoenix_agents', 'Agents registered on this node, each instance of a name', registry.size),
+    gauge('phoenix_agents', 'Agent instances registered on this node', registry.size),
     gauge(
       'phoenix_agent_pending',
-      'Messages and requests that wait for an agent or are being handled',
+      'Messages and requests that are queued or being handled',
       by(
         'agent',
         named.map(([agent, instances]) => [agent, pending(instances)])
@@ -26,22 +27,22 @@ export function agentMetrics(registry: AgentRegistry): Metric[] {
     ),
     counter(
       'phoenix_agent_handled_total',
-      'Messages and requests that were given to a handler of an agent',
+      'Messages and requests passed to a handler',
       each(({ begun }) => begun)
     ),
     counter(
       'phoenix_agent_failures_total',
-      'Those of them that the handler failed, refused or did not finish in time',
+      'Handler runs that failed, rejected their message or timed out',
       each(({ failed }) => failed)
     ),
     counter(
       'phoenix_agent_timed_total',
-      'Those of them whose time was taken, which it is while somebody looks',
+      'Handler runs that were timed, which happens only while metrics are being read',
       each(({ timed }) => timed)
     ),
     counter(
       'phoenix_agent_handling_seconds_total',
-      'What the handlers of an agent took for those',
+      'Total duration of the timed handler runs',
       each(({ ms }) => ms / 1_000)
     )
   ]

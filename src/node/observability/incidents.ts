@@ -1,36 +1,38 @@
+/** Exposes `node.counters()` and event counts as metrics. */
+
 import type { Counters } from '../../core/flow/counters.ts'
 import { by, counter, type Metric } from './metric.ts'
 
-/** What `node.counters()` has, by its own names. A counter without a text does not compile. */
+/** The type forces every counter to have a help text. */
 const HELP: Readonly<Record<keyof Counters, string>> = {
-  dropped: 'Messages sent at most once that were lost on this node',
-  refused: 'Messages and requests that an agent here had no room for',
-  droppedOldest: 'Messages that made room for a newer one',
-  droppedNewest: 'Messages that found no room and were dropped',
-  spilled: 'Messages that found no room and were written to disk',
-  reclaimed: 'Messages that a former life of this node had written there',
-  redirected: 'Messages that found no room and were sent on to somebody else',
-  shed: 'Messages and requests not taken because this node, or the agent, was overloaded',
-  forbidden: 'What the rules of authority have refused',
-  throttled: 'Requests and messages that waited because as much was under way as their agents answer in time',
-  datagramsLost: 'Messages sent by datagram that did not arrive',
-  datagramsLate: 'Messages that came by datagram behind what follows them',
-  datagramsRefused: 'Datagrams not taken: forged, or copies of what had come',
-  unprotected: 'Messages and requests refused for want of the protection that they must have',
-  keysRefused: 'Certificates of agents that were not taken',
-  connectionsRefused: 'Connections that were not let in',
-  streamsRefused: 'Streams of other nodes that were reset for what came over them',
-  outsidersRefused: 'Hosts outside the mesh that were not let in, or lost their connection by what they did',
-  subscriptionsDropped: 'Publications and rumours that subscriptions and listeners here had no room for',
-  spansDropped: 'Spans that were not exported: no room, or the exporter would not have them'
+  dropped: 'At-most-once messages lost on this node',
+  refused: 'Messages and requests rejected by a full mailbox',
+  droppedOldest: 'Queued messages evicted for newer ones',
+  droppedNewest: 'New messages dropped by a full mailbox',
+  spilled: 'Messages spilled to disk',
+  reclaimed: 'Spilled messages recovered after a restart',
+  redirected: 'Messages redirected by a full mailbox',
+  shed: 'Messages and requests shed because the node or agent was overloaded',
+  forbidden: 'Operations denied by the access rules',
+  throttled: 'Messages and requests delayed by the adaptive concurrency limit',
+  datagramsLost: 'Datagram messages that did not arrive',
+  datagramsLate: 'Datagram messages that arrived out of order',
+  datagramsRefused: 'Datagrams rejected as forged or replayed',
+  unprotected: 'Messages and requests rejected for lacking required protection',
+  keysRefused: 'Agent certificates rejected',
+  connectionsRefused: 'Connections rejected',
+  streamsRefused: 'Peer streams reset because of rejected input',
+  outsidersRefused: 'External clients rejected or disconnected for misbehaviour',
+  subscriptionsDropped: 'Publications and rumours dropped by full subscriptions and listeners',
+  spansDropped: 'Spans lost to a full buffer or an exporter failure'
 }
 
-/** What did not go its plain way. `events`: how often each kind was told. */
+/** `events` holds the event counts by kind. */
 export function incidentMetrics(counters: Counters, events: ReadonlyMap<string, number>): Metric[] {
   const names = Object.keys(HELP) as (keyof Counters)[]
   return [
     ...names.map((name) => counter(`phoenix_${snake(name)}_total`, HELP[name], counters[name])),
-    counter('phoenix_events_total', 'What node.events() has told, by kind', by('kind', events))
+    counter('phoenix_events_total', 'Node events, by kind', by('kind', events))
   ]
 }
 

@@ -1,10 +1,12 @@
+/** Metrics of membership, connections and consensus groups. */
+
 import type { ConsensusGroup, ConsensusStatus } from '../consensus/types.ts'
 import type { Services } from '../services.ts'
 import { by, gauge, type Metric, type Sample } from './metric.ts'
 
 const QUANTILES = [0.5, 0.9, 1]
 
-/** Whom this node knows, and how it reaches them. Never by peer: there is no bound to those. */
+/** No metric is labelled by peer, because that cardinality is unbounded. */
 export function meshMetrics({ membership, host, links, router }: Services): Metric[] {
   const members = [...membership.members()]
   const times = members.flatMap(({ record }) => membership.rtt(record.peer) ?? []).sort((a, b) => a - b)
@@ -13,25 +15,28 @@ export function meshMetrics({ membership, host, links, router }: Services): Metr
   return [
     gauge(
       'phoenix_members',
-      'Other nodes in the view',
+      'Other nodes in the membership view',
       count(['alive', 'suspect'], 'state', (state) => members.filter((member) => member.state === state).length)
     ),
-    gauge('phoenix_connected_peers', 'Nodes that this one is connected with', by('transport', tally(connected))),
-    gauge('phoenix_links', 'Streams to and from them', by('direction', tally(Array.from(links.all(), directionOf)))),
+    gauge('phoenix_connected_peers', 'Connected peers', by('transport', tally(connected))),
+    gauge(
+      'phoenix_links',
+      'Open links to and from peers',
+      by('direction', tally(Array.from(links.all(), directionOf)))
+    ),
     gauge(
       'phoenix_round_trip_seconds',
-      'Round trips to other nodes, the least of the last to each: the median, nine tenths of them, and the longest',
+      'Quantiles across peers of the lowest recent round-trip time',
       times.length === 0 ? [] : count(QUANTILES, 'quantile', (share) => quantile(times, share) / 1_000)
     ),
     gauge(
       'phoenix_circuits',
-      'Agents on other nodes that calls are kept from (open) or that are tried again (half-open)',
+      'Circuit breakers that are open or half-open',
       count(['open', 'half-open'], 'state', (state) => circuits.filter((each) => each === state).length)
     )
   ]
 }
 
-/** The groups of hosts that agree which this node has opened. */
 export function consensusMetrics(groups: readonly ConsensusGroup[]): Metric[] {
   const all = groups.map((group) => [group.name, group.status()] as const)
   const each = (of: (status: ConsensusStatus) => number): Sample[] =>
@@ -42,32 +47,32 @@ export function consensusMetrics(groups: readonly ConsensusGroup[]): Metric[] {
   return [
     gauge(
       'phoenix_consensus_leader',
-      '1 where this node leads the group',
+      '1 if this node leads the group',
       each(({ role }) => Number(role === 'leader'))
     ),
     gauge(
       'phoenix_consensus_has_leader',
-      '1 where this node knows who leads it',
+      '1 if this node knows the leader of the group',
       each(({ leader }) => Number(leader !== undefined))
     ),
     gauge(
       'phoenix_consensus_term',
-      'Its term: each election has another',
+      'Current Raft term',
       each(({ term }) => term)
     ),
     gauge(
       'phoenix_consensus_commit_index',
-      'How far its log is committed, as this node knows',
+      'Highest log index known to be committed',
       each(({ commit }) => commit)
     ),
     gauge(
       'phoenix_consensus_applied_index',
-      'How far this node has applied it',
+      'Highest log index applied on this node',
       each(({ applied }) => applied)
     ),
     gauge(
       'phoenix_consensus_lag_entries',
-      'Committed entries that the slowest other member lacks, as its leader knows; 0 on all others',
+      'Committed entries that the slowest follower lacks; 0 except on the leader',
       each(({ commit, progress }) => Math.max(0, ...progress.map(({ match }) => commit - match)))
     )
   ]
@@ -90,7 +95,7 @@ function tally(names: readonly string[]): Map<string, number> {
   return counted
 }
 
-/** Of values in their order, by the nearest rank. */
+/** Nearest-rank quantile. */
 function quantile(sorted: readonly number[], share: number): number {
   return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)]!
 }

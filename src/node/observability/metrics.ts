@@ -5,7 +5,7 @@ import { consensusMetrics, meshMetrics } from './mesh.ts'
 import { counter, gauge, type Metric } from './metric.ts'
 import { trafficMetrics, waitingMetrics } from './traffic.ts'
 
-/** All that a node measures, read now. Durations are taken from here on. */
+/** Collects all of a node's metrics. Calling it also enables the measurement of durations. */
 export function metricsOf(parts: Services): Metric[] {
   parts.work.watch()
   return [
@@ -22,15 +22,19 @@ export function metricsOf(parts: Services): Metric[] {
 
 function infoOf({ name, host, config: { region = '', zone = '' } }: Services): Metric {
   const labels = { name, peer: host.peer, region, zone }
-  return gauge('phoenix_node_info', 'Always 1: which node this is', [{ labels, value: 1 }])
+  return gauge('phoenix_node_info', 'Always 1; the labels identify the node', [{ labels, value: 1 }])
 }
 
-/** Of the process's event loop, which all of its nodes share. */
+/** All nodes in a process share one event loop. */
 function loopMetrics({ shedder, world }: Services): Metric[] {
   const busy = world.busy?.() ?? 0
   return [
-    gauge('phoenix_loop_lag_seconds', 'How late the event loop was when it was last looked at', shedder.late / 1_000),
-    counter('phoenix_loop_busy_seconds_total', 'What the event loop has worked; it waited for the rest', busy / 1_000),
-    gauge('phoenix_overload_level', 'Above 0 this node refuses what matters least', shedder.level)
+    gauge('phoenix_loop_lag_seconds', 'Most recent event-loop lag', shedder.late / 1_000),
+    counter('phoenix_loop_busy_seconds_total', 'Time the event loop has been busy', busy / 1_000),
+    gauge(
+      'phoenix_overload_level',
+      'Load-shedding level; above 0 the node rejects its lowest priorities',
+      shedder.level
+    )
   ]
 }

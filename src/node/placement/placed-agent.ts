@@ -1,3 +1,5 @@
+/** Activates, deactivates and hands over a local agent according to its placement record. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Inbox } from '../../agent/inbox.ts'
 import type { GroupClient } from '../../runtime/consensus/client/group-client.ts'
@@ -10,46 +12,48 @@ export interface PlacedAgentParts {
   readonly client: GroupClient
   readonly clock: Clock
   readonly inbox: Pick<Inbox, 'hold' | 'resume' | 'receiving' | 'handBack'>
-  /** Throws `ERR_LIMIT`; resolves once the mesh finds it here. */
+  /** Activates the agent and resolves once it is announced. Throws `ERR_LIMIT`. */
   up(): Promise<void>
-  /** It does not any more. */
+  /** Withdraws the agent. */
   down(): void
-  /** Whether the host is there and has the agent registered, active or not; whether it is known to be active there. */
+  /** Whether the peer is a member that has registered the agent. `isUp` tells whether it is active there. */
   mayHave(peer: string): boolean
   isUp(peer: string): boolean
 }
 
-/** ms that handlers have to end before their agent goes on elsewhere. A guess: two attempts. What takes longer ends here: its lock keeps its message to it. */
-const DRAIN = 10_000
-/** ms between two looks at what nobody tells: whether handlers have ended; whether another host is there. */
-const LOOK = 5
-const AGAIN = 500
-/** ms that the old host must have been gone for the new one to take over without it. A guess: one that was just met is known by then. */
-const GONE = 2_000
-/** ms that the old host waits to see the agent at the new one: what is handed back before has nowhere to go. A guess. */
-const FOUND = 5_000
-/** ms of one question to the group. */
-const WAIT = 5_000
+/**
+ * How long a move waits for running handlers. Slower ones finish on the old node, protected by their delivery locks.
+ */
+const DRAIN_TIMEOUT_MS = 10_000
+/** Polling intervals for running handlers and for the presence of the other node. */
+const POLL_MS = 5
+const RETRY_MS = 500
+/** How long the old node must be absent before the new one takes over. A newly connected peer is known by then. */
+const TAKEOVER_DELAY_MS = 2_000
+/** How long the old node waits to see the agent on the new one. Messages returned earlier would have no receiver. */
+const HANDOVER_TIMEOUT_MS = 5_000
+/** The timeout of one call to the consensus group. */
+const GROUP_TIMEOUT_MS = 5_000
 
 /**
- * An agent that is active only where the group has it on record. Told of its place, it is up or down; told that it is to move, its
- * host begins nothing new, waits for what is being handled, puts the move on record and hands back what waits once the agent is seen
- * at the new host. Where the old host is gone the new one puts the move on record.
+ * To move an agent, the old node stops starting messages, waits for running handlers and commits the move. It returns
+ * its queued messages once it sees the agent on the new node. If the old node is gone, the new one commits the move.
  *
- * That each effect happens once does not rest on this, but on the locks of deliveries and the versions of the state: an old host that
- * does not know yet that it is one can record no message that the new one has handled, nor the other way round.
+ * Exactly-once effects rely on delivery locks and state versions, not on this hand-over. Even while both nodes consider
+ * themselves active, only one can commit a given message.
  *
- * Invariants: only `#act` changes `#active`, one step at a time; it looks at `#record`, the latest, before each step.
+ * Invariant: until `close`, only `#reconcile` changes `#active`, one step at a time, and it rereads `#record` before each
+ * step.
  */
 export class PlacedAgent {
   readonly #parts: PlacedAgentParts
   readonly #ending = new AbortController()
   readonly #known = Promise.withResolvers<void>()
-  /** As told last, of those told the latest. */
+  /** The newest record seen. */
   #record: PlacementRecord | undefined
   #active = false
-  #acting: Promise<void> | undefined
-  /** Ends a pause of `#act`. */
+  #reconciling: Promise<void> | undefined
+  /** Ends a pause of `#reconcile`. */
   #wake: (() => void) | undefined
 
   constructor(parts: PlacedAgentParts) {
@@ -58,7 +62,7 @@ export class PlacedAgent {
     void this.#follow()
   }
 
-  /** Resolves once it is known where it is placed, and it is up where that is here. */
+  /** Resolves once the placement is known and, if it is this node, the agent is active. */
   get known(): Promise<void> {
     return this.#known.promise
   }
@@ -67,7 +71,7 @@ export class PlacedAgent {
     this.#ending.abort()
     this.#wake?.()
     this.#known.reject(new MeshError('ERR_STOPPED', `the agent ${this.#parts.name} is closed`))
-    this.#goDown()
+    this.#deactivate()
   }
 
   get #closed(): boolean {
@@ -81,50 +85,50 @@ export class PlacedAgent {
     while (!this.#closed) {
       try {
         known = await client.changed(MEMBERS, { placement: name }, known, { signal })
-        this.#told(recordOf(known))
+        this.#onRecord(recordOf(known))
       } catch (error) {
         if (!(error instanceof MeshError)) throw error
-        if (!this.#closed) await new Promise<void>((resolve) => void clock.after(AGAIN, resolve))
+        if (!this.#closed) await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
       }
     }
   }
 
-  /** What is older than what is known is news of somebody who does not lead any more. */
-  #told(record: PlacementRecord | undefined): void {
+  /** Ignores older records, which come from a deposed leader. */
+  #onRecord(record: PlacementRecord | undefined): void {
     if (record !== undefined && record.since < (this.#record?.since ?? 0)) return
     this.#record = record
     this.#wake?.()
-    this.#acting ??= this.#act().finally(() => {
-      this.#acting = undefined
+    this.#reconciling ??= this.#reconcile().finally(() => {
+      this.#reconciling = undefined
       this.#known.resolve()
     })
   }
 
-  /** Until all is as the record has it. */
-  async #act(): Promise<void> {
+  /** Loops until the local state matches the record. */
+  async #reconcile(): Promise<void> {
     const { self } = this.#parts
     while (!this.#closed) {
       const record = this.#record
       const here = record?.at === self
       try {
-        if (here && record.to === undefined) await this.#goUp()
+        if (here && record.to === undefined) await this.#activate()
         else if (here) await this.#handOver(record)
-        else this.#goDown()
+        else this.#deactivate()
         if (!here && record?.to === self) {
           this.#known.resolve()
           await this.#takeOver(record)
         }
       } catch (error) {
-        // The group has no majority, or somebody else was first: what is told next says so.
+        // The group has no quorum, or another proposal won. The next record shows which.
         if (!(error instanceof MeshError)) throw error
-        if (!this.#closed && this.#record === record) await this.#pause(AGAIN)
+        if (!this.#closed && this.#record === record) await this.#pause(RETRY_MS)
         continue
       }
       if (this.#record === record) return
     }
   }
 
-  async #goUp(): Promise<void> {
+  async #activate(): Promise<void> {
     const { inbox, up } = this.#parts
     inbox.resume()
     if (this.#active) return
@@ -133,36 +137,38 @@ export class PlacedAgent {
     await announced
   }
 
-  #goDown(): void {
+  #deactivate(): void {
     if (!this.#active) return
     this.#active = false
     const { name, inbox, down } = this.#parts
     down()
-    inbox.handBack(new MeshError('ERR_NO_RESPONDERS', `${name} is at another host now`, { details: { agent: name } }))
+    inbox.handBack(
+      new MeshError('ERR_NO_RESPONDERS', `Agent "${name}" has moved to another node.`, { details: { agent: name } })
+    )
   }
 
   async #handOver(record: PlacementRecord): Promise<void> {
     const { name, self: from, client, clock, inbox, isUp } = this.#parts
     const to = record.to!
     if (!this.#parts.mayHave(to)) {
-      await client.propose(MEMBERS, { moving: name, from, to: from }, { timeout: WAIT })
+      await client.propose(MEMBERS, { moving: name, from, to: from }, { timeout: GROUP_TIMEOUT_MS })
       await this.#changedFrom(record)
       return
     }
     inbox.hold()
-    const end = clock.monotonic() + DRAIN
+    const end = clock.monotonic() + DRAIN_TIMEOUT_MS
     while (inbox.receiving > 0 && clock.monotonic() < end && this.#record === record && !this.#closed) {
-      await this.#pause(LOOK)
+      await this.#pause(POLL_MS)
     }
     if (this.#record !== record || this.#closed) return
-    await client.propose(MEMBERS, { move: name, from, to }, { timeout: WAIT })
-    const found = clock.monotonic() + FOUND
-    while (!isUp(to) && clock.monotonic() < found && !this.#closed) await this.#pause(LOOK)
-    this.#goDown()
+    await client.propose(MEMBERS, { move: name, from, to }, { timeout: GROUP_TIMEOUT_MS })
+    const found = clock.monotonic() + HANDOVER_TIMEOUT_MS
+    while (!isUp(to) && clock.monotonic() < found && !this.#closed) await this.#pause(POLL_MS)
+    this.#deactivate()
     await this.#changedFrom(record)
   }
 
-  /** The old host moves it while it is there; when it is gone, this one does. */
+  /** Commits the move only if the old node is gone. */
   async #takeOver(record: PlacementRecord): Promise<void> {
     const { name, self: to, client, clock } = this.#parts
     const { at: from } = record
@@ -170,21 +176,21 @@ export class PlacedAgent {
     while (this.#record === record && !this.#closed) {
       if (this.#parts.mayHave(from)) gone = undefined
       else gone ??= clock.monotonic()
-      if (gone !== undefined && clock.monotonic() - gone >= GONE) {
-        await client.propose(MEMBERS, { move: name, from, to }, { timeout: WAIT })
+      if (gone !== undefined && clock.monotonic() - gone >= TAKEOVER_DELAY_MS) {
+        await client.propose(MEMBERS, { move: name, from, to }, { timeout: GROUP_TIMEOUT_MS })
         await this.#changedFrom(record)
         return
       }
-      await this.#pause(AGAIN)
+      await this.#pause(RETRY_MS)
     }
   }
 
-  /** What was put on record is told soon. */
+  /** Waits for the watch to report the change that was just committed. */
   async #changedFrom(record: PlacementRecord): Promise<void> {
-    if (this.#record === record && !this.#closed) await this.#pause(WAIT)
+    if (this.#record === record && !this.#closed) await this.#pause(GROUP_TIMEOUT_MS)
   }
 
-  /** So long, or until something is told. */
+  /** Sleeps for `ms`, or until a new record arrives. */
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#parts.clock.after(ms, resolve)

@@ -1,3 +1,5 @@
+/** Implements `node.placement` as commands and queries on a consensus group. */
+
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { checkWait, wrong } from '../../agent/options.ts'
@@ -9,11 +11,11 @@ import { peerOf } from '../consensus/options.ts'
 import { MEMBERS, type PlacementRecord, placedOf, recordOf } from './record.ts'
 import type { Placed, Placement, PlacementChange, PlacementOptions, RecordedHost } from './types.ts'
 
-/** ms; see `PlacementOptions`. */
-const TIMEOUT = 5_000
-const MOVE_TIMEOUT = 30_000
-/** ms between two looks whether the agent is found. */
-const LOOK = 5
+/** The defaults documented in `PlacementOptions`. */
+const TIMEOUT_MS = 5_000
+const MOVE_TIMEOUT_MS = 30_000
+/** How often to check whether the agent has become routable. */
+const POLL_MS = 5
 
 type Records = readonly (readonly [agent: string, record: PlacementRecord])[]
 type Left = WaitOptions & { timeout: number }
@@ -21,14 +23,13 @@ type Peer = Parameters<Placement['place']>[1]
 
 export interface PlacementsParts {
   readonly clock: Clock
-  /** The parts of a group, of the control plane where it is undefined; throws where there is none. */
+  /** Looks up a group, by default the control plane. Throws if there is none. */
   named(group: unknown): GroupParts
-  /** Whether this node knows that the host has registered the agent, active or not; and that it is active there. */
+  /** Whether the peer is known to have registered the agent. `isUp` tells whether it is active there. */
   mayHave(agent: string, peer: string): boolean
   isUp(agent: string, peer: string): boolean
 }
 
-/** `node.placement`. */
 export class Placements implements Placement {
   readonly #parts: PlacementsParts
 
@@ -39,24 +40,24 @@ export class Placements implements Placement {
   async place(agent: string, peer: Peer, options: PlacementOptions = {}): Promise<Placed> {
     checkAgent(agent)
     const at = peerOf('peer', peer)
-    const { client, wait } = this.#asked(options, TIMEOUT)
+    const { client, wait } = this.#resolveOptions(options, TIMEOUT_MS)
     const left = this.#countdown(wait)
     const { value } = await client.propose(MEMBERS, { place: agent, at }, left())
-    await this.#found(agent, at, left)
+    await this.#untilRoutable(agent, at, left)
     return placedOf(agent, { at, since: value as number })
   }
 
   async move(agent: string, to: Peer, options: PlacementOptions = {}): Promise<Placed> {
     checkAgent(agent)
     const peer = peerOf('to', to)
-    const { client, wait } = this.#asked(options, MOVE_TIMEOUT)
+    const { client, wait } = this.#resolveOptions(options, MOVE_TIMEOUT_MS)
     const left = this.#countdown(wait)
     const before = await recordIn(client, agent, left())
-    if (before === undefined) throw new MeshError('ERR_CONFLICT', `${agent} has no place`)
+    if (before === undefined) throw new MeshError('ERR_CONFLICT', `Agent "${agent}" is not placed. Call place() first.`)
     if (before.at === peer && before.to === undefined) return placedOf(agent, before)
     await client.propose(MEMBERS, { moving: agent, from: before.at, to: peer }, left())
     const placed = await this.#moved(client, agent, { ...before, to: peer }, left)
-    await this.#found(agent, peer, left)
+    await this.#untilRoutable(agent, peer, left)
     return placed
   }
 
@@ -66,13 +67,13 @@ export class Placements implements Placement {
     return () => ({ ...wait, timeout: Math.max(0, end - clock.monotonic()) })
   }
 
-  /** It is on record; whoever sends to it next finds it, where its host is known to have it. */
-  async #found(agent: string, peer: string, left: () => Left): Promise<void> {
+  /** If the peer has registered the agent, waits until it is routable so that the caller's next send finds it. */
+  async #untilRoutable(agent: string, peer: string, left: () => Left): Promise<void> {
     const { clock, mayHave, isUp } = this.#parts
     while (mayHave(agent, peer) && !isUp(agent, peer)) {
       const { timeout, signal } = left()
       if (timeout === 0 || signal?.aborted) return
-      await new Promise<void>((resolve) => void clock.after(LOOK, resolve))
+      await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve))
     }
   }
 
@@ -88,35 +89,41 @@ export class Placements implements Placement {
       const now = recordOf(known)
       if (now !== undefined && now.since < since) continue
       if (now !== undefined && now.at === to && (now.since > since || from === to)) return placedOf(agent, now)
-      if (now?.at !== from) throw new MeshError('ERR_CONFLICT', `${agent} went elsewhere`, { details: { agent } })
+      if (now?.at !== from)
+        throw new MeshError('ERR_CONFLICT', `The placement of agent "${agent}" was changed during the move.`, {
+          details: { agent }
+        })
       if (now.to === undefined) {
-        // Whoever leads no more may have said so.
+        // The record may come from a deposed leader, so confirm it with a strong read.
         const sure = await recordIn(client, agent, left())
         if (sure?.since !== since || sure.to !== undefined) continue
-        const message = `${from} sees no ${agent} at ${to}: it stays`
+        const message = `Agent "${agent}" stays on ${from}, which does not see it registered on ${to}.`
         throw new MeshError('ERR_NO_RESPONDERS', message, { details: { agent } })
       }
-      if (now.to !== to) throw new MeshError('ERR_CONFLICT', `${agent} is moved elsewhere`, { details: { agent } })
+      if (now.to !== to)
+        throw new MeshError('ERR_CONFLICT', `Agent "${agent}" is being moved to a different node.`, {
+          details: { agent }
+        })
     }
   }
 
   async of(agent: string, options: PlacementOptions = {}): Promise<Placed | undefined> {
     checkAgent(agent)
-    const { client, wait } = this.#asked(options, TIMEOUT)
+    const { client, wait } = this.#resolveOptions(options, TIMEOUT_MS)
     const record = await recordIn(client, agent, wait)
     return record && placedOf(agent, record)
   }
 
   async remove(agent: string, options: PlacementOptions = {}): Promise<boolean> {
     checkAgent(agent)
-    const { client, wait } = this.#asked(options, TIMEOUT)
+    const { client, wait } = this.#resolveOptions(options, TIMEOUT_MS)
     const record = await recordIn(client, agent, wait)
     if (record === undefined) return false
     return (await client.propose(MEMBERS, { remove: agent, from: record.at }, wait)).value === true
   }
 
   async *changes(options: PlacementOptions = {}): AsyncGenerator<PlacementChange, void, void> {
-    const { client, wait } = this.#asked(options, Number.POSITIVE_INFINITY)
+    const { client, wait } = this.#resolveOptions(options, Number.POSITIVE_INFINITY)
     let known: Uint8Array = pack([])
     try {
       for (;;) {
@@ -130,17 +137,17 @@ export class Placements implements Placement {
   }
 
   async hosts(options: PlacementOptions = {}): Promise<RecordedHost[]> {
-    const { client, wait } = this.#asked(options, TIMEOUT)
+    const { client, wait } = this.#resolveOptions(options, TIMEOUT_MS)
     const records = await client.read(MEMBERS, { members: true }, 'strong', wait)
     return (records as [string, { since: number; info: Omit<RecordedHost, 'peer' | 'since'> }][]).map(
       ([peer, { since, info }]) => ({ peer, name: info.name, region: info.region, zone: info.zone, since })
     )
   }
 
-  #asked(options: PlacementOptions, timeout: number): { client: GroupClient; wait: Left } {
+  #resolveOptions(options: PlacementOptions, timeout: number): { client: GroupClient; wait: Left } {
     if (typeof options !== 'object' || options === null) throw wrong('options', 'an object')
     const { group, signal, timeout: given = timeout, ...unknown } = options
-    for (const key of Object.keys(unknown)) throw wrong(key, 'left out: placement has no such option')
+    for (const key of Object.keys(unknown)) throw wrong(key, 'omitted: placement has no such option')
     checkWait({ signal, timeout: given })
     return { client: this.#parts.named(group).client, wait: { signal, timeout: given } }
   }
@@ -154,13 +161,13 @@ async function recordIn(client: GroupClient, agent: string, wait: Left): Promise
   return (await client.read(MEMBERS, { placement: agent }, 'strong', wait)) as PlacementRecord | undefined
 }
 
-/** That nothing has changed in time is not for want of a majority. */
+/** The client reports an expired watch as `ERR_NO_QUORUM`. Here it is an ordinary timeout. */
 async function changed(client: GroupClient, agent: string, known: Uint8Array, wait: Left): Promise<Uint8Array> {
   try {
     return await client.changed(MEMBERS, { placement: agent }, known, wait)
   } catch (error) {
     if (!(error instanceof MeshError) || error.code !== 'ERR_NO_QUORUM') throw error
-    throw new MeshError('ERR_TIMEOUT', `${agent} has not moved in time: it goes on`, {
+    throw new MeshError('ERR_TIMEOUT', `Timed out waiting for agent "${agent}" to move. The move continues.`, {
       cause: error,
       details: { agent }
     })

@@ -1,10 +1,12 @@
+/** The record of an agent's placement in a consensus group's state. */
+
 import { unpack } from '../../../protocols/envelope/messagepack.ts'
 import type { Placed } from './types.ts'
 
-/** The part of a group's state that has places on record. */
+/** The section of the group's state that holds placements. */
 export const MEMBERS = 'members'
 
-/** A placement as it is on record. */
+/** `at` is the current node, `since` the fencing token, and `to` the target of a pending move. */
 export interface PlacementRecord {
   readonly at: string
   readonly since: number
@@ -19,7 +21,7 @@ export function placedOf(agent: string, { at, since, to }: PlacementRecord): Pla
   return { agent, peer: at, since, to }
 }
 
-/** The key of a member's entry that says that it may have the agent. */
+/** The membership key under which a node offers to host the agent. */
 export function candidateKey(agent: string): string {
   return `placed/${agent}`
 }

@@ -1,41 +1,47 @@
+/** Public types of `node.placement`. */
+
 import type { PeerId } from '@libp2p/interface'
 import type { WaitOptions } from '../../agent/types.ts'
 
-/** Every wait is 5,000 ms unless given, that of `move` 30,000 (guesses: elections, and a handler that finishes). */
+/** Options of placement calls. The default `timeout` is 5,000 ms, or 30,000 for `move()`. */
 export interface PlacementOptions extends WaitOptions {
-  /** A group that `node.consensus` gave; left out: the control plane. */
+  /** A group from `node.consensus()`. Default: the control plane. */
   group?: { readonly name: string } | undefined
 }
 
-/** Where an agent is. */
+/** An agent's current placement. */
 export interface Placed {
   readonly agent: string
-  /** PeerId of the host at which it is active. */
+  /** The peer ID of the node where the agent is active. */
   readonly peer: string
-  /** A fencing token: a later place's is greater. What the agent changes outside of its state should refuse a lower one than it has seen. */
+  /**
+   * A fencing token that increases with each placement. External systems that the agent writes to should reject tokens
+   * lower than one they have seen.
+   */
   readonly since: number
-  /** PeerId of the host that it is moving to. */
+  /** The peer ID of the destination, during a move. */
   readonly to: string | undefined
 }
 
-/** A change of an agent's place; `peer` undefined: it has none any more. */
+/** A change of placement. `peer` is undefined if the placement was removed. */
 export type PlacementChange = Omit<Placed, 'peer'> & { readonly peer: string | undefined }
 
-/** A host that the group has on record. */
+/** A node recorded as a member of the mesh by the control plane. */
 export interface RecordedHost {
   readonly peer: string
   readonly name: string
   readonly region: string | undefined
   readonly zone: string | undefined
-  /** Index of the entry by which it joined. */
+  /** The log index at which it joined. */
   readonly since: number
 }
 
 /**
- * `node.placement`: at which host an agent is, of those that registered it with `placed`. A group that agrees has it on record, the
- * control plane or the one given; so it is the same for everybody, and outlives any minority. The control plane places anew what was at a
- * host that has been off its record for 10 s. Each call rejects with `ERR_NO_CONSENSUS`
- * where there is no group, and with `ERR_NO_QUORUM` at its timeout where the group has no majority.
+ * Chooses which node runs an agent, among those that registered it with `placed`. Placements are stored in a consensus
+ * group, so all nodes agree on them and they survive the loss of a minority. The control plane reassigns a node's
+ * agents 10 s after it has recorded the node's departure.
+ *
+ * Calls reject with `ERR_NO_CONSENSUS` if there is no group, and time out with `ERR_NO_QUORUM` if it has no quorum.
  *
  * @example
  * // On every host that may have it:
@@ -46,29 +52,34 @@ export interface RecordedHost {
  */
 export interface Placement {
   /**
-   * Says where it is to be; where it is registered there already, resolves once this node finds it. `ERR_CONFLICT` where it is at another host: then it has to move. In the control plane, a host that
-   * has left the mesh, as it is on record there, is none.
+   * Assigns an agent to a node. If it is already registered there, also waits until this node can reach it. Rejects
+   * with `ERR_CONFLICT` if it is placed on another node; use `move()` instead. In the control plane, a node recorded as
+   * departed does not count as holding it.
    */
   place(agent: string, peer: PeerId | string, options?: PlacementOptions): Promise<Placed>
   /**
-   * Moves it: the old host begins nothing new, ends what it handles (10 s at most), and hands back what waits, after the group has recorded
-   * the move; the new host goes on with the state that they share. What is under way with exactly-once happens once. When the old host is
-   * gone, the new one takes over by itself. Resolves once the move is on record and this node finds it there. Rejects with `ERR_CONFLICT` where it has no place, or
-   * somebody has moved it elsewhere meanwhile, `ERR_NO_RESPONDERS` where the old host sees no such agent at the new one (it stays), `ERR_TIMEOUT`:
-   * then the move goes on.
+   * Moves an agent and its state to another node. The old node stops starting messages, waits up to 10 s for running
+   * handlers and returns queued messages to their senders. If the old node is gone, the new one takes over.
+   * Exactly-once messages in flight still take effect once.
+   *
+   * Resolves once the move is committed and this node can reach the agent. Rejects with:
+   * - `ERR_CONFLICT` if the agent is not placed, or was moved elsewhere meanwhile.
+   * - `ERR_NO_RESPONDERS` if the old node does not see it registered on the new one. The agent stays.
+   * - `ERR_TIMEOUT`, in which case the move continues.
    */
   move(agent: string, to: PeerId | string, options?: PlacementOptions): Promise<Placed>
-  /** Where it is; undefined: nowhere. As of all that was recorded before the call. */
+  /** Reads an agent's placement with strong consistency. Undefined if it is not placed. */
   of(agent: string, options?: PlacementOptions): Promise<Placed | undefined>
-  /** It is to be nowhere: what is sent to it waits or is refused. Whether it was somewhere. */
+  /** Deactivates the agent everywhere, so messages to it wait or fail. Resolves with whether it was placed. */
   remove(agent: string, options?: PlacementOptions): Promise<boolean>
   /**
-   * Where each agent is, then each change; of changes that follow each other fast the last. Ends with the node, the loop or `signal`.
+   * Yields all current placements, then each change. Rapid changes may be merged into the latest. Ends when the node
+   * stops, the loop is left or `signal` aborts.
    *
    * @example
    * for await (const { agent, peer } of node.placement.changes()) console.log(agent, peer)
    */
   changes(options?: PlacementOptions): AsyncIterableIterator<PlacementChange>
-  /** The hosts of the mesh on record: those that the leader of the control plane saw join, and not leave. */
+  /** Lists the nodes that the control plane's leader has seen join and not leave. */
   hosts(options?: PlacementOptions): Promise<RecordedHost[]>
 }

@@ -3,7 +3,7 @@ import type { Tracer } from '../../runtime/tracing/types.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { World } from '../world.ts'
 
-/** What puts messages on record, where the configuration asks for it; nothing of OpenTelemetry is loaded where not. */
+/** Creates the tracer if tracing is configured. Otherwise the OpenTelemetry packages are not loaded. */
 export async function openTracer(
   { name, observability: { tracing } }: NodeConfig,
   { clock, dice, network }: Pick<World, 'clock' | 'dice' | 'network'>

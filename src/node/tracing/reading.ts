@@ -2,7 +2,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { attributesOf, isOnRecord } from '../../agent/recorder.ts'
 import type { Span, Tracer } from '../../runtime/tracing/types.ts'
 
-/** One loop over a subscription: a publication is handled from when the loop has it until it asks for the next, or is left. */
+/** Traces a loop over a subscription. A publication's span lasts until the loop reads the next one or ends. */
 export class Reading {
   readonly #tracer: Tracer
   #span: Span | undefined

@@ -1,3 +1,5 @@
+/** Adds tracing spans to outgoing requests. */
+
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { authorOf } from '../../agent/source.ts'
 import type { Template } from '../../agent/templates.ts'
@@ -5,12 +7,11 @@ import type { Operation, Tracer } from '../../runtime/tracing/types.ts'
 import type { CallOptions } from '../calls/calling.ts'
 import { recording } from './recording.ts'
 
-/** What carries messages to a peer. */
 type TransportTo = (peer: string) => string
 
 type Request<O extends CallOptions, M> = (template: Template, data: unknown, options: O) => Promise<M>
 
-/** The same request, of an agent or of a pipeline to its stage, on record where its trace is sampled. */
+/** Wraps the request function of an agent or pipeline so that sampled calls get a client span. */
 export function recordedRequest<O extends CallOptions, M extends Pick<WireMessage, 'source'>>(
   request: Request<O, M>,
   tracer: Tracer,
@@ -35,7 +36,7 @@ export function asking({ name: destination, attributes }: Template, name: string
   return { role: 'client', name, type: 'send', destination, attributes: described(attributes) }
 }
 
-/** What all messages of a template say of themselves. */
+/** The span attributes shared by all messages of a template. */
 export function described({ type, source, routing }: Template['attributes']): Operation['attributes'] {
   return { 'cloudevents.event_type': type, 'cloudevents.event_source': source, 'phoenix.pipeline': routing?.pipeline }
 }

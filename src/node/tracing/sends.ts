@@ -8,7 +8,7 @@ import { asking, described, NOTHING, recordedRequest } from './requests.ts'
 
 type Node = Omit<AgentNode, 'closeAgent'>
 
-/** What agents ask of their node, with what they send in a sampled trace on record. `transportTo`: what carries messages to a peer. */
+/** Wraps an `AgentNode` so that sampled sends, requests, streams and publications get tracing spans. */
 export function recordedSends(node: Node, tracer: Tracer, transportTo: (peer: string) => string): Node {
   return {
     ...node,
@@ -44,7 +44,11 @@ function recordedSend(send: Node['post'], tracer: Tracer): Node['post'] {
       { role: 'producer', name: 'send', type: 'send', destination, attributes: described(attributes) },
       parent
     )
-    return recording(span, (trace) => send(template, data, { ...SAID, ...particulars, parent: trace }), sentFacts)
+    return recording(
+      span,
+      (trace) => send(template, data, { ...NO_SEND_OVERRIDES, ...particulars, parent: trace }),
+      sentFacts
+    )
   }
 }
 
@@ -59,7 +63,7 @@ function publishedFacts({ id, path, subscribers }: Evidence): Attributes {
   return { 'messaging.message.id': id, 'phoenix.path': path, 'phoenix.subscribers': subscribers }
 }
 
-const SAID = {
+const NO_SEND_OVERRIDES = {
   ...NOTHING,
   ...{ key: undefined, wish: undefined, ttl: undefined, timeout: undefined, signal: undefined }
 }

@@ -1,37 +1,39 @@
+/** A timer queue: many deadlines share one timer. */
+
 import { Deadlines, type Due } from '../../core/delivery/deadlines.ts'
 import { attemptAll } from '../attempt-all.ts'
 import type { Clock } from '../ports.ts'
 import { Wakeup } from '../wakeup.ts'
 
-/** ms by which it is late at most, so that the timer is not set anew for each deadline. */
-const GRAIN = 5
+/** Deadlines are rounded up to this, so the timer is not reset for each one. */
+const RESOLUTION_MS = 5
 
 /**
- * ms by which a look may be late: beyond it the node itself has stood still, suspended or busy. It then has so many ms to read what came
- * meanwhile, once in a while, before anybody is late. Guesses.
+ * A timer this late means that the process was suspended or blocked. Deadlines then get a short grace period in which
+ * pending input is read, at most once per cooldown.
  */
-const STILL = 500
-const READING = 100
-const AGAIN = 5_000
+const STALL_MS = 500
+const GRACE_MS = 100
+const GRACE_COOLDOWN_MS = 5_000
 
-/** Many deadlines behind one timer. */
 export class Alarm<T extends Due> {
   readonly #deadlines = new Deadlines<T>()
   readonly #wakeup: Wakeup
-  /** Monotonic ms when the node was last found to have stood still. */
-  #stoodStill = Number.NEGATIVE_INFINITY
+  /** When a stall was last detected, in monotonic ms. */
+  #stalledAt = Number.NEGATIVE_INFINITY
 
-  /** `heard`: what is due may have been met by words that wait to be read. */
-  constructor(clock: Clock, due: (item: T) => void, heard = false) {
-    const next = () => Math.max(this.#stoodStill + READING, Math.ceil(this.#deadlines.next / GRAIN) * GRAIN)
+  /** Set `graceAfterStall` if unread input, such as an acknowledgement, may have met a deadline. It enables the grace period. */
+  constructor(clock: Clock, due: (item: T) => void, graceAfterStall = false) {
+    const next = () =>
+      Math.max(this.#stalledAt + GRACE_MS, Math.ceil(this.#deadlines.next / RESOLUTION_MS) * RESOLUTION_MS)
     this.#wakeup = new Wakeup(clock, next, (now) => {
-      if (!heard || !this.#excuses(now)) attemptAll(this.#taken(now), due)
+      if (!graceAfterStall || !this.#startsGrace(now)) attemptAll(this.#taken(now), due)
     })
   }
 
-  #excuses(now: number): boolean {
-    if (now - this.#deadlines.next <= STILL || now - this.#stoodStill <= AGAIN) return false
-    this.#stoodStill = now
+  #startsGrace(now: number): boolean {
+    if (now - this.#deadlines.next <= STALL_MS || now - this.#stalledAt <= GRACE_COOLDOWN_MS) return false
+    this.#stalledAt = now
     return true
   }
 
@@ -48,7 +50,7 @@ export class Alarm<T extends Due> {
     this.#wakeup.stop()
   }
 
-  /** Taken one by one: what one of them causes may call off another. */
+  /** Takes items lazily, because one callback may cancel another item. */
   *#taken(now: number): Iterable<T> {
     for (let item = this.#deadlines.take(now); item !== undefined; item = this.#deadlines.take(now)) yield item
   }

@@ -72,13 +72,13 @@ describe('configuration of a node', () => {
   })
 
   const wrong: [options: unknown, key: string, message: RegExp][] = [
-    [{ name: '' }, 'name', /^name must be a text .*, not ""$/],
+    [{ name: '' }, 'name', /^name must be a string .*, not ""$/],
     [{ name: 'two\nlines' }, 'name', /on one line/],
     [{ dataDir: 5 }, 'dataDir', /^dataDir must be the path of a folder, not 5$/],
     [{ listen: '/ip4/127.0.0.1/tcp/0' }, 'listen', /^listen must be a list of multiaddrs/],
     [{ listen: ['/ip4/127.0.0.1/tcp/0', 'here'] }, 'listen[1]', /^listen\[1\] must be a multiaddr .*, not "here"$/],
-    [{ listen: ['/ip4/0.0.0.0/udp/1'] }, 'listen[0]', /must be an address of TCP or QUIC/],
-    [{ listen: ['/dns4/a.example/udp/1/quic-v1'] }, 'listen[0]', /must be an address of TCP or QUIC/],
+    [{ listen: ['/ip4/0.0.0.0/udp/1'] }, 'listen[0]', /must be a TCP or QUIC address/],
+    [{ listen: ['/dns4/a.example/udp/1/quic-v1'] }, 'listen[0]', /must be a TCP or QUIC address/],
     [
       { listen: ['/ip4/127.0.0.1/udp/0/quic-v1'], transports: { quic: false } },
       'listen',
@@ -119,7 +119,7 @@ describe('configuration of a node', () => {
     ],
     [{ limits: { messageBytes: 0.5 } }, 'limits.messageBytes', /whole number/],
     [{ limits: { members: 513 } }, 'limits.members', /from 1 to 512/],
-    [{ observability: { tracing: { sample: 2 } } }, 'observability.tracing.sample', /a share from 0 to 1, not 2$/],
+    [{ observability: { tracing: { sample: 2 } } }, 'observability.tracing.sample', /a number from 0 to 1, not 2$/],
     [{ observability: { tracing: { exporter: 'localhost:4318' } } }, 'observability.tracing.exporter', /a collector/],
     [
       { observability: { tracing: { exporter: 'http://me:pass@a' } } },

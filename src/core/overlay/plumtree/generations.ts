@@ -1,20 +1,20 @@
 /**
- * Remembers each thing for one period at least and two at most, or as long as there is room. A generation is dropped as a
- * whole: nothing is searched to be forgotten, and no table grows old.
+ * A two-generation expiring cache. Entries live for one to two periods, or less if the cache fills up. Writes discard a
+ * whole generation at a time, so expiry needs no scan and no table is long-lived.
  */
 export class Generations<V> {
   readonly #period: number
-  readonly #room: number
+  readonly #maxWeight: number
   #young = new Map<string, V>()
   #old = new Map<string, V>()
   #weight = 0
   /** Monotonic ms when the young generation began. */
   #since = Number.NEGATIVE_INFINITY
 
-  /** `period` in ms; `room`: what one generation may weigh. */
-  constructor(period: number, room: number) {
+  /** `period` is in ms. `maxWeight` is the maximum total weight of one generation. */
+  constructor(period: number, maxWeight: number) {
     this.#period = period
-    this.#room = room
+    this.#maxWeight = maxWeight
   }
 
   get(key: string): V | undefined {
@@ -26,13 +26,13 @@ export class Generations<V> {
   }
 
   set(key: string, value: V, weight: number, now: number): void {
-    if (now - this.#since >= this.#period || this.#weight + weight > this.#room) this.#turn(now)
+    if (now - this.#since >= this.#period || this.#weight + weight > this.#maxWeight) this.#rotate(now)
     this.#young.set(key, value)
     this.#weight += weight
   }
 
-  #turn(now: number): void {
-    // After two periods without anything new the young have outlived their time as well.
+  #rotate(now: number): void {
+    // After two periods, the young generation has expired too.
     this.#old = now - this.#since >= 2 * this.#period ? new Map() : this.#young
     this.#young = new Map()
     this.#weight = 0
