@@ -40,7 +40,7 @@ describe('authority: agents', () => {
     await bank.agent('ledger')
     shop.authority.use([{ effect: 'allow', action: '*', from: 'planner', to: '*' }])
     const asked = (await shop.agent('planner')).request('ledger', 1, { type: 'read' })
-    await assert.rejects(asked, { code: 'ERR_NO_RESPONDERS', message: /1 said to have one may not.* no host rule/ })
+    await assert.rejects(asked, { code: 'ERR_NO_RESPONDERS', message: /1 node\(s\) announce it.* no host rule/ })
   })
 
   it('hears nothing of a host that is revoked, whoever passes it on', async () => {

@@ -58,12 +58,12 @@ describe('the coordinated exactly-once mode', () => {
     assert.equal(chosen, 'control-plane')
     assert.match(
       reason,
-      /^the hosts of counter share .* the group control-plane: it goes on at another .* happens once$/
+      /^the nodes of counter share .* the group control-plane: the message fails over to another .* happens once$/
     )
-    assert.match(why('counter', 'at-least-once').reason, /a copy changes nothing/)
-    const alone = 'other shares what was delivered with no other host: once it was transmitted it goes nowhere else'
+    assert.match(why('counter', 'at-least-once').reason, /a duplicate changes nothing/)
+    const alone = 'other is not coordinated: once transmitted, the message stays with that node'
     assert.deepEqual(why('other', 'exactly-once'), { chosen: 'none', reason: alone })
-    assert.deepEqual(why('nobody', 'exactly-once'), { chosen: 'none', reason: 'there is nobody to reach' })
+    assert.deepEqual(why('nobody', 'exactly-once'), { chosen: 'none', reason: 'no receiver is available' })
   })
 
   it('is handled elsewhere when a host dies in the middle of it, also by a sender that was restarted', async () => {

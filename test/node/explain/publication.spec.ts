@@ -44,7 +44,7 @@ describe('explain, of a publication', () => {
       await subscribe(far!, { delivery: 'at-least-once' })
       const { route, guarantee, publication } = told()
       assert.equal(route.chosen, 'direct')
-      assert.match(guarantee.reason, /at-least-once at 1/)
+      assert.match(guarantee.reason, /at-least-once on 1/)
       assert.deepEqual(
         publication!.readers.map(({ peer, path, delivery }) => [peer, path, delivery]),
         [

@@ -35,7 +35,7 @@ describe('explain, of a message that was sent', () => {
       assert.deepEqual([large.lane.chosen, large.compression.chosen], ['bulk', 'zstd'])
       const bytes = near!.explain(await sender.send('worker', new Uint8Array(10), { ordering: 'none' }))
       assert.deepEqual([bytes.format.chosen, bytes.ordering.chosen], ['bytes', 'none'])
-      assert.match(bytes.ordering.reason, /^nothing more was asked for/)
+      assert.match(bytes.ordering.reason, /^no ordering was requested/)
       assert.match(large.ordering.reason, /^implied by the type/)
     })
   })
@@ -67,10 +67,10 @@ describe('explain, of a message that was sent', () => {
         return [transport.chosen, transport.runnersUp[0]!.reason]
       }
       while ((await send({}))[0] !== 'datagram');
-      const numbered = ['memory', 'what is recognised where it comes twice is numbered on streams']
+      const numbered = ['memory', 'duplicate detection requires a stream']
       assert.deepEqual(await send({ durable: true }), numbered)
       assert.deepEqual(await send({ duplicateDetection: true }), numbered)
-      const sealed = ['memory', 'what agents protect between each other goes over links of its own']
+      const sealed = ['memory', 'end-to-end protection requires a secure link']
       assert.deepEqual(await send({ encrypt: true }), sealed)
       assert.deepEqual(await send({ type: 'pay.bill' }), sealed)
     })
@@ -125,7 +125,7 @@ describe('explain, of a message that was sent', () => {
         const asked = near!.explain({ type: 'run', data: { TEXT }, routing: { pattern: 'request-response' } }, name)
         for (const { ordering, guarantee } of [told, asked]) {
           assert.deepEqual([ordering.chosen, guarantee.chosen], ['none', 'at-least-once'])
-          assert.match(`${ordering.reason}, ${guarantee.reason}`, /its reply follows it, .* whoever asks/)
+          assert.match(`${ordering.reason}, ${guarantee.reason}`, /requests are not ordered, .* the caller retries/)
         }
         assert.deepEqual([told.member?.peer, told.transport.chosen], [String(node.peerId), transport])
         assert.deepEqual([told.lane.chosen, told.compression.chosen], ['control', node === far ? 'zstd' : 'none'])
