@@ -1,27 +1,29 @@
+/** Simulated epidemic broadcast, standing in for gossipsub. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { Broadcast } from '../runtime/ports.ts'
 import type { SimulatedHost, Surroundings } from './host.ts'
 
-/** Everybody's broadcast by PeerId and by label: the latest life of each. */
+/** The latest incarnation of each host's broadcast service, by PeerId and by label. */
 export type Broadcasts = Map<string, SimulatedBroadcast>
 
 /**
- * Epidemic broadcast. Who has joined is announced to the directly connected; a message spreads along what its bearers
- * know of each other, reaches each at most once, and not the publisher. A loss here is final for the peer it strikes.
+ * Hosts announce their channels to connected peers. A message spreads from subscriber to subscriber and reaches each at
+ * most once, excluding the publisher. A lost message is not retransmitted.
  */
 export class SimulatedBroadcast implements Broadcast {
   onMessage: Broadcast['onMessage'] = () => 'unproven'
   readonly #host: SimulatedHost
-  readonly #surroundings: Surroundings
-  readonly #everybody: Broadcasts
+  readonly #environment: Surroundings
+  readonly #registry: Broadcasts
   readonly #joined = new Set<string>()
-  /** Channel → connected peers that said they joined it. */
+  /** The connected subscribers of each channel. */
   readonly #known = new Map<string, Set<string>>()
 
-  constructor(host: SimulatedHost, surroundings: Surroundings, everybody: Broadcasts) {
+  constructor(host: SimulatedHost, environment: Surroundings, registry: Broadcasts) {
     this.#host = host
-    this.#surroundings = surroundings
-    this.#everybody = everybody
+    this.#environment = environment
+    this.#registry = registry
     host.onAttached = (peer) => {
       for (const channel of this.#joined) this.#tell(peer, 'join', channel)
     }
@@ -46,8 +48,8 @@ export class SimulatedBroadcast implements Broadcast {
   }
 
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
-    if (!this.#host.online) throw new MeshError('ERR_STOPPED', 'the host is not started')
-    const { medium } = this.#surroundings
+    if (!this.#host.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
+    const { medium } = this.#environment
     const heard = new Set([this.#host.peer])
     const bearers = [{ bearer: this as SimulatedBroadcast, time: medium.time.now, hops: 0 }]
     for (const { bearer, time, hops } of bearers) {
@@ -62,11 +64,11 @@ export class SimulatedBroadcast implements Broadcast {
         }
         const arrival = time + medium.latency()
         const { label } = bearer.#host
-        medium.time.at(arrival, () => receiver.#hear(label, channel, new Uint8Array(bytes), hops + 1))
+        medium.time.at(arrival, () => receiver.#receive(label, channel, new Uint8Array(bytes), hops + 1))
         const kept = medium.replay()
         if (kept !== undefined) {
-          // The latest life of each is never removed.
-          const again = () => this.#everybody.get(peer)!.#hear(label, channel, new Uint8Array(bytes), hops + 1)
+          // A host's latest incarnation is never removed from the map.
+          const again = () => this.#registry.get(peer)!.#receive(label, channel, new Uint8Array(bytes), hops + 1)
           medium.time.at(arrival + kept, again)
         }
         bearers.push({ bearer: receiver, time: arrival, hops: hops + 1 })
@@ -76,11 +78,11 @@ export class SimulatedBroadcast implements Broadcast {
 
   /** The connected copy of a peer, if it has clones. */
   #of(peer: string): SimulatedBroadcast | undefined {
-    return this.#everybody.get(this.#host.connectionTo(peer)?.peerOf(this.#host).label ?? peer)
+    return this.#registry.get(this.#host.connectionTo(peer)?.peerOf(this.#host).label ?? peer)
   }
 
-  #hear(from: string, channel: string, bytes: Uint8Array, hops: number): void {
-    const { medium } = this.#surroundings
+  #receive(from: string, channel: string, bytes: Uint8Array, hops: number): void {
+    const { medium } = this.#environment
     if (!this.#host.online || !this.#joined.has(channel) || medium.isCut(from, this.#host.label)) return
     medium.trace.add(medium.time.now, from, this.#host.label, 'broadcast', channel, bytes)
     void this.onMessage(channel, bytes, hops)

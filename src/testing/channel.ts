@@ -1,18 +1,20 @@
+/** A simulated byte stream with backpressure, multiplexed over a simulated connection. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { Channel } from '../runtime/ports.ts'
 
-/** Written bytes that the far end's owner has not seen yet: above this, `write` asks to wait. Yamux's window. */
+/** `write` signals backpressure above this many unread bytes. Equals the Yamux window. */
 const HIGH_WATER = 256 * 1_024
-/** `onDrain` comes when no more than this is left. A guess: half the window. */
+/** `onDrain` fires when the unread bytes fall to this level. */
 const LOW_WATER = HIGH_WATER / 2
 
-/** What a channel's end asks of the connection underneath. */
+/** What a channel needs from its connection. */
 export interface Carrier {
-  /** Brings bytes, or a signal without bytes, to the far side, in order. */
+  /** Delivers bytes or a control signal to the remote side, in order. */
   carry(event: string, protocol: string, bytes: Uint8Array | undefined, arrive: () => void): void
-  /** Where to split a write of so many bytes; 0 where it stays whole. */
+  /** Returns the offset at which to split a write, or 0 to keep it whole. */
   splitAt(bytes: number): number
-  /** This end is done with. */
+  /** Releases a closed channel. */
   forget(channel: SimulatedChannel): void
 }
 
@@ -20,7 +22,9 @@ const ignore = (): void => {}
 
 type State = 'open' | 'closing' | 'closed'
 
-/** One end of a channel. The two ends know each other; all they say to each other goes by the carrier. */
+/**
+ * One end of a channel. It holds a reference to the other end, but sends all data and signals through the connection.
+ */
 export class SimulatedChannel implements Channel {
   readonly peer: string
   readonly protocol: string
@@ -30,18 +34,18 @@ export class SimulatedChannel implements Channel {
   #onClose: ((error?: Error) => void) | undefined
 
   readonly #carrier: Carrier
-  #far!: SimulatedChannel
+  #remote!: SimulatedChannel
   #state: State = 'open'
   #inbox: Uint8Array[] = []
   #paused = false
   #pumping = false
-  /** The far end closed in good order; that counts once the inbox is empty. */
-  #farClosed = false
-  /** Written here, not yet handed to the far end's owner. */
+  /** The remote end closed gracefully. This takes effect once the inbox is empty. */
+  #remoteClosed = false
+  /** Bytes written here that the remote reader has not received. */
   #outstanding = 0
   #full = false
-  /** How it ended, until the owner was told. */
-  #untold: { error: Error | undefined } | undefined
+  /** The close result, until `onClose` has received it. */
+  #pendingClose: { error: Error | undefined } | undefined
   readonly #ended = Promise.withResolvers<void>()
 
   constructor(carrier: Carrier, peer: string, protocol: string, direction: 'inbound' | 'outbound') {
@@ -52,18 +56,18 @@ export class SimulatedChannel implements Channel {
   }
 
   static join(a: SimulatedChannel, b: SimulatedChannel): void {
-    a.#far = b
-    b.#far = a
+    a.#remote = b
+    b.#remote = a
   }
 
   get onBytes(): (chunk: Uint8Array) => void {
     return this.#onBytes ?? ignore
   }
 
-  /** Bytes that came before there was an owner have waited for it. */
+  /** Bytes are buffered until a handler is set. */
   set onBytes(take: (chunk: Uint8Array) => void) {
     this.#onBytes = take
-    if (this.#inbox.length > 0 || this.#farClosed) queueMicrotask(() => this.#pump())
+    if (this.#inbox.length > 0 || this.#remoteClosed) queueMicrotask(() => this.#pump())
   }
 
   get onClose(): (error?: Error) => void {
@@ -72,7 +76,7 @@ export class SimulatedChannel implements Channel {
 
   set onClose(tell: (error?: Error) => void) {
     this.#onClose = tell
-    if (this.#untold !== undefined) queueMicrotask(() => this.#tell())
+    if (this.#pendingClose !== undefined) queueMicrotask(() => this.#notifyClose())
   }
 
   write(bytes: Uint8Array): boolean {
@@ -86,10 +90,10 @@ export class SimulatedChannel implements Channel {
     return !this.#full
   }
 
-  /** A copy travels: the sender may give its memory back. */
+  /** Sends a copy, because the caller may reuse its buffer. */
   #send(given: Uint8Array): void {
     const bytes = new Uint8Array(given)
-    this.#carrier.carry('data', this.protocol, bytes, () => this.#far.#receive(bytes))
+    this.#carrier.carry('data', this.protocol, bytes, () => this.#remote.#receive(bytes))
   }
 
   pause(): void {
@@ -105,8 +109,8 @@ export class SimulatedChannel implements Channel {
     if (this.#state === 'open') {
       this.#state = 'closing'
       this.#carrier.carry('close', this.protocol, undefined, () => {
-        this.#far.#farClosed = true
-        this.#far.#pump()
+        this.#remote.#remoteClosed = true
+        this.#remote.#pump()
         this.end()
       })
     }
@@ -116,26 +120,26 @@ export class SimulatedChannel implements Channel {
   abort(error: Error): void {
     if (this.#state === 'closed') return
     this.#carrier.carry('reset', this.protocol, undefined, () => {
-      this.#far.end(new MeshError('ERR_LINK_CLOSED', `reset by the peer: ${this.protocol}`))
+      this.#remote.end(new MeshError('ERR_LINK_CLOSED', `The ${this.protocol} stream was reset by the peer.`))
     })
     this.end(error)
   }
 
-  /** Ends this side alone: the connection went, or the far end said so. */
+  /** Closes this end without notifying the other. */
   end(error?: Error): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
     this.#inbox = []
     this.#carrier.forget(this)
     this.#ended.resolve()
-    this.#untold = { error }
-    this.#tell()
+    this.#pendingClose = { error }
+    this.#notifyClose()
   }
 
-  #tell(): void {
-    if (this.#untold === undefined || this.#onClose === undefined) return
-    const { error } = this.#untold
-    this.#untold = undefined
+  #notifyClose(): void {
+    if (this.#pendingClose === undefined || this.#onClose === undefined) return
+    const { error } = this.#pendingClose
+    this.#pendingClose = undefined
     this.#onClose(error)
   }
 
@@ -152,21 +156,21 @@ export class SimulatedChannel implements Channel {
       while (!this.#paused && this.#state === 'open') {
         const chunk = this.#inbox.shift()
         if (chunk === undefined) break
-        this.#far.#consumed(chunk.length)
+        this.#remote.#consumed(chunk.length)
         this.#onBytes(chunk)
       }
     } finally {
       this.#pumping = false
     }
-    if (this.#farClosed && this.#inbox.length === 0) this.end()
+    if (this.#remoteClosed && this.#inbox.length === 0) this.end()
   }
 
-  /** The far end's owner has seen so many bytes; word of it travels back only where somebody waits for it. */
+  /** Records that the remote end has read `bytes`. A window update is sent only if the writer is blocked. */
   #consumed(bytes: number): void {
     this.#outstanding -= bytes
     if (!this.#full || this.#outstanding > LOW_WATER) return
     this.#full = false
-    this.#far.#carrier.carry('window', this.protocol, undefined, () => {
+    this.#remote.#carrier.carry('window', this.protocol, undefined, () => {
       if (this.#state === 'open') this.onDrain()
     })
   }

@@ -1,21 +1,23 @@
+/** A simulated connection between two hosts: one pipe per direction, with channels multiplexed over them. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { ConnectionTransport, Timer } from '../runtime/ports.ts'
 import { type Carrier, SimulatedChannel } from './channel.ts'
 import type { Medium } from './medium.ts'
 import { Pipe } from './pipe.ts'
 
-/** What a connection asks of the host at either end. */
+/** What a connection needs from the host at each end. */
 export interface Endpoint {
   readonly label: string
   readonly peer: string
   acceptor(protocol: string): ((channel: SimulatedChannel) => void) | undefined
-  /** From now on this host knows of the connection. */
+  /** Called when this host sees the connection open. */
   attached(connection: Connection): void
-  /** The connection is gone, as far as this host knows. */
+  /** Called when this host sees the connection close. */
   detached(connection: Connection): void
 }
 
-/** How one host sees a connection: its way out, and its ends of the channels. */
+/** One host's half of a connection: its outgoing pipe and its channel ends. */
 class Side implements Carrier {
   readonly host: Endpoint
   readonly pipe: Pipe
@@ -51,10 +53,7 @@ class Side implements Carrier {
   }
 }
 
-/**
- * What two hosts share once one has dialled the other: two pipes, and the channels over them. Each side learns of its
- * beginning and its end in its own time.
- */
+/** The two sides observe the opening and the closing at different times. */
 export class Connection {
   readonly transport: ConnectionTransport
   readonly #medium: Medium
@@ -70,18 +69,18 @@ export class Connection {
     this.#listener = new Side(medium, transport, listener, dialler)
   }
 
-  /** True from the moment when either side gave it up: who dials now gets a new one. */
+  /** True once either side has abandoned the connection. A later dial creates a new one. */
   get over(): boolean {
     return this.#over
   }
 
-  /** The listener knows at once, the dialler when word of it has come back. */
+  /** The listener sees the connection immediately, and the dialler after one network delay. */
   establish(): void {
     this.#listener.carry('connect', '-', undefined, () => this.#attach(this.#dialler))
     this.#attach(this.#listener)
   }
 
-  /** Resolves when this host knows of the connection; rejects when it will never come. */
+  /** Resolves when this host sees the connection open. Rejects if it closes first. */
   attached(host: Endpoint): Promise<void> {
     return this.#near(host).attached.promise
   }
@@ -91,19 +90,19 @@ export class Connection {
     return this.#far(host).host
   }
 
-  /** Resolves with the near end once the far host has accepted. */
+  /** Opens a channel. Resolves with the local end once the remote host has accepted. */
   open(host: Endpoint, protocol: string): Promise<SimulatedChannel> {
     const [near, far] = [this.#near(host), this.#far(host)]
     const opened = Promise.withResolvers<SimulatedChannel>()
     const channel = new SimulatedChannel(near, far.host.peer, protocol, 'outbound')
-    channel.onClose = (error) => opened.reject(error ?? gone(`hung up while ${protocol} was opened`))
+    channel.onClose = (error) => opened.reject(error ?? gone(`closed while opening ${protocol}`))
     near.channels.add(channel)
     near.carry('open', protocol, undefined, () => {
       const accept = far.host.acceptor(protocol)
       const answer = (event: string, then: () => void) => far.carry(event, protocol, undefined, then)
       if (accept === undefined) {
         answer('refuse', () =>
-          channel.end(new MeshError('ERR_UNSUPPORTED', `${far.host.label} does not speak ${protocol}`))
+          channel.end(new MeshError('ERR_UNSUPPORTED', `${far.host.label} does not support ${protocol}.`))
         )
         return
       }
@@ -118,12 +117,12 @@ export class Connection {
     return opened.promise
   }
 
-  /** A message beside the channels: what other parts of the simulated network tell each other. */
+  /** Sends a simulator control message outside any channel. */
   carry(from: Endpoint, event: string, protocol: string, arrive: () => void): void {
     this.#near(from).carry(event, protocol, undefined, arrive)
   }
 
-  /** In good order: the other side hears of it behind everything that was sent before. */
+  /** Closes gracefully. The other side sees the close after all data sent before it. */
   hangUp(host: Endpoint): void {
     this.#over = true
     const [near, far] = [this.#near(host), this.#far(host)]
@@ -134,15 +133,15 @@ export class Connection {
     this.#detach(near)
   }
 
-  /** This host alone sees it break. */
+  /** Breaks the connection for this host only. */
   lose(host: Endpoint, reason: string): void {
     this.#over = true
     this.#detach(this.#near(host), gone(reason))
   }
 
   /**
-   * The host is no more, and nothing runs there. Its operating system tells the other side, unless the whole machine
-   * went: then nobody does, until the time-out.
+   * Handles a host crash. The other side receives a reset, unless `silent` simulates the loss of the whole machine.
+   * Then it notices only at the timeout.
    */
   vanish(host: Endpoint, silent: boolean): void {
     this.#over = true
@@ -152,11 +151,11 @@ export class Connection {
     if (silent) {
       near.pipe.shut()
       this.#giveUpLater()
-    } else near.carry('reset', '-', undefined, () => this.#detach(far, gone('the process at the other end is gone')))
+    } else near.carry('reset', '-', undefined, () => this.#detach(far, gone('the remote process exited')))
     near.pipe.refuse()
   }
 
-  /** Nothing gets through from now on; after the time-out both sides give up. */
+  /** Starts the timeout after which both sides abandon a partitioned connection. */
   stall(): void {
     this.#stalled ??= this.#giveUpLater()
   }
@@ -206,5 +205,5 @@ export class Connection {
 }
 
 function gone(reason: string): MeshError {
-  return new MeshError('ERR_LINK_CLOSED', `connection lost: ${reason}`)
+  return new MeshError('ERR_LINK_CLOSED', `Connection lost: ${reason}.`)
 }

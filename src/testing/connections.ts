@@ -1,11 +1,14 @@
 import type { ConnectionTransport } from '../runtime/ports.ts'
 import type { Connection } from './connection.ts'
 
-/** The connections of one host: to each other host at most one of each transport. Clones share a peer. */
+/**
+ * The connection table of a simulated host, with at most one connection per remote host and transport. Clones share a
+ * PeerId.
+ */
 export class Connections {
   readonly #of = new Map<string, readonly Connection[]>()
 
-  /** The one made first, or that of the transport asked for. */
+  /** Returns the connection over `transport`, or the oldest if no transport is given. */
   get(peer: string, transport?: ConnectionTransport): Connection | undefined {
     return this.to(peer).find((connection) => transport === undefined || connection.transport === transport)
   }

@@ -1,3 +1,5 @@
+/** A simulated DHT, standing in for Kademlia. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { abortable } from '../runtime/abortable.ts'
 import type { ContentRouting, WaitOptions } from '../runtime/ports.ts'
@@ -6,28 +8,28 @@ import type { SimulatedHost, Surroundings } from './host.ts'
 /** How many hosts keep a record: Kademlia's k (Maymounkov and Mazières, 2002). */
 const REPLICATION = 20
 
-/** Everybody's share of the table by PeerId: the latest life of each. */
+/** The latest incarnation of each host's DHT node, by PeerId. */
 export type Tables = Map<string, SimulatedRouting>
 type Check = (key: string, value: Uint8Array) => Promise<boolean>
 type Choose = (key: string, values: Uint8Array[]) => number
 
 /**
- * A hash table spread over the hosts: a record lives on the k hosts that are nearest to its key among those that can be
- * reached over connections, and goes with them. One lookup takes two round trips: a guess at Kademlia's in a small mesh.
+ * A record is stored on the k reachable hosts nearest to its key, and is lost with them. A lookup takes two round
+ * trips, which approximates Kademlia in a small mesh.
  */
 export class SimulatedRouting implements ContentRouting {
   readonly #host: SimulatedHost
-  readonly #surroundings: Surroundings
-  readonly #everybody: Tables
+  readonly #environment: Surroundings
+  readonly #registry: Tables
   readonly #values = new Map<string, Uint8Array>()
   readonly #providers = new Map<string, Set<string>>()
   readonly #checks = new Map<string, Check>()
   readonly #choices = new Map<string, Choose>()
 
-  constructor(host: SimulatedHost, surroundings: Surroundings, everybody: Tables) {
+  constructor(host: SimulatedHost, environment: Surroundings, registry: Tables) {
     this.#host = host
-    this.#surroundings = surroundings
-    this.#everybody = everybody
+    this.#environment = environment
+    this.#registry = registry
   }
 
   validate(prefix: string, check: Check): void {
@@ -52,7 +54,7 @@ export class SimulatedRouting implements ContentRouting {
       for (const peer of table.#providers.get(key) ?? []) {
         if (found.has(peer)) continue
         found.add(peer)
-        this.#host.learn(peer, this.#surroundings.hosts.get(peer)?.addresses() ?? [])
+        this.#host.learn(peer, this.#environment.hosts.get(peer)?.addresses() ?? [])
         yield peer
       }
     }
@@ -91,9 +93,9 @@ export class SimulatedRouting implements ContentRouting {
     return check === undefined || check(key, value)
   }
 
-  /** The tables of the hosts nearest to the key, after the time that the lookup takes. */
+  /** Waits for the lookup latency, then returns the DHT nodes nearest to the key. */
   async #lookUp(key: string, event: string, options: WaitOptions): Promise<SimulatedRouting[]> {
-    const { medium } = this.#surroundings
+    const { medium } = this.#environment
     const lookup = new Promise<void>((resolve) => {
       const trips = medium.latency() + medium.latency() + medium.latency() + medium.latency()
       medium.time.at(medium.time.now + trips, resolve)
@@ -103,15 +105,14 @@ export class SimulatedRouting implements ContentRouting {
       .map((table) => ({ table, distance: distance(key, table.#host.peer) }))
       .sort((a, b) => a.distance - b.distance)
       .slice(0, REPLICATION)
-    if (nearest.length === 0)
-      throw new MeshError('ERR_PEER_UNREACHABLE', 'no host in reach holds a part of the hash table')
+    if (nearest.length === 0) throw new MeshError('ERR_PEER_UNREACHABLE', 'No DHT peer is reachable.')
     for (const { table } of nearest) medium.trace.add(medium.time.now, this.#host.label, table.#host.label, event, key)
     return nearest.map(({ table }) => table)
   }
 
-  /** Everybody else whom connections lead to, and who is not cut off from this host. */
+  /** The other hosts that are transitively connected to this one and not partitioned from it. */
   #reachable(): SimulatedRouting[] {
-    const { medium, hosts } = this.#surroundings
+    const { medium, hosts } = this.#environment
     const reached = new Set([this.#host.peer])
     for (const peer of reached) {
       const host = hosts.get(peer)
@@ -121,7 +122,7 @@ export class SimulatedRouting implements ContentRouting {
       }
     }
     reached.delete(this.#host.peer)
-    return [...reached].flatMap((peer) => this.#everybody.get(peer) ?? [])
+    return [...reached].flatMap((peer) => this.#registry.get(peer) ?? [])
   }
 }
 
@@ -130,7 +131,7 @@ function byPrefix<T>(table: Map<string, T>, key: string): T | undefined {
   return undefined
 }
 
-/** Any total order that keys and hosts agree on will do. */
+/** Replaces the XOR metric. Any order on which all hosts agree is sufficient. */
 function distance(key: string, peer: string): number {
   let hash = 0x811c9dc5
   for (const character of `${key}\n${peer}`) hash = Math.imul(hash ^ character.charCodeAt(0), 0x01000193)

@@ -1,13 +1,15 @@
+/** Simulated UDP sockets with loss, duplication and reordering. */
+
 import { MAX_BYTES } from '../../protocols/datagram/constants.ts'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import type { DatagramSocket, Datagrams } from '../runtime/ports.ts'
 import type { SimulatedHost } from './host.ts'
 import type { Medium } from './medium.ts'
 
-/** Who takes datagrams, by address and port: the latest life of each. */
+/** The most recently bound socket for each address and port. */
 export type Sockets = Map<string, SimulatedSocket>
 
-/** Datagrams of one host: its label is its address. Each takes its own time, so that they overtake each other. */
+/** A host's label is its address. Each datagram has its own delay, so datagrams can be reordered. */
 export class SimulatedDatagrams implements Datagrams {
   readonly #host: SimulatedHost
   readonly #medium: Medium

@@ -1,10 +1,10 @@
 import type { Dice } from '../runtime/ports.ts'
 
 /**
- * Reproducible dice: sfc32 (Chris Doty-Humphrey, PractRand), which passes BigCrush and needs nothing but 32-bit integers,
- * so that every machine throws the same numbers. Never for keys.
+ * A seeded random source: sfc32 (Chris Doty-Humphrey, PractRand). It passes BigCrush and uses only 32-bit integers, so
+ * every machine produces the same sequence. It is not cryptographically secure.
  *
- * The seed is a text, so that streams can be told apart by name: `'42/node-3/life-2'`.
+ * The seed is a string, so independent streams can be named: `'42/node-3/disk'`.
  */
 export function seededDice(seed: string): Dice {
   const random = sfc32(seed)

@@ -1,26 +1,28 @@
+/** A simulated file whose unsynced writes can be lost or torn in a crash. */
+
 import type { Random } from '../core/machine.ts'
 
-/** What a disk deeds at once, or not at all. */
+/** The disk's unit of atomic writing, in bytes. */
 const SECTOR = 512
 
-/** Bytes written somewhere, or the file cut to a size. */
-type Deed = { readonly at: number; readonly bytes: Uint8Array } | { readonly size: number }
+/** A write or a truncation. */
+type Operation = { readonly at: number; readonly bytes: Uint8Array } | { readonly size: number }
 
-/** The bytes of a file twice: as programs see them, and as they would be after the machine has lost its power. */
+/** Holds two copies of a file: the bytes that programs read, and the bytes that survive a power loss. */
 export class Contents {
-  #seen = new Bytes()
-  readonly #kept = new Bytes()
-  /** What the kept bytes lack of the seen ones. */
-  #unsynced: Deed[] = []
-  /** Deeds that a sync has dealt with. */
+  #visible = new Bytes()
+  readonly #durable = new Bytes()
+  /** Operations that are visible but not yet durable. */
+  #unsynced: Operation[] = []
+  /** The number of operations covered by finished syncs. */
   #settled = 0
 
   get size(): number {
-    return this.#seen.size
+    return this.#visible.size
   }
 
   read(at: number, length: number): Uint8Array {
-    return this.#seen.read(at, length)
+    return this.#visible.read(at, length)
   }
 
   write(bytes: Uint8Array, at: number): void {
@@ -31,62 +33,62 @@ export class Contents {
     this.#do({ size })
   }
 
-  /** How many deeds there were: what is done while a sync takes its time is not part of it. */
+  /** The number of operations so far. A sync covers only those made before it started. */
   get deeds(): number {
     return this.#settled + this.#unsynced.length
   }
 
   sync(deeds: number): void {
-    for (const deed of this.#settle(deeds)) this.#kept.do(deed)
+    for (const operation of this.#settle(deeds)) this.#durable.do(operation)
   }
 
   /**
-   * Some of it is on the disk, some is not and never will be, whatever is synced later: the kernel has marked the pages
-   * clean. Whether programs still see what is lost differs between file systems.
+   * Simulates a failed fsync. Some writes become durable. The rest never will, because the kernel has marked their
+   * pages clean. File systems differ in whether the lost writes stay readable, so that is random.
    */
   failSync(deeds: number, random: Random): void {
-    for (const deed of this.#settle(deeds)) if (random() < 0.5) this.#kept.do(deed)
+    for (const operation of this.#settle(deeds)) if (random() < 0.5) this.#durable.do(operation)
     if (random() < 0.5) return
-    this.#seen = this.#kept.copy()
-    for (const deed of this.#unsynced) this.#seen.do(deed)
+    this.#visible = this.#durable.copy()
+    for (const operation of this.#unsynced) this.#visible.do(operation)
   }
 
-  /** Each deed that was not synced is lost, or done, or torn. */
+  /** Randomly loses, keeps or tears each unsynced operation. */
   crash(random: Random): void {
-    for (const deed of this.#unsynced.splice(0)) {
+    for (const operation of this.#unsynced.splice(0)) {
       const fate = random()
-      if (fate < 1 / 3) this.#kept.do(deed)
-      else if (fate < 2 / 3 && 'bytes' in deed) this.#tear(deed.at, deed.bytes, random)
+      if (fate < 1 / 3) this.#durable.do(operation)
+      else if (fate < 2 / 3 && 'bytes' in operation) this.#tear(operation.at, operation.bytes, random)
     }
-    this.#seen = this.#kept.copy()
+    this.#visible = this.#durable.copy()
   }
 
-  /** Turns bits over, under everybody's eyes and the disk's: rot. */
+  /** Simulates bit rot by flipping bits in both copies. */
   damage(at: number, length: number, mask = 0x5a): void {
-    for (const bytes of [this.#seen, this.#kept])
+    for (const bytes of [this.#visible, this.#durable])
       bytes.do({ at, bytes: bytes.read(at, length).map((byte) => byte ^ mask) })
   }
 
-  #do(deed: Deed): void {
-    this.#seen.do(deed)
-    this.#unsynced.push(deed)
+  #do(operation: Operation): void {
+    this.#visible.do(operation)
+    this.#unsynced.push(operation)
   }
 
-  #settle(deeds: number): Deed[] {
+  #settle(deeds: number): Operation[] {
     const settled = this.#unsynced.splice(0, Math.max(0, deeds - this.#settled))
     this.#settled += settled.length
     return settled
   }
 
-  /** Either its beginning got there, up to any byte, or any of its sectors. */
+  /** Keeps either a random prefix of the write or a random subset of its sectors. */
   #tear(at: number, bytes: Uint8Array, random: Random): void {
     if (random() < 0.5) {
-      this.#kept.do({ at, bytes: bytes.subarray(0, Math.floor(random() * bytes.length)) })
+      this.#durable.do({ at, bytes: bytes.subarray(0, Math.floor(random() * bytes.length)) })
       return
     }
     for (let from = 0; from < bytes.length; ) {
       const to = from + SECTOR - ((at + from) % SECTOR)
-      if (random() < 0.5) this.#kept.do({ at: at + from, bytes: bytes.subarray(from, to) })
+      if (random() < 0.5) this.#durable.do({ at: at + from, bytes: bytes.subarray(from, to) })
       from = to
     }
   }
@@ -100,16 +102,16 @@ class Bytes {
     return this.#bytes.slice(at, Math.min(this.size, at + length))
   }
 
-  do(deed: Deed): void {
-    if ('size' in deed) {
-      this.#bytes.fill(0, deed.size, this.size)
-      this.size = Math.min(this.size, deed.size)
+  do(operation: Operation): void {
+    if ('size' in operation) {
+      this.#bytes.fill(0, operation.size, this.size)
+      this.size = Math.min(this.size, operation.size)
       return
     }
-    if (deed.bytes.length === 0) return
-    const end = deed.at + deed.bytes.length
+    if (operation.bytes.length === 0) return
+    const end = operation.at + operation.bytes.length
     this.#reserve(end)
-    this.#bytes.set(deed.bytes, deed.at)
+    this.#bytes.set(operation.bytes, operation.at)
     this.size = Math.max(this.size, end)
   }
 

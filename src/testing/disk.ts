@@ -1,19 +1,21 @@
+/** A simulated disk with latency, I/O errors, limited capacity and power loss. */
+
 import type { Random } from '../core/machine.ts'
 import type { Clock, Disk, DiskFile } from '../runtime/ports.ts'
 import { Contents } from './disk-file.ts'
 
 export interface DiskConditions {
-  /** ms that a sync takes, drawn uniformly from [min, max]. Default [0.2, 2]: a guess at one solid-state disk. */
+  /** Sync duration in ms, drawn uniformly from [min, max]. Default [0.2, 2], roughly an SSD. */
   syncLatency: readonly [min: number, max: number]
-  /** ms that a read takes. Default 0: it is in memory still. */
+  /** Read duration in ms. Default 0, as for cached data. */
   readLatency: number
-  /** Share of syncs that fail (EIO). What they were to sync is then on the disk, or never will be. Default 0. */
+  /** Fraction of syncs that fail with EIO. Each affected write is then either durable or lost for good. Default 0. */
   syncFailure: number
-  /** Share of writes that fail (EIO), with a part of them done, and of changes of names. Default 0. */
+  /** Fraction of writes and directory changes that fail with EIO. A failed write is partly applied. Default 0. */
   writeFailure: number
-  /** Bytes that fit on it; beyond them writes fail (ENOSPC). Default: unlimited. */
+  /** Size in bytes. Writes beyond it fail with ENOSPC. Default: unlimited. */
   capacity: number
-  /** Whether nothing can be changed on it (EROFS). Default false. */
+  /** Whether every change fails with EROFS. Default false. */
   readOnly: boolean
 }
 
@@ -29,45 +31,45 @@ const DEFAULT_DISK: DiskConditions = {
 /** The files of a simulated disk at one moment, by path. */
 export type DiskSnapshot = ReadonlyMap<string, Uint8Array>
 
-/** A change of the names: which file, if any, has one from now on. */
-type Renaming = readonly (readonly [path: string, contents: Contents | undefined])[]
+/** An atomic directory change. Each path is bound to a file, or removed. */
+type DirectoryChange = readonly (readonly [path: string, contents: Contents | undefined])[]
 
 /**
- * A node's disk in a simulation, which outlives it. A crash takes the whole machine's memory: of all that was not synced
- * the dice decide what is there afterwards, bytes and names alike, in part or not at all.
+ * The disk outlives its node. A crash acts as a power loss: the seed decides which unsynced writes and directory
+ * changes survive, in whole or in part.
  */
 export class SimulatedDisk {
   /** May be changed at any time. */
   readonly conditions: DiskConditions
-  /** Hears of every write. */
+  /** Called for every write. */
   onWrite: (path: string, bytes: Uint8Array) => void = () => {}
   readonly #random: Random
-  readonly #seen = new Map<string, Contents>()
-  readonly #kept = new Map<string, Contents>()
-  #unsynced: Renaming[] = []
-  #life = 0
+  readonly #visible = new Map<string, Contents>()
+  readonly #durable = new Map<string, Contents>()
+  #unsynced: DirectoryChange[] = []
+  #incarnation = 0
 
   constructor(random: Random, conditions: Partial<DiskConditions> = {}) {
     this.#random = random
     this.conditions = { ...DEFAULT_DISK, ...conditions }
   }
 
-  /** The disk as one life of a node sees it: what that life has under way when it crashes never settles. */
+  /** Returns a handle for one incarnation of the node. Operations pending at a crash never settle. */
   attach(clock: Clock): Disk {
-    return new Attached(this, clock, ++this.#life, '')
+    return new Attached(this, clock, ++this.#incarnation, '')
   }
 
   crash(): void {
-    this.#life++
-    for (const change of this.#unsynced.splice(0)) if (this.#random() < 0.5) rename(this.#kept, change)
-    this.#seen.clear()
-    for (const [path, contents] of this.#kept) this.#seen.set(path, contents)
-    for (const contents of new Set(this.#kept.values())) contents.crash(this.#random)
+    this.#incarnation++
+    for (const change of this.#unsynced.splice(0)) if (this.#random() < 0.5) rename(this.#durable, change)
+    this.#visible.clear()
+    for (const [path, contents] of this.#durable) this.#visible.set(path, contents)
+    for (const contents of new Set(this.#durable.values())) contents.crash(this.#random)
   }
 
-  /** Turns bits over in a file: rot, or somebody's hand. `path` is `<folder>/<name>`. */
+  /** Corrupts a byte range of a file. `path` is `<folder>/<name>`. */
   damage(path: string, at: number, length: number): void {
-    this.#seen.get(path)?.damage(at, length)
+    this.#visible.get(path)?.damage(at, length)
   }
 
   /** Flips one bit, chosen by the seed. Returns the file's path, or undefined if the disk holds no data. */
@@ -83,35 +85,35 @@ export class SimulatedDisk {
   }
 
   snapshot(): DiskSnapshot {
-    return new Map(Array.from(this.#seen, ([path, contents]) => [path, contents.read(0, contents.size)]))
+    return new Map(Array.from(this.#visible, ([path, contents]) => [path, contents.read(0, contents.size)]))
   }
 
   /** Replaces every file. A node that has the disk attached loses it. */
   restore(snapshot: DiskSnapshot): void {
-    this.#life++
+    this.#incarnation++
     this.#unsynced = []
-    this.#seen.clear()
-    this.#kept.clear()
+    this.#visible.clear()
+    this.#durable.clear()
     for (const [path, bytes] of snapshot) {
       const contents = new Contents()
       contents.write(bytes, 0)
       contents.sync(contents.deeds)
-      this.#seen.set(path, contents)
-      this.#kept.set(path, contents)
+      this.#visible.set(path, contents)
+      this.#durable.set(path, contents)
     }
   }
 
-  /** Every file, by its path, with its size. */
+  /** The size of each file, by path. */
   files(): Map<string, number> {
-    return new Map([...this.#seen].sort().map(([path, { size }]) => [path, size]))
+    return new Map([...this.#visible].sort().map(([path, { size }]) => [path, size]))
   }
 
-  isOver(life: number): boolean {
-    return life !== this.#life
+  isOver(incarnation: number): boolean {
+    return incarnation !== this.#incarnation
   }
 
   contents(path: string): Contents {
-    const known = this.#seen.get(path)
+    const known = this.#visible.get(path)
     if (known !== undefined) return known
     this.refuseReadOnly()
     const contents = new Contents()
@@ -120,39 +122,39 @@ export class SimulatedDisk {
   }
 
   known(path: string): Contents {
-    const contents = this.#seen.get(path)
+    const contents = this.#visible.get(path)
     if (contents === undefined) throw failure('ENOENT')
     return contents
   }
 
-  /** All of it survives a crash together, once it is synced, or by luck. */
-  rename(change: Renaming): void {
+  /** Applies a directory change. It survives a crash entirely or not at all, and is durable once synced. */
+  rename(change: DirectoryChange): void {
     this.refuseReadOnly()
-    if (this.#lot(this.conditions.writeFailure)) throw failure('EIO')
-    rename(this.#seen, change)
+    if (this.#chance(this.conditions.writeFailure)) throw failure('EIO')
+    rename(this.#visible, change)
     this.#unsynced.push(change)
   }
 
-  /** Names in one folder. */
+  /** Makes the directory changes in one folder durable. */
   syncNames(folder: string): void {
-    if (this.#lot(this.conditions.syncFailure)) throw failure('EIO')
+    if (this.#chance(this.conditions.syncFailure)) throw failure('EIO')
     this.#unsynced = this.#unsynced.filter((change) => {
       const here = change.some(([path]) => isIn(folder, path))
-      if (here) rename(this.#kept, change)
+      if (here) rename(this.#durable, change)
       return !here
     })
   }
 
   write(contents: Contents, bytes: Uint8Array, at: number): void {
     this.refuseReadOnly()
-    const fails = this.#lot(this.conditions.writeFailure)
+    const fails = this.#chance(this.conditions.writeFailure)
     const growth = at + bytes.length - contents.size
-    if (!fails && growth <= this.#room()) {
+    if (!fails && growth <= this.#freeBytes()) {
       contents.write(bytes, at)
       return
     }
-    // A full disk takes what fits.
-    const part = fails ? Math.floor(this.#random() * bytes.length) : bytes.length - growth + this.#room()
+    // A full disk writes the part that fits.
+    const part = fails ? Math.floor(this.#random() * bytes.length) : bytes.length - growth + this.#freeBytes()
     contents.write(bytes.subarray(0, Math.max(0, part)), at)
     throw failure(fails ? 'EIO' : 'ENOSPC')
   }
@@ -163,7 +165,7 @@ export class SimulatedDisk {
   }
 
   finishSync(contents: Contents, deeds: number): void {
-    if (this.#lot(this.conditions.syncFailure)) {
+    if (this.#chance(this.conditions.syncFailure)) {
       contents.failSync(deeds, this.#random)
       throw failure('EIO')
     }
@@ -179,30 +181,33 @@ export class SimulatedDisk {
     if (this.conditions.readOnly) throw failure('EROFS')
   }
 
-  #room(): number {
+  #freeBytes(): number {
     const { capacity } = this.conditions
     if (capacity === Number.POSITIVE_INFINITY) return capacity
-    return [...this.#seen.values()].reduce((room, { size }) => room - size, capacity)
+    return [...this.#visible.values()].reduce((room, { size }) => room - size, capacity)
   }
 
-  /** Draws only where there is something to decide, so that a disk without faults leaves the dice alone. */
-  #lot(share: number): boolean {
+  /**
+   * Returns true with the given probability. Draws no number for 0, so disabled faults do not shift the random
+   * sequence.
+   */
+  #chance(share: number): boolean {
     return share > 0 && this.#random() < share
   }
 }
 
-/** A folder of the disk in one life of its node. */
+/** A folder of the disk, valid for one incarnation of its node. */
 class Attached implements Disk {
   readonly path: string
   readonly #disk: SimulatedDisk
   readonly #clock: Clock
-  readonly #life: number
+  readonly #incarnation: number
   readonly #folder: string
 
-  constructor(disk: SimulatedDisk, clock: Clock, life: number, folder: string) {
+  constructor(disk: SimulatedDisk, clock: Clock, incarnation: number, folder: string) {
     this.#disk = disk
     this.#clock = clock
-    this.#life = life
+    this.#incarnation = incarnation
     this.#folder = folder
     this.path = folder.slice(0, -1)
   }
@@ -247,7 +252,7 @@ class Attached implements Disk {
   }
 
   folder(name: string): Disk {
-    return new Attached(this.#disk, this.#clock, this.#life, `${this.#folder}${name}/`)
+    return new Attached(this.#disk, this.#clock, this.#incarnation, `${this.#folder}${name}/`)
   }
 
   #file(path: string, contents: Contents): DiskFile {
@@ -271,13 +276,13 @@ class Attached implements Disk {
     }
   }
 
-  /** Without a time it happens at once, as in the kernel's memory. */
-  #after<T>(ms: number, deed: () => T): Promise<T> {
+  /** Runs an operation after `ms`, or synchronously for 0, like a page-cache access. */
+  #after<T>(ms: number, operation: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       const run = () => {
-        if (this.#disk.isOver(this.#life)) return
+        if (this.#disk.isOver(this.#incarnation)) return
         try {
-          resolve(deed())
+          resolve(operation())
         } catch (error) {
           reject(error)
         }
@@ -288,7 +293,7 @@ class Attached implements Disk {
   }
 }
 
-function rename(names: Map<string, Contents>, change: Renaming): void {
+function rename(names: Map<string, Contents>, change: DirectoryChange): void {
   for (const [path, contents] of change) {
     if (contents === undefined) names.delete(path)
     else names.set(path, contents)
@@ -300,5 +305,5 @@ function isIn(folder: string, path: string): boolean {
 }
 
 function failure(code: string): NodeJS.ErrnoException {
-  return Object.assign(new Error(`${code}: the simulated disk`), { code })
+  return Object.assign(new Error(`${code}: simulated disk error`), { code })
 }

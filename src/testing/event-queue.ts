@@ -1,12 +1,14 @@
-/** Something that will happen. `run` is undefined once it was cancelled. */
+/** The priority queue of events scheduled in virtual time. */
+
+/** `run` is undefined once the event is cancelled. */
 export interface Scheduled {
   readonly at: number
-  /** Order of birth: breaks ties, so that equal times run first come, first served. */
+  /** Insertion order. Events with equal times run first in, first out. */
   readonly order: number
   run: (() => void) | undefined
 }
 
-/** A binary heap on (time, order of birth). */
+/** A binary heap ordered by time, then by insertion order. */
 export class EventQueue {
   readonly #heap: Scheduled[] = []
 

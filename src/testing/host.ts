@@ -1,3 +1,5 @@
+/** The simulated `Host`: dials, accepts connections and opens channels on the in-memory network. */
+
 import { sha256 } from 'multiformats/hashes/sha2'
 import { MeshError } from '../../protocols/errors.ts'
 import { abortable } from '../runtime/abortable.ts'
@@ -9,7 +11,9 @@ import { addressOf, type Identity } from './identity.ts'
 import { type Medium, pairOf } from './medium.ts'
 import type { MortalClock } from './time.ts'
 
-/** Where hosts meet: everybody who is or was on the network, by PeerId, and the latest connection of each transport and pair. */
+/**
+ * State shared by all hosts: every current or former host by PeerId, and the latest connection per transport and pair.
+ */
 export interface Surroundings {
   readonly medium: Medium
   readonly hosts: Map<string, SimulatedHost>
@@ -18,27 +22,27 @@ export interface Surroundings {
   readonly connections: Map<string, Connection>
 }
 
-type Whereabouts = 'stopped' | 'online' | 'crashed' | 'silent'
+type HostState = 'stopped' | 'online' | 'crashed' | 'silent'
 
-/** One life of a host on the simulated network: after a crash a new one takes its place under the same identity. */
+/** One incarnation of a host. After a crash, a new instance with the same identity replaces it. */
 export class SimulatedHost implements Host, Endpoint {
   onConnect: (peer: string) => void = () => {}
   onDisconnect: (peer: string) => void = () => {}
-  /** The simulated broadcast's own ear: called before `onConnect`. */
+  /** Hook for the simulated broadcast. Called before `onConnect`. */
   onAttached: (peer: string) => void = () => {}
   onDetached: (peer: string) => void = () => {}
 
-  readonly #surroundings: Surroundings
+  readonly #environment: Surroundings
   readonly #identity: Identity
   readonly #clock: MortalClock
   readonly #handlers = new Map<string, (channel: Channel) => void>()
-  readonly #book = new Map<string, readonly string[]>()
+  readonly #addressBook = new Map<string, readonly string[]>()
   readonly #connections = new Connections()
   readonly #dialling = new Map<string, Promise<Connection>>()
-  #state: Whereabouts = 'stopped'
+  #state: HostState = 'stopped'
 
-  constructor(surroundings: Surroundings, identity: Identity, clock: MortalClock) {
-    this.#surroundings = surroundings
+  constructor(environment: Surroundings, identity: Identity, clock: MortalClock) {
+    this.#environment = environment
     this.#identity = identity
     this.#clock = clock
   }
@@ -69,7 +73,7 @@ export class SimulatedHost implements Host, Endpoint {
     for (const connection of this.#connections.all()) connection.hangUp(this)
   }
 
-  /** Nothing of this life runs or is heard any more. `silent`: nor does an operating system say so. */
+  /** Stops this incarnation's timers and traffic. With `silent`, peers receive no connection reset. */
   crash(silent: boolean): void {
     this.#state = silent ? 'silent' : 'crashed'
     this.#clock.stop()
@@ -77,7 +81,8 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   handle(protocol: string, accept: (channel: Channel) => void): void {
-    if (this.#handlers.has(protocol)) throw new MeshError('ERR_ALREADY_REGISTERED', `${protocol} has a handler`)
+    if (this.#handlers.has(protocol))
+      throw new MeshError('ERR_ALREADY_REGISTERED', `Protocol ${protocol} already has a handler.`)
     this.#handlers.set(protocol, accept)
   }
 
@@ -114,7 +119,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   learn(peer: string, addresses: readonly string[]): void {
-    if (addresses.length > 0) this.#book.set(peer, [...addresses])
+    if (addresses.length > 0) this.#addressBook.set(peer, [...addresses])
   }
 
   connected(): string[] {
@@ -130,7 +135,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   offers(peer: string): readonly ConnectionTransport[] {
-    return this.#book.has(peer) ? this.#surroundings.medium.conditions.transports : []
+    return this.#addressBook.has(peer) ? this.#environment.medium.conditions.transports : []
   }
 
   connections(peer: string): OpenConnection[] {
@@ -142,18 +147,18 @@ export class SimulatedHost implements Host, Endpoint {
     return this.#connections.get(peer)
   }
 
-  /** A keyed hash stands for the signature: anybody in the simulation can check it, only the owner makes it. */
+  /** A keyed hash stands in for a signature. `verify` looks up the signer's secret in the simulation. */
   async sign(bytes: Uint8Array): Promise<Uint8Array> {
     return keyedHash(this.#identity.secret, bytes)
   }
 
   async verify(peer: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean> {
-    const signer = this.#surroundings.hosts.get(peer)
+    const signer = this.#environment.hosts.get(peer)
     if (signer === undefined) return false
     return Buffer.compare(keyedHash(signer.#identity.secret, bytes), signature) === 0
   }
 
-  /** A host that is no more takes no connection, though it dialled: the answer finds nobody. */
+  /** A host that stopped or crashed during its dial drops the resulting connection. */
   attached(connection: Connection): void {
     if (!this.online) {
       if (this.#state === 'stopped') connection.hangUp(this)
@@ -164,10 +169,10 @@ export class SimulatedHost implements Host, Endpoint {
     const former = this.#connections
       .to(peer)
       .find((other) => other.transport === connection.transport && other.peerOf(this).label === label)
-    if (former !== connection) former?.lose(this, 'the peer has dialled anew')
+    if (former !== connection) former?.lose(this, 'the peer reconnected')
     const first = !this.isConnected(peer)
     this.#connections.add(peer, connection)
-    this.learn(peer, this.#surroundings.machines.get(label)?.addresses() ?? [])
+    this.learn(peer, this.#environment.machines.get(label)?.addresses() ?? [])
     if (!first) return
     this.onAttached(peer)
     this.onConnect(peer)
@@ -182,21 +187,22 @@ export class SimulatedHost implements Host, Endpoint {
 
   #peerAt(address: string): string {
     const [, label = '', expected] = /^\/memory\/([^/]+)(?:\/p2p\/([^/]+))?$/.exec(address) ?? []
-    const host = this.#surroundings.machines.get(label)
+    const host = this.#environment.machines.get(label)
     if (host === undefined) throw unreachable(address, 'no such address')
-    if (expected !== undefined && expected !== host.peer) throw unreachable(address, `${host.peer} answers there`)
+    if (expected !== undefined && expected !== host.peer)
+      throw unreachable(address, `the address belongs to ${host.peer}`)
     this.learn(host.peer, [address])
     return host.peer
   }
 
   async #connect(peer: string, wanted?: ConnectionTransport): Promise<Connection> {
-    if (!this.online) throw new MeshError('ERR_STOPPED', 'the host is not started')
-    if (peer === this.peer) throw unreachable(peer, 'that is this host itself')
+    if (!this.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
+    if (peer === this.peer) throw unreachable(peer, 'a host cannot dial itself')
     const connection = this.#connections.get(peer, wanted)
     if (connection !== undefined && !connection.over) return connection
-    const { transports } = this.#surroundings.medium.conditions
+    const { transports } = this.#environment.medium.conditions
     const transport = wanted ?? transports[0]!
-    if (!transports.includes(transport)) throw unreachable(peer, `it offers no ${transport}`)
+    if (!transports.includes(transport)) throw unreachable(peer, `the peer does not offer ${transport}`)
     const flight = `${transport} ${peer}`
     let dialling = this.#dialling.get(flight)
     if (dialling === undefined) {
@@ -206,12 +212,12 @@ export class SimulatedHost implements Host, Endpoint {
     return dialling
   }
 
-  /** A round trip to agree on keys, then the connection, whose first segment is the answer. */
+  /** Simulates one round trip for the key exchange, then establishes the connection. */
   async #dial(peer: string, transport: ConnectionTransport): Promise<Connection> {
-    const { medium, hosts, machines, connections } = this.#surroundings
-    if (!this.#book.has(peer)) throw unreachable(peer, 'no address known')
+    const { medium, hosts, machines, connections } = this.#environment
+    if (!this.#addressBook.has(peer)) throw unreachable(peer, 'no address known')
     await this.#elapse(2 * medium.latency() + medium.retransmissions(0))
-    const addressed = machines.get(this.#book.get(peer)?.[0]?.split('/')[2] ?? '')
+    const addressed = machines.get(this.#addressBook.get(peer)?.[0]?.split('/')[2] ?? '')
     const listener = addressed?.peer === peer ? addressed : hosts.get(peer)
     if (
       listener === undefined ||
@@ -224,7 +230,7 @@ export class SimulatedHost implements Host, Endpoint {
     }
     await this.#elapse(medium.latency())
     if (!listener.online) throw unreachable(peer, 'connection refused')
-    if (!this.online) throw new MeshError('ERR_STOPPED', 'the host was stopped meanwhile')
+    if (!this.online) throw new MeshError('ERR_STOPPED', 'The host was stopped during the dial.')
     const pair = `${transport} ${pairOf(this.label, listener.label)}`
     let connection = connections.get(pair)
     if (connection === undefined || connection.over) {

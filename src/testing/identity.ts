@@ -2,11 +2,11 @@ import { generateKeyPairFromSeed } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { Dice } from '../runtime/ports.ts'
 
-/** Who a simulated host is. It keeps this through a crash. */
+/** The identity of a simulated host. It survives crashes. */
 export interface Identity {
-  /** For people, traces and addresses. */
+  /** A readable name, used in traces and addresses. */
   readonly label: string
-  /** A true Ed25519 PeerId as text, so that code that parses it works. */
+  /** A real Ed25519 PeerId, so that code that parses it works. */
   readonly peer: string
   readonly secret: Uint8Array
 }
@@ -17,7 +17,7 @@ export async function createIdentity(label: string, dice: Dice): Promise<Identit
   return { label, peer: peerIdFromPrivateKey(key).toString(), secret }
 }
 
-/** Labels are unique in a world, as an IP address and port are in ours. */
+/** Labels are unique within a simulation, so they serve as network addresses. */
 export function addressOf({ label, peer }: Identity): string {
   return `/memory/${label}/p2p/${peer}`
 }

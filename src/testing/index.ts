@@ -1,3 +1,5 @@
+/** Entry point of `phoenix-mesh/testing`: real nodes on a simulated network with a virtual clock. */
+
 export type { DiskConditions, DiskSnapshot } from './disk.ts'
 export type { Conditions } from './medium.ts'
 export { createMesh, type Mesh, type MeshOptions, type RunOptions, type SimulatedNodeOptions } from './mesh.ts'

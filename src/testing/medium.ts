@@ -1,35 +1,33 @@
+/** The simulated network's latency, loss, bandwidth and partitions. */
+
 import type { Random } from '../core/machine.ts'
 import type { ConnectionTransport } from '../runtime/ports.ts'
 import type { Time } from './time.ts'
 import type { Trace } from './trace.ts'
 
 export interface Conditions {
-  /** One-way delay of a segment in ms, drawn uniformly from [min, max]. Default [1, 5]: a guess at one data centre. */
+  /** One-way delay in ms, drawn uniformly from [min, max]. Default [1, 5], roughly one data centre. */
   latency: readonly [min: number, max: number]
   /**
-   * Share of packets that vanish, in [0, 1). Default 0. A channel is a reliable stream, so there it costs a
-   * retransmission, and what was sent later waits behind it; a broadcast does not reach that peer at all,
-   * and a datagram nobody.
+   * Fraction of packets lost, in [0, 1). Default 0. On a stream, a loss causes a retransmission that also delays later
+   * data. A lost broadcast misses one peer, and a lost datagram is dropped.
    */
   loss: number
-  /** ms until a lost packet is sent again, doubled each time. Default 200: Linux, `TCP_RTO_MIN`. */
+  /** Retransmission timeout in ms, doubled at each retry. Default 200, as Linux's `TCP_RTO_MIN`. */
   retransmission: number
-  /** Share of datagrams that come twice, in [0, 1]. Default 0. */
+  /** Fraction of datagrams delivered twice, in [0, 1]. Default 0. */
   duplication: number
-  /**
-   * Share of broadcasts that somebody keeps and brings again, in [0, 1]: within a minute, to whatever life their receiver then has.
-   * Default 0.
-   */
+  /** Fraction of broadcasts replayed within a minute, even if the receiver has restarted, in [0, 1]. Default 0. */
   replay: number
-  /** ms by which the wall clocks of two nodes differ at most. Default 0. */
+  /** Maximum difference between two nodes' wall clocks, in ms. Default 0. */
   clockSkew: number
   /** Bytes per second in each direction of a connection. Default: unlimited. */
   bandwidth: number
-  /** Share of writes that arrive in two pieces: a stream keeps no boundaries. Default 0.05, a guess. */
+  /** Fraction of stream writes that arrive in two pieces. Default 0.05. */
   fragmentation: number
-  /** ms after which a connection that cannot get through is reset, and a dial given up. Default 5,000, a guess. */
+  /** Time in ms after which a stalled connection is reset or a dial fails. Default 5,000. */
   timeout: number
-  /** What hosts offer each other, the preferred first; connections of each stand beside each other. Default `['memory']`. */
+  /** The transports that hosts offer, in order of preference. Each has its own connections. Default `['memory']`. */
   transports: readonly ConnectionTransport[]
 }
 
@@ -46,19 +44,19 @@ export const DEFAULT_CONDITIONS: Conditions = {
   transports: ['memory']
 }
 
-/** ms for which a broadcast is kept at most by who brings it again: a guess, long enough for a restart. */
-const KEPT = 60_000
+/** Long enough for the receiver to restart before a replay. */
+const MAX_REPLAY_DELAY_MS = 60_000
 
-/** An Ethernet frame's worth of TCP payload. */
-const PACKET = 1_460
+/** TCP payload bytes in one Ethernet frame. */
+const PACKET_BYTES = 1_460
 
-/** What lies between the hosts: delay, loss, and who is cut off from whom. Hosts are known by their labels. */
+/** Draws delays and losses, and tracks partitions between host labels. */
 export class Medium {
   readonly time: Time
   readonly trace: Trace
   readonly random: Random
   readonly conditions: Conditions
-  /** How many times as long the way takes over a transport; infinite: nothing that is sent from then on arrives. */
+  /** Latency multiplier per transport. Infinity drops everything sent. */
   readonly detours = new Map<ConnectionTransport, number>()
   readonly #cuts = new Set<string>()
 
@@ -83,23 +81,23 @@ export class Medium {
     return duplication > 0 && this.random() < duplication
   }
 
-  /** ms after which somebody brings a broadcast again; undefined: nobody does. */
+  /** The delay in ms before a broadcast is replayed, or undefined for no replay. */
   replay(): number | undefined {
     const { replay } = this.conditions
-    return replay > 0 && this.random() < replay ? this.random() * KEPT : undefined
+    return replay > 0 && this.random() < replay ? this.random() * MAX_REPLAY_DELAY_MS : undefined
   }
 
-  /** ms that retransmissions add to a segment of so many bytes. */
+  /** The delay in ms that retransmissions add to a segment of this size. */
   retransmissions(bytes: number): number {
     const { loss, retransmission } = this.conditions
     if (loss === 0) return 0
-    const hit = 1 - (1 - loss) ** Math.max(1, Math.ceil(bytes / PACKET))
+    const hit = 1 - (1 - loss) ** Math.max(1, Math.ceil(bytes / PACKET_BYTES))
     let delay = 0
     for (let wait = retransmission, chance = hit; this.random() < chance; wait *= 2, chance = loss) delay += wait
     return delay
   }
 
-  /** Cuts or joins two hosts, both directions. Returns whether that changed anything. */
+  /** Partitions or reconnects two hosts in both directions. Returns whether anything changed. */
   setCut(a: string, b: string, cut: boolean): boolean {
     const before = this.#cuts.size
     for (const direction of [`${a}>${b}`, `${b}>${a}`]) {

@@ -1,3 +1,5 @@
+/** `createMesh`: runs real nodes in a deterministic simulation and injects faults. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { assemble } from '../node/assemble.ts'
 import { type NodeOptions, resolveConfig } from '../node/config/config.ts'
@@ -13,50 +15,54 @@ import { Waits } from './waits.ts'
 import { watchNode } from './watched-node.ts'
 import { World } from './world.ts'
 
-/** What `createNode` takes, less what the simulation itself decides. */
+/** The options of `createNode`, without those that the simulation sets. */
 export type SimulatedNodeOptions = Omit<
   NodeOptions,
   'dataDir' | 'listen' | 'bootstrap' | 'transports' | 'start' | 'controlPlane'
 >
 
 export interface MeshOptions extends Partial<Conditions> {
-  /** How many, or what each is told: `[{ name: 'a', region: 'eu' }, …]`. Default names: `'node-0'`, `'node-1'`, … */
+  /**
+   * The number of nodes, or each node's options: `[{ name: 'a', region: 'eu' }, …]`. Default names: `'node-0'`,
+   * `'node-1'`, …
+   */
   nodes: number | readonly SimulatedNodeOptions[]
-  /** Which of them are the voters of the control plane, by their index. Default: there is none. */
+  /** The indexes of the control plane's voters. Default: no control plane. */
   controlPlane?: { voters: readonly number[] }
-  /** Default 1. All chance follows from it. */
+  /** Seeds every random choice. Default 1. */
   seed?: number
-  /** Whether `createMesh` waits until everybody knows everybody. Default true. */
+  /** Whether `createMesh` waits until every node knows all the others. Default true. */
   ready?: boolean
   /** Whether nodes exchange small real-time messages by datagram. Default false. */
   datagrams?: boolean
   /**
-   * Gives each node a disk that outlives its crashes, less what was not synced; true: one without faults. Default: none,
-   * so that a node forgets with its life, as without `dataDir`.
+   * Gives each node a disk whose synced data survives crashes. `true` gives fault-free disks. By default nodes have no
+   * disk, as without `dataDir`.
    */
   disks?: boolean | Partial<DiskConditions>
 }
 
 export interface RunOptions {
-  /** Virtual ms after which `run` gives up with `ERR_TIMEOUT`. Default 60,000: a guess at more than any default time-out. */
+  /** Virtual ms after which `run` rejects with `ERR_TIMEOUT`. Default 60,000. */
   limit?: number
 }
 
-const LIMIT = 60_000
-/** Of each host: the simulation gives it an address of its own. */
+const RUN_LIMIT_MS = 60_000
+/** All hosts can bind the same port, because each has its own address. */
 const DATAGRAMS = '0.0.0.0:4002'
 
 /**
- * Nodes of production over a network in memory, under a virtual clock. Time passes while `advance` says so, and by itself,
- * as fast as it can, while a call on a node or on what it handed out is pending; else it stands still. What the caller
- * goes on with runs at the virtual moment at which its call settled. Throws `ERR_CONFIG` naming the key.
+ * Creates production nodes on an in-memory network with a virtual clock. Throws `ERR_CONFIG` naming an invalid option.
  *
- * What a handler awaits lets no time pass by itself: it moves with the time of others. What it awaits of the real world
- * takes no virtual time, and virtual time does not wait for it: a handler that is to take its time awaits `sleep`.
+ * Time passes during `advance`. It also advances automatically, as fast as possible, while the test has a call pending
+ * on a node or on an object that a node returned. The caller resumes at the virtual time at which its call settled.
  *
- * A reader that waits for a message or an event keeps time going for 60 virtual seconds in which nothing came, any call
- * for an hour of them in which none was made or ended: then it waits until something else moves. A script is repeatable
- * as long as it awaits nothing of the real world while something of the mesh is pending.
+ * Calls made inside handlers do not advance time. Virtual time does not wait for real I/O or real timers, so use
+ * `sleep` to simulate a slow handler.
+ *
+ * Automatic advance pauses after 60 virtual seconds if only readers are waiting and nothing arrives, and after one
+ * virtual hour in which no call starts or ends. A test is repeatable if it awaits no real I/O while a mesh call is
+ * pending.
  *
  * @example
  * await using mesh = await createMesh({ nodes: 5, seed: 42, latency: [1, 20], loss: 0.01 })
@@ -82,14 +88,14 @@ export async function createMesh(options: MeshOptions): Promise<Mesh> {
   return mesh
 }
 
-/** Nodes are known by their index. */
+/** A simulated mesh. Its methods identify nodes by index. */
 export class Mesh implements AsyncDisposable {
-  /** The node at each index, in its present life. */
+  /** The current incarnation of each node. */
   readonly nodes: Node[] = []
   readonly #world: World
   readonly #waits: Waits
   readonly #settings: SimulatedNodeOptions[]
-  /** PeerIds of the control plane's. */
+  /** PeerIds of the control plane's voters. */
   readonly #voters: readonly string[]
   readonly #transports: NodeOptions['transports']
   readonly #addresses = new Map<number, string>()
@@ -112,34 +118,36 @@ export class Mesh implements AsyncDisposable {
     return this.#world.time.now
   }
 
-  /** Everything that crossed the network: the same seed and the same calls give the same lines. */
+  /** A log of all network traffic. The same seed and the same calls produce the same lines. */
   get trace(): Trace {
     return this.#world.trace
   }
 
-  /** Lets exactly `ms` of virtual time pass, whatever is pending. Rejects with `ERR_CONFIG`, also while another advances. */
+  /**
+   * Advances virtual time by exactly `ms`. Rejects with `ERR_CONFIG` if `ms` is invalid or another `advance` or `run`
+   * is in progress.
+   */
   async advance(ms: number): Promise<void> {
     checkDuration(ms)
     return this.#world.time.advance(ms)
   }
 
-  /** Resolves when `ms` of virtual time have passed, whatever moved it: what a handler that takes time awaits. */
+  /** Resolves after `ms` of virtual time. Use it in handlers to simulate work. */
   sleep(ms: number): Promise<void> {
     return this.#waits.follow(this, 'part', this.#world.sleep(ms))
   }
 
   /**
-   * Lets time pass until the promise settles: for a promise that is no call of a node, or to bound it. Throws `ERR_TIMEOUT`
-   * after `limit` virtual ms.
+   * Advances time until the promise settles. Use it for promises that do not come from a node, or to set a limit.
+   * Rejects with `ERR_TIMEOUT` after `limit` virtual ms.
    */
   run<T>(promise: Promise<T>, options: RunOptions = {}): Promise<T> {
-    return this.#world.time.run(promise, options.limit ?? LIMIT)
+    return this.#world.time.run(promise, options.limit ?? RUN_LIMIT_MS)
   }
 
   /**
-   * Cuts every connection between the groups, now and until `heal`; nodes that no group names keep theirs. What was
-   * open stalls and is reset after `timeout`; dials fail with `ERR_PEER_UNREACHABLE`. Throws `ERR_CONFIG` for a node that
-   * there is not.
+   * Blocks traffic between the groups until `heal`. Nodes in no group are unaffected. Open connections stall and are
+   * reset after `timeout`, and dials fail with `ERR_PEER_UNREACHABLE`. Throws `ERR_CONFIG` for an unknown index.
    */
   partition(...groups: readonly (readonly number[])[]): void {
     for (const i of groups.flat()) this.#known(i)
@@ -168,20 +176,23 @@ export class Mesh implements AsyncDisposable {
     this.#world.shiftClock(label(i), ms)
   }
 
-  /** Joins what partitions have cut. */
+  /** Removes all partitions. */
   heal(): void {
     for (const a of this.#settings.keys()) for (let b = 0; b < a; b++) this.#world.heal(label(a), label(b))
   }
 
   /**
-   * All that is sent over a transport from now on takes so many times as long; `Infinity`: it never arrives. Transports stand beside
-   * each other with the option `transports: ['tcp', 'quic']`.
+   * Multiplies a transport's latency from now on. `Infinity` drops all its traffic. Use it with the option
+   * `transports: ['tcp', 'quic']`.
    */
   detour(transport: 'tcp' | 'quic', times: number): void {
     this.#world.detour(transport, times)
   }
 
-  /** Kills a node without a word. `silent` takes its machine too: its connections stay half-open until the time-out. */
+  /**
+   * Kills a node without a graceful shutdown. `silent` simulates the loss of its machine: connections stay half-open
+   * until the timeout.
+   */
   crash(i: number, options: { silent?: boolean } = {}): void {
     this.#known(i)
     this.#world.crash(label(i), options)
@@ -189,7 +200,9 @@ export class Mesh implements AsyncDisposable {
     if (this.nodes[i] !== undefined) this.#waits.forget(this.nodes[i])
   }
 
-  /** What a node's disk is like, to be changed at any time. Throws `ERR_CONFIG` where the mesh has no disks. */
+  /**
+   * Returns a node's disk conditions, which may be changed at any time. Throws `ERR_CONFIG` if the mesh has no disks.
+   */
   disk(i: number): DiskConditions {
     return this.#disk(i).conditions
   }
@@ -235,11 +248,13 @@ export class Mesh implements AsyncDisposable {
     this.#known(i)
     const disk = this.#world.disks.get(label(i))
     if (disk === undefined)
-      throw new MeshError('ERR_CONFIG', 'the mesh has no disks: give it the option', { details: { key: 'disks' } })
+      throw new MeshError('ERR_CONFIG', 'The mesh has no disks. Pass `disks: true` to createMesh().', {
+        details: { key: 'disks' }
+      })
     return disk
   }
 
-  /** The next life of a node, under its old identity; one that still lives is crashed first. It replaces `nodes[i]`. */
+  /** Restarts a node with the same identity and replaces `nodes[i]`. A running node is crashed first. */
   async restart(i: number): Promise<Node> {
     const settings = this.#known(i)
     if (this.#addresses.has(i)) this.crash(i)
@@ -247,7 +262,7 @@ export class Mesh implements AsyncDisposable {
     const bootstrap = [...this.#addresses.values()]
     const given = { ...settings, bootstrap, transports: this.#transports, controlPlane: { voters: this.#voters } }
     const config = resolveConfig({ name: label(i), ...given })
-    // What is loaded takes no virtual time.
+    // Load modules outside `run`, so that loading takes no virtual time.
     const tracer = await openTracer(config, place)
     const node = watchNode(await this.run(assemble(config, { ...place, tracer })), this.#waits)
     this.#addresses.set(i, address)
@@ -255,7 +270,7 @@ export class Mesh implements AsyncDisposable {
     return node
   }
 
-  /** Stops all nodes that live. */
+  /** Stops all running nodes. */
   async stop(): Promise<void> {
     const living = [...this.#addresses.keys()].flatMap((i) => this.nodes[i] ?? [])
     this.#addresses.clear()
@@ -273,7 +288,11 @@ export class Mesh implements AsyncDisposable {
   #known(i: number): SimulatedNodeOptions {
     const settings = this.#settings[i]
     if (settings === undefined)
-      throw new MeshError('ERR_CONFIG', `the mesh has no node ${i}`, { details: { key: 'nodes' } })
+      throw new MeshError(
+        'ERR_CONFIG',
+        `The mesh has no node ${i}. Use an index from 0 to ${this.#settings.length - 1}.`,
+        { details: { key: 'nodes' } }
+      )
     return settings
   }
 }

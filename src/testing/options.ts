@@ -1,8 +1,8 @@
+/** Validates the options of `createMesh`. Unchecked values, such as a loss above 1, would hang the simulation. */
+
 import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_MEMBERS } from '../../protocols/raft/constants.ts'
-
-/** What a simulation can be told, as rules: a share above 1 or a latency that is no range would never end, not fail. */
 
 const whole = (least: number) => v.pipe(v.number(), v.safeInteger(), v.minValue(least))
 const duration = v.pipe(v.number(), v.finite(), v.minValue(0))
@@ -42,23 +42,23 @@ const options = v.strictObject({
 })
 
 const RULES: Readonly<Record<string, string>> = {
-  nodes: 'must be a whole number from 1 to 10,000, or a list of what each node is told',
-  controlPlane: 'must be { voters }, a list of indexes of nodes',
+  nodes: 'must be an integer from 1 to 10,000, or an array of node options',
+  controlPlane: 'must be { voters } with an array of node indexes',
   seed: 'must be a number',
   ready: 'must be true or false',
   latency: 'must be [min, max] in ms, such as [1, 20]',
-  loss: 'must be a share from 0 to below 1',
+  loss: 'must be at least 0 and less than 1',
   retransmission: 'must be a number of ms',
-  duplication: 'must be a share from 0 to 1',
-  replay: 'must be a share from 0 to 1',
+  duplication: 'must be a number from 0 to 1',
+  replay: 'must be a number from 0 to 1',
   clockSkew: 'must be a number of ms',
   bandwidth: 'must be a number of bytes per second, above 0',
-  fragmentation: 'must be a share from 0 to 1',
+  fragmentation: 'must be a number from 0 to 1',
   timeout: 'must be a number of ms',
   transports: "must be a list of 'memory', 'tcp', 'quic' and 'relay'",
   datagrams: 'must be true or false',
   disks:
-    'must be true, false, or what they are like: syncLatency, readLatency, syncFailure, writeFailure, capacity, readOnly'
+    'must be true, false, or an object with any of syncLatency, readLatency, syncFailure, writeFailure, capacity and readOnly'
 }
 
 /** Throws `ERR_CONFIG` naming the key. */
@@ -70,8 +70,10 @@ export function checkMeshOptions(given: unknown): void {
   throw new MeshError('ERR_CONFIG', `${key} ${rule}`, { details: { key } })
 }
 
-/** Throws `ERR_CONFIG`. */
+/** Throws `ERR_CONFIG` unless `ms` is finite and non-negative. */
 export function checkDuration(ms: unknown): void {
   if (v.is(duration, ms)) return
-  throw new MeshError('ERR_CONFIG', `time advances by a number of ms, not by ${String(ms)}`, { details: { key: 'ms' } })
+  throw new MeshError('ERR_CONFIG', `advance() takes a non-negative number of ms, not ${String(ms)}.`, {
+    details: { key: 'ms' }
+  })
 }

@@ -7,15 +7,15 @@ interface Segment {
 }
 
 /**
- * One direction of a connection. Segments arrive in the order in which they were sent, whatever the delay of each: a
- * lost one holds up all that come after it. While the ends are cut off from each other nothing arrives.
+ * One direction of a simulated connection. Segments arrive in order, so a lost segment delays all later ones. Nothing
+ * arrives during a partition.
  */
 export class Pipe {
   readonly #medium: Medium
   readonly #transport: ConnectionTransport
   readonly #from: string
   readonly #to: string
-  /** In flight, oldest first; the head alone is scheduled, unless the pipe is stalled. */
+  /** Segments in flight, oldest first. Only the first is scheduled, and none while the pipe is stalled. */
   #flight: Segment[] = []
   #lastArrival = 0
   #busyUntil = 0
@@ -42,7 +42,7 @@ export class Pipe {
     if (this.#flight.length === 1 && !this.#stalled) this.#schedule(this.#lastArrival)
   }
 
-  /** The cut is healed: what was stuck is retransmitted. */
+  /** Retransmits stalled segments after a partition heals. */
   recover(): void {
     if (!this.#stalled) return
     this.#stalled = false
@@ -50,12 +50,12 @@ export class Pipe {
     if (this.#flight.length > 0) this.#schedule(time.now + conditions.retransmission + this.#medium.latency())
   }
 
-  /** Takes nothing more; what is in flight still arrives. */
+  /** Drops new segments. Those in flight still arrive. */
   refuse(): void {
     this.#refusing = true
   }
 
-  /** Takes nothing more, and nothing that is in flight arrives. */
+  /** Drops new segments and those in flight. */
   shut(): void {
     this.#refusing = true
     this.#flight = []

@@ -1,35 +1,36 @@
+/** Virtual time: a discrete-event scheduler and the per-node clocks built on it. */
+
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { MeshError } from '../../protocols/errors.ts'
 import { ROOT_SCOPE } from '../runtime/async-scope.ts'
 import type { Clock, Timer } from '../runtime/ports.ts'
 import { EventQueue, type Scheduled } from './event-queue.ts'
 
-/** What a simulation's wall clock shows at its beginning. */
+/** The wall-clock time at which every simulation starts. */
 const EPOCH = Date.UTC(2026, 0, 1)
-/** Real ms that `run` grants to work outside the simulation (keys, files) when nothing is left to happen inside it. */
-const GRACE = 250
+/** Real time for which `run` waits for outside work, such as key generation or file I/O, once no event is scheduled. */
+const GRACE_MS = 250
 
-/** A clock that dies with its node: after `stop` no timer of it fires any more. */
+/** A node's clock. None of its timers fires after `stop`. */
 export interface MortalClock extends Clock {
   stop(): void
   /** Moves the wall clock by `ms`. Timers are not affected. */
   shift(ms: number): void
 }
 
-/** Those for whom time passes while nobody advances it. */
+/** Controls how far time advances automatically. */
 export interface Audience {
-  /** Virtual ms for which time may still pass by itself; negative when nobody waits. */
+  /** The remaining virtual ms of automatic advance. Negative if nothing is waiting. */
   patience(): number
-  /** So many ms have passed by themselves. */
+  /** Reports that time has advanced automatically by `ms`. */
   passed(ms: number): void
-  /** Something that time had not brought about was scheduled while it stood still. */
+  /** Reports that outside code scheduled an event while time was paused. */
   stirred(): void
 }
 
 /**
- * Virtual time. It stands still until somebody advances it or its audience waits; then events run one by one in the order
- * of their time, and between two of them every promise that can settle has settled. One at a time moves it: an advance
- * takes over from what passes by itself.
+ * Time moves only during an explicit advance or while callers wait. Events run one by one in time order, and all
+ * microtasks finish between two events. An explicit advance suspends the automatic one.
  */
 export class Time {
   audience: Audience | undefined
@@ -38,7 +39,7 @@ export class Time {
   /** Handlers run inside the simulation, with no other store. */
   readonly #scope = ROOT_SCOPE.runInAsyncScope(() => this.#inside.run(true, () => new AsyncResource('Simulation')))
   #now = 0
-  #born = 0
+  #nextOrder = 0
   #advancing = false
   #flowing = false
 
@@ -47,13 +48,13 @@ export class Time {
     return this.#now
   }
 
-  /** Whether this code runs in the course of an event, before or after whatever it awaited there. */
+  /** Whether the calling code runs in the async context of a simulated event. */
   get inside(): boolean {
     return this.#inside.getStore() === true
   }
 
   at(time: number, run: () => void): Timer {
-    const event: Scheduled = { at: Math.max(time, this.#now), order: this.#born++, run }
+    const event: Scheduled = { at: Math.max(time, this.#now), order: this.#nextOrder++, run }
     this.#queue.push(event)
     if (!this.#advancing && !this.#flowing) {
       this.audience?.stirred()
@@ -66,7 +67,7 @@ export class Time {
     }
   }
 
-  /** `ahead`: ms by which its wall clock is, of the simulation's. */
+  /** Creates a node's clock. `ahead` is its wall-clock skew in ms. */
   clock(ahead = 0): MortalClock {
     let alive = true
     let offset = ahead
@@ -88,7 +89,7 @@ export class Time {
     }
   }
 
-  /** Lets `ms` pass. An error that an event throws is thrown from here: in production it would have ended the process. */
+  /** Advances time by `ms`. Rejects if an event throws, which in production would end the process. */
   advance(ms: number): Promise<void> {
     return this.#exclusively(async () => {
       const end = this.#now + ms
@@ -98,7 +99,10 @@ export class Time {
     })
   }
 
-  /** Lets time pass until `promise` settles. Throws `ERR_TIMEOUT` after `limit` virtual ms or when nothing is left to happen. */
+  /**
+   * Advances time until `promise` settles. Rejects with `ERR_TIMEOUT` after `limit` virtual ms or when no event
+   * remains.
+   */
   run<T>(promise: Promise<T>, limit: number): Promise<T> {
     let pending = true
     const done = () => {
@@ -113,23 +117,23 @@ export class Time {
         if (pending)
           throw new MeshError(
             'ERR_TIMEOUT',
-            `not settled at ${this.#now.toFixed(1)} ms of ${end.toFixed(1)} ms virtual time`
+            `The promise had not settled at ${this.#now.toFixed(1)} ms of virtual time, and no event is due before the limit at ${end.toFixed(1)} ms.`
           )
       }
       return promise
     })
   }
 
-  /** Call it when somebody has begun to wait: time passes by itself, for as long as the audience is patient. */
+  /** Starts the automatic advance. Call it when a caller begins to wait. */
   flow(): void {
     const { audience } = this
     if (audience === undefined || this.#flowing || this.#advancing || audience.patience() < 0) return
     this.#flowing = true
-    // What an event throws ends the process, as in production: nobody is there to catch it.
+    // An error thrown by an event stays unhandled and ends the process, as in production.
     void this.#flow(audience)
   }
 
-  /** A turn passes first, so that whoever has just advanced the time may go on advancing it. */
+  /** Yields one turn first, so that a caller that has just advanced time can advance it again. */
   async #flow(audience: Audience): Promise<void> {
     try {
       for (await settled(); !this.#advancing; await settled()) {
@@ -154,7 +158,11 @@ export class Time {
   }
 
   async #exclusively<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#advancing) throw new MeshError('ERR_CONFIG', 'time is advanced from elsewhere already: await that first')
+    if (this.#advancing)
+      throw new MeshError(
+        'ERR_CONFIG',
+        'Virtual time is already advancing. Await the earlier advance() or run() first.'
+      )
     this.#advancing = true
     try {
       return await work()
@@ -165,7 +173,7 @@ export class Time {
   }
 }
 
-/** A turn of the real event loop: every microtask, and what those started, has run. */
+/** Waits one turn of the real event loop, so that all microtasks finish. */
 function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
@@ -173,7 +181,7 @@ function settled(): Promise<void> {
 async function settledOrGrace(promise: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined
   const grace = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, GRACE)
+    timer = setTimeout(resolve, GRACE_MS)
   })
   await Promise.race([promise.catch(() => undefined), grace])
   clearTimeout(timer)

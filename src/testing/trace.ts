@@ -1,9 +1,8 @@
 import { sha256 } from 'multiformats/hashes/sha2'
 
 /**
- * Everything that crossed the simulated network or was written to a simulated disk, a line each: `time from to event protocol
- * bytes checksum`, of a disk with the path in the protocol's place. Two runs with the same seed write the same lines,
- * contents included.
+ * A log of simulated network traffic and disk writes. Each line is `time from to event protocol bytes checksum`, with
+ * the path as the protocol for disk writes. Runs with the same seed produce identical lines.
  */
 export class Trace {
   readonly lines: string[] = []

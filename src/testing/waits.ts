@@ -1,32 +1,35 @@
+/**
+ * Tracks the promises that a test awaits on a simulated mesh. Virtual time advances automatically while any is pending.
+ */
+
 import type { Audience, Time } from './time.ts'
 
 /**
- * `call`: ends by itself. `part`: the next of something that has an end, a stream or a sleep. `reading`: the next of
- * something that has none.
+ * `call` is a single operation. `part` is a sleep or the next item of a finite stream. `reading` is the next item of an
+ * endless stream.
  */
 export type WaitKind = 'call' | 'part' | 'reading'
 
 /**
- * Virtual ms that pass by themselves for readers to whom nothing comes: many times the failure detector's and the pings'
- * periods. A reader in the background waits most of its life, so without a bound time would run away with it.
+ * Limit on the automatic advance for readers that receive nothing. It spans many failure timeouts. Without it, a
+ * background reader would advance time forever.
  */
-const READING = 60_000
+const MAX_READER_IDLE_MS = 60_000
 /**
- * Virtual ms that pass by themselves while no call is made or ends: far above every time-out. What waits longer (`ready`
- * with more peers than there are, a stream without end in the background) would keep a processor busy for ever.
+ * Limit on the automatic advance while no call starts or ends. Without it, a call that never settles, such as `ready`
+ * with too many peers, would keep a CPU busy forever.
  */
-const CALL = 3_600_000
+const MAX_CALL_IDLE_MS = 3_600_000
 
-/** What is awaited on a simulated mesh from outside of it: while there is any, time passes by itself. */
 export class Waits implements Audience {
   readonly #time: Time
-  /** Pending, with whom it was asked: a node, or the mesh. */
+  /** Pending waits. The owner is the node or mesh that was called. */
   readonly #calls = new Set<{ owner: object }>()
   readonly #readings = new Set<{ owner: object }>()
   readonly #gone = new WeakSet<object>()
-  /** ms that passed by themselves since something was asked for or came. */
+  /** Automatic advance in ms since any wait started or ended. */
   #quiet = 0
-  /** The same since a call was made or ended. */
+  /** Automatic advance in ms since a call started or ended. */
   #idle = 0
 
   constructor(time: Time) {
@@ -34,7 +37,7 @@ export class Waits implements Audience {
     time.audience = this
   }
 
-  /** The promise, settling as it does; time passes until then. What an event's own course awaits moves no time. */
+  /** Advances time until the promise settles. Waits that start inside a simulated event are not tracked. */
   follow<T>(owner: object, kind: WaitKind, promise: Promise<T>): Promise<T> {
     if (this.#time.inside || this.#gone.has(owner)) return promise
     const pending = kind === 'reading' ? this.#readings : this.#calls
@@ -48,7 +51,7 @@ export class Waits implements Audience {
     })
   }
 
-  /** Its clock has stopped: what was asked of it may never settle. */
+  /** Drops the waits of a stopped or crashed owner, because they may never settle. */
   forget(owner: object): void {
     this.#gone.add(owner)
     for (const pending of [this.#calls, this.#readings]) {
@@ -57,9 +60,9 @@ export class Waits implements Audience {
   }
 
   patience(): number {
-    const left = CALL - this.#idle
+    const left = MAX_CALL_IDLE_MS - this.#idle
     if (this.#calls.size > 0) return left
-    return this.#readings.size > 0 ? Math.min(left, READING - this.#quiet) : -1
+    return this.#readings.size > 0 ? Math.min(left, MAX_READER_IDLE_MS - this.#quiet) : -1
   }
 
   passed(ms: number): void {

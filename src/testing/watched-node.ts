@@ -9,7 +9,7 @@ import type { WaitKind, Waits } from './waits.ts'
 
 type Follow = <T>(kind: WaitKind, promise: Promise<T>) => Promise<T>
 
-/** The node, and all that it hands out, such that time passes while somebody outside the simulation awaits it. */
+/** Wraps a node and the objects it returns in proxies, so that virtual time advances while a test awaits them. */
 export function watchNode(node: Node, waits: Waits): Node {
   const follow: Follow = (kind, promise) => waits.follow(watched, kind, promise)
   const watched = watch(node, follow, {
@@ -69,7 +69,7 @@ function watchShared(map: GossipMap, follow: Follow): GossipMap {
   })
 }
 
-/** Of either kind: they have the same methods. */
+/** Works for key-value and custom groups, which have the same methods. */
 function watchGroup(group: KeyValueGroup, follow: Follow): KeyValueGroup {
   return watch(group, follow, {
     lock: async (...given) => watch(await follow('call', group.lock(...given)), follow),
@@ -84,7 +84,7 @@ function watchElection(election: Election, follow: Follow): Election {
   })
 }
 
-/** Its `settled` may be far away; of a message whose fate is known it is at hand. */
+/** Only stored and scheduled messages have a `settled` promise that is still pending. */
 function watchReceipt(receipt: Receipt, follow: Follow): Receipt {
   return receipt.status === 'stored' || receipt.status === 'scheduled' ? watch(receipt, follow) : receipt
 }
@@ -108,8 +108,8 @@ function watchIterator<T extends AsyncIterator<unknown>>(iterator: T, kind: Wait
 }
 
 /**
- * The target as it is, but for `own`: its methods run on itself, which has private fields, and every promise that it
- * gives is a call. A method that returns its object returns the watched one.
+ * Proxies `target` with the overrides in `own`, and tracks each returned promise as a call. Methods run on the target
+ * because it has private fields. A method that returns `this` returns the proxy.
  */
 function watch<T extends object>(target: T, follow: Follow, own: Partial<T> = {}): T {
   const watched: T = new Proxy(target, {
@@ -117,7 +117,7 @@ function watch<T extends object>(target: T, follow: Follow, own: Partial<T> = {}
       if (Object.hasOwn(own, key)) return own[key as keyof T]
       const value = Reflect.get(target, key)
       if (typeof value === 'function') return (...given: unknown[]) => result(Reflect.apply(value, target, given))
-      // Who only looks at a promise need not care for its rejection.
+      // Reading a promise-valued property must not cause an unhandled rejection.
       if (value instanceof Promise) follow('call', value).catch(() => {})
       return value
     }

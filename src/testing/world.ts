@@ -1,3 +1,5 @@
+/** The simulated environment below the nodes: hosts, network, disks and virtual time. */
+
 import { HostKey } from '../runtime/keys/host-key.ts'
 import type { Clock, ConnectionTransport, Datagrams, Dice, Disk, Network } from '../runtime/ports.ts'
 import { type Broadcasts, SimulatedBroadcast } from './broadcast.ts'
@@ -12,7 +14,7 @@ import { type Conditions, DEFAULT_CONDITIONS, Medium, pairOf } from './medium.ts
 import { type MortalClock, Time } from './time.ts'
 import { Trace } from './trace.ts'
 
-/** What one life of one node is given of the world. */
+/** The platform services for one incarnation of a node. */
 export interface Place {
   network: Network
   identity: HostKey
@@ -23,27 +25,27 @@ export interface Place {
   marks: Disk | undefined
 }
 
-/** Where a host can be dialled once it is started. */
+/** Adds the address at which the host can be dialled once started. */
 export interface Residence extends Place {
   address: string
 }
 
 export type WorldOptions = Partial<Conditions> & {
-  /** Default 1. Everything that happens by chance follows from it. */
+  /** Seeds every random choice. Default 1. */
   seed?: number
-  /** What the disks are like; none of the hosts has one without it. */
+  /** Disk conditions. Hosts have no disks if this is omitted. */
   disks?: Partial<DiskConditions> | undefined
 }
 
-/** A network in memory under a virtual clock: hosts are named by their labels. */
+/** Hosts are identified by label. */
 export class World {
   readonly time = new Time()
   readonly trace = new Trace()
-  /** By label; each outlives the lives of its host. */
+  /** Disks by host label. They survive restarts. */
   readonly disks = new Map<string, SimulatedDisk>()
   readonly #seed: number
   readonly #diskConditions: Partial<DiskConditions> | undefined
-  readonly #surroundings: Surroundings & { connections: Map<string, Connection> }
+  readonly #environment: Surroundings & { connections: Map<string, Connection> }
   readonly #broadcasts: Broadcasts = new Map()
   readonly #tables: Tables = new Map()
   readonly #sockets: Sockets = new Map()
@@ -60,25 +62,25 @@ export class World {
     this.#diskConditions = disks
     const { random } = seededDice(`${seed}/network`)
     const medium = new Medium(this.time, this.trace, random, { ...DEFAULT_CONDITIONS, ...conditions })
-    this.#surroundings = { medium, hosts: new Map(), machines: new Map(), connections: new Map() }
+    this.#environment = { medium, hosts: new Map(), machines: new Map(), connections: new Map() }
   }
 
-  /** A place for a new node, or, after a crash, for the next life of one that was here. */
+  /** Creates the platform services for a new node, or for the next incarnation of a crashed one. */
   async place(label: string): Promise<Residence> {
     const former = this.#residents.get(label)
     const identity = former?.identity ?? (await this.identity(label))
     const lives = (former?.lives ?? 0) + 1
-    const { clockSkew } = this.#surroundings.medium.conditions
+    const { clockSkew } = this.#environment.medium.conditions
     const clock = this.time.clock(clockSkew * (seededDice(`${this.#seed}/${label}/clock`).random() - 0.5))
     clock.shift(this.#shifts.get(label) ?? 0)
-    const host = new SimulatedHost(this.#surroundings, identity, clock)
-    const broadcast = new SimulatedBroadcast(host, this.#surroundings, this.#broadcasts)
-    const routing = new SimulatedRouting(host, this.#surroundings, this.#tables)
-    const datagrams = new SimulatedDatagrams(host, this.#surroundings.medium, this.#sockets)
+    const host = new SimulatedHost(this.#environment, identity, clock)
+    const broadcast = new SimulatedBroadcast(host, this.#environment, this.#broadcasts)
+    const routing = new SimulatedRouting(host, this.#environment, this.#tables)
+    const datagrams = new SimulatedDatagrams(host, this.#environment.medium, this.#sockets)
     this.#residents.set(label, { identity, host, clock, lives })
-    this.#surroundings.machines.set(label, host)
+    this.#environment.machines.set(label, host)
     this.#broadcasts.set(label, broadcast)
-    this.#surroundings.hosts.set(identity.peer, host)
+    this.#environment.hosts.set(identity.peer, host)
     this.#broadcasts.set(identity.peer, broadcast)
     this.#tables.set(identity.peer, routing)
     const dice = seededDice(`${this.#seed}/${label}/${lives}`)
@@ -91,7 +93,7 @@ export class World {
     }
   }
 
-  /** Who the host of that label is, or will be. */
+  /** Derives a host's identity from the seed and its label. */
   identity(label: string): Promise<Identity> {
     return createIdentity(label, seededDice(`${this.#seed}/${label}/identity`))
   }
@@ -109,7 +111,7 @@ export class World {
 
   /** As `cut`, but traffic in the other direction still arrives until the connection is reset. */
   block(from: string, to: string): void {
-    this.#surroundings.medium.block(from, to)
+    this.#environment.medium.block(from, to)
     for (const connection of this.#connectionsOf(from, to)) connection.stall()
   }
 
@@ -117,26 +119,26 @@ export class World {
     return new Promise((resolve) => void this.time.at(this.time.now + ms, resolve))
   }
 
-  /** Kills the process at once; `silent` takes the whole machine, so that nobody resets its connections. */
+  /** Kills a host immediately. With `silent`, its peers receive no connection reset. */
   crash(label: string, options: { silent?: boolean } = {}): void {
     this.trace.add(this.time.now, label, label, 'crash')
     this.#residents.get(label)?.host?.crash(options.silent ?? false)
     this.disks.get(label)?.crash()
   }
 
-  /** All that is sent over a transport from now on takes so many times as long; infinite: it never arrives. */
+  /** Multiplies a transport's latency from now on. Infinity drops all its traffic. */
   detour(transport: ConnectionTransport, times: number): void {
-    this.#surroundings.medium.detours.set(transport, times)
+    this.#environment.medium.detours.set(transport, times)
   }
 
-  /** Nothing gets through between the two: connections stall and are reset after the time-out, dials fail. */
+  /** Partitions two hosts. Dials fail, and connections stall until the timeout resets them. */
   cut(a: string, b: string): void {
-    if (!this.#surroundings.medium.setCut(a, b, true)) return
+    if (!this.#environment.medium.setCut(a, b, true)) return
     for (const connection of this.#connectionsOf(a, b)) connection.stall()
   }
 
   heal(a: string, b: string): void {
-    if (!this.#surroundings.medium.setCut(a, b, false)) return
+    if (!this.#environment.medium.setCut(a, b, false)) return
     for (const connection of this.#connectionsOf(a, b)) connection.recover()
   }
 
@@ -152,7 +154,7 @@ export class World {
   }
 
   #connectionsOf(a: string, b: string): Connection[] {
-    const { medium, connections } = this.#surroundings
+    const { medium, connections } = this.#environment
     return medium.conditions.transports.flatMap((over) => connections.get(`${over} ${pairOf(a, b)}`) ?? [])
   }
 }

@@ -1,3 +1,5 @@
+/** Changes to the local member: setting or deleting an entry, and leaving the mesh. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../../protocols/overlay/constants.ts'
 import { toDeltas } from './chunks.ts'
@@ -6,29 +8,40 @@ import type { View } from './view.ts'
 import { utf8Length } from './weight.ts'
 
 /**
- * Entries, and bytes of them, that agents, subscriptions and the like (`agent/…`) leave free for what a node says once of itself, such as its
- * `load`: that comes from timers and from others' news, where nobody could be told that there is no room.
+ * Capacity that keys containing a slash (`agent/…`) may not use. It is reserved for per-node entries such as `load`,
+ * which are set from timers and events, where no caller could receive an error.
  */
 const RESERVED = { entries: 16, bytes: 16_384 }
 
-/** Says something of ourselves; undefined takes it back. Throws `ERR_LIMIT` where the key, the value or all entries together are too large. */
+/**
+ * Sets a local entry, or deletes it if `value` is undefined. Throws `ERR_LIMIT` if the key, the value or the total of
+ * all entries is too large.
+ */
 export function announce(view: View, key: string, value: unknown): void {
   const { own, options, now } = view
   const entry = { key, value, version: own.version + 1 }
-  if (utf8Length(key) > MAX_KEY_BYTES) throw new MeshError('ERR_LIMIT', `entry key of more than ${MAX_KEY_BYTES} bytes`)
+  if (utf8Length(key) > MAX_KEY_BYTES)
+    throw new MeshError('ERR_LIMIT', `The membership entry key exceeds ${MAX_KEY_BYTES} bytes. Use a shorter name.`)
   const size = sizeOf(entry)
-  if (size > MAX_VALUE_BYTES) throw new MeshError('ERR_LIMIT', `entry ${key} of ${size} bytes`, { details: { key } })
+  if (size > MAX_VALUE_BYTES)
+    throw new MeshError('ERR_LIMIT', `Membership entry "${key}" has ${size} bytes; the limit is ${MAX_VALUE_BYTES}.`, {
+      details: { key }
+    })
   const reserved = key.includes('/') ? RESERVED : { entries: 0, bytes: 0 }
-  const [most, bytes] = [options.maxEntries - reserved.entries, options.maxEntryBytes - reserved.bytes]
-  if (value !== undefined && !own.log.fits(entry, most, bytes)) {
-    throw new MeshError('ERR_LIMIT', `more entries than a member may announce`, { details: { key } })
+  const [entries, bytes] = [options.maxEntries - reserved.entries, options.maxEntryBytes - reserved.bytes]
+  if (value !== undefined && !own.log.fits(entry, entries, bytes)) {
+    throw new MeshError(
+      'ERR_LIMIT',
+      `Cannot announce "${key}": this node has reached its limit of membership entries. Remove some agents or subscriptions.`,
+      { details: { key } }
+    )
   }
   own.log.put(entry, now)
   own.version = entry.version
   view.flush()
 }
 
-/** Says farewell. */
+/** Marks this node as left and notifies every contact. */
 export function leave(view: View): void {
   if (view.leaving || !view.ready) return
   view.leaving = true

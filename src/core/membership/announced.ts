@@ -1,13 +1,13 @@
 import type { Dialer } from './dialer.ts'
 import type { View } from './view.ts'
 
-/** How far the others know this node: what it waits for before it says that it has joined, is found, or has left. */
+/** Tracks how much of this node's state its peers have acknowledged. Joining, registering and leaving wait on it. */
 export class Announced {
   readonly #view: View
   readonly #dialer: Dialer
-  /** The first attempt to join is over: whoever could be reached through a bootstrap peer was told who we are. */
+  /** The first join attempt has ended: views were exchanged with every peer reached through bootstrap. */
   #joined = false
-  /** Monotonic ms when it is over in any case. */
+  /** Deadline of the first join attempt, in monotonic ms. */
   #joinBy = Number.POSITIVE_INFINITY
 
   constructor(view: View, dialer: Dialer) {
@@ -15,12 +15,12 @@ export class Announced {
     this.#dialer = dialer
   }
 
-  /** Our record is signed: we may say who we are. */
+  /** Starts the first join attempt. Called once the local record is signed. */
   begin(): void {
     this.#joinBy = this.#view.now + this.#view.options.failureTimeout
   }
 
-  /** Sees whether the first attempt to join is over. */
+  /** Checks whether the first join attempt has ended. */
   look(): void {
     const { contacts, sink, now, ready } = this.#view
     if (this.#joined || !ready) return
@@ -31,8 +31,8 @@ export class Announced {
   }
 
   /**
-   * Peers that the view was exchanged with, both ways, since they connected. Where an overlay connects each with a few, all who
-   * are known by way of those.
+   * The number of contacts with a completed two-way view exchange. In a sparse overlay it also counts the members
+   * learned through them.
    */
   get exchanged(): number {
     let count = 0
@@ -41,9 +41,11 @@ export class Announced {
   }
 
   /**
-   * Up to which of our versions every live member knows our changes; infinite where nobody has to. A member that we are
-   * not connected with holds this back for the failure timeout after we heard of it first: while a connection is to
-   * come. Later it is left to the others to tell it. Nobody knows anything before the first attempt to join is over.
+   * The highest local version that every live member has acknowledged. It is 0 during the first join attempt, and
+   * infinite if there is no member to wait for.
+   *
+   * A new, unconnected member holds it at 0 for one failure timeout, because a connection is expected. After that,
+   * other members are relied on to inform it.
    */
   get version(): number {
     const { known, contacts, now, options, ready, sparse } = this.#view
@@ -59,7 +61,7 @@ export class Announced {
     return version
   }
 
-  /** True once everybody connected has acknowledged that we leave. */
+  /** True once every contact has acknowledged the leave notice. */
   get hasLeft(): boolean {
     const { contacts, leaving } = this.#view
     return leaving && [...contacts.values()].every((contact) => contact.confirmed || contact.hungUp)

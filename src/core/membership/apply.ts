@@ -1,3 +1,5 @@
+/** Merges received deltas into the membership view. */
+
 import { MAX_REFUTATION } from '../../../protocols/overlay/constants.ts'
 import type { DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
 import { isLive, outranks } from './claim.ts'
@@ -7,7 +9,7 @@ import type { Known } from './known.ts'
 import { hear } from './standing.ts'
 import type { View } from './view.ts'
 
-/** Takes in what `from` says of one member. */
+/** Applies what the peer `from` reports about one member. */
 export function applyItem(view: View, item: DeltaItem, from: string): void {
   if (item.peer === view.own.peer) {
     applyToOurselves(view, item)
@@ -21,15 +23,16 @@ export function applyItem(view: View, item: DeltaItem, from: string): void {
     view.tell(member.peer, { from, record: true })
   }
   hear(view, member, item, item.accuser, from)
-  // One that was dead, and for which there is no room any more, lives and is not held.
+  // A revived member is dropped if the view is full.
   const isHeld = view.known.get(member.peer) === member
   if (!isHeld || !member.isLive || item.to <= member.version) return
-  // Entries are not signed. Of whom we hear ourselves another's word is a hint to ask, or it could outbid the owner's for good.
+  // Entries are unsigned, so a forged high version could override the owner's permanently. While the owner is
+  // reachable, a third party's report only prompts us to ask the owner.
   if (from !== member.peer && speaksForItself(view, member)) ask(view, member, member.peer)
   else applyEntries(view, member, item, from)
 }
 
-/** The member whose life the item is about, taken in or replaced where its record proves that there is one. */
+/** Returns the item's member. A signed record admits a new member or replaces an older incarnation. */
 function memberFor(view: View, item: DeltaItem, from: string): Known | undefined {
   const known = view.known.get(item.peer)
   if (known !== undefined && item.incarnation <= known.incarnation) return known
@@ -91,18 +94,18 @@ function applyEntry(view: View, member: Known, entry: DeltaEntry): void {
   const { maxEntries, maxEntryBytes } = view.options
   if (entry.value !== undefined && !log.fits(entry, maxEntries, maxEntryBytes)) {
     view.partial = true
-    // What the key had before does not hold any longer.
+    // The new value does not fit, but the old one is stale and must go.
     const known = log.live.get(entry.key)
     if (known !== undefined && known.version < entry.version) applyEntry(view, member, { ...entry, value: undefined })
     return
   }
   const put = log.put(entry, view.now)
   if (put === undefined) return
-  // Also a deletion of what is not here: whoever listens may have kept it while the member was held to be dead.
+  // Emit deletions of unknown keys too: a listener may have kept the entry while the member was considered dead.
   view.emit({ kind: 'entry', member, entry, before: put.before })
 }
 
-/** Every chunk has come: what none of them named was deleted, and its tombstone forgotten, while we were away. */
+/** Completes a full log transfer. A key that no chunk contained was deleted, and its tombstone has expired. */
 function finishRefill(view: View, member: Known, version: number): void {
   const keys = member.refill!.keys
   member.refill = undefined
@@ -114,7 +117,7 @@ function finishRefill(view: View, member: Known, version: number): void {
   }
 }
 
-/** Something between what we know and what came is missing. Asked for once, not once a chunk. */
+/** Requests a member's missing versions. Rate-limited, so that a gap causes one request and not one per chunk. */
 function ask(view: View, member: Known, from: string): void {
   if (view.steady - member.askedAt < view.options.exchangeInterval / 4) return
   member.askedAt = view.steady

@@ -1,23 +1,22 @@
+/** Splits membership updates into deltas that each fit in a frame. */
+
 import { CHUNK_BYTES, MAX_DELTA_ENTRIES, MAX_DELTA_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
 import type { Known } from './known.ts'
 import { sizeOf } from './log.ts'
 
-/** What of a member a delta is to say. */
+/** Selects what a delta carries about one member. */
 export interface Part {
   member: Known
   record: boolean
-  /** The changes after this version; undefined for none. */
+  /** Include the changes after this version. Undefined includes none. */
   after: number | undefined
   accuser: string | undefined
 }
 
 const ITEM_BYTES = 300
 
-/**
- * The parts as deltas that each fit a frame. Every member's chunks follow each other without a gap in versions, so
- * that a receiver takes each in as it comes.
- */
+/** A member's chunks cover consecutive version ranges, so the receiver can apply each one on arrival. */
 export function toDeltas(parts: Iterable<Part>, answer: boolean): Delta[] {
   const deltas: Delta[] = []
   let items: DeltaItem[] = []
@@ -55,7 +54,7 @@ export function toDeltas(parts: Iterable<Part>, answer: boolean): Delta[] {
 }
 
 function begin({ member, record, after, accuser }: Part, from: number): DeltaItem {
-  // A receiver that knows nothing has nothing to lose, so for it the log is whole without saying so.
+  // A receiver at version 0 has no stale keys to remove, so it does not need the `full` flag.
   const full = from > 0 && from < member.log.floor
   return {
     peer: member.peer,

@@ -1,39 +1,43 @@
-/**
- * Round trips remembered, of which the least counts: the first are measured while both ends are busy with joining, and what
- * a processor adds is no distance. Over a minute, at the pace of the detector.
- */
-const TRIPS = 8
+/** Per-connection membership state: pings, round-trip times and acknowledged versions. */
 
-/** A member (or one that may become one) that we have a connection with: what was said over it. */
+/**
+ * Round-trip samples kept, which span over a minute. The minimum is used, because CPU load inflates samples, especially
+ * while both ends are joining.
+ */
+const RTT_SAMPLES = 8
+
+/** A connected peer, which may not be a member yet. */
 export class Contact {
   readonly peer: string
   /** Steady ms of the last frame received. */
   heardAt: number
-  /** The ping that is out. */
+  /** The outstanding ping. */
   ping: { seq: number; at: number } | undefined
   pingedAt = Number.NEGATIVE_INFINITY
-  /** The last round trips, ms, and when the latest of them was over. */
+  /** Recent round-trip times in ms. `rttAt` is the time of the latest sample. */
   readonly trips: number[] = []
   rttAt = Number.NEGATIVE_INFINITY
-  /** Its digest was answered, so it is owed our changes after `sent` and nothing before. */
+  /** We have answered its digest, so it needs only our changes after `sent`. */
   synced = false
-  /** Our own version that was sent, and that was acknowledged. `acked` never passes `sent`. */
+  /** The highest local versions sent and acknowledged. `acked` never exceeds `sent`. */
   sent = 0
   acked = 0
-  /** Expiry of our own record as it was sent. */
+  /** Expiry of the local record that was last sent. */
   sentRecord = 0
-  /** Steady ms of the last transmission that is to be acknowledged, and of our digest. */
+  /** When our last changes and our last digest were sent, in steady ms. */
   sentAt = 0
   askedAt = 0
-  /** Digests that were sent again since the last was answered. */
+  /** Digest retransmissions so far, for backoff. */
   askedAgain = 0
-  /** It has no room for us in its view, so it gets no changes until it asks. */
+  /** Its view is full and excludes us, so it receives no changes until it asks. */
   declined = false
-  /** The answer to our digest has been taken in; ours to its digest was acknowledged. */
+  /**
+   * `received`: we have applied its answer to our digest. `confirmed`: it has acknowledged our answer to its digest.
+   */
   received = false
   confirmed = false
   hungUp = false
-  /** One of the two gives up the connection on purpose. */
+  /** One side is closing the connection deliberately. */
   parting = false
 
   constructor(peer: string, steady: number) {
@@ -45,12 +49,12 @@ export class Contact {
     return this.received && this.confirmed
   }
 
-  /** The least of the last round trips, ms. */
+  /** The minimum recent round-trip time in ms. */
   get rtt(): number | undefined {
     return this.trips.length === 0 ? undefined : Math.min(...this.trips)
   }
 
   measured(rtt: number): void {
-    if (this.trips.push(rtt) > TRIPS) this.trips.shift()
+    if (this.trips.push(rtt) > RTT_SAMPLES) this.trips.shift()
   }
 }

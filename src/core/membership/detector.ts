@@ -1,22 +1,24 @@
+/** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
+
 import type { Contact } from './contact.ts'
 import { deserted, pingInterval, STAGE, silence, vouched, watch } from './evidence.ts'
 import type { Known } from './known.ts'
 import { accuse, judge } from './standing.ts'
 import type { View } from './view.ts'
 
-/** A round-trip time older than this, in ping intervals, is measured again though the peer is not idle. */
-const RTT_AGE = 10
-/** Round trips that are measured at each interval, before that pace: the first are of a process that has hardly begun. */
-const EARLY = 4
+/** After this many ping intervals the round-trip time is measured again, even if the peer is not idle. */
+const RTT_MAX_AGE_INTERVALS = 10
+/** The first samples are taken at every interval, because start-up load distorts them. */
+const EARLY_SAMPLES = 4
 /**
- * For so many failure timeouts a member that was never connected is left alone: while a mesh is being built on a busy
- * machine nobody whom we could ask is connected with it either, which says nothing of it.
+ * Failure timeouts before a never-connected member is probed. While a mesh forms on a busy machine, the helpers may not
+ * be connected to it either, so a failed probe proves nothing.
  */
-const NEWCOMER = 6
-/** Probes for others under way at once. */
+const NEW_MEMBER_GRACE_TIMEOUTS = 6
+/** Maximum concurrent probes on behalf of other members. */
 const MAX_PROBES = 256
 
-/** A probe that we make for another member. */
+/** A probe on behalf of another member. */
 interface Probe {
   from: string
   seq: number
@@ -25,9 +27,8 @@ interface Probe {
 }
 
 /**
- * SWIM's failure detection (Das, Gupta, Motivala 2002), where every connected member is pinged once it was silent for
- * an interval, one that is lost is watched (see `watch`), and in a full mesh one member that is not connected (yet) is
- * probed through others each interval.
+ * Pings each contact that has been silent for an interval, and watches members whose connection was lost (see `watch`).
+ * In a full mesh it also probes one unconnected member indirectly per interval.
  */
 export class Detector {
   readonly #view: View
@@ -48,7 +49,7 @@ export class Detector {
       const quiet = silence(view, member) / view.options.failureTimeout
       if (quiet >= STAGE.probe && view.steady - member.probedAt >= pingInterval(view)) {
         member.probedAt = view.steady
-        this.#askOthers(member)
+        this.#probeIndirectly(member)
       }
       if (quiet >= STAGE.suspect) accuse(view, member)
       judge(view, member)
@@ -59,7 +60,7 @@ export class Detector {
     this.#expire()
   }
 
-  /** Whatever came from the peer is a sign of life. */
+  /** Records traffic from the peer and answers the probes that wait for it. */
   heard(contact: Contact): void {
     contact.heardAt = this.#view.steady
     contact.hungUp = false
@@ -70,7 +71,7 @@ export class Detector {
     for (const { from, seq } of probes) this.#respond(from, seq, contact.peer)
   }
 
-  /** Views were exchanged: the round trip is measured now, since routing and windows go by it. */
+  /** Measures the round trip right after the view exchange, because routing and flow control depend on it. */
   met(contact: Contact): void {
     if (contact.pingedAt === Number.NEGATIVE_INFINITY) this.#ping(contact)
   }
@@ -108,7 +109,7 @@ export class Detector {
   #checkContact(contact: Contact): void {
     const view = this.#view
     const idle = view.steady - contact.heardAt
-    const age = contact.trips.length < EARLY ? 1 : RTT_AGE
+    const age = contact.trips.length < EARLY_SAMPLES ? 1 : RTT_MAX_AGE_INTERVALS
     const unmeasured = view.steady - contact.rttAt >= age * pingInterval(view)
     if ((idle >= pingInterval(view) || unmeasured) && view.steady - contact.pingedAt >= pingInterval(view)) {
       this.#ping(contact)
@@ -126,7 +127,7 @@ export class Detector {
     this.#view.sink.push({ kind: 'send', to: [contact.peer], message: { kind: 'ping', seq: this.#seq } })
   }
 
-  #askOthers(member: Known): void {
+  #probeIndirectly(member: Known): void {
     const target = member.peer
     const helpers = this.#view.pick(this.#view.options.indirectProbes, (contact) => contact.peer !== target)
     if (helpers.length === 0) return
@@ -141,9 +142,9 @@ export class Detector {
   }
 
   /**
-   * A member that we are not connected with, though all could be, is looked after one at a time. Where the mesh is too
-   * large to be full we leave that to those who are connected with it: whom we could ask would seldom know it. Where all
-   * whom we could ask are silent there is nobody to leave it to, so all are looked after at once, newcomers too.
+   * Starts watching one random unconnected member. In a partial mesh this is left to the member's neighbours, because
+   * our helpers would rarely be connected to it. If all our contacts are silent, every unconnected member is watched,
+   * including new ones.
    */
   #watchOthers(): void {
     const view = this.#view
@@ -152,7 +153,7 @@ export class Detector {
       return
     }
     if (view.loose) return
-    const settled = view.now - NEWCOMER * view.options.failureTimeout
+    const settled = view.now - NEW_MEMBER_GRACE_TIMEOUTS * view.options.failureTimeout
     const unwatched = [...view.known.values()].filter(
       (m) => m.isLive && !m.watched && (m.settled || m.since < settled) && !view.contacts.has(m.peer)
     )

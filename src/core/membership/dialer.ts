@@ -1,24 +1,28 @@
+/** Decides which members and bootstrap addresses to dial, and when. */
+
 import { watch } from './evidence.ts'
 import type { Known } from './known.ts'
 import type { View } from './view.ts'
 
-/** Targets remembered for the day when everybody is lost. */
+/** Past peers kept for redialling after all connections are lost. */
 const MAX_REMEMBERED = 128
 /** Bootstrap addresses dialled in one attempt. */
 const MAX_BOOTSTRAP = 16
-/** Waits of the one of two for the other to dial first, and of a redial of the dead, in units of the dial back-off. */
-const DEFERENCE = 8
-const DEAD_WAIT = 20
 /**
- * Time between two visits to members that are not connected, in bootstrap intervals: while somebody is known to have died, and else.
- * Guesses: each costs both sides a handshake.
+ * Initial delays in multiples of `dialBackoff`: to let the other peer dial first, and before dialling a dead member.
  */
-const VISITS = 2
-const CALM_VISITS = 30
-/** ms by which our event loop may lag before handshakes are done one after the other. A guess: two handshakes' time. */
-const BUSY = 40
+const SECOND_DIALER_DELAY = 8
+const DEAD_MEMBER_DELAY = 20
+/**
+ * Bootstrap intervals between probe dials to unconnected members: while the view contains a dead member, and otherwise.
+ * Each dial costs both sides a handshake.
+ */
+const PROBE_INTERVALS = 2
+const IDLE_PROBE_INTERVALS = 30
+/** Event-loop lag above which dials run one at a time. About the CPU time of two handshakes. */
+const BUSY_LAG_MS = 40
 
-/** A target that is or was dialled. Steady ms: a wait that our own lag used up would end for everybody at once. */
+/** Backoff state of one target. It uses steady time, so that a local stall does not make all targets due at once. */
 interface Attempt {
   at: number
   failures: number
@@ -26,26 +30,26 @@ interface Attempt {
 }
 
 /**
- * Whom to dial and when. Invariants: one dial a target and `maxDials` in all are under way; every wait is jittered,
- * so that nodes started together do not dial together. While the event loop lags one more at a time is begun: handshakes
- * that share a processor time each other out, and what was spent on them is lost.
+ * At most one dial per target and `maxDials` in total are in flight. Every delay is jittered, so nodes that start
+ * together do not dial together. While the event loop lags, dials run one at a time, because handshakes that compete
+ * for a CPU time out and waste their work.
  */
 export class Dialer {
   readonly #view: View
   readonly #attempts = new Map<string, Attempt>()
-  /** PeerId reached by a bootstrap address that does not name one. */
+  /** The PeerId found at each bootstrap address. */
   readonly #reached = new Map<string, string>()
-  /** Peers once connected or known, the latest last. */
+  /** Previously connected peers, most recent last. */
   readonly #remembered = new Set<string>()
   #inFlight = 0
-  /** How many may be in flight now. */
+  /** The current limit on concurrent dials. */
   #dials = 1
-  /** Of the first bootstrap attempt, what is being dialled; undefined before it began. */
+  /** Addresses of the first bootstrap attempt that are still being dialled. Undefined before it starts. */
   #first: Set<string> | undefined
   #bootstrapAt = 0
   #bootstrapFailures = 0
-  /** Steady ms of the last visit, or since when there are any, and by how much the time until the next differs from the others'. */
-  #visitedAt: number | undefined
+  /** Start of the current interval between probe dials, in steady ms. `#jitter` scales its length. */
+  #probedAt: number | undefined
   #jitter = 1
 
   constructor(view: View) {
@@ -57,16 +61,16 @@ export class Dialer {
     return this.#first === undefined || this.#first.size > 0
   }
 
-  /** `lag`: ms by which the tick was late. */
+  /** `lag` is how late the tick was, in ms. */
   tick(lag: number): void {
     const view = this.#view
     if (view.leaving || !view.ready) return
-    this.#dials = lag > BUSY ? 1 : view.options.maxDials
+    this.#dials = lag > BUSY_LAG_MS ? 1 : view.options.maxDials
     if (view.steady >= this.#bootstrapAt) {
       this.#bootstrapAt = view.steady + this.#bootstrapWait()
       view.sink.push({ kind: 'read-bootstrap' })
     }
-    this.#visit()
+    this.#probeRandomMember()
     this.#dialWanted()
     for (const [target, attempt] of this.#attempts) {
       if (!attempt.inFlight && view.steady - attempt.at > 2 * view.options.maxDialBackoff) this.#attempts.delete(target)
@@ -80,7 +84,7 @@ export class Dialer {
     }
   }
 
-  /** All addresses while alone; one that is not connected, now and then, while in a mesh. */
+  /** Dials several bootstrap addresses while the node is isolated, and otherwise one that is not connected. */
   bootstrap(addresses: readonly string[]): void {
     const view = this.#view
     const ours = view.own.record.addresses
@@ -88,7 +92,7 @@ export class Dialer {
       if (ours.some((own) => own === address || own.startsWith(`${address}/p2p/`))) return false
       const peer = peerOf(address) ?? this.#reached.get(address)
       if (peer === undefined) return true
-      // Else everybody would be connected with the bootstrap peers, whatever the overlay keeps.
+      // In a sparse overlay, skip live members. Otherwise every node would stay connected to the bootstrap peers.
       const known = view.sparse && view.contacts.size > 0 && view.known.get(peer)?.isLive === true
       return peer !== view.own.peer && !view.contacts.has(peer) && !known
     })
@@ -109,7 +113,7 @@ export class Dialer {
     if (attempt === undefined || !attempt.inFlight) return
     attempt.inFlight = false
     this.#inFlight--
-    // Also one that succeeded waits, longer each time, until the peer is a contact: it may not speak our protocol.
+    // Back off after a success too, until the peer becomes a contact: it may not support our protocol.
     attempt.failures++
     attempt.at = this.#view.steady + this.#backoff(attempt.failures)
     const member = this.#view.known.get(target)
@@ -141,17 +145,17 @@ export class Dialer {
   }
 
   /**
-   * Where an overlay connects each with a few, a member whose neighbours all died with it is missed by nobody. So everybody
-   * looks after one at random now and then (SWIM's probe, by a dial): each is visited about once in that time, however many there are.
-   * Some of those neighbours are missed by others, so there is little to fear while nobody has died.
+   * In a sparse overlay, nobody notices a member that dies together with all its neighbours. Each node therefore dials
+   * one random member per interval, as a SWIM probe. Each member is probed about once per interval at any mesh size.
+   * Some of the dead neighbours would be noticed, so the interval is long while no death is known.
    */
-  #visit(): void {
+  #probeRandomMember(): void {
     const { sparse, steady, known, contacts, options, random } = this.#view
     if (!sparse) return
-    const visits = known.values().some(({ state }) => state === 'dead') ? VISITS : CALM_VISITS
-    this.#visitedAt ??= steady
-    if (steady - this.#visitedAt < visits * options.bootstrapInterval * this.#jitter) return
-    this.#visitedAt = steady
+    const intervals = known.values().some(({ state }) => state === 'dead') ? PROBE_INTERVALS : IDLE_PROBE_INTERVALS
+    this.#probedAt ??= steady
+    if (steady - this.#probedAt < intervals * options.bootstrapInterval * this.#jitter) return
+    this.#probedAt = steady
     this.#jitter = 0.75 + 0.5 * random()
     const others = [...known.values()].filter((member) => member.isLive && !contacts.has(member.peer))
     const chosen = others[Math.floor(random() * others.length)]
@@ -166,15 +170,15 @@ export class Dialer {
     if (contacts.size === 0) for (const peer of this.#remembered) if (!known.has(peer)) yield peer
   }
 
-  /** Not who cannot be reached yet: it would only wait longer once a relay has given it an address. */
+  /** Skips members without an address: failed dials would only build up backoff before a relay provides one. */
   #isWanted(member: Known): boolean {
     return member.state !== 'left' && member.record.addresses.length > 0 && !this.#view.contacts.has(member.peer)
   }
 
   #dialWhenDue(target: string): void {
     const { own, steady, known, options } = this.#view
-    const first = dialsFirst(own.peer, target) ? 0 : DEFERENCE * options.dialBackoff
-    const dead = known.get(target)?.isLive === false ? DEAD_WAIT * options.dialBackoff : 0
+    const first = dialsFirst(own.peer, target) ? 0 : SECOND_DIALER_DELAY * options.dialBackoff
+    const dead = known.get(target)?.isLive === false ? DEAD_MEMBER_DELAY * options.dialBackoff : 0
     const attempt = this.#attempt(target, first + dead)
     if (attempt.at <= steady) this.#dial(target, attempt, this.#dials)
   }
@@ -196,7 +200,7 @@ export class Dialer {
     this.#view.sink.push({ kind: 'dial', target })
   }
 
-  /** Exponential with full jitter above a tenth. */
+  /** Exponential backoff, jittered between 10% and 100%. */
   #backoff(failures: number): number {
     const { dialBackoff, maxDialBackoff } = this.#view.options
     const ceiling = Math.min(maxDialBackoff, dialBackoff * 2 ** Math.min(failures, 20))
@@ -210,7 +214,7 @@ export class Dialer {
   }
 }
 
-/** The same answer on both sides, and each is the first for about half of the others. */
+/** Picks which of two peers dials first. Both sides agree, and each peer is first for about half of the others. */
 function dialsFirst(own: string, other: string): boolean {
   const even = (own.charCodeAt(own.length - 1) + other.charCodeAt(other.length - 1)) % 2 === 0
   return even === own < other

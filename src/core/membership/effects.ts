@@ -1,47 +1,49 @@
+/** Inputs and effects of the membership state machine. */
+
 import type { OverlayMessage, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { MembershipEvent } from './types.ts'
 
 export type MembershipInput =
-  /** Our own record was signed: the first one, a refreshed one, or one for a new life. */
+  /** The local record was signed: at start, on renewal or for a new incarnation. */
   | { kind: 'record'; signed: SignedRecord }
-  /** `lag`: ms by which the timer fired late, which no peer is to blame for. */
+  /** `lag` is how late the timer fired, in ms. It does not count as silence of any peer. */
   | { kind: 'tick'; lag: number }
-  /** The end of a turn in which `flush` was asked for. */
+  /** The end of an event-loop turn in which a flush was requested. */
   | { kind: 'flush' }
-  /** Records in a delta are verified. */
+  /** The driver has already verified the records in a delta. */
   | { kind: 'receive'; from: string; message: OverlayMessage }
-  /** Something else than a membership frame came from the peer. */
+  /** Traffic of any protocol arrived from the peer. */
   | { kind: 'heard'; peer: string }
   | { kind: 'connected'; peer: string }
   | { kind: 'disconnected'; peer: string }
-  /** The peer gives up the connection, and lives: its end is no loss. */
+  /** The connection is being closed deliberately, so its end does not suggest a failure. */
   | { kind: 'parting'; peer: string; parting: boolean }
-  /** An overlay says who is connected with whom: each with a few. */
+  /** Whether an overlay manages the connections and keeps only a few per node. */
   | { kind: 'sparse'; sparse: boolean }
-  /** `value` undefined deletes. */
+  /** An undefined `value` deletes the entry. */
   | { kind: 'set'; key: string; value: unknown }
   | { kind: 'leave' }
-  /** The bootstrap addresses as they are now. */
+  /** The current bootstrap addresses. */
   | { kind: 'bootstrap'; addresses: readonly string[] }
-  /** How a dial ended: the peer reached, or undefined. */
+  /** A dial has ended. `reached` is undefined if it failed. */
   | { kind: 'dialled'; target: string; reached: string | undefined }
 
 export type MembershipEffect =
-  /** One message for several, so that it is encoded once. */
+  /** Lists all recipients, so that the message is encoded once. */
   | { kind: 'send'; to: readonly string[]; message: OverlayMessage }
   | { kind: 'emit'; event: MembershipEvent }
-  /** Be so kind as to hand in `flush` at the end of this turn. Asked for once a turn at most. */
+  /** Requests a `flush` input at the end of this turn. Emitted at most once per turn. */
   | { kind: 'flush' }
-  /** Sign our record for this incarnation and hand it in as `record`. */
+  /** Requests a `record` input signed for this incarnation. */
   | { kind: 'sign'; incarnation: number }
   /** Another process at these addresses runs with our identity. */
   | { kind: 'duplicate'; action: 'continuing' | 'stopping'; addresses: readonly string[] }
   /** A member's addresses, for the address book. */
   | { kind: 'learn'; peer: string; addresses: readonly string[] }
-  /** A PeerId that was learnt, or a multiaddr. */
+  /** `target` is a multiaddr or a PeerId in the address book. */
   | { kind: 'dial'; target: string }
-  /** Hand in the addresses as `bootstrap`. */
+  /** Requests a `bootstrap` input. */
   | { kind: 'read-bootstrap' }
   | { kind: 'hang-up'; peer: string }
-  /** An acknowledgement or an exchange moved on: waiters may look again. */
+  /** An acknowledgement or exchange has advanced, so waiters should recheck their conditions. */
   | { kind: 'progress' }

@@ -1,3 +1,5 @@
+/** Scuttlebutt reconciliation: builds view digests and hashes, and computes the deltas that a peer lacks. */
+
 import { MAX_DIGEST_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, Digest, DigestItem } from '../../../protocols/overlay/messages.ts'
 import { fingerprint, withMember } from '../fingerprint.ts'
@@ -6,14 +8,14 @@ import { isLive, outranks, rankOf } from './claim.ts'
 import type { Known } from './known.ts'
 import type { View } from './view.ts'
 
-/** All that we know, the live first: the dead are told only as far as a frame has room. */
+/** A digest of the whole view. Live members come first, so only dead ones are cut off at the frame limit. */
 export function digestOf(view: View, reply: boolean): Digest {
   const members = [...view.known.values()].sort((a, b) => Number(b.isLive) - Number(a.isLive))
   const items = [view.own, ...members].slice(0, MAX_DIGEST_ITEMS).map(toItem)
   return { kind: 'digest', reply, complete: true, closed: view.closed, items }
 }
 
-/** Asks about one member: after a gap in what came. */
+/** A digest that asks about one member, after a gap in its versions. */
 export function digestAbout(view: View, member: Known): Digest {
   return { kind: 'digest', reply: false, complete: false, closed: view.closed, items: [toItem(member)] }
 }
@@ -23,7 +25,7 @@ function toItem(member: Known): DigestItem {
   return { peer, incarnation, refutation, state, expires: record.expires, version }
 }
 
-/** What the sender of the digest lacks. Empty but present where it lacks nothing, for an answer is awaited. */
+/** Returns what the digest's sender lacks. There is always at least one delta, because the sender awaits an answer. */
 export function answer(view: View, digest: Digest): Delta[] {
   const theirs = new Map(digest.items.map((item) => [item.peer, item]))
   return toDeltas(lacking(view, digest, theirs), true)
@@ -41,9 +43,9 @@ function* lacking(view: View, digest: Digest, theirs: ReadonlyMap<string, Digest
 function compare(member: Known, item: DigestItem | undefined, digest: Digest, own: boolean): Part | undefined {
   const whole: Part = { member, record: true, after: member.isLive ? 0 : undefined, accuser: undefined }
   if (item === undefined) {
-    // The dead are not news to who never knew them; or nobody could ever forget one.
+    // Do not send a dead member to a peer that does not list it, or it could never be forgotten.
     if (!digest.complete || !member.isLive) return undefined
-    // A full view may still prefer us to somebody, and then asks for the rest.
+    // A peer with a full view gets only our record. If it evicts a member in our favour, it asks for the rest.
     if (digest.closed) return own ? { ...whole, after: undefined } : undefined
     return whole
   }
@@ -60,8 +62,8 @@ function compare(member: Known, item: DigestItem | undefined, digest: Digest, ow
 }
 
 /**
- * Two views with one hash are the same in what members say and in who is alive. The dead are left out: they are
- * forgotten here and there at different times, which is no difference worth a digest.
+ * Hashes the status and version of all live members. Dead members are excluded because nodes forget them at different
+ * times, which does not justify a digest exchange.
  */
 export function hashOf(view: View): number {
   let sum = hashMember(view.own)

@@ -1,3 +1,5 @@
+/** Detects a second running process with this node's identity, and decides which one stops. */
+
 import { fingerprint } from '../fingerprint.ts'
 
 /** The fields that tell two records of one peer apart. */

@@ -1,3 +1,5 @@
+/** The local state kept for each member. */
+
 import type { Claim, OverlayRecord, SignedRecord, Standing } from '../../../protocols/overlay/messages.ts'
 import { isLive } from './claim.ts'
 import { EntryLog } from './log.ts'
@@ -10,7 +12,9 @@ export interface Suspicion {
   accusers: Set<string>
 }
 
-/** A whole log on its way: until its last chunk the version does not move, so a broken transfer starts anew. */
+/**
+ * A full log transfer in progress. The version advances only at the last chunk, so an interrupted transfer restarts.
+ */
 export interface Refill {
   keys: Set<string>
   reached: number
@@ -25,19 +29,19 @@ export class Known implements Member, Claim {
   log = new EntryLog()
   suspicion: Suspicion | undefined
   refill: Refill | undefined
-  /** Steady ms of the last sign of life that did not come over our own connection. */
+  /** Time of the last indirect evidence that it is alive, in steady ms. */
   evidenceAt = 0
-  /** Steady ms of the last request to others to probe it. */
+  /** Time of the last indirect probe, in steady ms. */
   probedAt = Number.NEGATIVE_INFINITY
-  /** The last request to others to probe it, since the watch began. */
+  /** Sequence number of the last indirect probe in the current watch. */
   probe: number | undefined
-  /** Steady ms when we last asked for what we missed of it. */
+  /** When its missing versions were last requested, in steady ms. */
   askedAt = Number.NEGATIVE_INFINITY
-  /** True while its silence counts though we are not connected: somebody has to look after it. */
+  /** True while this node counts its silence despite having no connection to it. */
   watched = false
-  /** It was watched once, so it is no newcomer. */
+  /** It has been watched before, so the grace period for new members no longer applies. */
   settled = false
-  /** Monotonic ms when it was first heard of, in this life. */
+  /** When this incarnation was first seen, in monotonic ms. */
   readonly since: number
   /** Monotonic ms when it died or left. */
   downAt = 0
@@ -49,7 +53,7 @@ export class Known implements Member, Claim {
     this.since = now
   }
 
-  /** Takes the entries away, and returns the member as it was with them. */
+  /** Removes the entries and returns a snapshot of the member that still has them. */
   clear(): Member {
     const { record, state, version, entries } = this
     this.log = new EntryLog()

@@ -1,23 +1,25 @@
+/** A member's key-value entries, ordered by version. */
+
 import type { DeltaEntry } from '../../../protocols/overlay/messages.ts'
 import { LastWriterWins } from '../last-writer-wins.ts'
 import type { Entry } from './types.ts'
 import { utf8Length, weigh } from './weight.ts'
 
-/** Tombstones remembered at most: as many as a member has entries by default. Beyond, the oldest go before their time. */
-const MOST_TOMBSTONES = 32_768
+/** Equals the default entry limit. Beyond it, the oldest tombstones expire early. */
+const MAX_TOMBSTONES = 32_768
 
 /**
- * A member's entries in the order of their versions. Of each key only the newest entry is kept, a deletion being one
- * too (a tombstone) until it is forgotten; so the log is as long as there are keys, whatever was changed how often.
+ * Keeps only the newest entry of each key, so its size depends on the number of keys and not of updates. A deletion is
+ * kept as a tombstone until it expires.
  */
 export class EntryLog {
-  /** Tombstones up to this version may be forgotten: who knows less needs the whole log, not a part. */
+  /** Tombstones up to this version may have expired. A peer that is further behind needs the full log. */
   floor = 0
   /** Bytes of the live entries, estimated. */
   bytes = 0
   readonly #live = new LastWriterWins<Entry>((entry, other) => entry.version > other.version)
   readonly #tombstones = new Map<string, { entry: Entry; at: number }>()
-  /** Versions rise once it is `#sorted`; superseded entries stay in until they are half of it. */
+  /** In version order while `#sorted` is true. Superseded entries are removed once they make up half of it. */
   #order: Entry[] = []
   #sorted = true
 
@@ -26,28 +28,28 @@ export class EntryLog {
     return this.#live.winners
   }
 
-  /** Whether a value fits where a member may have so many entries and so many bytes of them, in the place of what its key has now. */
+  /** Whether the log stays within both limits if `entry` replaces its key's current value. */
   fits(entry: Entry | DeltaEntry, maxEntries: number, maxBytes: number): boolean {
     const before = this.live.get(entry.key)
     if (before === undefined && this.live.size >= maxEntries) return false
     return this.bytes - (before === undefined ? 0 : sizeOf(before)) + sizeOf(entry) <= maxBytes
   }
 
-  /** Takes the entry where it is newer than what is known of its key. Returns undefined where it is not. */
+  /** Stores the entry if it is the newest for its key. Otherwise returns undefined. */
   put(entry: Entry | DeltaEntry, now: number): { before: Entry | undefined } | undefined {
-    const buried = this.#tombstones.get(entry.key)?.entry
-    if (buried !== undefined && buried.version >= entry.version) return undefined
+    const tombstone = this.#tombstones.get(entry.key)?.entry
+    if (tombstone !== undefined && tombstone.version >= entry.version) return undefined
     const before = this.#live.put(entry)
     if (before === entry) return undefined
     this.#tombstones.delete(entry.key)
     if (before !== undefined) this.bytes -= sizeOf(before)
-    if (entry.value === undefined) this.#bury(entry, now)
+    if (entry.value === undefined) this.#addTombstone(entry, now)
     else this.bytes += sizeOf(entry)
     this.#append(entry)
     return { before }
   }
 
-  /** Drops a key without a trace: for what a whole log no longer names. */
+  /** Removes a key without leaving a tombstone. Used for keys missing from a full log transfer. */
   drop(key: string): Entry | undefined {
     const entry = this.live.get(key)
     if (entry !== undefined) this.bytes -= sizeOf(entry)
@@ -64,7 +66,7 @@ export class EntryLog {
     }
   }
 
-  /** Forgets tombstones buried before `moment` (monotonic ms). */
+  /** Expires the tombstones created before `moment` (monotonic ms). */
   forget(moment: number): void {
     for (const { entry, at } of this.#tombstones.values()) {
       if (at >= moment) return
@@ -72,10 +74,10 @@ export class EntryLog {
     }
   }
 
-  #bury(entry: Entry, now: number): void {
+  #addTombstone(entry: Entry, now: number): void {
     this.#live.delete(entry.key)
     this.#tombstones.set(entry.key, { entry, at: now })
-    if (this.#tombstones.size > MOST_TOMBSTONES) this.#forget(this.#tombstones.values().next().value!.entry)
+    if (this.#tombstones.size > MAX_TOMBSTONES) this.#forget(this.#tombstones.values().next().value!.entry)
   }
 
   #forget({ key, version }: Entry): void {
@@ -86,7 +88,7 @@ export class EntryLog {
   #append(entry: Entry): void {
     const last = this.#order.at(-1)
     this.#order.push(entry)
-    // A whole log that fills a gap brings older versions after newer ones, thousands at a time: they are sorted when read.
+    // A full log transfer can add thousands of older versions after newer ones, so sort lazily on read.
     if (last !== undefined && last.version > entry.version) this.#sorted = false
     const keys = this.live.size + this.#tombstones.size
     if (this.#order.length > 32 && this.#order.length > 2 * keys) {

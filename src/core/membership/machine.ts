@@ -13,7 +13,7 @@ import type { Member } from './types.ts'
 import { View } from './view.ts'
 
 /**
- * The membership of one node: what it knows of the others, what it tells them, whom it believes dead, whom it dials.
+ * The membership state machine of one node. It combines the view, dissemination, failure detection and dial scheduling.
  *
  * @example
  * const machine = new MembershipMachine(record, {}, random)
@@ -25,10 +25,9 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   readonly #detector: Detector
   readonly #repair: Repair
   readonly #dialer: Dialer
-  /** How far the others know us. */
   readonly announced: Announced
   readonly #tickInterval: number
-  /** ms that our own event loop stood still, all told. */
+  /** Total time for which the local event loop has stalled, in ms. */
   #lag = 0
   /** Monotonic ms of the last tick. */
   #tickedAt = Number.POSITIVE_INFINITY
@@ -94,7 +93,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         this.#dialer.dialled(input.target, input.reached)
         break
     }
-    // Whom a dial reached is a contact in the next input.
+    // After a successful dial, the peer becomes a contact only with the next input.
     if (input.kind !== 'dialled' || input.reached === undefined) this.announced.look()
   }
 
@@ -102,7 +101,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return this.#view.own.record
   }
 
-  /** Our own version: of the last change that `set` made. */
+  /** The version of the latest local change. */
   get version(): number {
     return this.#view.own.version
   }
@@ -111,7 +110,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return this.#view.partial || this.#view.sparse
   }
 
-  /** As many were held once as the view has room for. */
+  /** True if the view has ever been full. */
   get crowded(): boolean {
     return this.#view.partial
   }
@@ -124,12 +123,12 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     for (const member of this.#view.known.values()) if (member.isLive) yield member
   }
 
-  /** Also one that is dead or left, as long as it is remembered. */
+  /** Also returns dead and departed members during their retention period. */
   member(peer: string): Member | undefined {
     return this.#view.known.get(peer)
   }
 
-  /** True where the signed record tells nothing that is not known: it need not be verified again. */
+  /** True if this record or a newer one is already held, so verification can be skipped. */
   holds(record: OverlayRecord): boolean {
     const known = record.peer === this.#view.own.peer ? this.#view.own : this.#view.known.get(record.peer)
     if (known === undefined) return false
@@ -137,12 +136,12 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
     return known.record.expires >= record.expires
   }
 
-  /** The peers that we have a connection with, members or not yet. */
+  /** The connected peers, including those that are not members yet. */
   contacts(): string[] {
     return [...this.#view.contacts.keys()]
   }
 
-  /** As its owner signed it; our own too, once it is signed. */
+  /** The signed record of a member or of this node, if there is one. */
   signedRecord(peer: string): SignedRecord | undefined {
     const { own, known } = this.#view
     const member = peer === own.peer ? own : known.get(peer)
@@ -154,8 +153,8 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   }
 
   /**
-   * ms by which the next tick is late already. After a stall a frame may be read before any timer fires; were the time
-   * of the stall counted then, all whose frames still wait would have been silent for so long.
+   * How late the next tick already is, in ms. After a stall, a frame may be read before any timer fires. Without this
+   * correction, peers whose frames are still queued would appear silent for the whole stall.
    */
   #overdue(now: number): number {
     return Math.max(0, now - this.#tickedAt - this.#tickInterval)
@@ -163,11 +162,11 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
 
   #takeRecord(signed: SignedRecord): void {
     const view = this.#view
-    const newLife = signed.record.incarnation !== view.own.incarnation
+    const newIncarnation = signed.record.incarnation !== view.own.incarnation
     if (signed.record.incarnation < view.own.incarnation) return
     view.own.signed = signed
     view.conflict.signed(signed.record, view.now)
-    if (newLife) {
+    if (newIncarnation) {
       view.own.refutation = 0
       for (const contact of view.contacts.values()) contact.sent = contact.acked = 0
     }

@@ -1,3 +1,5 @@
+/** Disseminates membership updates, and handles summaries, digests, deltas and acks. */
+
 import type { Ack, Delta, Digest, OverlayMessage } from '../../../protocols/overlay/messages.ts'
 import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
@@ -5,7 +7,7 @@ import type { Contact } from './contact.ts'
 import { answer, digestOf, hashOf } from './exchange.ts'
 import type { News, View } from './view.ts'
 
-/** What leaves at the end of a turn: our own changes to everybody connected, what we learnt to a few. */
+/** Runs at the end of a turn. Sends local changes to every contact and forwards received updates to a few. */
 export function spread(view: View): void {
   view.flushed()
   pushOwn(view)
@@ -30,14 +32,14 @@ export function spread(view: View): void {
   }
 }
 
-/** The accused must hear of it, or it could not answer. */
+/** Notifies a suspected member, so that it can refute the suspicion. */
 function tellAccused(view: View, part: Part, news: News): void {
   const contact = view.contacts.get(part.member.peer)
   if (contact !== undefined && !news.everybody)
     sendAll(view, [contact], toDeltas([{ ...part, after: undefined }], false))
 }
 
-/** Contacts that know the same of us get the same bytes. */
+/** Sends local changes. Contacts at the same version share one encoded message. */
 function pushOwn(view: View): void {
   const { own } = view
   const groups = new Map<string, Contact[]>()
@@ -88,7 +90,7 @@ export function onDigest(view: View, contact: Contact, digest: Digest): void {
   if (incarnation !== undefined) view.sink.push({ kind: 'sign', incarnation })
   if (digest.complete || aboutUs !== undefined) {
     contact.declined = aboutUs === undefined && digest.closed
-    contact.acked = aboutUs === undefined ? 0 : believable(view, aboutUs)
+    contact.acked = aboutUs === undefined ? 0 : ackedVersion(view, aboutUs)
     contact.synced = true
     sentOwn(view, contact)
     view.sink.push({ kind: 'progress' })
@@ -116,10 +118,10 @@ export function onDelta(view: View, contact: Contact, delta: Delta): void {
 }
 
 export function onAck(view: View, contact: Contact, ack: Ack): void {
-  contact.acked = believable(view, ack)
+  contact.acked = ackedVersion(view, ack)
   contact.declined = !ack.held
   if (ack.last) contact.confirmed = true
-  // It took us in on our record alone: now it wants the rest.
+  // The peer admitted us from our record alone and now needs our entries.
   if (ack.last && ack.held && contact.acked < contact.sent) {
     contact.sent = contact.acked
     view.flush()
@@ -127,7 +129,7 @@ export function onAck(view: View, contact: Contact, ack: Ack): void {
   view.sink.push({ kind: 'progress' })
 }
 
-/** How far a peer knows us, by its own word: of this life, and of nothing that we have not said. */
-function believable({ own }: View, word: { incarnation: number; version: number }): number {
-  return word.incarnation === own.incarnation ? Math.min(word.version, own.version) : 0
+/** The version that a peer acknowledges, capped at our own. It is 0 for another incarnation. */
+function ackedVersion({ own }: View, reported: { incarnation: number; version: number }): number {
+  return reported.incarnation === own.incarnation ? Math.min(reported.version, own.version) : 0
 }

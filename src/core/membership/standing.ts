@@ -1,3 +1,5 @@
+/** SWIM status transitions: raising, confirming, refuting and expiring suspicions. */
+
 import type { Claim } from '../../../protocols/overlay/messages.ts'
 import { isLive, outranks } from './claim.ts'
 import { answered, hearsDirectly, STAGE } from './evidence.ts'
@@ -5,11 +7,11 @@ import type { Known } from './known.ts'
 import { suspicionTimeout } from './suspicion.ts'
 import type { View } from './view.ts'
 
-/** Independent accusers, beyond the first, that make a suspicion as short as it gets (memberlist: multiplier 4, less 2). */
+/** Additional accusers needed to reach the shortest suspicion timeout (memberlist: multiplier 4, minus 2). */
 const CONFIRMATIONS = 2
 
-/** Believes a claim that outranks what was believed. */
-function believe(view: View, member: Known, claim: Claim, accuser: string): void {
+/** Adopts a claim that outranks the member's current status. */
+function adoptClaim(view: View, member: Known, claim: Claim, accuser: string): void {
   const wasLive = member.isLive
   const accusedByUs = member.suspicion?.accusers.has(view.own.peer) === true
   member.refutation = claim.refutation
@@ -28,15 +30,16 @@ function believe(view: View, member: Known, claim: Claim, accuser: string): void
   }
 }
 
-/** Another's word on a member. */
+/** Applies a received claim about a member. */
 export function hear(view: View, member: Known, claim: Claim, accuser: string | undefined, from: string): void {
   if (claim.state === 'suspect') confirm(view, member, claim, accuser ?? from, from)
   if (!outranks(claim, member)) return
-  // A death that we know to be none is a mere suspicion, one that the accused can answer. Its own farewell is not.
+  // A reported death of a member that we still hear becomes a suspicion, which it can refute. The member's own leave
+  // notice is accepted as it is.
   const doubted = !isLive(claim.state) && from !== member.peer && hearsDirectly(view, member)
   const believed: Claim = doubted ? { ...claim, state: 'suspect' } : claim
   if (!outranks(believed, member)) return
-  believe(view, member, believed, accuser ?? from)
+  adoptClaim(view, member, believed, accuser ?? from)
   view.tell(member.peer, { from, accuser })
 }
 
@@ -48,7 +51,7 @@ function confirm(view: View, member: Known, claim: Claim, accuser: string, from:
   view.tell(member.peer, { from, accuser })
 }
 
-/** Our own word: the first accuses, a later one confirms as long as that makes a difference. */
+/** Suspects a member, or confirms an existing suspicion if that still shortens its timeout. */
 export function accuse(view: View, member: Known): void {
   const { suspicion } = member
   const own = view.own.peer
@@ -56,12 +59,12 @@ export function accuse(view: View, member: Known): void {
     if (suspicion.accusers.has(own) || suspicion.accusers.size > CONFIRMATIONS) return
     suspicion.accusers.add(own)
   } else {
-    believe(view, member, { incarnation: member.incarnation, refutation: member.refutation, state: 'suspect' }, own)
+    adoptClaim(view, member, { incarnation: member.incarnation, refutation: member.refutation, state: 'suspect' }, own)
   }
   view.tell(member.peer, { from: own, accuser: own, everybody: true })
 }
 
-/** A suspicion that nobody answered in time ends in death; one against a member that we hear ourselves is put again. */
+/** Declares a member dead when its suspicion expires. If its frames still arrive, the suspicion restarts instead. */
 export function judge(view: View, member: Known): void {
   const { suspicion } = member
   if (suspicion === undefined) return
@@ -72,7 +75,7 @@ export function judge(view: View, member: Known): void {
   if (hearsDirectly(view, member)) suspicion.since = view.steady
   else {
     const { incarnation, refutation } = member
-    believe(view, member, { incarnation, refutation, state: 'dead' }, view.own.peer)
+    adoptClaim(view, member, { incarnation, refutation, state: 'dead' }, view.own.peer)
     if (view.contacts.has(member.peer)) view.sink.push({ kind: 'hang-up', peer: member.peer })
   }
   view.tell(member.peer, { from: view.own.peer, accuser: view.own.peer })

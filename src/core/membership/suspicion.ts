@@ -1,9 +1,10 @@
 /**
- * How long a member stays suspect: the more members suspect it independently, the shorter, so that one node with a bad
- * link cannot bury another quickly, and the truly dead go fast (Lifeguard, section IV-B; memberlist `suspicion.go`).
+ * Computes how long a member stays suspect. Independent confirmations shorten the timeout, so real failures are
+ * detected fast while one node with a bad link cannot quickly declare another dead (Lifeguard, section IV-B; memberlist
+ * `suspicion.go`).
  *
- * @param confirmations accusers beyond the first
- * @param expected confirmations after which the wait is `min`; 0 where nobody else could confirm
+ * @param confirmations The number of accusers after the first.
+ * @param expected The confirmations at which the timeout reaches `min`; 0 if no other member could confirm.
  */
 export function suspicionTimeout(confirmations: number, expected: number, min: number, max: number): number {
   if (expected < 1) return min

@@ -1,27 +1,27 @@
 /**
- * The view of the mesh that every node holds: what each member says of itself, under a version that only it raises
- * (Scuttlebutt: van Renesse et al., "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols", 2008).
+ * Types of the membership view. Each member publishes entries under a version that only it increments (Scuttlebutt: van
+ * Renesse et al., "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols", 2008).
  */
 
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 
-/** What a member is, signed by it. Changes only with its incarnation. */
+/** A member's identity and location, signed by the member. */
 export interface MemberRecord {
   peer: string
   name: string
   region: string | undefined
   zone: string | undefined
   addresses: readonly string[]
-  /** Wall-clock ms when this life of the node began: a rejoin has a higher one than the life before. */
+  /** Identifies one run of the node. It starts at the wall-clock time in ms and increases with each rejoin. */
   incarnation: number
 }
 
 /** What a member announces, under keys such as `agent/<name>/<instance>`, `subscription/<id>`, `load`, `pipeline/<id>`. */
 export interface Entry {
   key: string
-  /** Anything MessagePack carries; undefined is a tombstone. */
+  /** Any MessagePack value. Undefined marks a tombstone. */
   value: unknown
-  /** Raised by one for each change that this member makes in this incarnation. */
+  /** Incremented for each change that the member makes in this incarnation. */
   version: number
 }
 
@@ -34,9 +34,9 @@ export interface Member {
 }
 
 export type MembershipEvent =
-  /** Its entries follow, an `entry` event each, though `member.entries` may hold them already. */
+  /** One `entry` event per entry follows, although `member.entries` may already contain them. */
   | { kind: 'member-up'; member: Member }
-  /** Left on its own word, or was declared dead. */
+  /** The member left, was declared dead, restarted or was evicted from a full view. */
   | { kind: 'member-down'; member: Member; reason: 'left' | 'dead' | 'replaced' | 'evicted' }
   | { kind: 'member-suspect'; member: Member }
   | { kind: 'entry'; member: Member; entry: Entry; before: Entry | undefined }

@@ -1,3 +1,8 @@
+/**
+ * The state shared by all parts of the membership machine: the local member, other members, contacts and pending
+ * updates.
+ */
+
 import type { Claim, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { Random, Sink } from '../machine.ts'
 import { tierOf } from '../routing/topology.ts'
@@ -9,22 +14,21 @@ import { Known } from './known.ts'
 import type { MembershipOptions } from './options.ts'
 import type { MembershipEvent } from './types.ts'
 
-/** What is to be handed on at the end of the turn. */
+/** An update to forward at the end of the turn. */
 export interface News {
-  /** Who told us: it need not be told. */
+  /** The source of the update, which does not need it back. */
   from: string | undefined
-  /** With the record: a new life, or one with new addresses. */
+  /** Include the signed record, because it is new or renewed. */
   record: boolean
-  /** With the changes after this version. */
+  /** Include the changes after this version. */
   after: number | undefined
   accuser: string | undefined
-  /** To everybody connected, not to a few: our own suspicion, which they may confirm. */
+  /** Send to every contact instead of a few. Used for our own suspicions and refutations. */
   everybody: boolean
 }
 
 /**
- * The state that the parts of the machine share: ourselves, the members held, the connections, and what is to be told.
- * Invariants: `known` never holds ourselves; at most `maxMembers` of it are live and half as many again are not.
+ * `known` never contains this node. It holds at most `maxMembers` live members, and half as many dead or departed ones.
  */
 export class View {
   readonly own: Known
@@ -34,16 +38,16 @@ export class View {
   readonly contacts = new Map<string, Contact>()
   readonly conflict = new IdentityConflict()
   readonly news = new Map<string, News>()
-  /** Somebody may be missing: the view was full once, and who finds it full tells it of nobody but himself. */
+  /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
   partial = false
-  /** An overlay keeps the connections: members are not dialled but now and then. */
+  /** An overlay manages the connections, so members are dialled only for occasional probes. */
   sparse = false
   /** Live members in `known`. */
   live = 0
   leaving = false
-  /** Own record is signed: until then nothing is said. */
+  /** The local record is signed. Nothing is sent before that. */
   ready = false
-  /** Set by `handle` before anything else. Steady time is monotonic time without our own event loop's lag. */
+  /** Set at the start of `handle`. Steady time is monotonic time minus local event-loop stalls. */
   now = 0
   steady = 0
   sink: Sink<MembershipEffect> = []
@@ -59,7 +63,7 @@ export class View {
     return this.live >= this.options.maxMembers
   }
 
-  /** Not everybody can be connected with everybody. */
+  /** True if the mesh is not fully connected by design. */
   get loose(): boolean {
     return this.sparse || this.live >= this.options.fullMeshLimit
   }
@@ -84,7 +88,9 @@ export class View {
     return contact
   }
 
-  /** News of the same turn is merged; what more than one told us is news to everybody. */
+  /**
+   * Queues an update and merges it with others from this turn. An update with several sources excludes none of them.
+   */
   tell(peer: string, news: Partial<News>): void {
     const before = this.news.get(peer)
     this.news.set(peer, {
@@ -97,7 +103,7 @@ export class View {
     this.flush()
   }
 
-  /** Takes a member in where there is room, or where it stands closer than one that is held. */
+  /** Adds a member. A full view admits it only by evicting a more distant one. */
   admit(signed: SignedRecord, claim: Claim): Known | undefined {
     const { peer } = signed.record
     if (this.closed) {
@@ -116,7 +122,7 @@ export class View {
     return member
   }
 
-  /** From live to dead, left, replaced or evicted: its entries go with it. */
+  /** Marks a live member as down and drops its entries. */
   remove(member: Known, reason: 'left' | 'dead' | 'replaced' | 'evicted'): void {
     if (!member.isLive) return
     this.live--
@@ -126,7 +132,7 @@ export class View {
     this.emit({ kind: 'member-down', member: last, reason })
   }
 
-  /** Back to life after a death that was none. False where there is no room left: it is forgotten then. */
+  /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
   revive(member: Known): boolean {
     if (this.closed) {
       this.known.delete(member.peer)
@@ -142,7 +148,7 @@ export class View {
     this.sink.push({ kind: 'learn', peer: member.peer, addresses: member.record.addresses })
   }
 
-  /** Forgets the long dead, and the longest dead first where there are too many. */
+  /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. */
   sweep(): void {
     const moment = this.now - this.options.retention
     this.own.log.forget(moment)
@@ -158,7 +164,7 @@ export class View {
     for (const member of dead.sort((a, b) => a.downAt - b.downAt).slice(0, surplus)) this.known.delete(member.peer)
   }
 
-  /** Up to `count` of the contacts that `accept` takes, uniformly. */
+  /** Picks up to `count` contacts that pass `accept`, uniformly at random. */
   pick(count: number, accept: (contact: Contact) => boolean): Contact[] {
     const pool = [...this.contacts.values()].filter(accept)
     const picked: Contact[] = []
@@ -187,7 +193,7 @@ export class View {
     return weakest
   }
 
-  /** Connected before same zone before same region before the rest. */
+  /** Ranks connected members highest, then those in the same zone, then those in the same region. */
   #closeness(peer: string, { record }: SignedRecord): number {
     return (this.contacts.has(peer) ? 4 : 0) - tierOf(this.own.record, record)
   }

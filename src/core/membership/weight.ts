@@ -2,8 +2,8 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_DEPTH } from '../../../protocols/overlay/constants.ts'
 
 /**
- * What a value takes in MessagePack, at least as much as it really does, without encoding it. Bytes.
- * Throws `ERR_UNREPRESENTABLE` for functions, symbols and what is nested deeper than a reader would follow.
+ * Returns an upper bound on a value's MessagePack size in bytes, without encoding it. Throws `ERR_UNREPRESENTABLE` for
+ * functions, symbols and nesting beyond the decoder's limit.
  */
 export function weigh(value: unknown, depth = 0): number {
   switch (typeof value) {
@@ -18,12 +18,13 @@ export function weigh(value: unknown, depth = 0): number {
     case 'number':
       return 9
     default:
-      throw new MeshError('ERR_UNREPRESENTABLE', `a ${typeof value} cannot be announced`)
+      throw new MeshError('ERR_UNREPRESENTABLE', `A ${typeof value} cannot be announced to the mesh. Use plain data.`)
   }
 }
 
 function weighObject(value: object, depth: number): number {
-  if (depth >= MAX_DEPTH - 5) throw new MeshError('ERR_UNREPRESENTABLE', 'a value nested too deeply to be announced')
+  if (depth >= MAX_DEPTH - 5)
+    throw new MeshError('ERR_UNREPRESENTABLE', 'The value is nested too deeply to be announced to the mesh.')
   if (ArrayBuffer.isView(value)) return 5 + value.byteLength
   // biome-ignore lint/style/noRestrictedGlobals: a kind of value, not the time
   if (value instanceof Date) return 16

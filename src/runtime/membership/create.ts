@@ -2,8 +2,8 @@ import { Driver } from './driver.ts'
 import type { MembershipDriver, MembershipInit } from './types.ts'
 
 /**
- * The membership of a node. Registers its protocol with the links at once; does nothing else before `start`.
- * Throws `ERR_CONFIG` for an unknown or impossible option.
+ * Creates a node's membership service and registers its protocol. It stays idle until `start`. Throws `ERR_CONFIG` for
+ * an unknown or invalid option.
  *
  * @example
  * const membership = createMembership({ host, links, clock, dice, self: { name: 'edge-7', region: 'eu', zone: 'eu-a' } })

@@ -13,10 +13,10 @@ import { Signer } from './signer.ts'
 import type { MembershipDriver, MembershipInit } from './types.ts'
 import { Waiters } from './waiters.ts'
 
-const RECORD_LIFETIME = 3_600_000
-const LEAVE_TIMEOUT = 500
+const RECORD_LIFETIME_MS = 3_600_000
+const LEAVE_TIMEOUT_MS = 500
 
-/** The one switch from the machine's effects to deeds. */
+/** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
 export class Driver implements MembershipDriver {
   onDisplaced: () => void = () => {}
   readonly #init: MembershipInit
@@ -29,8 +29,8 @@ export class Driver implements MembershipDriver {
   readonly #options: MembershipOptions
   readonly #leaveTimeout: number
   #running = false
-  /** Raised at each start and stop: what was begun before ends without effect. */
-  #life = 0
+  /** Incremented at each start and stop, so that the results of earlier asynchronous work are ignored. */
+  #generation = 0
   #started = false
   #announced = 0
   /** Monotonic ms. */
@@ -41,7 +41,7 @@ export class Driver implements MembershipDriver {
 
   constructor(init: MembershipInit) {
     const { host, self, clock, dice, options = {} } = init
-    const { bootstrap = [], recordLifetime = RECORD_LIFETIME, leaveTimeout = LEAVE_TIMEOUT, ...rest } = options
+    const { bootstrap = [], recordLifetime = RECORD_LIFETIME_MS, leaveTimeout = LEAVE_TIMEOUT_MS, ...rest } = options
     this.#init = init
     this.#options = withDefaults(rest)
     this.#leaveTimeout = leaveTimeout
@@ -104,8 +104,8 @@ export class Driver implements MembershipDriver {
   }
 
   announced(version: number, options?: WaitOptions): Promise<void> {
-    // Nothing new for those who wait already: with ten thousand of them each look is a walk.
-    if (this.#announced !== this.#machine.announced.version) this.#look()
+    // Rechecking visits every waiter, and there may be thousands, so skip it unless the version has changed.
+    if (this.#announced !== this.#machine.announced.version) this.#recheckWaiters()
     return this.#waiters.until(() => this.#announced >= version, options)
   }
 
@@ -122,13 +122,13 @@ export class Driver implements MembershipDriver {
     if (this.#running) return
     this.#running = true
     this.#waiters.open()
-    const life = ++this.#life
+    const generation = ++this.#generation
     const { clock, host } = this.#init
-    // Nobody was silent while we did not listen.
+    // Time spent stopped does not count as silence of any peer.
     if (this.#started) this.#handle({ kind: 'tick', lag: clock.monotonic() - this.#stoppedAt })
     const former = this.#started ? this.self.incarnation + 1 : this.self.incarnation
     await this.#signer.sign(this.#machine.self, Math.max(former, Math.floor(clock.now())))
-    if (life !== this.#life) return
+    if (generation !== this.#generation) return
     this.#started = true
     for (const peer of host.connected()) this.connected(peer)
     this.#tickAfter(0)
@@ -138,12 +138,12 @@ export class Driver implements MembershipDriver {
     if (!this.#running) return
     if (leave) await this.#leave()
     this.#running = false
-    this.#life++
+    this.#generation++
     this.#stoppedAt = this.#init.clock.monotonic()
     this.#ticker?.cancel()
     this.#signer.stop()
     for (const peer of this.#machine.contacts()) this.#handle({ kind: 'disconnected', peer })
-    this.#waiters.close(new MeshError('ERR_STOPPED', 'the node was stopped'))
+    this.#waiters.close(new MeshError('ERR_STOPPED', 'The node was stopped.'))
   }
 
   connected(peer: string): void {
@@ -176,13 +176,13 @@ export class Driver implements MembershipDriver {
         break
       case 'emit':
         for (const listener of this.#listeners) listener(effect.event)
-        if (effect.event.kind === 'member-down') this.#look()
+        if (effect.event.kind === 'member-down') this.#recheckWaiters()
         break
       case 'flush':
         this.#init.clock.endOfTurn(() => this.#handle({ kind: 'flush' }))
         break
       case 'progress':
-        this.#look()
+        this.#recheckWaiters()
         break
       case 'sign':
         this.#signing = this.#signer.sign(this.#machine.self, effect.incarnation).catch(() => {})
@@ -218,8 +218,8 @@ export class Driver implements MembershipDriver {
     })
   }
 
-  /** The version is computed once for all who wait: ten thousand agents may register at once. */
-  #look(): void {
+  /** Computes the version once for all waiters, because thousands of agents may register together. */
+  #recheckWaiters(): void {
     this.#announced = this.#machine.announced.version
     this.#waiters.look()
   }
@@ -232,7 +232,7 @@ export class Driver implements MembershipDriver {
       this.#tickAfter(tickInterval(this.#options))
       this.#signer.refresh()
       this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - due) })
-      this.#look()
+      this.#recheckWaiters()
     })
   }
 
@@ -251,14 +251,16 @@ export class Driver implements MembershipDriver {
   }
 
   async #readBootstrap(): Promise<void> {
-    const life = this.#life
+    const generation = this.#generation
     const addresses = await this.#bootstrap().catch((cause: unknown) => {
       this.#report(
-        cause instanceof MeshError ? cause : new MeshError('ERR_BOOTSTRAP', 'no bootstrap addresses', { cause })
+        cause instanceof MeshError
+          ? cause
+          : new MeshError('ERR_BOOTSTRAP', 'Cannot obtain the bootstrap addresses', { cause })
       )
       return []
     })
-    if (life === this.#life) this.#handle({ kind: 'bootstrap', addresses })
+    if (generation === this.#generation) this.#handle({ kind: 'bootstrap', addresses })
   }
 
   #report(error: MeshError): void {
@@ -283,13 +285,17 @@ function isAddress(target: string): boolean {
   return target.startsWith('/')
 }
 
-/** A copy that MessagePack has carried: what others will read, and out of the caller's reach. */
+/** Copies a value through MessagePack, so that it equals what peers decode and the caller cannot mutate it. */
 function isolate(key: string, value: unknown): unknown {
   if (value === undefined) return undefined
   weigh(value)
   try {
     return unpack(pack(value))
   } catch (cause) {
-    throw new MeshError('ERR_UNREPRESENTABLE', `entry ${key} cannot be announced`, { cause, details: { key } })
+    throw new MeshError(
+      'ERR_UNREPRESENTABLE',
+      `Membership entry "${key}" cannot be encoded as MessagePack. Use plain data.`,
+      { cause, details: { key } }
+    )
   }
 }

@@ -1,3 +1,5 @@
+/** Verifies the signed records in incoming membership messages before the state machine sees them. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { INTRODUCED, KIND } from '../../../protocols/overlay/constants.ts'
 import type { Delta, OverlayMessage } from '../../../protocols/overlay/messages.ts'
@@ -17,8 +19,8 @@ interface Waiting {
 }
 
 /**
- * Hands messages to the machine in the order they came from each peer, records verified. Verification is asynchronous,
- * so what a peer sent after a delta waits for it; only probes, which carry no order, pass.
+ * Preserves each peer's message order. Verification is asynchronous, so messages queue behind a delta. Only probes,
+ * which need no ordering, bypass the queue.
  */
 export class Inbox {
   readonly #machine: MembershipMachine
@@ -29,7 +31,7 @@ export class Inbox {
   readonly #clock: Clock
   readonly #introduced: Allowance
 
-  /** `members`: how many the view takes. */
+  /** `members` is the view's capacity. */
   constructor(
     machine: MembershipMachine,
     clock: Clock,
@@ -45,7 +47,7 @@ export class Inbox {
     this.#take = take
   }
 
-  /** Throws `ERR_LIMIT` where the peer sends faster than its records can be verified. */
+  /** Throws `ERR_LIMIT` if the peer sends records faster than they can be verified. */
   push(link: Link, message: OverlayMessage, bytes: number): void {
     const queue = this.#queues.get(link.peer)
     if (queue === undefined && (message.kind !== 'delta' || this.#unverified(message).length === 0)) {
@@ -62,7 +64,8 @@ export class Inbox {
       void this.#drain(link.peer, fresh)
       return
     }
-    if (queue.bytes + bytes > MAX_WAITING_BYTES) throw new MeshError('ERR_LIMIT', 'too many records at once')
+    if (queue.bytes + bytes > MAX_WAITING_BYTES)
+      throw new MeshError('ERR_LIMIT', 'The peer sent membership records faster than they can be verified.')
     queue.bytes += bytes
     queue.waiting.push({ link, message, bytes })
   }
@@ -84,7 +87,7 @@ export class Inbox {
   async #verifyAll(peer: string, delta: Delta): Promise<void> {
     const unverified = this.#unverified(delta)
     if (!this.#introduced.take(peer, unverified.length, this.#clock.monotonic())) {
-      throw new MeshError('ERR_LIMIT', `${peer} tells of more new members than the view takes`)
+      throw new MeshError('ERR_LIMIT', `Peer ${peer} exceeded the rate limit for introducing new members.`)
     }
     await Promise.all(unverified.map((record) => verifySignedRecord(record.blob, this.#verify)))
   }
@@ -101,7 +104,7 @@ export class Inbox {
   }
 }
 
-/** What uses credit: the frames that can be large. */
+/** Frame kinds that can be large and therefore consume link credit. */
 export const COUNTED_KINDS: ReadonlySet<number> = new Set([KIND.digest, KIND.delta])
 
 export function isCounted({ kind }: OverlayMessage): boolean {

@@ -1,3 +1,5 @@
+/** Sends and receives membership messages over links. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeMessage, encodeMessage } from '../../../protocols/overlay/codec.ts'
 import { OVERLAY_PROTOCOL } from '../../../protocols/overlay/constants.ts'
@@ -8,17 +10,15 @@ import type { Host } from '../ports.ts'
 import { COUNTED_KINDS, Inbox, isCounted } from './inbox.ts'
 import type { MembershipInit } from './types.ts'
 
-/** Who hears what members say. */
 export interface OverlayListener {
-  /** False: nothing is sent or heard. */
+  /** While this is false, messages are dropped in both directions. */
   isRunning(): boolean
   heard(peer: string): void
   receive(from: string, message: OverlayMessage): void
-  /** The peer turned out not to speak the protocol. */
+  /** The peer does not support the protocol. */
   foreign(peer: string): void
 }
 
-/** The overlay protocol over links: what members say to each other of the membership. */
 export class OverlayLinks implements LinkHandler {
   readonly protocol = OVERLAY_PROTOCOL
   readonly lanes = ['control'] as const
@@ -28,12 +28,12 @@ export class OverlayLinks implements LinkHandler {
   readonly #links: MembershipInit['links']
   readonly #listener: OverlayListener
   readonly #inbox: Inbox
-  /** Connected peers that do not speak it. */
+  /** Connected peers that do not support the protocol. */
   readonly #foreign = new Set<string>()
   /** The open links that each peer has sent on. */
   readonly #inbound = new Map<string, Set<Link>>()
 
-  /** `members`: how many the view takes. */
+  /** `members` is the view's capacity. */
   constructor(
     { host, links, clock }: MembershipInit,
     machine: MembershipMachine,
@@ -53,17 +53,17 @@ export class OverlayLinks implements LinkHandler {
     links.register(this)
   }
 
-  /** False only for a peer that is known not to. */
+  /** True unless the peer is known to lack the protocol. */
   isSpokenBy(peer: string): boolean {
     return !this.#foreign.has(peer)
   }
 
-  /** It may have been started anew, with another version. */
+  /** Forgets that a peer lacks the protocol, because it may restart with another version. */
   disconnected(peer: string): void {
     this.#foreign.delete(peer)
   }
 
-  /** What cannot be sent is lost: the next exchange repairs it. */
+  /** Best effort: the next anti-entropy exchange repairs any loss. */
   send(to: readonly string[], message: OverlayMessage): void {
     if (!this.#listener.isRunning()) return
     const { kind, body } = encodeMessage(message)

@@ -4,7 +4,7 @@ import { signRecord } from '../../../protocols/overlay/record.ts'
 import { fingerprint } from '../../core/fingerprint.ts'
 import type { Clock, Host, Timer } from '../ports.ts'
 
-/** Signs our record, and signs it again at half of its life and when the addresses have changed. */
+/** Signs the local member record. Renews it halfway through its lifetime and whenever the addresses change. */
 export class Signer {
   readonly #host: Host
   readonly #clock: Clock
@@ -21,7 +21,7 @@ export class Signer {
     this.#take = take
   }
 
-  /** Every record expires later than the one before, whatever the wall clock does: the later counts. */
+  /** Peers prefer the record that expires later, so expiry always increases, even if the wall clock goes back. */
   async sign(former: OverlayRecord, incarnation: number): Promise<void> {
     this.#stopped = false
     const addresses = this.#host.addresses().slice(0, MAX_ADDRESSES)
@@ -39,7 +39,7 @@ export class Signer {
     this.#take(signed)
   }
 
-  /** Addresses come and go after the start: of relays that were found or lost. Their order says nothing. */
+  /** Signs again if the set of addresses has changed, for example because a relay was found or lost. */
   refresh(): void {
     const record = this.#record
     if (record === undefined || this.#stopped) return

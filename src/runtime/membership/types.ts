@@ -6,36 +6,36 @@ import type { Links } from '../links/types.ts'
 import type { Clock, Dice, Host } from '../ports.ts'
 import type { BootstrapSource } from './bootstrap.ts'
 
-/** What the floors above ask of the view, whatever spreads it. */
+/** The membership view as higher layers use it. */
 export interface Membership {
   readonly self: MemberRecord
-  /** The others, alive or suspect. */
+  /** The other members that are alive or suspect. */
   members(): Iterable<Member>
   member(peer: string): Member | undefined
   /**
-   * True once as many as `limits.members` were held, so that somebody may have been left out, and where news comes by way of
-   * others since an overlay connects each with a few: absence here proves nothing.
+   * True if absence from the view proves nothing: the view has reached `limits.members`, or updates arrive indirectly
+   * through a sparse overlay.
    */
   readonly partial: boolean
-  /** True once as many as `limits.members` were held: there may be more nodes than the view has. */
+  /** True once the view has reached `limits.members`, so the mesh may have more nodes than it lists. */
   readonly crowded: boolean
-  /** Sets an own entry and starts to spread it; returns its version. */
+  /** Sets a local entry, starts disseminating it and returns its version. */
   set(key: string, value: unknown): number
   delete(key: string): number
   /** Resolves once every live member has acknowledged our entries up to `version` (at once when there are none). */
   announced(version: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
   /** Resolves once the view was exchanged both ways with at least `peers` members. */
   joined(peers: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
-  /** Listeners are called synchronously and must not throw. Returns the way to stop. */
+  /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
   subscribe(listener: (event: MembershipEvent) => void): () => void
 }
 
 export interface MembershipDriverOptions extends Partial<MembershipOptions> {
-  /** Multiaddrs, or what reads them at each attempt: see `bootstrapFile`. Default none. */
+  /** Multiaddrs, or a function that supplies them at each attempt (see `bootstrapFile`). Default: none. */
   bootstrap?: readonly string[] | BootstrapSource
-  /** ms that our signed record is good for; signed anew at half of it. Default one hour (a guess). */
+  /** Validity of the signed record in ms. It is renewed halfway through. Default: one hour. */
   recordLifetime?: number
-  /** ms that `stop` waits for the others to acknowledge that we leave. Default 500 (a guess: several round trips). */
+  /** How long `stop` waits for peers to acknowledge the leave notice, in ms. Default 500. */
   leaveTimeout?: number
 }
 
@@ -58,30 +58,33 @@ export interface MembershipInit {
   dice: Dice
   self: { name: string; region: string | undefined; zone: string | undefined }
   options?: MembershipDriverOptions
-  /** Told what failed and will be tried again: `ERR_BOOTSTRAP`, one for each attempt. Must not throw. */
+  /** Receives an `ERR_BOOTSTRAP` for each failed attempt, which is retried. Must not throw. */
   report?: (error: MeshError) => void
   emit?: (event: DuplicateIdentityEvent) => void
 }
 
-/** The membership as the node's assembly holds it: its doors to the world besides what the floors above may ask. */
+/** The membership view plus the lifecycle and network hooks that the node's wiring uses. */
 export interface MembershipDriver extends Membership {
   /** Called when the node must stop because another copy keeps its identity. */
   onDisplaced: () => void
-  /** Signs our record and begins to join. The host listens already. */
+  /** Signs the local record and starts joining. The host must already be listening. */
   start(): Promise<void>
-  /** Says farewell (bounded by `leaveTimeout`) and stops. Waits in `announced` and `joined` reject with `ERR_STOPPED`. */
+  /**
+   * Optionally sends a leave notice, waiting up to `leaveTimeout`, then stops. Pending `announced` and `joined` calls
+   * reject with `ERR_STOPPED`.
+   */
   stop(options: { leave: boolean }): Promise<void>
-  /** What `Host.onConnect` and `Host.onDisconnect` tell. */
+  /** Call these from `Host.onConnect` and `Host.onDisconnect`. */
   connected(peer: string): void
   disconnected(peer: string): void
-  /** Whether the peer gives up its connection with us, or we ours with it: then nobody has to fear for it. */
+  /** Marks a connection as closing deliberately, so that its end raises no suspicion. */
   parting(peer: string, parting: boolean): void
-  /** Whether an overlay says who is connected with whom, each with a few. Else each is with each, as far as that goes. */
+  /** True if an overlay keeps a few connections per node. Otherwise membership tries to build a full mesh. */
   sparse: boolean
-  /** Something of any protocol came from the peer: it lives. Cheap, but meant for once a batch rather than once a message. */
+  /** Records traffic of any protocol as evidence that the peer is alive. Call it per batch, not per message. */
   heard(peer: string): void
-  /** The least of the last round trips, ms; undefined where none was measured since it connected. */
+  /** The minimum recent round-trip time in ms, or undefined if none was measured on this connection. */
   rtt(peer: string): number | undefined
-  /** A member's record as it was signed, or our own: the blob that a directory may store. */
+  /** The signed record of a member or of this node, as the directory stores it. */
   signedRecord(peer: string): SignedRecord | undefined
 }

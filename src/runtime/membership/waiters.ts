@@ -7,10 +7,10 @@ interface Waiter {
   reject: (error: unknown) => void
 }
 
-/** Callers that wait for a condition, which is looked at again whenever something moved. */
+/** A condition variable: callers wait for predicates that are rechecked whenever membership makes progress. */
 export class Waiters {
   readonly #waiting = new Set<Waiter>()
-  /** Why nothing will move any more; whoever came to wait then would wait for ever. */
+  /** Set while closed. New waiters reject with it instead of waiting forever. */
   #closed: MeshError | undefined
 
   async until(holds: () => boolean, { signal }: WaitOptions = {}): Promise<void> {
@@ -38,7 +38,7 @@ export class Waiters {
     this.#closed = undefined
   }
 
-  /** Rejects who waits, and who comes until it is opened again. */
+  /** Rejects current waiters, and new ones until `open` is called. */
   close(error: MeshError): void {
     this.#closed = error
     for (const waiter of this.#waiting) waiter.reject(error)
@@ -47,5 +47,5 @@ export class Waiters {
 
 function reasonOf(signal: AbortSignal): MeshError {
   const reason: unknown = signal.reason
-  return reason instanceof MeshError ? reason : new MeshError('ERR_ABORTED', 'the wait was aborted', { cause: reason })
+  return reason instanceof MeshError ? reason : new MeshError('ERR_ABORTED', 'The wait was aborted.', { cause: reason })
 }
