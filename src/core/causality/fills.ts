@@ -20,8 +20,10 @@ export function fillFor(target: Destination | undefined, passed: number, number:
   const runs: number[] = []
   let covered = passed
   // It was sent before the host's new life was heard of, and waits there for what its former life got.
-  if (passed < target.first) {
-    covered = Math.min(number, target.first)
+  // Confirmed messages do not come again either. A host that took this one for dead has forgotten that it had them.
+  const over = Math.max(target.first, target.confirmed)
+  if (passed < over) {
+    covered = Math.min(number, over)
     runs.push(passed, covered)
     if (covered === number) return { runs, coming: false }
   }
