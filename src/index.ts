@@ -51,9 +51,9 @@ export type { Action, Rule } from './core/authority/types.ts'
 export type { Counters } from './core/flow/counters.ts'
 export type { OverlayOptions, OverlayType } from './core/overlay/options.ts'
 export { type KeyValueMachine, keyValue } from './core/replicated/key-value.ts'
-export type { Applying, StateMachine } from './core/replicated/types.ts'
+export type { ApplyContext, StateMachine } from './core/replicated/types.ts'
 export type { AgentKey, AgentKeys, RevokedKey } from './node/agents/keys.ts'
-export type { RulesInForce } from './node/authority/in-force.ts'
+export type { AccessPolicy } from './node/authority/access-policy.ts'
 export type { LimitOptions, Limits, NodeConfig, NodeOptions, RuleOptions } from './node/config/config.ts'
 export type { ObservabilityOptions } from './node/config/observability.ts'
 export type {
@@ -67,7 +67,7 @@ export type {
   LockOptions,
   MachineGroup,
   OpenConsensus,
-  Proposed,
+  ProposeResult,
   ReadOptions,
   WatchedCommand,
   WatchedValue,
@@ -75,10 +75,10 @@ export type {
   WatchSnapshot
 } from './node/consensus/types.ts'
 export { createNode } from './node/create.ts'
-export type { DeadLetters, Letter } from './node/delivery/dead-letters.ts'
+export type { DeadLetter, DeadLetters } from './node/delivery/dead-letters.ts'
 export type { AgentChange, NodeEvent } from './node/events.ts'
 export type { Explanation } from './node/explain/types.ts'
-export type { Gossip } from './node/gossip/types.ts'
+export type { Gossip } from './node/gossip/api-types.ts'
 export type { Http2Options, Http2PeerOptions } from './node/http2/config.ts'
 export type { Node, Peer, StopOptions } from './node/node.ts'
 export type { Metric, Sample } from './node/observability/metric.ts'
@@ -87,7 +87,7 @@ export type { PipelineFeed } from './node/pipeline/feed.ts'
 export type { PipelineOptions, StageOptions } from './node/pipeline/options.ts'
 export type { Pipeline } from './node/pipeline/pipeline.ts'
 export type { Placed, Placement, PlacementChange, PlacementOptions, RecordedHost } from './node/placement/types.ts'
-export type { AgentLocation } from './node/routing/atlas.ts'
+export type { AgentLocation } from './node/routing/route-sync.ts'
 export type {
   GossipMap,
   GossipMapChange,
@@ -101,9 +101,9 @@ export type {
 export type { ProvenMessage } from './runtime/keys/proof.ts'
 export type { Reachability } from './runtime/ports.ts'
 export type {
-  Evidence,
-  LogPlace,
+  LogOffset,
   PublishOptions,
+  PublishResult,
   SubscribeFrom,
   SubscribeOptions,
   Subscription
@@ -111,3 +111,28 @@ export type {
 export type { Acquired, AcquireOptions, RateLimit, RateLimitOptions, RateLimits } from './runtime/rates/types.ts'
 export type { BackupResult, DataOptions, DataProgress } from './runtime/storage/types.ts'
 export type { Logger, LogLevel } from './runtime/telemetry/log.ts'
+
+// Former names, kept for compatibility.
+
+export type {
+  /** @deprecated Use `ApplyContext`. */
+  ApplyContext as Applying
+} from './core/replicated/types.ts'
+export type {
+  /** @deprecated Use `AccessPolicy`. */
+  AccessPolicy as RulesInForce
+} from './node/authority/access-policy.ts'
+export type {
+  /** @deprecated Use `ProposeResult`. */
+  ProposeResult as Proposed
+} from './node/consensus/types.ts'
+export type {
+  /** @deprecated Use `DeadLetter`. */
+  DeadLetter as Letter
+} from './node/delivery/dead-letters.ts'
+export type {
+  /** @deprecated Use `LogOffset`. */
+  LogOffset as LogPlace,
+  /** @deprecated Use `PublishResult`. */
+  PublishResult as Evidence
+} from './runtime/pubsub/types.ts'

@@ -2,7 +2,7 @@ import { Cursor } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
 import { HEAD_SHIFT, Head } from './block.ts'
 import { DestinationKind, MAX_CHANGES, MAX_SLOTS } from './constants.ts'
-import { type Heard, readDependency } from './dependency.ts'
+import { type ReceivedDependency, readDependency } from './dependency.ts'
 import type { HeardDependency, IncomingStamp, Keeper } from './messages.ts'
 
 /** Decodes the causal stamps of one stream direction and holds the latest one. Invalid input throws `ERR_MALFORMED`. */
@@ -17,11 +17,11 @@ export class BlockDecoder implements IncomingStamp {
   told = 0
   elsewhere = false
   keeper: Keeper | undefined
-  readonly #changes: Heard[] = []
+  readonly #changes: ReceivedDependency[] = []
   /** The message number of the last non-empty stamp, and the increment not yet applied to its dependencies. */
   #lastStampAt = 0
   #pendingIncrement = 0
-  readonly #slots: (Heard | undefined)[] = []
+  readonly #slots: (ReceivedDependency | undefined)[] = []
 
   read(cursor: Cursor): void {
     const head = cursor.varint()
@@ -73,7 +73,7 @@ export class BlockDecoder implements IncomingStamp {
     return this.#changes
   }
 
-  #change(cursor: Cursor): Heard {
+  #change(cursor: Cursor): ReceivedDependency {
     const code = cursor.varint()
     if (code === 0) {
       this.told = 0

@@ -2,7 +2,7 @@
 
 import { Cursor, MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_CHANGES, MAX_NUMBERS, Way } from './constants.ts'
+import { DeliveryPath, MAX_CHANGES, MAX_NUMBERS } from './constants.ts'
 import { readDependency, readName, writeDependency, writeName } from './dependency.ts'
 import type { Dependency, Fill, Missing, Statement } from './messages.ts'
 
@@ -37,11 +37,11 @@ export function decodeMissing(body: Uint8Array): Missing {
   return { epoch: cursor.varint(), way: readWay(cursor), passed: cursor.varint(), number: cursor.varint() }
 }
 
-export function encodeComing(epoch: number, way: Way): Uint8Array {
+export function encodeComing(epoch: number, way: DeliveryPath): Uint8Array {
   return encodeNumbers([epoch, way])
 }
 
-export function decodeComing(body: Uint8Array): { epoch: number; way: Way } {
+export function decodeComing(body: Uint8Array): { epoch: number; way: DeliveryPath } {
   const cursor = new Cursor().open(body)
   return { epoch: cursor.varint(), way: readWay(cursor) }
 }
@@ -53,10 +53,10 @@ function encodeNumbers(numbers: readonly number[]): Uint8Array {
   return out.subarray(0, at)
 }
 
-function readWay(cursor: Cursor): Way {
+function readWay(cursor: Cursor): DeliveryPath {
   const way = cursor.varint()
-  if (way > Way.wide) throw new MeshError('ERR_MALFORMED', `unknown delivery path ${way}`)
-  return way as Way
+  if (way > DeliveryPath.wide) throw new MeshError('ERR_MALFORMED', `unknown delivery path ${way}`)
+  return way as DeliveryPath
 }
 
 export function encodeFill({ epoch, way, previous, number, dependencies }: Fill): Uint8Array {

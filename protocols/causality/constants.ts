@@ -19,13 +19,13 @@ export const DestinationKind = {
 export type DestinationKind = (typeof DestinationKind)[keyof typeof DestinationKind]
 
 /** Link, reliable stream or broadcast. A receiver tracks a producer's progress separately for each path. */
-export const Way = { link: 0, assured: 1, wide: 2 } as const
-export type Way = (typeof Way)[keyof typeof Way]
+export const DeliveryPath = { link: 0, assured: 1, wide: 2 } as const
+export type DeliveryPath = (typeof DeliveryPath)[keyof typeof DeliveryPath]
 
 /** Returns the delivery path. For a publication with two paths, returns the at-most-once one. */
-export function wayOf(kind: DestinationKind): Way {
-  if (kind === DestinationKind.assured) return Way.assured
-  return kind === DestinationKind.wide || kind === DestinationKind.wideBoth ? Way.wide : Way.link
+export function deliveryPathOf(kind: DestinationKind): DeliveryPath {
+  if (kind === DestinationKind.assured) return DeliveryPath.assured
+  return kind === DestinationKind.wide || kind === DestinationKind.wideBoth ? DeliveryPath.wide : DeliveryPath.link
 }
 
 /** Whether a publication takes both an at-most-once and an at-least-once path. */

@@ -5,7 +5,7 @@ import { MeshError } from '../errors.ts'
 import { DestinationKind, MAX_NAME_BYTES } from './constants.ts'
 import type { Dependency, HeardDependency } from './messages.ts'
 
-export class Heard implements HeardDependency {
+export class ReceivedDependency implements HeardDependency {
   role = 0
   entry: unknown
   source: unknown
@@ -38,12 +38,12 @@ export function writeDependency(out: Buffer, start: number, dependency: Dependen
   return writeVarint(out, at, dependency.number)
 }
 
-export function readDependency(cursor: Cursor): Heard {
+export function readDependency(cursor: Cursor): ReceivedDependency {
   const kind = cursor.varint()
   if (kind > DestinationKind.wideBoth) throw new MeshError('ERR_MALFORMED', `unknown destination kind ${kind}`)
   const destination = readName(cursor)
   const producer = readName(cursor)
-  return new Heard(kind as DestinationKind, destination, producer, cursor.varint(), cursor.varint())
+  return new ReceivedDependency(kind as DestinationKind, destination, producer, cursor.varint(), cursor.varint())
 }
 
 export function writeName(out: Buffer, start: number, name: string): number {

@@ -4,3 +4,16 @@ export * from './codec.ts'
 export * from './constants.ts'
 export * from './dependency.ts'
 export * from './messages.ts'
+
+// Former names, kept for compatibility.
+
+export {
+  /** @deprecated Use `DeliveryPath`. */
+  DeliveryPath as Way,
+  /** @deprecated Use `deliveryPathOf`. */
+  deliveryPathOf as wayOf
+} from './constants.ts'
+export {
+  /** @deprecated Use `ReceivedDependency`. */
+  ReceivedDependency as Heard
+} from './dependency.ts'

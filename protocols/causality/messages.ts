@@ -1,6 +1,6 @@
 /** Types of causal stamps and of the causality protocol's frames. */
 
-import type { DestinationKind, Way } from './constants.ts'
+import type { DeliveryPath, DestinationKind } from './constants.ts'
 
 /** A causal predecessor: message `number`, which the producer sent to the destination. */
 export interface Dependency {
@@ -97,7 +97,7 @@ export interface Statement {
 /** A gap on one path: everything up to `passed` has arrived, and `number` is awaited. */
 export interface Missing {
   readonly epoch: number
-  readonly way: Way
+  readonly way: DeliveryPath
   readonly passed: number
   readonly number: number
 }
@@ -107,7 +107,7 @@ export interface Missing {
  */
 export interface Fill {
   readonly epoch: number
-  readonly way: Way
+  readonly way: DeliveryPath
   readonly previous: number
   readonly number: number
   readonly dependencies: readonly Dependency[]

@@ -5,14 +5,14 @@ import { pack, unpack } from '../envelope/messagepack.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_GROUP_BYTES, MAX_MEMBERS, MAX_PEER_BYTES } from '../raft/constants.ts'
 import { MAX_BATCH, MAX_MESSAGE_BYTES, MAX_PART_BYTES, Op } from './constants.ts'
+import { decodeAnswersFast, decodeCallsFast, encodeAnswersFast, encodeCallsFast } from './fast-codec.ts'
 import type { Answer, Call, CallBody, Calls } from './messages.ts'
-import { decodeUsualAnswers, decodeUsualCalls, encodeUsualAnswers, encodeUsualCalls } from './usual.ts'
 
 const fields = new Fields('consensus')
 
 export function encodeCalls(frame: Calls): Uint8Array {
   const { group, calls } = frame
-  return encodeUsualCalls(frame) ?? pack([group, calls.map((call) => [call.id, Op[call.op], ...argumentsOf(call)])])
+  return encodeCallsFast(frame) ?? pack([group, calls.map((call) => [call.id, Op[call.op], ...argumentsOf(call)])])
 }
 
 function argumentsOf(call: CallBody): unknown[] {
@@ -37,7 +37,7 @@ function argumentsOf(call: CallBody): unknown[] {
 
 /** Returned bytes are views of `body`. Throws `ERR_MALFORMED`, or `ERR_PROTOCOL` for an unknown operation. */
 export function decodeCalls(body: Uint8Array): Calls {
-  return decodeUsualCalls(body) ?? decodeAnyCalls(body)
+  return decodeCallsFast(body) ?? decodeAnyCalls(body)
 }
 
 function decodeAnyCalls(body: Uint8Array): Calls {
@@ -105,7 +105,7 @@ function bodyOf(op: unknown, args: readonly unknown[]): CallBody {
 }
 
 export function encodeAnswers(answers: readonly Answer[]): Uint8Array {
-  return encodeUsualAnswers(answers) ?? encodeAnyAnswers(answers)
+  return encodeAnswersFast(answers) ?? encodeAnyAnswers(answers)
 }
 
 function encodeAnyAnswers(answers: readonly Answer[]): Uint8Array {
@@ -120,7 +120,7 @@ function encodeAnyAnswers(answers: readonly Answer[]): Uint8Array {
 
 /** Returned bytes are views of `body`. Throws `ERR_MALFORMED`. */
 export function decodeAnswers(body: Uint8Array): Answer[] {
-  return decodeUsualAnswers(body) ?? decodeAnyAnswers(body)
+  return decodeAnswersFast(body) ?? decodeAnyAnswers(body)
 }
 
 function decodeAnyAnswers(body: Uint8Array): Answer[] {

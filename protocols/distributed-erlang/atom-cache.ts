@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { malformed, type TermInput } from '../envelope/erlang-term/input.ts'
-import { recentText } from '../envelope/recent-texts.ts'
+import { cachedString } from '../envelope/string-cache.ts'
 import { CACHE_PLACES } from './constants.ts'
 
 /** The atom cache of one Erlang connection: 2,048 slots assigned by the peer. Headers must be read in order. */
@@ -31,7 +31,7 @@ export class AtomCache {
 
 function readName(input: TermInput, length: number): string {
   const from = input.skip(length)
-  const known = recentText(input.bytes, from, from + length)
+  const known = cachedString(input.bytes, from, from + length)
   if (known !== undefined) return known
   const text = input.bytes.subarray(from, from + length)
   if (!isUtf8(text)) throw malformed('atom is not valid UTF-8')

@@ -1,4 +1,4 @@
-import { recentText } from './recent-texts.ts'
+import { cachedString } from './string-cache.ts'
 
 /**
  * Fast MessagePack decoder for small, plain values. Anything else, including malformed input, falls back to
@@ -7,7 +7,7 @@ import { recentText } from './recent-texts.ts'
  */
 
 /** Beyond this depth, msgpackr is just as fast. */
-const MOST_LEVELS = 6
+const MAX_LEVELS = 6
 
 /** Sentinel for input that needs the fallback. */
 const OTHER: unique symbol = Symbol('not plain')
@@ -33,8 +33,8 @@ function read(level: number): unknown {
   if (at >= end) return OTHER
   const token = source[at++]!
   if (token < 0x80) return token
-  if (token < 0x90) return level < MOST_LEVELS ? readMembers(token & 0x0f, level) : OTHER
-  if (token < 0xa0) return level < MOST_LEVELS ? readItems(token & 0x0f, level) : OTHER
+  if (token < 0x90) return level < MAX_LEVELS ? readMembers(token & 0x0f, level) : OTHER
+  if (token < 0xa0) return level < MAX_LEVELS ? readItems(token & 0x0f, level) : OTHER
   if (token < 0xc0) return readText(token & 0x1f)
   if (token >= 0xe0) return token - 0x100
   switch (token) {
@@ -92,7 +92,7 @@ function readText(length: number): string | typeof OTHER {
   const from = at
   at += length
   if (at > end) return OTHER
-  return recentText(source, from, at) ?? OTHER
+  return cachedString(source, from, at) ?? OTHER
 }
 
 function readItems(count: number, level: number): unknown {

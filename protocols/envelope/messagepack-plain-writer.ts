@@ -5,9 +5,9 @@
  */
 
 /** Beyond these limits, msgpackr is just as fast. */
-const MOST_LEVELS = 6
-const MOST_ITEMS = 15
-const MOST_TEXT = 31
+const MAX_LEVELS = 6
+const MAX_ITEMS = 15
+const MAX_TEXT = 31
 
 /** Sentinel for a value that needs the fallback. */
 export const NOT_PLAIN = -1
@@ -51,7 +51,7 @@ function write(value: unknown, level: number): boolean {
       return writeByte(0xd4) && writeByte(0) && writeByte(0)
     case 'object':
       if (value === null) return writeByte(0xc0)
-      return level < MOST_LEVELS && writeInside(value, level)
+      return level < MAX_LEVELS && writeInside(value, level)
     default:
       return false
   }
@@ -123,7 +123,7 @@ function writeWhole(value: number): boolean {
 
 function writeText(text: string): boolean {
   const { length } = text
-  if (length > MOST_TEXT || position + 1 + length > limit) return false
+  if (length > MAX_TEXT || position + 1 + length > limit) return false
   target[position++] = 0xa0 | length
   let all = 0
   for (let i = 0; i < length; i++) {
@@ -150,7 +150,7 @@ function writeBytes(bytes: Uint8Array): boolean {
 }
 
 function writeItems(items: readonly unknown[], level: number): boolean {
-  if (items.length > MOST_ITEMS || !writeByte(0x90 | items.length)) return false
+  if (items.length > MAX_ITEMS || !writeByte(0x90 | items.length)) return false
   for (let i = 0; i < items.length; i++) {
     const item = items[i]
     // Sparse arrays are not supported.
@@ -167,7 +167,7 @@ function writeMembers(value: Record<string, unknown>, level: number): boolean {
   for (const key in value) {
     const first = key.charCodeAt(0)
     // The key may be a tag or `__proto__`.
-    if (first === 0x24 || first === 0x5f || ++count > MOST_ITEMS || !Object.hasOwn(value, key)) return false
+    if (first === 0x24 || first === 0x5f || ++count > MAX_ITEMS || !Object.hasOwn(value, key)) return false
     if (!writeText(key) || !write(value[key], level + 1)) return false
   }
   target[start] = 0x80 | count

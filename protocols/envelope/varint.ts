@@ -64,10 +64,10 @@ export class Cursor {
 export const MAX_VARINT = 8
 
 /** Largest value for which 32-bit shifts work. Larger ones use division, because `%` would need a runtime call. */
-const MOST_SHIFTED = 0x7fff_ffff
+const MAX_SHIFTED = 0x7fff_ffff
 
 export function writeVarint(out: Uint8Array, position: number, value: number): number {
-  while (value > MOST_SHIFTED) {
+  while (value > MAX_SHIFTED) {
     const high = Math.floor(value / 0x80)
     out[position++] = (value - high * 0x80) | 0x80
     value = high

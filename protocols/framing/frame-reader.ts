@@ -3,7 +3,7 @@ import { MeshError } from '../errors.ts'
 export type OnFrame = (kind: number, body: Uint8Array) => void
 
 /** Chunks beyond this count are merged, up to the size below. */
-const MOST_CRUMBS = 64
+const MAX_CRUMBS = 64
 const CRUMB_BYTES = 65_536
 
 /**
@@ -116,7 +116,7 @@ export class FrameReader {
     if (last !== undefined && last.length < 4) this.#parts[this.#parts.length - 1] = Buffer.concat([last, part])
     else this.#parts.push(part)
     this.#held += part.length
-    joinCrumbs(this.#parts)
+    coalesceChunks(this.#parts)
   }
 }
 
@@ -124,8 +124,8 @@ export class FrameReader {
  * Merges trailing small chunks, so that their views do not use more memory than their bytes. Merges cascade like the
  * carries of a binary counter, which limits copying.
  */
-export function joinCrumbs(parts: Uint8Array[]): void {
-  while (parts.length > MOST_CRUMBS) {
+export function coalesceChunks(parts: Uint8Array[]): void {
+  while (parts.length > MAX_CRUMBS) {
     const [former, last] = [parts.at(-2)!, parts.at(-1)!]
     if (former.length > last.length || former.length + last.length > CRUMB_BYTES) return
     parts.splice(-2, 2, Buffer.concat([former, last]))

@@ -4,7 +4,7 @@ import { isBytes } from '../envelope/kinds.ts'
 import { DataCode } from '../envelope/outgoing.ts'
 import { MAX_VARINT, writeVarint } from '../envelope/varint.ts'
 import { MeshError } from '../errors.ts'
-import { FrameReader, joinCrumbs } from '../framing/frame-reader.ts'
+import { coalesceChunks, FrameReader } from '../framing/frame-reader.ts'
 import { Media } from './constants.ts'
 import { errorOf, type Problem } from './problem.ts'
 
@@ -143,7 +143,7 @@ class LineReader implements PartReader {
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', `a line exceeds the limit of ${this.#maxBytes} bytes`)
     }
     this.#pieces.push(piece)
-    joinCrumbs(this.#pieces)
+    coalesceChunks(this.#pieces)
   }
 
   #line(values: unknown[]): void {

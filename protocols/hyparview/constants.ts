@@ -18,7 +18,7 @@ export const MAX_ROOM = 1_024
 export const MAX_FRAME_BYTES = 65_536
 
 /** Rate limit on frames per peer. The burst allows for hundreds of simultaneous joins. */
-export const HEEDED = { burst: 1_024, perSecond: 16 } as const
+export const RATE_LIMIT = { burst: 1_024, perSecond: 16 } as const
 
 /** Frame kinds. None consumes credit. */
 export const FRAME = {

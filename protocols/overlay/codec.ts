@@ -11,7 +11,7 @@ import {
   MAX_RECORD_BYTES,
   MAX_SIGNATURE_BYTES
 } from './constants.ts'
-import { fields, STANDINGS } from './fields.ts'
+import { fields, MEMBER_STATUSES } from './fields.ts'
 import type { Claim, Delta, DeltaEntry, DeltaItem, Digest, DigestItem, OverlayMessage } from './messages.ts'
 import { pack, unpack } from './pack.ts'
 import { decodeSignedRecord } from './record.ts'
@@ -98,7 +98,7 @@ function toDigest(body: unknown): Digest {
 }
 
 function fromDigestItem(item: DigestItem): unknown[] {
-  return [item.peer, item.incarnation, item.refutation, STANDINGS.indexOf(item.state), item.expires, item.version]
+  return [item.peer, item.incarnation, item.refutation, MEMBER_STATUSES.indexOf(item.state), item.expires, item.version]
 }
 
 function toDigestItem(value: unknown): DigestItem {
@@ -133,7 +133,7 @@ function fromDeltaItem(item: DeltaItem): unknown[] {
     item.peer,
     item.incarnation,
     item.refutation,
-    STANDINGS.indexOf(item.state),
+    MEMBER_STATUSES.indexOf(item.state),
     item.accuser ?? null,
     item.record?.blob ?? null,
     item.from,

@@ -2,9 +2,9 @@
 
 import { Fields } from '../envelope/fields.ts'
 import { MAX_PEER_BYTES, MAX_REFUTATION } from './constants.ts'
-import type { Standing } from './messages.ts'
+import type { MemberStatus } from './messages.ts'
 
-export const STANDINGS: readonly Standing[] = ['alive', 'suspect', 'dead', 'left']
+export const MEMBER_STATUSES: readonly MemberStatus[] = ['alive', 'suspect', 'dead', 'left']
 
 class OverlayFields extends Fields {
   peerId(value: unknown): string {
@@ -17,8 +17,8 @@ class OverlayFields extends Fields {
     return this.count(value, 'a refutation number', MAX_REFUTATION)
   }
 
-  standing(value: unknown): Standing {
-    return STANDINGS[this.count(value, 'a state', STANDINGS.length - 1)]!
+  standing(value: unknown): MemberStatus {
+    return MEMBER_STATUSES[this.count(value, 'a state', MEMBER_STATUSES.length - 1)]!
   }
 }
 

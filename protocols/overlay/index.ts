@@ -13,3 +13,10 @@ export {
   type Verify,
   verifySignedRecord
 } from './record.ts'
+
+// Former names, kept for compatibility.
+
+export type {
+  /** @deprecated Use `MemberStatus`. */
+  MemberStatus as Standing
+} from './messages.ts'

@@ -1,6 +1,6 @@
 /** Message types of the membership protocol. The codec enforces the limits in `constants.ts`. */
 
-export type Standing = 'alive' | 'suspect' | 'dead' | 'left'
+export type MemberStatus = 'alive' | 'suspect' | 'dead' | 'left'
 
 /** A member's self-signed description for one incarnation. */
 export interface OverlayRecord {
@@ -26,7 +26,7 @@ export interface Claim {
   incarnation: number
   /** Incremented only by the member itself, to override a suspicion. */
   refutation: number
-  state: Standing
+  state: MemberStatus
 }
 
 export interface DigestItem extends Claim {

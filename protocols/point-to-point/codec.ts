@@ -59,7 +59,7 @@ export function decodeNak(body: Uint8Array): Nak {
 }
 
 /** A message's deduplication number within one pair of hosts. Invariant: 1 <= floor <= number. */
-export interface Place {
+export interface ProducerSequence {
   /**
    * Identifies the sequence: initially the creation time of the sender's store, in ms. A higher epoch fences lower
    * ones.
@@ -73,14 +73,18 @@ export interface Place {
 /** Maximum encoded size of a producer sequence. */
 export const MAX_PLACE_BYTES = 3 * MAX_VARINT
 
-export function writePlace(out: Uint8Array, position: number, { epoch, number, floor }: Place): number {
+export function writeProducerSequence(
+  out: Uint8Array,
+  position: number,
+  { epoch, number, floor }: ProducerSequence
+): number {
   position = writeVarint(out, position, epoch)
   position = writeVarint(out, position, number)
   return writeVarint(out, position, number - floor)
 }
 
 /** Throws `ERR_MALFORMED`. */
-export function readPlace(cursor: Cursor): Place {
+export function readProducerSequence(cursor: Cursor): ProducerSequence {
   const epoch = cursor.varint()
   const number = cursor.varint()
   const floor = number - cursor.varint()

@@ -20,8 +20,8 @@ import type {
   Repair,
   SignedPacket,
   Skip,
-  Sync,
-  Taken
+  StreamAck,
+  Sync
 } from './messages.ts'
 
 const domain = new TextEncoder().encode(SIGNATURE_DOMAIN)
@@ -224,11 +224,11 @@ export function decodeNumbered(body: Uint8Array): NumberedBatch {
   return { epoch, stream, lowest, number, token, log, began, before, last, interest, numbers, batch: reader.rest() }
 }
 
-export function encodeTaken({ epoch, stream, received, taken }: Taken): Uint8Array {
+export function encodeStreamAck({ epoch, stream, received, taken }: StreamAck): Uint8Array {
   return new ByteWriter(40).number(epoch).number(stream).number(received).number(taken).finish()
 }
 
-export function decodeTaken(body: Uint8Array): Taken {
+export function decodeStreamAck(body: Uint8Array): StreamAck {
   const reader = new ByteReader(body)
   const [epoch, stream] = [reader.number(), reader.number()]
   const taken = { epoch, stream, received: reader.number(), taken: reader.number() }

@@ -3,10 +3,10 @@
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
 import { MAX_DEPARTED, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
-import type { Beginning, DepartedLogs, Entries, Fetch, LogEntry, LogMark } from './messages.ts'
+import type { DepartedLogs, Entries, Fetch, LogEntry, LogMark, StartPosition } from './messages.ts'
 
 /** A start position is encoded as its index. */
-const BEGINNINGS: readonly Beginning[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
+const BEGINNINGS: readonly StartPosition[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
 
 export function encodeFetch(fetch: Fetch): Uint8Array {
   return new ByteWriter(64)

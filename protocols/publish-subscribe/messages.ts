@@ -90,7 +90,7 @@ export interface NumberedBatch {
 }
 
 /** A cumulative acknowledgement of numbered batches. */
-export interface Taken {
+export interface StreamAck {
   epoch: number
   stream: number
   /** All batches up to this number have arrived. */
@@ -100,7 +100,7 @@ export interface Taken {
 }
 
 /** Where a reader of a log begins. */
-export type Beginning =
+export type StartPosition =
   /** After `value` in `epoch`, or at the start if the epoch differs. */
   | 'position'
   /** At the oldest retained entry. */
@@ -125,7 +125,7 @@ export interface Fetch {
   /** Empty for the peer's own log. Otherwise selects its replica of that publisher's log. */
   publisher: string
   pattern: string
-  beginning: Beginning
+  beginning: StartPosition
   epoch: number
   value: number
   /** Cumulative credit for this turn, in messages and bytes. */

@@ -5,7 +5,7 @@ export const SEALED = '/phoenix/sealed/1.0.0'
  * Maximum messages per signature. Branches take 576 bytes; 16 messages would take 480 but need four times the
  * signatures.
  */
-export const MOST_SIGNED = 64
+export const MAX_SIGNED = 64
 /** Signature context prefix that separates standalone messages from those of secure channels. */
 export const CONTEXT = 'alone'
 
@@ -19,7 +19,7 @@ export const TAG_BYTES = 16
 export const ENC_BYTES = 32
 
 /** Messages under one group key: RFC 8439 allows far more, and a number has to fit the nonce. */
-export const MOST_SEALED = 2 ** 32
+export const MAX_SEALED = 2 ** 32
 
 /** Maximum size of one message's signature, branch and seal. */
 export const MAX_PROTECTION_BYTES = 4_096

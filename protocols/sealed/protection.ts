@@ -3,7 +3,7 @@
 import { Fields } from '../envelope/fields.ts'
 import { pack, unpack } from '../envelope/messagepack.ts'
 import { MAX_LEAVES, MAX_SIGNATURE_BYTES } from '../proof/constants.ts'
-import { CONTEXT, GROUP_ID_BYTES, MAX_PROTECTION_BYTES, MOST_SEALED, NONCE_BYTES, TAG_BYTES } from './constants.ts'
+import { CONTEXT, GROUP_ID_BYTES, MAX_PROTECTION_BYTES, MAX_SEALED, NONCE_BYTES, TAG_BYTES } from './constants.ts'
 import type { BatchSignature, GroupSeal, Protection } from './messages.ts'
 
 const fields = new Fields('protection')
@@ -40,7 +40,7 @@ function sealOf(value: unknown): GroupSeal | undefined {
   const [id, number, code, tag] = fields.tuple(value, 4)
   return {
     id: exactly(id, GROUP_ID_BYTES),
-    number: fields.count(number, 'a number', MOST_SEALED - 1),
+    number: fields.count(number, 'a number', MAX_SEALED - 1),
     code: fields.count(code, 'a code', 0xff),
     tag: tag === null ? undefined : exactly(tag, TAG_BYTES)
   }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const PLAYER = fileURLToPath(new URL('./player.ts', import.meta.url))
+const PLAYER = fileURLToPath(new URL('./worker.ts', import.meta.url))
 const DEFAULTS = { url: new URL('./targets/index.ts', import.meta.url).href, runs: -1, hang: 60_000, memory: 2_048 }
 /** Targets that one process plays: to begin takes it seconds, and libFuzzer keeps 24 MB of each until its end. */
 const SHARE = 32
@@ -96,7 +96,7 @@ export function inputOf({ folder }: Task): string {
 }
 
 /** The command that plays an input again. */
-export function again(name: string, input: Uint8Array | undefined): string {
+export function replayInput(name: string, input: Uint8Array | undefined): string {
   const only = `npm run fuzz -- --only "${name}"`
   return input === undefined ? only : `${only} --input ${Buffer.from(input).toString('base64')}`
 }

@@ -9,7 +9,7 @@
  * The exit code is 1 where anything was found. The short form is test/fuzz.
  */
 import { argumentsOf } from '../arguments.ts'
-import { again, fuzz } from './campaign.ts'
+import { fuzz, replayInput } from './campaign.ts'
 import { writeCorpus } from './corpus.ts'
 import { MISSING, nodeForJazzer } from './glibc.ts'
 import { targets } from './targets/index.ts'
@@ -46,5 +46,5 @@ await fuzz({ node, names, ms }, ({ name, played, corpus, fault }) => {
   console.log(`${name}: ${played} inputs, ${fault === undefined ? `${corpus.length} kept` : 'FAULT'}`)
   if (fault === undefined) return writeCorpus(name, corpus)
   process.exitCode = 1
-  console.log(`${fault.text}\n  again: ${again(name, fault.input)}`)
+  console.log(`${fault.text}\n  again: ${replayInput(name, fault.input)}`)
 })

@@ -1,5 +1,5 @@
-import { Play } from './play.ts'
 import type { Scenario } from './scenarios/types.ts'
+import { SimulationRun } from './simulation-run.ts'
 import { Violation } from './violation.ts'
 
 /** One seed of one scenario. */
@@ -28,8 +28,8 @@ export interface Summary {
   failures: number
 }
 
-export async function playSeed(scenario: Scenario, seed: number): Promise<Outcome> {
-  const play = new Play(scenario.name, seed)
+export async function runSeed(scenario: Scenario, seed: number): Promise<Outcome> {
+  const play = new SimulationRun(scenario.name, seed)
   const unheard: unknown[] = []
   const listen = (reason: unknown): void => void unheard.push(reason)
   process.on('unhandledRejection', listen)
@@ -58,7 +58,7 @@ export async function campaign(
   const began = performance.now()
   const sum = { scenario: scenario.name, seeds: count, messages: 0, faults: 0, elapsed: 0, took: 0, failures: 0 }
   for (let seed = first; seed < first + count; seed++) {
-    const outcome = await playSeed(scenario, seed)
+    const outcome = await runSeed(scenario, seed)
     sum.messages += outcome.messages
     sum.faults += outcome.faults
     sum.elapsed += outcome.elapsed

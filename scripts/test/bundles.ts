@@ -8,7 +8,7 @@ import { ROOT } from '../../test/kit/project.ts'
 const FOLDER = join(ROOT, 'node_modules', '.cache', 'bundles')
 
 /** What the tests start as processes of their own, again and again. */
-const ENTRIES = ['src/cli/main.ts', 'test/kit/host.ts', '{test,scripts}/**/{deeds,many-nodes,*script,*scripts}.ts']
+const ENTRIES = ['src/cli/main.ts', 'test/kit/host.ts', '{test,scripts}/**/{many-nodes,*script,*scripts}.ts']
 
 /** Natives, and those that look for their own files. */
 const APART = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'phoenix-mesh']

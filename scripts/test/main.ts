@@ -12,12 +12,12 @@ import { globSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { argumentsOf } from '../arguments.ts'
 import { bundle } from './bundles.ts'
-import { play } from './crew.ts'
+import { runFiles } from './worker-pool.ts'
 
 /** They start many processes, which would starve each other were there more than a few. */
 const CROWDED = /^test\/(bench|cli|integration|package|quickstart|readme)/
 /** They take long, and begin first so that they are not left alone at the end. */
-const LONG = /^test\/(simulation|bench\/short|cli\/commands|integration\/(roads|partial-views))/
+const LONG = /^test\/(simulation|bench\/short|cli\/commands|integration\/(transport-choice|partial-views))/
 
 const { values: options, positionals: parts } = argumentsOf(import.meta.url, {
   allowPositionals: true,
@@ -41,7 +41,7 @@ let [passed, failed] = [0, 0]
 const skipped: string[] = []
 const crowded = files.filter((file) => CROWDED.test(file))
 const others = files.filter((file) => !CROWDED.test(file))
-await play(crowded, others, Number(options.jobs), (file, report) => {
+await runFiles(crowded, others, Number(options.jobs), (file, report) => {
   passed += report.passed
   failed += report.failures.length
   skipped.push(...report.skipped.map((title) => `${file}: ${title}`))

@@ -10,7 +10,7 @@
  * The short form is test/integration/torture.spec.ts.
  */
 import { argumentsOf } from '../arguments.ts'
-import type { Guarantee } from './deeds.ts'
+import type { Guarantee } from './host-script.ts'
 import { Torture } from './torture.ts'
 
 const GUARANTEES: readonly Guarantee[] = ['at-least-once', 'exactly-once']

@@ -4,14 +4,14 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { NodeOptions } from '../../src/index.ts'
 import { type HostProcess, hostProcess } from '../../test/kit/host-process.ts'
-import type { DiskFaults } from '../../test/kit/withholding-disk.ts'
-import type { Guarantee } from './deeds.ts'
+import type { DiskFaults } from '../../test/kit/volatile-disk.ts'
+import type { Guarantee } from './host-script.ts'
 
-type Deeds = typeof import('./deeds.ts')
+type Deeds = typeof import('./host-script.ts')
 type Host = HostProcess<Deeds>
 type Role = 'sender' | 'receiver'
 
-const DEEDS = new URL('./deeds.ts', import.meta.url)
+const DEEDS = new URL('./host-script.ts', import.meta.url)
 /** Messages of one call, and calls at once: 256 under way. Every other call waits for the end of its messages. */
 const CHUNK = 4
 const CALLS = 64

@@ -1,22 +1,17 @@
 import type { Message } from '../../protocols/envelope/message.ts'
-import type { AgentCallOptions } from '../node/calls/calling.ts'
+import type { AgentCallOptions } from '../node/calls/outgoing-request.ts'
 import type { Schedule } from '../node/delivery/scheduled-send.ts'
-import type { SendParticulars } from '../node/delivery/sending.ts'
-import type { Evidence, PublishOptions, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
+import type { SendOverrides } from '../node/delivery/send-policy.ts'
+import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
 import type { DelegateHolder, DelegateOptions } from './delegate.ts'
 import type { Template } from './templates.ts'
 import type { MessageOptions, Receipt, WaitOptions } from './types.ts'
 
 /** The node operations that an `Agent` depends on. */
 export interface AgentNode {
-  post(template: Template, data: unknown, particulars: SendParticulars | undefined): Promise<Receipt>
-  ship(template: Template, data: unknown, particulars: SendParticulars | undefined): Promise<Receipt>
-  schedule(
-    template: Template,
-    data: unknown,
-    particulars: SendParticulars | undefined,
-    when: Schedule
-  ): Promise<Receipt>
+  post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt>
+  ship(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt>
+  schedule(template: Template, data: unknown, overrides: SendOverrides | undefined, when: Schedule): Promise<Receipt>
   /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
   cancel(source: string, id: string): Promise<boolean>
   /** Obtains the total-order sequence number shared by all copies of a `to: 'all'` send. */
@@ -34,7 +29,7 @@ export interface AgentNode {
     data: unknown,
     options: PublishOptions & MessageOptions,
     parent?: Message['trace']
-  ): Promise<Evidence>
+  ): Promise<PublishResult>
   /** `closed` is called when the subscription closes. */
   subscribe(
     source: string,

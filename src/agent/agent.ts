@@ -1,10 +1,10 @@
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { AgentCallOptions } from '../node/calls/calling.ts'
-import type { Evidence, PublishOptions, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
+import type { AgentCallOptions } from '../node/calls/outgoing-request.ts'
+import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
 import type { AgentNode } from './agent-port.ts'
-import { currentAgent } from './current.ts'
+import { AgentSender } from './agent-sender.ts'
 import type { DelegateHolder, DelegateOptions } from './delegate.ts'
 import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
 import { DRAIN_TIMEOUT_MS } from './handler-queue.ts'
@@ -15,12 +15,12 @@ import {
   checkRequestOptions,
   checkWait,
   checkWaitKeys,
-  isExactlyOnce,
-  wrong
+  invalidOption,
+  isExactlyOnce
 } from './options.ts'
-import { particularsOf } from './particulars.ts'
-import { Sends } from './sends.ts'
+import { overridesOf } from './overrides.ts'
 import type { Template, Templates } from './templates.ts'
+import { currentAgent } from './trace-context.ts'
 import type {
   AgentState,
   CloseOptions,
@@ -48,7 +48,7 @@ export class Agent {
   readonly state: AgentState
   readonly #node: AgentNode
   readonly #inbox: Inbox
-  readonly #sends: Sends
+  readonly #sends: AgentSender
   readonly #requests: Templates
   /** Open subscriptions. Allocated lazily because most agents have none. */
   #subscriptions: Set<Subscription> | undefined
@@ -69,7 +69,7 @@ export class Agent {
     this.state = state
     this.#node = node
     this.#inbox = inbox
-    this.#sends = new Sends(node, sends)
+    this.#sends = new AgentSender(node, sends)
     this.#requests = requests
   }
 
@@ -261,7 +261,7 @@ export class Agent {
    * @example
    * const evidence = await planner.publish('orders.eu.created', order, { waitFor: { subscribers: 2 }, timeout: 1_000 })
    */
-  async publish(topic: string, data: unknown, options: PublishOptions & MessageOptions = {}): Promise<Evidence> {
+  async publish(topic: string, data: unknown, options: PublishOptions & MessageOptions = {}): Promise<PublishResult> {
     this.#assertOpen()
     checkProtection(options)
     checkMessage(options)
@@ -328,7 +328,7 @@ export class Agent {
     checkWait(options)
     checkWaitKeys(options, 'drain')
     const { drain = true, timeout = DRAIN_TIMEOUT_MS, signal } = options
-    if (typeof drain !== 'boolean') throw wrong('drain', 'true or false')
+    if (typeof drain !== 'boolean') throw invalidOption('drain', 'true or false')
     this.#closing ??= this.#close()
     const announced = this.#node.bounded(this.#closing, options)
     // A handler that closes its own agent would wait for itself.
@@ -362,8 +362,8 @@ export class Agent {
   #callOptions(template: Template, options: RequestOptions, fallback: number | undefined): AgentCallOptions {
     this.#assertOpen()
     const { signal, timeout = fallback, idempotent = false } = options
-    const particulars = particularsOf(this.#node, template, options)
-    return { particulars, wish: particulars?.wish, timeout, signal, idempotent }
+    const overrides = overridesOf(this.#node, template, options)
+    return { overrides, constraints: overrides?.constraints, timeout, signal, idempotent }
   }
 }
 

@@ -2,21 +2,21 @@
 
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Enlisted } from '../core/delivery/roster.ts'
-import type { AgentWork } from '../node/observability/work.ts'
+import type { IntrusiveSetMember } from '../core/delivery/intrusive-set.ts'
+import type { AgentStats } from '../node/observability/agent-metrics.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
 import type { ServedCall } from '../runtime/delivery/served-call.ts'
 import type { Clock } from '../runtime/ports.ts'
 import { checkDelay } from './options.ts'
 import { agentOf } from './source.ts'
-import type { StateSpace } from './state.ts'
+import type { AgentStateStore } from './state.ts'
 import { Transaction } from './transaction.ts'
 import type { AgentState, Context, StateChange } from './types.ts'
 
 export interface ContextHost {
   readonly clock: Clock
-  readonly work: AgentWork
-  readonly state: StateSpace
+  readonly work: AgentStats
+  readonly state: AgentStateStore
 }
 
 export interface ReceiveHost extends ContextHost {
@@ -25,7 +25,7 @@ export interface ReceiveHost extends ContextHost {
 }
 
 /** The context of a `receive` handler. The message is settled once, either explicitly or when the handler ends. */
-export class ReceiveContext implements Context, Enlisted {
+export class ReceiveContext implements Context, IntrusiveSetMember {
   readonly inbound: Inbound
   readonly attempt: number
   readonly #host: ReceiveHost

@@ -2,7 +2,7 @@ import { readDelegation, writeDelegation } from '../../protocols/delegation/code
 import { MAX_NAME_BYTES } from '../../protocols/delegation/constants.ts'
 import type { Grant, Holder } from '../../protocols/delegation/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { isDuration, wrong } from './options.ts'
+import { invalidOption, isDuration } from './options.ts'
 
 /** Who is given a right. */
 export interface DelegateHolder {
@@ -44,12 +44,12 @@ export function delegate(
   for (const key in options) {
     if (!KEYS.has(key)) throw new MeshError('ERR_CONFIG', `delegate takes no ${key}`, { details: { key } })
   }
-  if (!isName(holder?.name)) throw wrong('name', 'the name of the agent that is given the right')
-  if (!isName(holder.peer?.toString())) throw wrong('peer', 'the PeerId of the host of that agent')
-  if (!ACTIONS.includes(action)) throw wrong('action', `one of ${ACTIONS}`)
-  if (!isName(to)) throw wrong('to', 'the name of an agent, or a topic')
-  if (type !== undefined && !isName(type)) throw wrong('type', 'a text that is not empty')
-  if (!isDuration(ttl)) throw wrong('ttl', 'a number of ms, not negative')
+  if (!isName(holder?.name)) throw invalidOption('name', 'the name of the agent that is given the right')
+  if (!isName(holder.peer?.toString())) throw invalidOption('peer', 'the PeerId of the host of that agent')
+  if (!ACTIONS.includes(action)) throw invalidOption('action', `one of ${ACTIONS}`)
+  if (!isName(to)) throw invalidOption('to', 'the name of an agent, or a topic')
+  if (type !== undefined && !isName(type)) throw invalidOption('type', 'a text that is not empty')
+  if (!isDuration(ttl)) throw invalidOption('ttl', 'a number of ms, not negative')
   const held = delegation === undefined ? undefined : readDelegation(delegation).grants.at(-1)!
   if (held !== undefined && (held.peer !== from.peer || held.agent !== from.agent)) {
     throw new MeshError('ERR_FORBIDDEN', `${from.agent} cannot give on what ${held.agent} was given`)

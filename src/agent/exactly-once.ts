@@ -5,7 +5,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../core/machine.ts'
 import type { Coordinator, DeliveryLock } from '../runtime/ports.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
-import { SharedState } from './state-home.ts'
+import { ReplicatedStateBackend } from './state-backend.ts'
 import { Transaction } from './transaction.ts'
 import type { AgentState, Context, Receiver, StateChange } from './types.ts'
 
@@ -39,7 +39,7 @@ async function repeat(
   handler: Receiver,
   host: ExactlyOnceHost,
   context: ReceiveContext,
-  shared?: SharedState
+  shared?: ReplicatedStateBackend
 ): Promise<void> {
   for (let runs = 1; ; runs++) {
     const deliveryRecord = shared && new Transaction(host.state, shared)
@@ -93,8 +93,8 @@ const DEFAULT_ATTEMPT_MS = 5_000
 /** The fraction of an attempt spent waiting for the lock, so the sender gets the error before it times out. */
 const LOCK_WAIT_FRACTION = 0.6
 
-function shareOf(coordinator: Coordinator, delivery: string, lock: DeliveryLock): SharedState {
-  return new SharedState(coordinator, delivery, lock)
+function shareOf(coordinator: Coordinator, delivery: string, lock: DeliveryLock): ReplicatedStateBackend {
+  return new ReplicatedStateBackend(coordinator, delivery, lock)
 }
 
 /** The context of one run of a handler. It cannot settle the message after the run has ended. */

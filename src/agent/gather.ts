@@ -3,10 +3,10 @@
 import { setMaxListeners } from 'node:events'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { aborted } from '../node/calls/waiting.ts'
-import { leavable } from '../node/leavable.ts'
+import { aborted } from '../node/calls/bounded-wait.ts'
+import { cancellableIterable } from '../node/cancellable-iterable.ts'
 import type { AgentNode } from './agent-port.ts'
-import { matchingMembers } from './everybody.ts'
+import { matchingMembers } from './fan-out.ts'
 import { checkMessage, checkRequestOptions, partsOf } from './options.ts'
 import type { MessageOptions, Target } from './types.ts'
 
@@ -44,7 +44,7 @@ export function gather(
   request: (member: Target, signal: AbortSignal) => Promise<Message<Payload>>
 ): AsyncIterableIterator<GatherResult, void> {
   const { name } = partsOf(target)
-  return leavable(callerSignal, async function* (signal) {
+  return cancellableIterable(callerSignal, async function* (signal) {
     if (signal.aborted) throw aborted(signal)
     if (node.members(name).length === 0) await node.resolve(name, { signal, timeout })
     const members = matchingMembers(node, target)

@@ -1,6 +1,6 @@
 import type { Delivery, DeliveryGuarantee, RetryStrategy } from '../../protocols/envelope/message.ts'
 import type { RetryPolicy } from '../core/delivery/retry.ts'
-import { isCount, isDuration, wrong } from './options.ts'
+import { invalidOption, isCount, isDuration } from './options.ts'
 import type { GuaranteeOptions, SendOptions } from './types.ts'
 
 /** A message's delivery guarantee, resolved from its send options and validated. */
@@ -33,16 +33,17 @@ const MEMBERS = new Set(['timeout', 'retryStrategy', 'maxRetries', 'acknowledgme
 export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: GuaranteeDefaults): Guarantee {
   const { guarantee = {}, delivery = implied, durable = false } = options
   checkMembers(guarantee)
-  if (!DELIVERIES.includes(delivery)) throw wrong('delivery', `one of ${DELIVERIES.join(', ')}`)
-  if (typeof durable !== 'boolean') throw wrong('durable', 'true or false')
+  if (!DELIVERIES.includes(delivery)) throw invalidOption('delivery', `one of ${DELIVERIES.join(', ')}`)
+  if (typeof durable !== 'boolean') throw invalidOption('durable', 'true or false')
   const { timeout = defaults.deliveryTimeout } = guarantee
   if (!isDuration(timeout) || timeout === 0 || timeout > MAX_TIMER) {
-    throw wrong('guarantee.timeout', `a number of ms above 0 and at most ${MAX_TIMER}`)
+    throw invalidOption('guarantee.timeout', `a number of ms above 0 and at most ${MAX_TIMER}`)
   }
   const strategy = memberOf(options, 'retryStrategy') ?? 'exponential'
-  if (!STRATEGIES.includes(strategy)) throw wrong(keyOf(options, 'retryStrategy'), `one of ${STRATEGIES.join(', ')}`)
+  if (!STRATEGIES.includes(strategy))
+    throw invalidOption(keyOf(options, 'retryStrategy'), `one of ${STRATEGIES.join(', ')}`)
   const maxRetries = memberOf(options, 'maxRetries') ?? defaults.maxRetries
-  if (!isCount(maxRetries)) throw wrong(keyOf(options, 'maxRetries'), 'a non-negative integer')
+  if (!isCount(maxRetries)) throw invalidOption(keyOf(options, 'maxRetries'), 'a non-negative integer')
   const acknowledged = flag(options, 'acknowledgmentRequired') ?? delivery !== 'at-most-once'
   const detected = flag(options, 'duplicateDetection') ?? false
   checkTogether(options, delivery, durable, acknowledged, detected)
@@ -85,14 +86,14 @@ function keyOf(options: SendOptions, name: Shared): string {
 
 function flag(options: SendOptions, name: 'acknowledgmentRequired' | 'duplicateDetection'): boolean | undefined {
   const value: unknown = memberOf(options, name)
-  if (value !== undefined && typeof value !== 'boolean') throw wrong(keyOf(options, name), 'true or false')
+  if (value !== undefined && typeof value !== 'boolean') throw invalidOption(keyOf(options, name), 'true or false')
   return value
 }
 
 function checkMembers(guarantee: GuaranteeOptions): void {
-  if (typeof guarantee !== 'object' || guarantee === null) throw wrong('guarantee', 'an object')
+  if (typeof guarantee !== 'object' || guarantee === null) throw invalidOption('guarantee', 'an object')
   for (const key of Object.keys(guarantee)) {
-    if (!MEMBERS.has(key)) throw wrong(`guarantee.${key}`, `one of ${[...MEMBERS].join(', ')}`)
+    if (!MEMBERS.has(key)) throw invalidOption(`guarantee.${key}`, `one of ${[...MEMBERS].join(', ')}`)
   }
 }
 
@@ -105,12 +106,15 @@ function checkTogether(
   detected: boolean
 ): void {
   if (delivery === 'at-most-once') {
-    if (durable) throw wrong('durable', 'false with at-most-once delivery, which stores nothing')
-    if (acknowledged) throw wrong(keyOf(options, 'acknowledgmentRequired'), 'false with at-most-once')
+    if (durable) throw invalidOption('durable', 'false with at-most-once delivery, which stores nothing')
+    if (acknowledged) throw invalidOption(keyOf(options, 'acknowledgmentRequired'), 'false with at-most-once')
     if (detected)
-      throw wrong(keyOf(options, 'duplicateDetection'), 'false with at-most-once delivery, which sends no duplicates')
+      throw invalidOption(
+        keyOf(options, 'duplicateDetection'),
+        'false with at-most-once delivery, which sends no duplicates'
+      )
   } else if (!acknowledged && (delivery === 'exactly-once' || detected)) {
     const why = 'true with exactly-once delivery or duplicateDetection, which rely on acknowledgements'
-    throw wrong(keyOf(options, 'acknowledgmentRequired'), why)
+    throw invalidOption(keyOf(options, 'acknowledgmentRequired'), why)
   }
 }

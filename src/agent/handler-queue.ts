@@ -7,7 +7,7 @@ import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { Prefetch } from '../core/delivery/prefetch.ts'
 import { scopeOf } from '../runtime/async-scope.ts'
 import type { AsyncScope, Clock, Timer } from '../runtime/ports.ts'
-import type { Handling } from './handling.ts'
+import type { ActiveHandlers } from './active-handlers.ts'
 import { isAddressed, isCall, isCausal, isMovable, isReturnable, type Job, refuse } from './job.ts'
 import { flowOf, type OfferingQueue, type OpenReservation, type SlotOffers } from './slot-offers.ts'
 
@@ -38,7 +38,7 @@ export interface HandlerQueueHost {
   readonly self: string
   readonly clock: Clock
   readonly offers: SlotOffers
-  readonly handling: Handling
+  readonly handling: ActiveHandlers
   /** The attributes of this agent's replies to requests of a type. */
   attributes(type: string): AttributeSet
   handlerFailed(message: Message, attempt: number, error: unknown): void

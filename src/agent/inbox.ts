@@ -1,12 +1,12 @@
 /** Dispatches the messages and requests of one agent instance to its handlers, by type. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { BoundedQueue } from '../core/flow/queue.ts'
-import type { AgentWork } from '../node/observability/work.ts'
+import { BoundedQueue } from '../core/flow/bounded-queue.ts'
+import type { AgentStats } from '../node/observability/agent-metrics.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
 import type { ServedCall } from '../runtime/delivery/served-call.ts'
 import type { Job } from './job.ts'
-import { wrong } from './options.ts'
+import { invalidOption } from './options.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
 import { DEFAULT_TYPE } from './templates.ts'
@@ -49,7 +49,7 @@ export class Inbox {
   }
 
   /** The handlers' metrics. */
-  get work(): AgentWork {
+  get work(): AgentStats {
     return this.#host.work
   }
 
@@ -67,7 +67,7 @@ export class Inbox {
     const own = this.#host.coordinator === undefined ? options : { ...options, delivery: 'exactly-once' as const }
     const all = { ...this.#defaults, ...own }
     if (this.#host.placed && all.overflow === 'spill-to-disk') {
-      throw wrong(
+      throw invalidOption(
         'overflow',
         "a strategy other than 'spill-to-disk' for a placed agent, because spilled messages cannot move with it"
       )

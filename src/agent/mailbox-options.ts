@@ -8,7 +8,7 @@ import { partsOf } from './options.ts'
 import type { HandlerOptions, MailboxOptions, MailboxOverflow } from './types.ts'
 
 /** The target of redirected messages. An undefined `name` means another instance of the same agent. */
-export interface Diversion {
+export interface MailboxRedirect {
   readonly name: string | undefined
   readonly peer: string | undefined
   readonly instance: string | undefined
@@ -18,10 +18,10 @@ export interface Diversion {
 export interface MailboxPlan {
   readonly overflow: MailboxOverflow
   readonly limits: QueueLimits
-  readonly diversion: Diversion
+  readonly diversion: MailboxRedirect
 }
 
-const GROUP: Diversion = { name: undefined, peer: undefined, instance: undefined }
+const GROUP: MailboxRedirect = { name: undefined, peer: undefined, instance: undefined }
 const OVERFLOWS: readonly string[] = ['reject', 'drop-oldest', 'drop-newest', 'spill-to-disk', 'redirect']
 const KEYS = ['overflow', 'highWatermark', 'lowWatermark', 'maxQueue', 'redirect'] as const
 

@@ -4,13 +4,13 @@ import type { SecurityContext } from '../../protocols/envelope/message.ts'
 import { encodeStandalone, StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { BoundedQueue } from '../core/flow/queue.ts'
+import type { BoundedQueue } from '../core/flow/bounded-queue.ts'
 import type { QueueLimits } from '../core/flow/watermarks.ts'
-import type { Draft } from '../runtime/delivery/composer.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
-import { believe, restate } from '../runtime/delivery/restate.ts'
+import type { Draft } from '../runtime/delivery/message-builder.ts'
 import { RestoredInbound } from '../runtime/delivery/restored-inbound.ts'
-import type { Spill } from '../runtime/storage/heir.ts'
+import { believe, toOutgoing } from '../runtime/delivery/to-outgoing.ts'
+import type { Spill } from '../runtime/storage/chained-spill-queue.ts'
 import type { SpillHost } from '../runtime/storage/spill-queue.ts'
 
 export interface MailboxSpillHost {
@@ -139,7 +139,7 @@ export class MailboxSpill {
 
 /** Stores the verified security context with the message. The node trusts its own disk. */
 function toStoredDraft(message: WireMessage): Draft {
-  const draft = restate(message)
+  const draft = toOutgoing(message)
   // The spread evaluates the lazy `proof` getter.
   if (message.proven !== undefined) draft.extra = { ...draft.extra, security: { ...message.security } }
   return draft

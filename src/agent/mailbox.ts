@@ -1,10 +1,10 @@
 /** The bounded message queue of one handler, with backpressure and overflow strategies. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { BoundedQueue } from '../core/flow/queue.ts'
+import { BoundedQueue } from '../core/flow/bounded-queue.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
 import { PausedSenders } from '../runtime/delivery/paused-senders.ts'
-import type { Diversion, MailboxPlan } from './mailbox-options.ts'
+import type { MailboxPlan, MailboxRedirect } from './mailbox-options.ts'
 import { MailboxSpill, type MailboxSpillHost } from './mailbox-spill.ts'
 import type { MailboxOverflow } from './types.ts'
 
@@ -16,7 +16,7 @@ export interface MailboxHost extends MailboxSpillHost {
   /** The mailbox overflowed. With 'drop-oldest', `inbound` is the evicted message. */
   overflowed(strategy: MailboxOverflow, reason: string, inbound: Inbound): void
   /** Forwards the message. Returns false if no other instance can take it. */
-  redirect(inbound: Inbound, to: Diversion): boolean
+  redirect(inbound: Inbound, to: MailboxRedirect): boolean
 }
 
 /**

@@ -18,14 +18,14 @@ export class OptionsCache<Value> {
   get(key: string, options: SendOptions): Value | undefined {
     const entries = this.#entries.get(key)
     if (entries !== undefined) {
-      for (const { options: known, value } of entries) if (same(known, options)) return value
+      for (const { options: known, value } of entries) if (sameOptions(known, options)) return value
     }
     return undefined
   }
 
   set(key: string, options: SendOptions, value: Value): void {
     const entries = this.#entries.get(key)
-    const entry = { options: kept(options), value }
+    const entry = { options: copyOptions(options), value }
     if (entries === undefined) {
       if (this.#entries.size >= MAX_KEYS) this.#entries.delete(this.#entries.keys().next().value!)
       this.#entries.set(key, [entry])
@@ -37,13 +37,13 @@ export class OptionsCache<Value> {
 }
 
 /** Copies the options, because the caller may modify them later. */
-export function kept(options: SendOptions): SendOptions {
+export function copyOptions(options: SendOptions): SendOptions {
   const { guarantee } = options
   return guarantee === undefined ? { ...options } : { ...options, guarantee: { ...guarantee } }
 }
 
 /** Compares the options that affect a template. */
-export function same(a: SendOptions, b: SendOptions): boolean {
+export function sameOptions(a: SendOptions, b: SendOptions): boolean {
   return (
     a.type === b.type &&
     a.delivery === b.delivery &&

@@ -2,7 +2,7 @@ import { MAX_ID_BYTES } from '../../protocols/envelope/header-layout.ts'
 import { isLastTime } from '../../protocols/envelope/iso-time.ts'
 import { checkAttributes } from '../../protocols/envelope/validate.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { MOST_ASKED } from '../core/delivery/outbox.ts'
+import { MAX_RETRY_AFTER } from '../core/delivery/outbox.ts'
 import type { ProtectionOptions } from '../core/security/protection.ts'
 import { MESSAGE_OPTIONS } from '../runtime/delivery/message-options.ts'
 import type { HandlerOptions, MessageOptions, RequestOptions, Target, WaitOptions } from './types.ts'
@@ -19,16 +19,17 @@ const WAIT_OPTIONS = ['signal', 'timeout'] as const
 export function checkWaitKeys(options: object, ...more: readonly string[]): void {
   for (const key in options) {
     if (![...more, ...WAIT_OPTIONS].includes(key))
-      throw wrong(key, `omitted. The valid options are ${[...more, ...WAIT_OPTIONS].join(', ')}`)
+      throw invalidOption(key, `omitted. The valid options are ${[...more, ...WAIT_OPTIONS].join(', ')}`)
   }
 }
 
 /** Throws `ERR_CONFIG`. */
 export function checkWait({ signal, timeout }: WaitOptions): void {
   if (timeout !== undefined && timeout !== Number.POSITIVE_INFINITY && !isDuration(timeout))
-    throw wrong('timeout', `${DURATION}, or Infinity for no timeout`)
+    throw invalidOption('timeout', `${DURATION}, or Infinity for no timeout`)
   // Avoid `instanceof`, because the signal may come from another realm.
-  if (signal !== undefined && typeof signal?.addEventListener !== 'function') throw wrong('signal', 'an AbortSignal')
+  if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+    throw invalidOption('signal', 'an AbortSignal')
 }
 
 /** Validates the per-message options. Shared options are validated when the template is built. */
@@ -37,15 +38,16 @@ export function checkMessage(options: MessageOptions & { key?: string | undefine
   checkWait(options)
   const isTime = time === undefined || isLastTime(time)
   if (!isTime || extensions !== undefined) checkAttributes({ time, extensions })
-  if (id !== undefined && (id === '' || !isShort(id))) throw wrong('id', `a string of 1 to ${MAX_ID_BYTES} bytes`)
-  if (key !== undefined && !isShort(key)) throw wrong('key', `a string of at most ${MAX_ID_BYTES} bytes`)
-  if (ttl !== undefined && !isDuration(ttl)) throw wrong('ttl', DURATION)
+  if (id !== undefined && (id === '' || !isShort(id)))
+    throw invalidOption('id', `a string of 1 to ${MAX_ID_BYTES} bytes`)
+  if (key !== undefined && !isShort(key)) throw invalidOption('key', `a string of at most ${MAX_ID_BYTES} bytes`)
+  if (ttl !== undefined && !isDuration(ttl)) throw invalidOption('ttl', DURATION)
 }
 
 /** Throws `ERR_CONFIG`. */
 export function checkDelay(delay: unknown): void {
-  if (delay !== undefined && !(isDuration(delay) && delay <= MOST_ASKED))
-    throw wrong('delay', `a number of ms from 0 to ${MOST_ASKED} (one day)`)
+  if (delay !== undefined && !(isDuration(delay) && delay <= MAX_RETRY_AFTER))
+    throw invalidOption('delay', `a number of ms from 0 to ${MAX_RETRY_AFTER} (one day)`)
 }
 
 const PROTECTION = ['sign', 'authenticate', 'encrypt'] as const
@@ -75,8 +77,8 @@ export function checkRequestOptions(options: RequestOptions): void {
   for (const key in options) if (!REQUEST_OPTIONS.has(key)) refuse(options, key, 'A request')
   const { idempotent, delivery } = options as RequestOptions & { delivery?: unknown }
   if (delivery === 'exactly-once')
-    throw wrong('delivery', 'omitted for a request. For exactly-once delivery, use send()')
-  if (idempotent !== undefined && typeof idempotent !== 'boolean') throw wrong('idempotent', 'true or false')
+    throw invalidOption('delivery', 'omitted for a request. For exactly-once delivery, use send()')
+  if (idempotent !== undefined && typeof idempotent !== 'boolean') throw invalidOption('idempotent', 'true or false')
 }
 
 function refuse(options: object, key: string, call: string): void {
@@ -92,7 +94,7 @@ function refuse(options: object, key: string, call: string): void {
 /** Throws `ERR_CONFIG`. */
 export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
   if (delivery === undefined || delivery === 'exactly-once') return delivery !== undefined
-  throw wrong('delivery', "'exactly-once' or omitted. Other guarantees are chosen by the sender")
+  throw invalidOption('delivery', "'exactly-once' or omitted. Other guarantees are chosen by the sender")
 }
 
 /** Returns the handler's concurrency, and rejects unknown handler options. */
@@ -110,14 +112,14 @@ export function concurrencyOf(options: HandlerOptions, fallback: number): number
 export function maxDurationOf({ maxDuration }: HandlerOptions): number | undefined {
   if (maxDuration === undefined || maxDuration === Infinity || (isDuration(maxDuration) && maxDuration > 0))
     return maxDuration
-  throw wrong('maxDuration', 'a positive number of ms, or Infinity')
+  throw invalidOption('maxDuration', 'a positive number of ms, or Infinity')
 }
 
 /** Requires booleans, so that protection never depends on truthiness. */
 export function checkProtection(options: ProtectionOptions): void {
   for (const key of PROTECTION) {
     const value: unknown = options[key]
-    if (value !== undefined && typeof value !== 'boolean') throw wrong(key, 'true or false')
+    if (value !== undefined && typeof value !== 'boolean') throw invalidOption(key, 'true or false')
   }
 }
 
@@ -131,17 +133,18 @@ function unsupportedOption(key: string): MeshError {
  */
 export function partsOf(target: Target): { name: string; peer: string | undefined; instance: string | undefined } {
   if (typeof target === 'string') return { name: named(target), peer: undefined, instance: undefined }
-  if (typeof target !== 'object' || target === null) throw wrong('target', 'an agent name or an object with a "name"')
+  if (typeof target !== 'object' || target === null)
+    throw invalidOption('target', 'an agent name or an object with a "name"')
   const { name, peer, instance } = target
   if (instance === undefined) {
     for (const key in target) if (!TARGET.has(key)) throw unknownOption('A target', key)
   } else if (typeof instance !== 'string' || instance === '')
-    throw wrong('instance', 'a non-empty string, such as agent.instance')
+    throw invalidOption('instance', 'a non-empty string, such as agent.instance')
   return { name: named(name), peer: peer?.toString(), instance }
 }
 
 function named(name: unknown): string {
-  if (typeof name !== 'string' || name === '') throw wrong('target', 'a non-empty agent name')
+  if (typeof name !== 'string' || name === '') throw invalidOption('target', 'a non-empty agent name')
   return name
 }
 
@@ -161,6 +164,6 @@ function unknownOption(call: string, key: string): MeshError {
   return new MeshError('ERR_CONFIG', `${call} has no option "${key}".`, { details: { key } })
 }
 
-export function wrong(key: string, must: string): MeshError {
+export function invalidOption(key: string, must: string): MeshError {
   return new MeshError('ERR_CONFIG', `${key} must be ${must}`, { details: { key } })
 }

@@ -3,7 +3,7 @@
 import type { Characteristics, Ordering } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Guarantee } from './guarantee.ts'
-import { wrong } from './options.ts'
+import { invalidOption } from './options.ts'
 import type { MessageOptions, SendOptions } from './types.ts'
 
 /** `group` is the consensus group that assigns a total order. */
@@ -32,12 +32,12 @@ export function orderingOf(
 ): Order {
   const asked = ordering ?? implied.ordering
   if (asked !== 'none' && asked !== 'causal' && asked !== 'total') {
-    throw wrong('ordering', `'none', 'causal' or 'total'`)
+    throw invalidOption('ordering', `'none', 'causal' or 'total'`)
   }
   if (group !== undefined && asked !== 'total') {
     const why =
       delivery === 'exactly-once' ? '. For coordinated delivery, set the group when registering the receiver' : ''
-    throw wrong('group', `omitted unless ordering is 'total'${why}`)
+    throw invalidOption('group', `omitted unless ordering is 'total'${why}`)
   }
   const isRealtime = latency === 'realtime' && delivery === 'at-most-once'
   const usual = !isRealtime && (priority === undefined || priority === implied.priority)
@@ -46,7 +46,7 @@ export function orderingOf(
   const name = groupFor(group)
   const forced = ordering === 'total' || group !== undefined
   if (forced && delivery === 'at-most-once') {
-    throw wrong(
+    throw invalidOption(
       'delivery',
       "stronger than at-most-once with ordering 'total', because a lost message would leave a gap"
     )
@@ -69,7 +69,7 @@ export function orderedGuarantee(guarantee: Guarantee, options: SendOptions): Gu
   const detected = options.duplicateDetection ?? options.guarantee?.duplicateDetection ?? true
   if (!guarantee.acknowledged || !detected) {
     const key = guarantee.acknowledged ? 'duplicateDetection' : 'acknowledgmentRequired'
-    throw wrong(key, "true with ordering 'total', because later messages wait for this one")
+    throw invalidOption(key, "true with ordering 'total', because later messages wait for this one")
   }
   return { ...guarantee, numbered: true }
 }

@@ -3,12 +3,12 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { formatId } from '../../protocols/envelope/id.ts'
 import type { Extra } from '../../protocols/envelope/outgoing.ts'
-import type { Draft } from '../runtime/delivery/composer.ts'
+import type { Draft } from '../runtime/delivery/message-builder.ts'
 import type { ConnectionTransport } from '../runtime/ports.ts'
 import type { Receipt } from './types.ts'
 
 /** The transport selected for a message. Undefined means the peer's default connection. */
-export type Way = 'datagram' | ConnectionTransport | undefined
+export type SendPath = 'datagram' | ConnectionTransport | undefined
 
 /** The sender's log of recent receipts. */
 export interface ReceiptLog {
@@ -38,7 +38,7 @@ export class SettledReceipt implements Receipt {
   readonly attempts: number
   readonly peer: string
   readonly #log: ReceiptLog
-  #way: Way
+  #way: SendPath
   readonly #ms: number
   readonly #counter: number
   readonly #attributes: AttributeSet
@@ -48,7 +48,7 @@ export class SettledReceipt implements Receipt {
   readonly #size: number
   #id: string | undefined
 
-  constructor(draft: Draft, status: Receipt['status'], attempts: number, peer: string, log: ReceiptLog, way: Way) {
+  constructor(draft: Draft, status: Receipt['status'], attempts: number, peer: string, log: ReceiptLog, way: SendPath) {
     this.status = status
     this.attempts = attempts
     this.peer = peer
@@ -69,11 +69,11 @@ export class SettledReceipt implements Receipt {
     return (this.#id ??= formatId(this.#ms, this.#counter, this.#attributes.lineage!))
   }
 
-  get way(): Way {
+  get way(): SendPath {
     return this.#way
   }
   /** A request is logged before its final transport is known. */
-  set way(way: Way) {
+  set way(way: SendPath) {
     this.#way = way
   }
 

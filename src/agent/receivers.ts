@@ -3,28 +3,28 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
-import { Convoys } from '../core/delivery/convoys.ts'
-import { RETRY_MOST } from '../core/delivery/retry.ts'
-import type { Tally } from '../core/flow/tally.ts'
-import { UrgentFirst } from '../core/flow/urgent-first.ts'
+import { KeyedSerialQueue } from '../core/delivery/keyed-serial-queue.ts'
+import { RETRY_MAX } from '../core/delivery/retry.ts'
+import type { OperationStats } from '../core/flow/operation-stats.ts'
+import { UrgencyQueue } from '../core/flow/urgency-queue.ts'
 import type { MailboxLimits } from '../node/config/limits.ts'
-import type { Alarm } from '../runtime/delivery/alarm.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
+import type { TimerQueue } from '../runtime/delivery/timer-queue.ts'
+import { CANCELLED } from './active-handlers.ts'
 import { ReceiveContext, type ReceiveHost } from './context.ts'
-import { enter, isAsynchronous, isThenable, leave, within } from './current.ts'
 import { type ExactlyOnceHost, exactlyOnce } from './exactly-once.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
-import { CANCELLED } from './handling.ts'
 import { Mailbox, type MailboxHost } from './mailbox.ts'
 import { type MailboxPlan, mailboxOf, withoutMailbox } from './mailbox-options.ts'
 import { concurrencyOf, isExactlyOnce, maxDurationOf } from './options.ts'
 import type { HandlerRecorder } from './recorder.ts'
+import { enter, isAsynchronous, isThenable, leave, within } from './trace-context.ts'
 import type { HandlerOptions, Receiver } from './types.ts'
 
 export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost, HandlerQueueHost {
   readonly limits: MailboxLimits
   /** Times out handlers. */
-  readonly alarm: Alarm<ReceiveContext>
+  readonly alarm: TimerQueue<ReceiveContext>
   /** Omitted when tracing is off. */
   readonly recorder?: HandlerRecorder | undefined
 }
@@ -34,13 +34,13 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   readonly #handler: (message: Message, context: ReceiveContext) => unknown
   readonly #maxDuration: number | undefined
   readonly #host: ReceiverHost
-  readonly #mailboxes: UrgentFirst<Inbound, Mailbox>
+  readonly #mailboxes: UrgencyQueue<Inbound, Mailbox>
   /** Messages waiting for their key. They have left the mailboxes and no longer count towards those limits. */
-  readonly #byKey = new Convoys<Inbound>()
+  readonly #byKey = new KeyedSerialQueue<Inbound>()
   /** Messages that hold their key and wait for a slot. They start first. */
   readonly #next: Inbound[] = []
   readonly #exactlyOnce: boolean
-  readonly #stats: Tally
+  readonly #stats: OperationStats
   #asynchronous: boolean
   /** Handlers that have committed and released their slot, but have not returned. */
   #committing = 0
@@ -64,7 +64,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     this.returnsJobs = plan.overflow === 'reject'
     const mailbox = (plan: MailboxPlan) => new Mailbox(plan, type, host, () => this.advance())
     // Urgent messages are rare, and are never dropped, spilled or redirected.
-    this.#mailboxes = new UrgentFirst(mailbox(plan), () => mailbox({ ...plan, overflow: 'reject' }))
+    this.#mailboxes = new UrgencyQueue(mailbox(plan), () => mailbox({ ...plan, overflow: 'reject' }))
   }
 
   get length(): number {
@@ -357,7 +357,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
     context.abort(error)
     const { id, source, guarantee } = context.message
     let retries = (guarantee?.maxRetries ?? 0) + 1 - context.attempt
-    const until = this.#host.clock.monotonic() + retries * (2 * limit + RETRY_MOST)
+    const until = this.#host.clock.monotonic() + retries * (2 * limit + RETRY_MAX)
     const isRetry = ({ message }: Inbound): boolean => message.id === id && message.source === source
     const { renew } = context
     let waited: Inbound[] = []

@@ -1,9 +1,9 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { isSampled } from '../../protocols/envelope/trace.ts'
-import { observed } from '../runtime/tracing/observed.ts'
+import { observeIterable } from '../runtime/tracing/observe-iterable.ts'
 import type { Operation, Span, Tracer } from '../runtime/tracing/types.ts'
-import { following, isSurrounded, isThenable } from './current.ts'
 import { streamOf } from './reply-stream.ts'
+import { following, hasAmbientContext, isThenable } from './trace-context.ts'
 import type { Context } from './types.ts'
 
 type Handler<C extends Context> = (message: Message, context: C) => unknown
@@ -31,9 +31,9 @@ export class HandlerRecorder {
 
   #recorded<C extends Context>(handler: Handler<C>, role: Operation['role']): Handler<C> {
     return (message, context) => {
-      const span = isOnRecord(message)
+      const span = isTraced(message)
         ? this.#start(message, context, role)
-        : isSurrounded()
+        : hasAmbientContext()
           ? unrecorded(message)
           : undefined
       return span === undefined ? handler(message, context) : during(span, () => handler(message, context))
@@ -58,7 +58,7 @@ function unrecorded({ trace }: Message): Span | undefined {
 }
 
 /** Whether the message's trace is sampled. Uses the decoded flag if present, to avoid formatting `traceparent`. */
-export function isOnRecord(message: Message & { sampled?: boolean }): boolean {
+export function isTraced(message: Message & { sampled?: boolean }): boolean {
   return message.sampled ?? (message.trace !== undefined && isSampled(message.trace))
 }
 
@@ -72,7 +72,7 @@ function during(span: Span, run: () => unknown): unknown {
   const ended = (value: unknown): unknown => {
     const parts = streamOf(value)
     if (parts !== undefined)
-      return observed(
+      return observeIterable(
         parts,
         (error) => span.end(error),
         (next) => following(span.trace, next)

@@ -3,19 +3,19 @@
 import type { Priority } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
-import { OVERLOAD, Overload } from '../core/flow/overload.ts'
-import { BoundedQueue } from '../core/flow/queue.ts'
-import type { Tally } from '../core/flow/tally.ts'
-import { UrgentFirst } from '../core/flow/urgent-first.ts'
+import { BoundedQueue } from '../core/flow/bounded-queue.ts'
+import type { OperationStats } from '../core/flow/operation-stats.ts'
+import { OVERLOAD, OverloadDetector } from '../core/flow/overload.ts'
+import { UrgencyQueue } from '../core/flow/urgency-queue.ts'
 import type { MailboxLimits } from '../node/config/limits.ts'
 import type { ServedCall } from '../runtime/delivery/served-call.ts'
 import type { Timer } from '../runtime/ports.ts'
 import { CallContext, type ContextHost } from './context.ts'
-import { enter, isAsynchronous, isThenable, leave, within } from './current.ts'
 import { DEFAULT_MAX_DURATION_MS, exceededMaxDuration, HandlerQueue, type HandlerQueueHost } from './handler-queue.ts'
 import { concurrencyOf, maxDurationOf } from './options.ts'
 import type { HandlerRecorder } from './recorder.ts'
 import { streamOf } from './reply-stream.ts'
+import { enter, isAsynchronous, isThenable, leave, within } from './trace-context.ts'
 import type { HandlerOptions, RequestHandler } from './types.ts'
 
 export interface ResponderHost extends ContextHost, HandlerQueueHost {
@@ -61,11 +61,11 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   readonly #maxDuration: number | undefined
   readonly #defaultConcurrency: boolean
   readonly #host: ResponderHost
-  readonly #stats: Tally
-  readonly #queue: UrgentFirst<Waiting, BoundedQueue<Waiting>>
+  readonly #stats: OperationStats
+  readonly #queue: UrgencyQueue<Waiting, BoundedQueue<Waiting>>
   /** Oldest first. */
   readonly #unread = new Set<Unread>()
-  #overload: Overload | undefined
+  #overload: OverloadDetector | undefined
   #asynchronous: boolean
   /** Queued calls that were cancelled and are not removed yet. */
   #cancelled = 0
@@ -81,7 +81,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     const { messages, bytes, highWatermark, lowWatermark } = host.limits
     const limits = { highWatermark, lowWatermark, maxQueue: { messages, bytes } }
     const queue = () => new BoundedQueue<Waiting>(limits, 'reject', () => {})
-    this.#queue = new UrgentFirst(queue(), queue)
+    this.#queue = new UrgencyQueue(queue(), queue)
   }
 
   get length(): number {
@@ -253,7 +253,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       // Urgent requests skip the queue, so their delay does not measure it.
       if (urgencyOf(next.call.message) === undefined) {
         const now = this.#host.clock.monotonic()
-        this.#overload ??= new Overload(OVERLOAD)
+        this.#overload ??= new OverloadDetector(OVERLOAD)
         this.#overload.observe(now - next.since, now)
       }
       this.#run(next.call)

@@ -4,7 +4,7 @@ import { decodeData, encodeData } from '../../protocols/envelope/data.ts'
 import type { Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Change } from '../runtime/storage/types.ts'
-import type { HostState, SharedState, StateHome } from './state-home.ts'
+import type { LocalStateBackend, ReplicatedStateBackend, StateBackend } from './state-backend.ts'
 import type { AgentState, StateChange } from './types.ts'
 
 /** The same limit as for message ids. */
@@ -14,12 +14,12 @@ const MAX_KEY_BYTES = 1_024
  * The state shared by an agent's instances. Values are encoded as MessagePack under `state/<agent>/<key>`. The name is
  * escaped so that no agent's prefix is a prefix of another's.
  */
-export class StateSpace implements AgentState {
-  readonly home: StateHome
+export class AgentStateStore implements AgentState {
+  readonly home: StateBackend
   /** The prefix is also the key of an empty marker, whose version changes whenever keys are added or removed. */
   readonly prefix: string
 
-  constructor(agent: string, home: StateHome) {
+  constructor(agent: string, home: StateBackend) {
     this.home = home
     this.prefix = `state/${encodeURIComponent(agent)}/`
   }
@@ -52,20 +52,20 @@ export class StateSpace implements AgentState {
     return bytes === undefined ? undefined : decoded(bytes)
   }
 
-  async *keys(home: HostState): AsyncGenerator<string> {
+  async *keys(home: LocalStateBackend): AsyncGenerator<string> {
     for await (const [place] of home.entries(this.prefix)) {
       if (place !== this.prefix) yield place.slice(this.prefix.length)
     }
   }
 
-  async read(place: string, home: SharedState): Promise<{ value: Payload | undefined; version: number }> {
+  async read(place: string, home: ReplicatedStateBackend): Promise<{ value: Payload | undefined; version: number }> {
     const { value, version } = await home.read(place)
     return { value: value && decoded(value), version }
   }
 
   /** Returns all entries and the version of the key-set marker. */
   async list(
-    home: SharedState
+    home: ReplicatedStateBackend
   ): Promise<{ version: number; values: { place: string; key: string; value: Payload; version: number }[] }> {
     const values = []
     let keys = 0

@@ -18,9 +18,9 @@ import type { Lane } from '../../protocols/framing/constants.ts'
 import { flowOf } from '../../protocols/point-to-point/codec.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
 import { marksOf, optionsFor, type ProtectionOptions } from '../core/security/protection.ts'
-import type { Safeguard } from '../runtime/links/types.ts'
+import type { ChannelSecuritySpec } from '../runtime/links/types.ts'
 import { type Guarantee, type GuaranteeDefaults, guaranteeOf, storedGuarantee } from './guarantee.ts'
-import { checkProtection, partsOf, wrong } from './options.ts'
+import { checkProtection, invalidOption, partsOf } from './options.ts'
 import { OptionsCache } from './options-cache.ts'
 import { type GroupFor, NO_GROUP, type Order, orderedGuarantee, orderingOf } from './ordering.ts'
 import type { MessageOptions, SendOptions, Target } from './types.ts'
@@ -43,7 +43,7 @@ export interface Template extends Guarantee {
   /** The consensus group that assigns a total order, if any. */
   readonly group: string | undefined
   /** End-to-end protection. If undefined, only the connection's encryption applies. */
-  readonly safeguard: Safeguard | undefined
+  readonly securitySpec: ChannelSecuritySpec | undefined
   /** At-least-once without deduplication, the common fast path. */
   readonly plain: boolean
 }
@@ -55,7 +55,12 @@ export const DEFAULT_TYPE = 'phoenix.agent.message.send'
  * Resolves the protection of messages from `source` to an agent. Throws `ERR_UNTRUSTED` if it is required but
  * impossible.
  */
-export type Protect = (source: string, to: string, type: string, asked: ProtectionOptions) => Safeguard | undefined
+export type Protect = (
+  source: string,
+  to: string,
+  type: string,
+  asked: ProtectionOptions
+) => ChannelSecuritySpec | undefined
 
 const NO_PROTECTION: Protect = () => undefined
 
@@ -130,7 +135,7 @@ export class Templates {
     const priority = options.priority ?? implied.priority
     const { subject, datacontenttype, dataschema } = options
     checkProtection(options)
-    const safeguard = this.#protect(this.source, name, type, options)
+    const securitySpec = this.#protect(this.source, name, type, options)
     const attributes: AttributeSet = {
       source: this.source,
       type,
@@ -147,7 +152,7 @@ export class Templates {
         ...(instance && { instance })
       },
       qos: qosOf(options, implied),
-      security: securityOf(safeguard, options.delegation),
+      security: securityOf(securitySpec, options.delegation),
       lineage: this.#lineage
     }
     checkAttributes(attributes)
@@ -164,13 +169,16 @@ export class Templates {
       acknowledged,
       numbered,
       durable,
-      safeguard
+      securitySpec
     }
   }
 }
 
-function securityOf(safeguard: Safeguard | undefined, delegation: string | undefined): SecurityContext | undefined {
-  const marks = safeguard && marksOf(safeguard.protection)
+function securityOf(
+  securitySpec: ChannelSecuritySpec | undefined,
+  delegation: string | undefined
+): SecurityContext | undefined {
+  const marks = securitySpec && marksOf(securitySpec.protection)
   return delegation === undefined ? marks : { ...marks, delegation }
 }
 
@@ -198,7 +206,7 @@ export function storedTemplate(
     lane: laneOf(routing?.priority ?? 'normal'),
     ordering: attributes.guarantee?.ordering ?? 'none',
     group: attributes.guarantee?.group,
-    safeguard: protect(source, name, type, optionsFor(security)),
+    securitySpec: protect(source, name, type, optionsFor(security)),
     plain: false
   }
 }
@@ -216,7 +224,7 @@ function wireGuarantee(guarantee: Guarantee, { ordering, group }: Order): Delive
 export function qosOf({ consistency, latency }: MessageOptions, implied: Readonly<Characteristics>): QosRequirements {
   const qos = { consistency: consistency ?? implied.consistency }
   if (latency === undefined) return qos
-  if (!LATENCIES.includes(latency)) throw wrong('latency', `one of ${LATENCIES.join(', ')}`)
+  if (!LATENCIES.includes(latency)) throw invalidOption('latency', `one of ${LATENCIES.join(', ')}`)
   return { ...qos, latency }
 }
 

@@ -1,7 +1,7 @@
 import type { Payload } from '../../protocols/envelope/message.ts'
 import type { Inbound } from '../runtime/delivery/inbound.ts'
-import type { StateSpace } from './state.ts'
-import type { StateHome } from './state-home.ts'
+import type { AgentStateStore } from './state.ts'
+import type { StateBackend } from './state-backend.ts'
 import type { AgentState, StateChange } from './types.ts'
 
 /**
@@ -9,8 +9,8 @@ import type { AgentState, StateChange } from './types.ts'
  * Optimistic Methods for Concurrency Control", 1981). The first committer wins, so one always makes progress.
  */
 export class Transaction implements AgentState {
-  readonly #space: StateSpace
-  readonly #home: StateHome
+  readonly #space: AgentStateStore
+  readonly #home: StateBackend
   readonly #early: boolean
   /** The version of each storage key at its first read. It is taken no later than the value, so no change is missed. */
   readonly #reads = new Map<string, number>()
@@ -19,7 +19,7 @@ export class Transaction implements AgentState {
    * `home` overrides the state's backend. `early` allows reading unsynced writes, which is safe for a commit because it
    * fails with them, but not for a reply.
    */
-  constructor(space: StateSpace, home: StateHome = space.home, early = true) {
+  constructor(space: AgentStateStore, home: StateBackend = space.home, early = true) {
     this.#space = space
     this.#home = home
     this.#early = early

@@ -2,12 +2,12 @@
 
 import * as v from 'valibot'
 import type { DelegateOptions } from '../agent/delegate.ts'
-import { explain } from '../core/authority/explain.ts'
+import { explainAccess } from '../core/authority/explain.ts'
 import { ACTIONS, type Rule } from '../core/authority/types.ts'
 import { openRules, rulesIn } from '../node/authority/rules.ts'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../runtime/control/types.ts'
-import { check } from './parameters.ts'
+import { parseParameters } from './parameters.ts'
 
 const text = v.optional(v.string())
 const asked = v.object({ from: v.string(), action: v.picklist(ACTIONS), to: v.string(), type: text, zone: text })
@@ -17,14 +17,14 @@ const given = v.object({
 })
 
 function rulesOperations(rules: () => readonly Rule[]): Operations {
-  return { rules, checkAuthority: (params) => explain(rules(), check(asked, params)) }
+  return { rules, checkAuthority: (params) => explainAccess(rules(), parseParameters(asked, params)) }
 }
 
 export function authorityOperations(node: Node): Operations {
   return {
     ...rulesOperations(() => node.authority.rules),
     delegate: (params) => {
-      const { agent, name, peer, options } = check(given, params)
+      const { agent, name, peer, options } = parseParameters(given, params)
       return node.authority.delegate(agent, { name, peer }, options as unknown as DelegateOptions)
     }
   }

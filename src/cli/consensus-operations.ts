@@ -5,7 +5,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { ConsensusGroup } from '../node/consensus/types.ts'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../runtime/control/types.ts'
-import { check } from './parameters.ts'
+import { parseParameters } from './parameters.ts'
 
 const shape = v.object({ group: v.optional(v.string()), to: v.optional(v.string()) })
 
@@ -13,18 +13,18 @@ const shape = v.object({ group: v.optional(v.string()), to: v.optional(v.string(
 export function consensusOperations(node: Node): Operations {
   return {
     consensus: (params) => {
-      const { group } = check(shape, params)
+      const { group } = parseParameters(shape, params)
       const groups = group === undefined ? node.consensusGroups() : [groupOf(node, group)]
       return groups.map((one) => ({ group: one.name, ...one.status() }))
     },
     transferLeadership: async (params, signal) => {
-      const { group, to } = check(shape, params)
+      const { group, to } = parseParameters(shape, params)
       const one = groupOf(node, group)
       await one.transferLeadership(to, { signal })
       return { group: one.name }
     },
     snapshot: async (params, signal) => {
-      const one = groupOf(node, check(shape, params).group)
+      const one = groupOf(node, parseParameters(shape, params).group)
       return { group: one.name, ...(await one.snapshot({ signal })) }
     }
   }

@@ -2,8 +2,8 @@ import * as v from 'valibot'
 import { toJson } from '../../protocols/envelope/json.ts'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../runtime/control/types.ts'
-import { check } from './parameters.ts'
-import { plain } from './plain.ts'
+import { parseParameters } from './parameters.ts'
+import { toPlainMessage } from './plain-message.ts'
 
 const number = v.optional(v.number())
 const shape = {
@@ -24,20 +24,20 @@ const json = (value: unknown): unknown => (value === undefined ? undefined : toJ
 export function gossipOperations(node: Node): Operations {
   return {
     gossipSpread: (params) => {
-      const { topic, data, ttl, fanout } = check(shape.spread, params)
+      const { topic, data, ttl, fanout } = parseParameters(shape.spread, params)
       return node.gossip.spread(topic, data, { ttl, fanout })
     },
     gossipListen: async function* (params, signal) {
-      const { pattern, count = Number.POSITIVE_INFINITY } = check(shape.listen, params)
+      const { pattern, count = Number.POSITIVE_INFINITY } = parseParameters(shape.listen, params)
       let left = count
       if (left === 0) return
       for await (const { message, hops, origin } of node.gossip.listen(pattern, { signal })) {
-        yield { message: plain(message), hops, origin }
+        yield { message: toPlainMessage(message), hops, origin }
         if (--left === 0) return
       }
     },
     gossipMap: async (params) => {
-      const { name, key, value, delete: isDeletion } = check(shape.map, params)
+      const { name, key, value, delete: isDeletion } = parseParameters(shape.map, params)
       const map = node.gossip.map(name)
       await map.ready
       if (key === undefined) return Array.from(map, ([key, value]) => ({ key, value: json(value) }))
@@ -46,7 +46,7 @@ export function gossipOperations(node: Node): Operations {
       return { key, value: json(map.get(key)) }
     },
     gossipWatch: async function* (params, signal) {
-      const map = node.gossip.map(check(shape.watch, params).name)
+      const map = node.gossip.map(parseParameters(shape.watch, params).name)
       for await (const { key, value, origin } of map.watch({ signal })) yield { key, value: json(value), origin }
     }
   }

@@ -10,7 +10,7 @@ import { IDENTITY_FILE, type Identity, loadIdentity, readIdentity } from '../run
 
 export type KeyFormat = 'pem' | 'protobuf'
 
-export interface KeyFacts {
+export interface KeyInfo {
   peerId: string
   type: string
   /** Base64 of libp2p's protobuf encoding. */
@@ -19,12 +19,12 @@ export interface KeyFacts {
 }
 
 /** Throws `ERR_IDENTITY` if the folder has no identity. */
-export async function showIdentity(data: string, passphrase?: string): Promise<KeyFacts> {
+export async function showIdentity(data: string, passphrase?: string): Promise<KeyInfo> {
   return facts(data, await existing(data, passphrase))
 }
 
 /** Throws `ERR_IDENTITY` if the folder already has an identity. */
-export async function makeIdentity(data: string, passphrase?: string): Promise<KeyFacts> {
+export async function makeIdentity(data: string, passphrase?: string): Promise<KeyInfo> {
   if (await present(data)) {
     const message = `${join(data, IDENTITY_FILE)} already exists. Move it away to create a new identity.`
     throw new MeshError('ERR_IDENTITY', message, { details: { data } })
@@ -38,7 +38,7 @@ export async function publicKeyOf(format: KeyFormat, data: string, passphrase?: 
   return exported(await existing(data, passphrase), format)
 }
 
-function facts(data: string, identity: Identity): KeyFacts {
+function facts(data: string, identity: Identity): KeyInfo {
   const publicKey = exported(identity, 'protobuf')
   return { peerId: identity.peer, type: identity.privateKey.type, publicKey, file: join(data, IDENTITY_FILE) }
 }

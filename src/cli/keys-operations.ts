@@ -1,7 +1,7 @@
 import * as v from 'valibot'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../runtime/control/types.ts'
-import { check } from './parameters.ts'
+import { parseParameters } from './parameters.ts'
 
 const agent = v.object({ agent: v.string() })
 const key = v.object({ key: v.string() })
@@ -11,7 +11,7 @@ export function keysOperations(node: Node): Operations {
   return {
     keys: () => node.keys.list(),
     revokedKeys: () => node.keys.revoked(),
-    rotateKey: (params) => node.keys.rotate(check(agent, params).agent),
-    revokeKey: (params) => node.keys.revoke(check(key, params).key)
+    rotateKey: (params) => node.keys.rotate(parseParameters(agent, params).agent),
+    revokeKey: (params) => node.keys.revoke(parseParameters(key, params).key)
   }
 }

@@ -6,8 +6,8 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
 import type { RequestOptions, SendOptions, Target } from '../agent/types.ts'
-import { bounded } from '../node/calls/waiting.ts'
-import type { Letter } from '../node/delivery/dead-letters.ts'
+import { bounded } from '../node/calls/bounded-wait.ts'
+import type { DeadLetter } from '../node/delivery/dead-letters.ts'
 import type { Node } from '../node/node.ts'
 import type { Operations } from '../runtime/control/types.ts'
 import type { SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
@@ -16,8 +16,8 @@ import { authorityOperations } from './authority-operations.ts'
 import { consensusOperations } from './consensus-operations.ts'
 import { gossipOperations } from './gossip-operations.ts'
 import { keysOperations } from './keys-operations.ts'
-import { check } from './parameters.ts'
-import { plain } from './plain.ts'
+import { parseParameters } from './parameters.ts'
+import { toPlainMessage } from './plain-message.ts'
 
 /** The agent that sends on behalf of CLI commands. */
 const COMMAND_AGENT = 'phoenix.command'
@@ -78,56 +78,59 @@ export function operationsOf(node: Node): Operations {
     metrics: () => node.metrics(),
     peers: () =>
       node.peers().map((peer) => ({ ...peer, agents: peer.agents.filter((name) => name !== COMMAND_AGENT) })),
-    agents: (params) => node.agents(check(shape.agents, params).name).filter(({ name }) => name !== COMMAND_AGENT),
+    agents: (params) =>
+      node.agents(parseParameters(shape.agents, params).name).filter(({ name }) => name !== COMMAND_AGENT),
     explain: (params) => {
-      const { data, options, ...to } = check(shape.explain, params)
+      const { data, options, ...to } = parseParameters(shape.explain, params)
       return node.explain(messageOf(data, options), targetOf(to))
     },
     explainPublication: (params) => {
-      const { data, options, topic } = check(shape.explainPublication, params)
+      const { data, options, topic } = parseParameters(shape.explainPublication, params)
       return node.explain(messageOf(data, options), { topic })
     },
-    explainSent: (params) => node.explain(check(shape.explainSent, params)),
+    explainSent: (params) => node.explain(parseParameters(shape.explainSent, params)),
     request: async (params, signal) => {
-      const { data, options, ...to } = check(shape.send, params)
-      return plain(await (await sender(signal)).request(targetOf(to), data, { ...(options as RequestOptions), signal }))
+      const { data, options, ...to } = parseParameters(shape.send, params)
+      return toPlainMessage(
+        await (await sender(signal)).request(targetOf(to), data, { ...(options as RequestOptions), signal })
+      )
     },
     stream: async function* (params, signal) {
-      const { data, options, ...to } = check(shape.send, params)
+      const { data, options, ...to } = parseParameters(shape.send, params)
       const replies = (await sender(signal)).stream(targetOf(to), data, { ...(options as RequestOptions), signal })
-      for await (const reply of replies) yield plain(reply)
+      for await (const reply of replies) yield toPlainMessage(reply)
     },
     send: async (params, signal) => {
-      const { data, options, ...to } = check(shape.send, params)
+      const { data, options, ...to } = parseParameters(shape.send, params)
       // JSON has no dates.
       if (typeof options.at === 'string') options.at = new Date(options.at)
       return (await sender(signal)).send(targetOf(to), data, { ...(options as SendOptions), signal })
     },
-    cancel: async (params, signal) => (await sender(signal)).cancel(check(shape.cancel, params).id),
+    cancel: async (params, signal) => (await sender(signal)).cancel(parseParameters(shape.cancel, params).id),
     gather: async function* (params, signal) {
-      const { data, options, ...to } = check(shape.send, params)
+      const { data, options, ...to } = parseParameters(shape.send, params)
       const results = (await sender(signal)).gather(targetOf(to), data, { ...(options as RequestOptions), signal })
       for await (const { peer, instance, reply, error } of results) {
-        yield reply ? { peer, instance, reply: plain(reply) } : { peer, instance, error: toRemoteShape(error) }
+        yield reply ? { peer, instance, reply: toPlainMessage(reply) } : { peer, instance, error: toRemoteShape(error) }
       }
     },
     deadLetters: async function* (params) {
-      for await (const letter of node.deadLetters.list(check(shape.letters, params))) yield printed(letter)
+      for await (const letter of node.deadLetters.list(parseParameters(shape.letters, params))) yield printed(letter)
     },
     deadLetter: async (params) => {
-      const { id } = check(shape.letter, params)
+      const { id } = parseParameters(shape.letter, params)
       for await (const letter of node.deadLetters.list()) if (letter.id === id) return printed(letter)
       throw new MeshError('ERR_NO_SUCH_LETTER', `there is no dead letter ${id}`, { details: { id } })
     },
-    replayDeadLetter: (params) => node.deadLetters.replay(check(shape.letter, params).id),
-    dropDeadLetter: (params) => node.deadLetters.drop(check(shape.letter, params).id),
+    replayDeadLetter: (params) => node.deadLetters.replay(parseParameters(shape.letter, params).id),
+    dropDeadLetter: (params) => node.deadLetters.drop(parseParameters(shape.letter, params).id),
     publish: async (params, signal) => {
-      const { topic, data, type, waitFor, timeout, durable } = check(shape.publish, params)
+      const { topic, data, type, waitFor, timeout, durable } = parseParameters(shape.publish, params)
       const options = { type, timeout, signal, durable, ...(waitFor && { waitFor: { subscribers: waitFor } }) }
       return (await sender(signal)).publish(topic, data, options)
     },
     subscribe: async function* (params, signal) {
-      const { pattern, options, count } = check(shape.subscribe, params)
+      const { pattern, options, count } = parseParameters(shape.subscribe, params)
       await using subscription = (await sender(signal)).subscribe(pattern, options as SubscribeOptions)
       signal.addEventListener('abort', () => void subscription.close(), { once: true })
       await subscription.ready
@@ -148,7 +151,7 @@ async function* taken(subscription: Subscription, count: number): AsyncGenerator
       void messages.next()
       await subscription.close()
     }
-    yield { kind: 'message', message: plain(value) }
+    yield { kind: 'message', message: toPlainMessage(value) }
   }
 }
 
@@ -178,6 +181,6 @@ function targetOf({
   return peer === undefined && instance === undefined ? agent : { name: agent, peer, instance }
 }
 
-function printed({ message: _, data, ...letter }: Letter): Record<string, unknown> {
+function printed({ message: _, data, ...letter }: DeadLetter): Record<string, unknown> {
   return { ...letter, data: toJson(data, '$.data').value }
 }

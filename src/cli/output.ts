@@ -52,6 +52,6 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
 }
 
 /** Returns strings unchanged and other values as indented JSON. */
-export function shown(value: unknown): string {
+export function formatValue(value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value ?? null, undefined, 2)
 }

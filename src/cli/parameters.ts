@@ -2,7 +2,10 @@ import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 
 /** Validates the parameters of a control operation. Throws `ERR_CONFIG` naming the invalid key. */
-export function check<Schema extends v.GenericSchema>(schema: Schema, params: unknown): v.InferOutput<Schema> {
+export function parseParameters<Schema extends v.GenericSchema>(
+  schema: Schema,
+  params: unknown
+): v.InferOutput<Schema> {
   const result = v.safeParse(schema, params)
   if (result.success) return result.output
   const [{ message }] = result.issues

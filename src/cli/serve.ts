@@ -12,7 +12,7 @@ import { operationsOf } from './operations.ts'
  * const door = await openDoor('./data')
  * door.answer(await createNode({ dataDir: './data' }))
  */
-export async function openDoor(dataDir: string): Promise<ControlServer & { answer(node: Node): void }> {
+export async function openControlSocket(dataDir: string): Promise<ControlServer & { answer(node: Node): void }> {
   const operations = Promise.withResolvers<Operations>()
   const server = await serveControl(dataDir, operations.promise)
   return { ...server, answer: (node) => operations.resolve(operationsOf(node)) }

@@ -2,11 +2,11 @@ import { HostKey } from '../runtime/keys/host-key.ts'
 import { loadIdentity, seedOf } from '../runtime/libp2p/identity.ts'
 import { createLibp2pNetwork } from '../runtime/libp2p/network.ts'
 import type { Disk } from '../runtime/ports.ts'
-import { claimFolder } from '../runtime/storage/claim.ts'
 import { FileDisk } from '../runtime/storage/file-disk.ts'
+import { lockFolder } from '../runtime/storage/folder-lock.ts'
 import { systemClock } from '../runtime/system/clock.ts'
-import { systemDice } from '../runtime/system/dice.ts'
 import { busyTime } from '../runtime/system/load.ts'
+import { systemRng } from '../runtime/system/random.ts'
 import { udp } from '../runtime/system/udp.ts'
 import { assemble } from './assemble.ts'
 import { openRules } from './authority/rules.ts'
@@ -14,8 +14,8 @@ import { type NodeOptions, resolveConfig } from './config/config.ts'
 import { withDefaultLogger } from './event-log.ts'
 import { gatewaysOf } from './gateway/gateways.ts'
 import type { Node } from './node.ts'
-import { openTracer } from './tracing/open.ts'
-import type { World } from './world.ts'
+import type { Platform } from './platform.ts'
+import { openTracer } from './tracing/open-tracer.ts'
 
 /**
  * Creates and starts a node, which hosts agents and connects them to the mesh.
@@ -50,17 +50,17 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
     quic: config.transports.quic
   })
   const { dataDir } = config
-  const gateways = gatewaysOf(config, systemDice)
-  const tracer = await openTracer(config, { network, clock: systemClock, dice: systemDice })
+  const gateways = gatewaysOf(config, systemRng)
+  const tracer = await openTracer(config, { network, clock: systemClock, rng: systemRng })
   const world = {
-    ...{ tracer, network, gateways, rules, datagrams: udp, clock: systemClock, dice: systemDice, busy: busyTime },
+    ...{ tracer, network, gateways, rules, datagrams: udp, clock: systemClock, rng: systemRng, busy: busyTime },
     logging,
     identity: new HostKey(seedOf(identity))
   }
   if (dataDir === undefined) return assemble(config, world, network.libp2p)
   const folder = through(new FileDisk(dataDir))
   const disks = { disk: folder.folder('store'), marks: folder.folder('groups') }
-  const backup: World['backup'] = async (path, options) =>
+  const backup: Platform['backup'] = async (path, options) =>
     (await import('./data-folder.ts')).backupData(dataDir, path, options)
-  return assemble(config, { ...world, ...disks, backup, claim: () => claimFolder(dataDir) }, network.libp2p)
+  return assemble(config, { ...world, ...disks, backup, claim: () => lockFolder(dataDir) }, network.libp2p)
 }

@@ -4,9 +4,9 @@ import { markRestored } from '../runtime/consensus/restore-marker.ts'
 import { isEncryptedKey } from '../runtime/keys/encrypted-key.ts'
 import { IDENTITY_FILE, parseIdentity } from '../runtime/libp2p/identity.ts'
 import { restoreBackup, writeBackup } from '../runtime/storage/backup.ts'
-import { claimFolder } from '../runtime/storage/claim.ts'
-import { corruptError, storageError } from '../runtime/storage/failure.ts'
+import { corruptError, storageError } from '../runtime/storage/errors.ts'
 import { FileDisk } from '../runtime/storage/file-disk.ts'
+import { lockFolder } from '../runtime/storage/folder-lock.ts'
 import { FolderSnapshot } from '../runtime/storage/folder-snapshot.ts'
 import { type Damage, originalOf, repairDisk, verifyDisk } from '../runtime/storage/integrity.ts'
 import type { BackupResult, DataOptions, DataProgress } from '../runtime/storage/types.ts'
@@ -65,7 +65,7 @@ export function verifyData(dataDir: string, options: MaintenanceOptions = {}): P
 export function repairData(dataDir: string, options: MaintenanceOptions = {}): Promise<DamageReport[]> {
   return explained(`Cannot repair ${dataDir}`, async () => {
     const { damage } = await verifyData(dataDir, options)
-    await using _lock = await claimFolder(dataDir)
+    await using _lock = await lockFolder(dataDir)
     if (damage.length === 0) return []
     if (damage[0]!.file === IDENTITY_FILE) throw damageError(dataDir, damage[0]!)
     const disk = new FileDisk(dataDir)

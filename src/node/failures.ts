@@ -49,7 +49,7 @@ export function isFinal(error: unknown): boolean {
 }
 
 /** Also where nothing was heard: a handler that takes too long is refused by its host. */
-export function isAway(error: unknown): boolean {
+export function isUnavailable(error: unknown): boolean {
   if (wasThrown(error)) return false
   const code = codeOf(error)
   return AWAY.has(code) || (code === 'ERR_TIMEOUT' && !(error instanceof RemoteError))
@@ -87,12 +87,12 @@ export function poisoned({ crashes, template }: { crashes: number; template: { n
   })
 }
 
-export function stopped(): MeshError {
+export function stoppedError(): MeshError {
   return new MeshError('ERR_STOPPED', 'the node is stopped')
 }
 
 /** What the sender hears of a message that was given up; `code` undefined: of an attempt that was final. */
-export function whyGivenUp(
+export function deadLetterReason(
   { attempts, template }: { attempts: number; template: { name: string } },
   code: ErrorCode | undefined,
   cause: unknown

@@ -1,10 +1,10 @@
 /** Starts, drains and stops a node's services in dependency order. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { bounded } from './calls/waiting.ts'
+import { bounded } from './calls/bounded-wait.ts'
 import { CONTROL_PLANE } from './consensus/groups.ts'
 import { isAgentChange } from './events.ts'
-import type { Inside } from './gateway/gateway.ts'
+import type { GatewayComponents } from './gateway/gateway.ts'
 import { metricsOf } from './observability/metrics.ts'
 import type { Services } from './services.ts'
 
@@ -43,7 +43,7 @@ export class Lifecycle {
   async #openGateways(): Promise<void> {
     const parts = this.#parts
     const { atlas, registry, foreign, host, name, clock, emit } = parts
-    const inside: Inside = {
+    const inside: GatewayComponents = {
       ...{ peer: host.peer, name, clock, hosts: foreign, emit },
       gate: parts.world.network.gate,
       guest: (name, origin) => parts.agents.guest(name, origin),

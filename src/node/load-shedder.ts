@@ -3,12 +3,12 @@
 import type { Priority } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Counters } from '../core/flow/counters.ts'
-import { OVERLOAD, Overload } from '../core/flow/overload.ts'
+import { OVERLOAD, OverloadDetector } from '../core/flow/overload.ts'
 import type { Clock, Timer } from '../runtime/ports.ts'
 import type { Coalescer } from '../runtime/telemetry/coalesce.ts'
 import type { NodeEventBody } from './events.ts'
 
-export interface LoadShedderParts {
+export interface LoadShedderComponents {
   clock: Clock
   /** An event loop that is blocked for longer than this many ms is reported. */
   failureTimeout: number
@@ -22,14 +22,14 @@ const SAMPLE_PERIOD_MS = 100
 
 /** Rejects the lowest-priority work while the event loop cannot keep up. */
 export class LoadShedder {
-  readonly #parts: LoadShedderParts
-  readonly #overload = new Overload(OVERLOAD)
+  readonly #components: LoadShedderComponents
+  readonly #overload = new OverloadDetector(OVERLOAD)
   #timer: Timer | undefined
   /** The most recent event-loop lag, in ms. */
   late = 0
 
-  constructor(parts: LoadShedderParts) {
-    this.#parts = parts
+  constructor(components: LoadShedderComponents) {
+    this.#components = components
   }
 
   /** 0 while not overloaded. */
@@ -39,7 +39,7 @@ export class LoadShedder {
 
   /** `busy` returns the process's cumulative busy time in ms. */
   start(busy: () => number): void {
-    const { clock, failureTimeout, emit } = this.#parts
+    const { clock, failureTimeout, emit } = this.#components
     const due = clock.monotonic() + SAMPLE_PERIOD_MS
     const before = busy()
     this.#timer = clock.after(SAMPLE_PERIOD_MS, () => {
@@ -65,7 +65,7 @@ export class LoadShedder {
 
   /** Counts and reports a shed message, and returns the error for its sender. */
   shed(agent: string, peer: string, priority: Priority = 'normal', what = agent): MeshError {
-    const { counters, coalescer, emit } = this.#parts
+    const { counters, coalescer, emit } = this.#components
     counters.shed++
     coalescer.note(`shed ${priority} ${peer} ${agent}`, 0, (count) =>
       emit({ kind: 'shed', agent, priority, count, peer })

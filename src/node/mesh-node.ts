@@ -13,16 +13,16 @@ import type { Reachability } from '../runtime/ports.ts'
 import type { RateLimits } from '../runtime/rates/types.ts'
 import type { BackupResult, DataOptions } from '../runtime/storage/types.ts'
 import { type AgentKeys, agentKeys } from './agents/keys.ts'
-import { type RulesInForce, rulesInForce } from './authority/in-force.ts'
-import { bounded } from './calls/waiting.ts'
+import { type AccessPolicy, accessPolicy } from './authority/access-policy.ts'
+import { bounded } from './calls/bounded-wait.ts'
 import type { NodeConfig } from './config/config.ts'
 import type { ConsensusGroup, OpenConsensus } from './consensus/types.ts'
 import type { DeadLetters } from './delivery/dead-letters.ts'
 import { type AgentChange, isAgentChange, type NodeEvent } from './events.ts'
 import { explainer } from './explain/explainer.ts'
 import { type Gate, gate } from './gate.ts'
-import { gossipOf } from './gossip/gossip.ts'
-import type { Gossip } from './gossip/types.ts'
+import { gossipOf } from './gossip/api.ts'
+import type { Gossip } from './gossip/api-types.ts'
 import { Lifecycle } from './lifecycle.ts'
 import type { Node, Peer, StopOptions } from './node.ts'
 import type { Metric } from './observability/metric.ts'
@@ -34,7 +34,7 @@ import type { Pipeline } from './pipeline/pipeline.ts'
 import { Placements } from './placement/placements.ts'
 import type { Placement } from './placement/types.ts'
 import { rateLimits } from './rate-limits.ts'
-import type { AgentLocation } from './routing/atlas.ts'
+import type { AgentLocation } from './routing/route-sync.ts'
 import type { Services } from './services.ts'
 
 /** Equal to the default delivery timeout. */
@@ -50,7 +50,7 @@ export class MeshNode implements Node {
   readonly pipelines: { get(id: string): PipelineFeed }
   readonly deadLetters: DeadLetters
   readonly rateLimits: RateLimits
-  readonly authority: RulesInForce
+  readonly authority: AccessPolicy
   readonly overlay: Overlay
   readonly consensus: OpenConsensus
   readonly placement: Placement
@@ -75,12 +75,12 @@ export class MeshNode implements Node {
     this.peerId = peerIdFromString(peer)
     this.pipelines = { get: (id) => services.pipelines.get(id) }
     this.deadLetters = this.#deadLetters(services.delivery.letters)
-    this.authority = rulesInForce(services.authority, (...given) => services.agents.delegate(...given))
+    this.authority = accessPolicy(services.authority, (...given) => services.agents.delegate(...given))
     this.rateLimits = rateLimits(services.rates, () => this.#assertRunning())
     const hosts = (agent: string): boolean => services.registry.has(agent)
     this.keys = agentKeys(services.keys, hosts, () => this.#assertRunning())
     this.gossip = gossipOf({
-      ...{ driver: services.gossip, composer: services.composer, clock: services.clock, peer },
+      ...{ driver: services.gossip, messageBuilder: services.messageBuilder, clock: services.clock, peer },
       ...{
         policy: services.policy,
         sealer: services.sealing.sealer,

@@ -10,21 +10,21 @@ import type { Reachability } from '../runtime/ports.ts'
 import type { RateLimits } from '../runtime/rates/types.ts'
 import type { BackupResult, DataOptions } from '../runtime/storage/types.ts'
 import type { AgentKeys } from './agents/keys.ts'
-import type { RulesInForce } from './authority/in-force.ts'
+import type { AccessPolicy } from './authority/access-policy.ts'
 import type { NodeConfig } from './config/config.ts'
 import type { ConsensusGroup, OpenConsensus } from './consensus/types.ts'
 import type { DeadLetters } from './delivery/dead-letters.ts'
 import type { AgentChange, NodeEvent } from './events.ts'
 import type { Explanation } from './explain/types.ts'
 import type { Gate } from './gate.ts'
-import type { Gossip } from './gossip/types.ts'
+import type { Gossip } from './gossip/api-types.ts'
 import type { Metric } from './observability/metric.ts'
 import type { Overlay } from './overlay.ts'
 import type { PipelineFeed } from './pipeline/feed.ts'
 import type { PipelineOptions } from './pipeline/options.ts'
 import type { Pipeline } from './pipeline/pipeline.ts'
 import type { Placement } from './placement/types.ts'
-import type { AgentLocation } from './routing/atlas.ts'
+import type { AgentLocation } from './routing/route-sync.ts'
 
 /** Another node of the mesh, as listed by `node.peers()`. */
 export interface Peer {
@@ -205,7 +205,7 @@ export interface Node extends AsyncDisposable {
   /** Lists, replays and drops messages that this node accepted but could not deliver. */
   readonly deadLetters: DeadLetters
   /** The node's access rules. */
-  readonly authority: RulesInForce
+  readonly authority: AccessPolicy
   /** Token-bucket rate limits, either local or shared between nodes. */
   readonly rateLimits: RateLimits
   /** The connection filter. Throws `ERR_UNSUPPORTED` in a simulated mesh. */

@@ -1,5 +1,5 @@
 import type { OverlayOptions, OverlayType } from '../core/overlay/options.ts'
-import type { Overlay as OverlayDriver } from '../runtime/overlay/overlay.ts'
+import type { OverlayDriver } from '../runtime/overlay/overlay.ts'
 import { resolveConfig } from './config/config.ts'
 
 /** `node.overlay`: reads and changes the overlay topology at run time. */

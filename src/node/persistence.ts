@@ -1,20 +1,20 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { checkWait } from '../agent/options.ts'
-import { HostState } from '../agent/state-home.ts'
+import { LocalStateBackend } from '../agent/state-backend.ts'
 import { createMemoryStore } from '../runtime/storage/memory-store.ts'
 import { Reserve } from '../runtime/storage/reserve.ts'
 import { SpillFolders } from '../runtime/storage/spill-folders.ts'
 import { openStore } from '../runtime/storage/store.ts'
 import type { BackupResult, DataOptions, Store } from '../runtime/storage/types.ts'
 import type { NodeEventBody } from './events.ts'
-import type { World } from './world.ts'
+import type { Platform } from './platform.ts'
 
 /**
  * Owns the node's store and spill folders. `open()` replaces the in-memory store if there is a disk, so do not keep a
  * reference to the store before then.
  */
-export class Persistence {
-  readonly #world: World
+export class NodeStorage {
+  readonly #world: Platform
   readonly #spillBytes: number
   readonly #emit: (event: NodeEventBody) => void
   #claimed: AsyncDisposable | undefined
@@ -22,9 +22,9 @@ export class Persistence {
   #reserve: Reserve | undefined
   #spills: SpillFolders | undefined
   /** Created when the first agent registers. */
-  #state: HostState | undefined
+  #state: LocalStateBackend | undefined
 
-  constructor(world: World, spillBytes: number, emit: (event: NodeEventBody) => void) {
+  constructor(world: Platform, spillBytes: number, emit: (event: NodeEventBody) => void) {
     this.#world = world
     this.#spillBytes = spillBytes
     this.#emit = emit
@@ -40,8 +40,8 @@ export class Persistence {
   }
 
   /** The state backend of agents that are not coordinated. */
-  get state(): HostState {
-    this.#state ??= new HostState(this.#store, this.#world.clock)
+  get state(): LocalStateBackend {
+    this.#state ??= new LocalStateBackend(this.#store, this.#world.clock)
     return this.#state
   }
 

@@ -5,14 +5,14 @@ import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { encodeStandalone, StandaloneDecoder } from '../../protocols/envelope/standalone.ts'
 import { characteristicsOf } from '../../protocols/envelope/taxonomy.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { wrong } from '../agent/options.ts'
-import { kept, same } from '../agent/options-cache.ts'
+import { invalidOption } from '../agent/options.ts'
+import { copyOptions, sameOptions } from '../agent/options-cache.ts'
 import { type GroupFor, orderingOf } from '../agent/ordering.ts'
 import { sourceOf } from '../agent/source.ts'
 import { checkAttributes, qosOf } from '../agent/templates.ts'
 import type { MessageOptions, SendOptions } from '../agent/types.ts'
 import { validateTopic } from '../core/pubsub/topic.ts'
-import { type Composer, Draft, PublishedMessage } from '../runtime/delivery/composer.ts'
+import { Draft, type MessageBuilder, PublishedMessage } from '../runtime/delivery/message-builder.ts'
 import type { MessageCodec } from '../runtime/pubsub/types.ts'
 
 /** The default message type of a publication. */
@@ -72,15 +72,15 @@ interface CachedAttributes {
 }
 
 /** Message factory for `publish()`, with a cache of attribute sets. */
-export class Publications {
-  readonly #composer: Composer
+export class PublicationFactory {
+  readonly #messageBuilder: MessageBuilder
   readonly #groupFor: GroupFor
   readonly #sets = new Map<string, AttributeSet>()
   /** The last options used for each topic. Comparing them is cheaper than building a cache key. */
   readonly #last = new Map<string, CachedAttributes>()
 
-  constructor(composer: Composer, groupFor: GroupFor) {
-    this.#composer = composer
+  constructor(messageBuilder: MessageBuilder, groupFor: GroupFor) {
+    this.#messageBuilder = messageBuilder
     this.#groupFor = groupFor
   }
 
@@ -93,17 +93,17 @@ export class Publications {
     now: number
   ): PublishedMessage {
     const last = this.#last.get(topic)
-    const isSame = last !== undefined && last.source === source && same(last.options, options)
+    const isSame = last !== undefined && last.source === source && sameOptions(last.options, options)
     const draft = new Draft(isSame ? last.set : this.#attributes(source, topic, options))
     const { id, ttl, key, time, extensions } = options
     if (key !== undefined && draft.attributes.guarantee?.ordering !== 'total') {
-      throw wrong('key', "omitted unless ordering is 'total'")
+      throw invalidOption('key', "omitted unless ordering is 'total'")
     }
     const deadline = ttl === undefined ? undefined : now + ttl
     const plain = deadline === undefined && key === undefined && extensions === undefined
     const extra = plain ? undefined : { deadline, key, extensions }
-    this.#composer.stamp(draft, draft.attributes, { id, time, parent, extra })
-    this.#composer.encodeForAll(draft, data)
+    this.#messageBuilder.stamp(draft, draft.attributes, { id, time, parent, extra })
+    this.#messageBuilder.encodeForAll(draft, data)
     return new PublishedMessage(draft)
   }
 
@@ -127,7 +127,7 @@ export class Publications {
         routing: { pattern: 'publish-subscribe', topic, priority },
         qos,
         security: delegation === undefined ? undefined : { delegation },
-        lineage: this.#composer.lineage
+        lineage: this.#messageBuilder.lineage
       }
       validateTopic(topic)
       checkAttributes(set)
@@ -135,7 +135,7 @@ export class Publications {
       this.#sets.set(key, set)
     }
     if (this.#last.size >= MAX_CACHED_SETS) this.#last.clear()
-    this.#last.set(topic, { source, options: kept(options), set })
+    this.#last.set(topic, { source, options: copyOptions(options), set })
     return set
   }
 }

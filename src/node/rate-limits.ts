@@ -1,11 +1,11 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_TOKENS } from '../../protocols/rate-limits/constants.ts'
 import { checkWait } from '../agent/options.ts'
-import type { Rates } from '../runtime/rates/rates.ts'
+import type { RateLimitDriver } from '../runtime/rates/rate-limit-driver.ts'
 import type { RateLimits } from '../runtime/rates/types.ts'
 
 /** `node.rateLimits`: what a caller gave, checked where it enters. `running` throws where the node is not. */
-export function rateLimits(rates: Rates, running: () => void): RateLimits {
+export function rateLimits(rates: RateLimitDriver, running: () => void): RateLimits {
   return {
     create: (id, options) => {
       running()

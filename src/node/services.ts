@@ -1,42 +1,42 @@
 import type { MeshError } from '../../protocols/errors.ts'
+import { ActiveHandlers } from '../agent/active-handlers.ts'
 import type { ReceiveContext } from '../agent/context.ts'
-import { Handling } from '../agent/handling.ts'
 import { SlotOffers } from '../agent/slot-offers.ts'
 import { Counters } from '../core/flow/counters.ts'
 import { Router } from '../core/routing/router.ts'
 import { ProtectionPolicy } from '../core/security/policy.ts'
 import type { CausalDriver } from '../runtime/causality/driver.ts'
-import type { DatagramDriver } from '../runtime/datagram/datagrams.ts'
-import type { Roads } from '../runtime/datagram/types.ts'
-import { Alarm } from '../runtime/delivery/alarm.ts'
-import type { Composer } from '../runtime/delivery/composer.ts'
+import type { DatagramDriver } from '../runtime/datagram/driver.ts'
+import type { OptionalTransports } from '../runtime/datagram/types.ts'
 import { IdempotentReceiver } from '../runtime/delivery/idempotent-receiver.ts'
+import type { MessageBuilder } from '../runtime/delivery/message-builder.ts'
 import { PointToPoint } from '../runtime/delivery/point-to-point.ts'
 import { RequestResponse } from '../runtime/delivery/request-response.ts'
+import { TimerQueue } from '../runtime/delivery/timer-queue.ts'
+import { whenNeeded } from '../runtime/directory/activation.ts'
 import { createDirectory } from '../runtime/directory/directory.ts'
-import { whenNeeded } from '../runtime/directory/need.ts'
 import type { Directory } from '../runtime/directory/types.ts'
-import type { Gossip } from '../runtime/gossip/gossip.ts'
+import type { GossipDriver } from '../runtime/gossip/gossip.ts'
 import type { KeysDriver } from '../runtime/keys/driver.ts'
-import type { LinkTable } from '../runtime/links/table.ts'
+import type { LinkTable } from '../runtime/links/link-table.ts'
 import type { MembershipDriver } from '../runtime/membership/types.ts'
 import { Sequencer } from '../runtime/ordering/sequencer.ts'
-import { Detours } from '../runtime/overlay/detours.ts'
-import type { Overlay } from '../runtime/overlay/overlay.ts'
+import type { OverlayDriver } from '../runtime/overlay/overlay.ts'
+import { OverlayRelay } from '../runtime/overlay/overlay-relay.ts'
 import type { Clock, Gatekeeper, Host } from '../runtime/ports.ts'
 import type { PubSub } from '../runtime/pubsub/types.ts'
-import { Rates } from '../runtime/rates/rates.ts'
-import type { Sealing } from '../runtime/sealed/sealing.ts'
-import type { Paths } from '../runtime/selection/paths.ts'
+import { RateLimitDriver } from '../runtime/rates/rate-limit-driver.ts'
+import type { SealingService } from '../runtime/sealed/sealing-service.ts'
+import type { PathMonitor } from '../runtime/selection/path-monitor.ts'
 import type { Store } from '../runtime/storage/types.ts'
 import { Coalescer } from '../runtime/telemetry/coalesce.ts'
-import type { Agents } from './agents/agents.ts'
+import type { AgentManager } from './agents/agent-manager.ts'
 import type { AgentRegistry } from './agents/registry.ts'
-import { NodeAuthority } from './authority/authority.ts'
+import { Authorizer } from './authority/authorizer.ts'
 import type { Caller } from './calls/caller.ts'
 import type { NodeConfig } from './config/config.ts'
 import type { ConsensusGroups } from './consensus/groups.ts'
-import type { Delivery } from './delivery/delivery.ts'
+import type { DeliveryService } from './delivery/delivery-service.ts'
 import type { JobPools } from './delivery/job-pools.ts'
 import { lossesOf, lost } from './delivery/losses.ts'
 import { EventLog } from './event-log.ts'
@@ -46,21 +46,21 @@ import { createAgents, createKeys, createRegistry } from './fabric/agents.ts'
 import { createConsensus } from './fabric/groups.ts'
 import { createDatagrams, createDistances, createLinks, createPaths } from './fabric/links.ts'
 import { createOverlay, createView } from './fabric/members.ts'
-import { createComposer, createOrder, createResolver } from './fabric/messages.ts'
+import { createMessageBuilder, createOrder, createResolver } from './fabric/messages.ts'
 import { createPipelines } from './fabric/pipelines.ts'
 import { createSending } from './fabric/sending.ts'
 import { createGossip, createPublishSubscribe, createSealing } from './fabric/topics.ts'
-import { Refusals } from './gateway/refusals.ts'
-import { LoadReport } from './load-report.ts'
+import { RefusalReporter } from './gateway/refusal-reporter.ts'
+import { LoadReporter } from './load-reporter.ts'
 import { LoadShedder } from './load-shedder.ts'
-import { Work } from './observability/work.ts'
-import { Persistence } from './persistence.ts'
+import { AgentMetrics } from './observability/agent-metrics.ts'
+import { NodeStorage } from './persistence.ts'
 import type { Pipelines } from './pipeline/pipelines.ts'
-import { Atlas } from './routing/atlas.ts'
+import type { Platform } from './platform.ts'
 import { ForeignTable } from './routing/foreign-hosts.ts'
-import { Readers } from './sealed/readers.ts'
-import { Unsealing } from './sealed/unsealing.ts'
-import type { World } from './world.ts'
+import { RouteSync } from './routing/route-sync.ts'
+import { TopicReaders } from './sealed/topic-readers.ts'
+import { Unsealer } from './sealed/unsealer.ts'
 
 /** The composition root: constructs all of a node's services and connects them to each other. */
 export class Services {
@@ -70,53 +70,53 @@ export class Services {
   readonly events = new EventHub<NodeEvent>({ backlog: true })
   readonly log: EventLog
   readonly counters = new Counters()
-  readonly authority: NodeAuthority
+  readonly authority: Authorizer
   readonly links: LinkTable
   readonly membership: MembershipDriver
-  readonly overlay: Overlay
+  readonly overlay: OverlayDriver
   readonly directory: Directory
   readonly router: Router
-  readonly atlas: Atlas
+  readonly atlas: RouteSync
   readonly foreign: ForeignTable
-  readonly paths: Paths
+  readonly paths: PathMonitor
   readonly sent: SentLog
   readonly registry: AgentRegistry
-  readonly composer: Composer
-  readonly agents: Agents
+  readonly messageBuilder: MessageBuilder
+  readonly agents: AgentManager
   readonly pubsub: PubSub
-  readonly gossip: Gossip
+  readonly gossip: GossipDriver
   readonly keys: KeysDriver
-  readonly sealing: Sealing
-  readonly unsealing: Unsealing
-  readonly readers = new Readers()
+  readonly sealing: SealingService
+  readonly unsealing: Unsealer
+  readonly readers = new TopicReaders()
   readonly policy: ProtectionPolicy
   readonly order: CausalDriver
   readonly pipelines: Pipelines
-  readonly rates: Rates
+  readonly rates: RateLimitDriver
   readonly consensus: ConsensusGroups
   readonly config: NodeConfig
-  readonly world: World
+  readonly world: Platform
   readonly pointToPoint: PointToPoint
   readonly receiver: IdempotentReceiver
   readonly sequencer: Sequencer
   readonly requests: RequestResponse
   readonly datagrams: DatagramDriver | undefined
-  readonly delivery: Delivery
+  readonly delivery: DeliveryService
   readonly caller: Caller
   readonly pools: JobPools
-  readonly alarm: Alarm<ReceiveContext>
-  readonly handling = new Handling()
-  readonly persistence: Persistence
+  readonly alarm: TimerQueue<ReceiveContext>
+  readonly handling = new ActiveHandlers()
+  readonly persistence: NodeStorage
   readonly coalescer: Coalescer
   readonly shedder: LoadShedder
-  readonly load: LoadReport | undefined
-  readonly work: Work
+  readonly load: LoadReporter | undefined
+  readonly work: AgentMetrics
   /** Event counts by kind. */
   readonly told = new Map<string, number>()
-  readonly refusals: Refusals
+  readonly refusals: RefusalReporter
 
-  constructor(config: NodeConfig, world: World) {
-    const { network, clock, dice } = world
+  constructor(config: NodeConfig, world: Platform) {
+    const { network, clock, rng } = world
     const { host } = network
     this.config = config
     this.world = world
@@ -126,13 +126,13 @@ export class Services {
     this.log = new EventLog(world.logging ?? config, this.name, clock)
     const { counters, events, emit, handling, readers } = this
     const ground = { config, world, emit }
-    const random = (): number => dice.random()
-    const persistence = (this.persistence = new Persistence(world, config.limits.spillBytes, emit))
+    const random = (): number => rng.random()
+    const persistence = (this.persistence = new NodeStorage(world, config.limits.spillBytes, emit))
     const store = (): Store => this.store
     const coalescer = (this.coalescer = new Coalescer(clock))
     const telling = { counters, coalescer, emit }
-    const work = (this.work = new Work(clock, config.observability.listen !== undefined))
-    const authority = (this.authority = new NodeAuthority(config.authority, world.rules, {
+    const work = (this.work = new AgentMetrics(clock, config.observability.listen !== undefined))
+    const authority = (this.authority = new Authorizer(config.authority, world.rules, {
       ...{ self: host.peer, clock, ...telling },
       isRevoked: (peer) => this.keys.isRevoked(peer),
       hasRevoked: () => this.keys.hasRevoked,
@@ -148,7 +148,7 @@ export class Services {
     const membership = (this.membership = createView(ground, links, this.name))
     const overlay = (this.overlay = createOverlay(ground, links, membership))
     const { broadcast } = overlay
-    new Detours({ host, clock, dice, relay: config.relay, neighbours: () => overlay.neighbours })
+    new OverlayRelay({ host, clock, rng, relay: config.relay, neighbours: () => overlay.neighbours })
     const directory = (this.directory = createDirectory({
       ...{ host, routing: network.routing, clock },
       ownRecord: () => membership.signedRecord(host.peer)
@@ -156,7 +156,7 @@ export class Services {
     whenNeeded(membership, () => directory.start())
     const self = { peer: host.peer, region: config.region, zone: config.zone }
     const router = (this.router = new Router({ self, random, events: { push: emit }, defer: queueMicrotask }))
-    const atlas = (this.atlas = new Atlas(membership, router, clock, emit, authority))
+    const atlas = (this.atlas = new RouteSync(membership, router, clock, emit, authority))
     const foreign = (this.foreign = new ForeignTable(router, emit, authority))
     const distance = createDistances(ground, membership)
     const paths = (this.paths = createPaths(ground, links, distance))
@@ -186,8 +186,8 @@ export class Services {
     const keys = (this.keys = createKeys(ground, {
       ...{ links, membership, registry, store, counters, coalescer, authority }
     }))
-    const composer = (this.composer = createComposer(ground, links, distance))
-    const alarm = (this.alarm = new Alarm(clock, (context) => context.late?.(), true))
+    const messageBuilder = (this.messageBuilder = createMessageBuilder(ground, links, distance))
+    const alarm = (this.alarm = new TimerQueue(clock, (context) => context.late?.(), true))
     const consensus = (this.consensus = createConsensus(ground, {
       ...{ links, membership, registry, persistence, events, agents: () => this.agents, authority }
     }))
@@ -201,7 +201,7 @@ export class Services {
       emit,
       turn: links.turn,
       deliver: this.sequencer.deliver,
-      entropy: Buffer.from(dice.bytes(4)).readInt32LE()
+      entropy: Buffer.from(rng.bytes(4)).readInt32LE()
     }))
     const order = (this.order = createOrder(ground, links, membership))
     const losses = lossesOf(counters, emit)
@@ -211,17 +211,17 @@ export class Services {
       cancelled: () => handling.abortCancelled(),
       recognise: (inbound) => receiver.receive(inbound)
     }))
-    const requests = (this.requests = new RequestResponse(clock, random, composer, registry.serve))
+    const requests = (this.requests = new RequestResponse(clock, random, messageBuilder, registry.serve))
     links.register(pointToPoint)
     links.register(requests)
     this.datagrams = createDatagrams(ground, {
-      ...{ links, membership, order, composer, registry, counters, late: losses.late, orphaned }
+      ...{ links, membership, order, messageBuilder, registry, counters, late: losses.late, orphaned }
     })
     const sent = (this.sent = new SentLog((peer) =>
       peer === host.peer ? 'local' : (foreign.at(peer)?.transport ?? host.transportTo(peer) ?? 'tcp')
     ))
     const { forwarder, delivery, caller, pools } = createSending(ground, {
-      ...{ links, roads: this.roads, router, resolver, composer, foreign, paths, pointToPoint, requests, order },
+      ...{ links, roads: this.roads, router, resolver, messageBuilder, foreign, paths, pointToPoint, requests, order },
       ...{ registry, receiver, groups: consensus, policy, sent, store, asked: work.asked },
       lost: (inbound, error) => lost(telling, inbound.target, inbound, error),
       feed: (pipeline, item) => this.pipelines.get(pipeline).send(item)
@@ -232,27 +232,39 @@ export class Services {
 
     const pubsub = (this.pubsub = createPublishSubscribe(ground, {
       ...{ broadcast, links, membership, order, router, counters, authority, policy, sent },
-      ...{ lineage: composer.lineage, atMostOnce: delivery, groups: consensus },
+      ...{ lineage: messageBuilder.lineage, atMostOnce: delivery, groups: consensus },
       ...{ spills: () => persistence.spills, unsealing: () => this.unsealing }
     }))
     const sealing = (this.sealing = createSealing(ground, { links, membership, keys, readers, authority }))
-    const unsealing = (this.unsealing = new Unsealing({
+    const unsealing = (this.unsealing = new Unsealer({
       ...{ clock, opener: sealing.opener, policy },
       refused: (peer, reason) =>
         coalescer.note(`refused ${reason} ${peer}`, 0, (count) => emit({ kind: 'refused', peer, reason, count }))
     }))
     this.gossip = createGossip(ground, { broadcast, links, membership, counters, store, authority })
     const first = config.bootstrap.length === 0 && config.bootstrapFile === undefined
-    this.rates = new Rates({ clock, links, membership, first })
+    this.rates = new RateLimitDriver({ clock, links, membership, first })
 
     const agents = (this.agents = createAgents(ground, {
       offers,
-      ...{ membership, directory, registry, atlas, composer, alarm, handling, shedder, resolver, router, delivery },
+      ...{
+        membership,
+        directory,
+        registry,
+        atlas,
+        messageBuilder,
+        alarm,
+        handling,
+        shedder,
+        resolver,
+        router,
+        delivery
+      },
       ...{ caller, pubsub, sealing, unsealing, readers, keys, counters, coalescer, forwarder, persistence },
       ...{ consensus, policy, authority, sent, work }
     }))
-    this.load = world.busy && new LoadReport(membership, clock, world.busy, random)
-    this.pipelines = createPipelines(ground, { composer, router, agents, caller, delivery, policy, sent })
+    this.load = world.busy && new LoadReporter(membership, clock, world.busy, random)
+    this.pipelines = createPipelines(ground, { messageBuilder, router, agents, caller, delivery, policy, sent })
     authority.onChange(() => {
       atlas.review()
       foreign.review()
@@ -261,7 +273,7 @@ export class Services {
     const refused = (protocol: string): void => {
       counters[protocol === 'connection' ? 'connectionsRefused' : 'streamsRefused']++
     }
-    this.refusals = new Refusals({ emit, refused, clock }, 'connection')
+    this.refusals = new RefusalReporter({ emit, refused, clock }, 'connection')
     this.#connect()
   }
 
@@ -296,7 +308,7 @@ export class Services {
     return this.world.network.gate
   }
 
-  get roads(): Roads {
+  get roads(): OptionalTransports {
     return { datagram: this.datagrams }
   }
 

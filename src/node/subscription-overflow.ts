@@ -9,13 +9,13 @@ import { optionsFor } from '../core/security/protection.ts'
 import type { Clock } from '../runtime/ports.ts'
 import type { RedirectTarget, SubscriptionOverflow } from '../runtime/pubsub/types.ts'
 import type { SpillFolders } from '../runtime/storage/spill-folders.ts'
-import { noDataDir } from './agents/mailboxes.ts'
+import { noDataDirError } from './agents/mailboxes.ts'
 import type { Limits } from './config/config.ts'
 import type { AtMostOnce } from './delivery/at-most-once.ts'
-import type { SendParticulars } from './delivery/sending.ts'
-import type { Unsealing } from './sealed/unsealing.ts'
+import type { SendOverrides } from './delivery/send-policy.ts'
+import type { Unsealer } from './sealed/unsealer.ts'
 
-export interface SubscriptionOverflowParts {
+export interface SubscriptionOverflowComponents {
   self: string
   lineage: string
   limits: Limits
@@ -26,14 +26,14 @@ export interface SubscriptionOverflowParts {
   knows: (agent: string) => boolean
   atMostOnce: Pick<AtMostOnce, 'post'>
   protect: Protect
-  unsealing: () => Pick<Unsealing, 'concerns' | 'open'>
+  unsealing: () => Pick<Unsealer, 'concerns' | 'open'>
 }
 
 /** The maximum number of agents with cached send templates. */
 const MAX_CACHED_AGENTS = 1_024
 
-export function subscriptionOverflow(parts: SubscriptionOverflowParts): SubscriptionOverflow {
-  const { self, lineage, limits, clock, counters, spills, knows, atMostOnce, protect, unsealing } = parts
+export function subscriptionOverflow(components: SubscriptionOverflowComponents): SubscriptionOverflow {
+  const { self, lineage, limits, clock, counters, spills, knows, atMostOnce, protect, unsealing } = components
   const templates = new Map<string, Templates>()
   const templatesOf = (owner: string): Templates => {
     let own = templates.get(owner)
@@ -67,7 +67,7 @@ export function subscriptionOverflow(parts: SubscriptionOverflowParts): Subscrip
     redirect,
     openSpill: (owner, pattern, host) => {
       const folders = spills()
-      if (folders === undefined) throw noDataDir()
+      if (folders === undefined) throw noDataDirError()
       return folders.open(['subscription', owner, pattern], host)
     },
     closeSpill: (queue, discard) => spills()?.close(queue, discard),
@@ -81,11 +81,11 @@ export function subscriptionOverflow(parts: SubscriptionOverflowParts): Subscrip
 }
 
 /** A redirected message inherits the publication's trace and deadline. */
-function redirectOverrides({ trace, qos }: Message, peer: string | undefined, now: number): SendParticulars {
+function redirectOverrides({ trace, qos }: Message, peer: string | undefined, now: number): SendOverrides {
   const deadline = qos?.deadline
   return {
     ...{ id: undefined, parent: trace, key: undefined, timeout: undefined, signal: undefined },
-    wish: peer === undefined ? undefined : { peer },
+    constraints: peer === undefined ? undefined : { peer },
     extra: deadline === undefined ? undefined : { deadline },
     ttl: deadline === undefined ? undefined : Math.max(0, deadline - now)
   }

@@ -35,7 +35,7 @@ export interface AsyncScope {
   ): Result
 }
 
-export interface Dice {
+export interface RandomSource {
   /** Uniform in [0, 1). */
   random(): number
   /** `length` bytes: cryptographic in production, seeded in a simulation. */

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import type { Broadcast } from '../runtime/ports.ts'
-import type { SimulatedHost, Surroundings } from './host.ts'
+import type { HostEnvironment, SimulatedHost } from './host.ts'
 
 /** The latest incarnation of each host's broadcast service, by PeerId and by label. */
 export type Broadcasts = Map<string, SimulatedBroadcast>
@@ -14,13 +14,13 @@ export type Broadcasts = Map<string, SimulatedBroadcast>
 export class SimulatedBroadcast implements Broadcast {
   onMessage: Broadcast['onMessage'] = () => 'unproven'
   readonly #host: SimulatedHost
-  readonly #environment: Surroundings
+  readonly #environment: HostEnvironment
   readonly #registry: Broadcasts
   readonly #joined = new Set<string>()
   /** The connected subscribers of each channel. */
   readonly #known = new Map<string, Set<string>>()
 
-  constructor(host: SimulatedHost, environment: Surroundings, registry: Broadcasts) {
+  constructor(host: SimulatedHost, environment: HostEnvironment, registry: Broadcasts) {
     this.#host = host
     this.#environment = environment
     this.#registry = registry

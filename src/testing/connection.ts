@@ -12,9 +12,9 @@ export interface Endpoint {
   readonly peer: string
   acceptor(protocol: string): ((channel: SimulatedChannel) => void) | undefined
   /** Called when this host sees the connection open. */
-  attached(connection: Connection): void
+  attached(connection: SimulatedConnection): void
   /** Called when this host sees the connection close. */
-  detached(connection: Connection): void
+  detached(connection: SimulatedConnection): void
 }
 
 /** One host's half of a connection: its outgoing pipe and its channel ends. */
@@ -54,7 +54,7 @@ class Side implements Carrier {
 }
 
 /** The two sides observe the opening and the closing at different times. */
-export class Connection {
+export class SimulatedConnection {
   readonly transport: ConnectionTransport
   readonly #medium: Medium
   readonly #dialler: Side

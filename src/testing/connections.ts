@@ -1,27 +1,27 @@
 import type { ConnectionTransport } from '../runtime/ports.ts'
-import type { Connection } from './connection.ts'
+import type { SimulatedConnection } from './connection.ts'
 
 /**
  * The connection table of a simulated host, with at most one connection per remote host and transport. Clones share a
  * PeerId.
  */
-export class Connections {
-  readonly #of = new Map<string, readonly Connection[]>()
+export class SimulatedConnections {
+  readonly #of = new Map<string, readonly SimulatedConnection[]>()
 
   /** Returns the connection over `transport`, or the oldest if no transport is given. */
-  get(peer: string, transport?: ConnectionTransport): Connection | undefined {
+  get(peer: string, transport?: ConnectionTransport): SimulatedConnection | undefined {
     return this.to(peer).find((connection) => transport === undefined || connection.transport === transport)
   }
 
-  to(peer: string): readonly Connection[] {
+  to(peer: string): readonly SimulatedConnection[] {
     return this.#of.get(peer) ?? []
   }
 
-  add(peer: string, connection: Connection): void {
+  add(peer: string, connection: SimulatedConnection): void {
     this.#of.set(peer, [...this.to(peer).filter((other) => other !== connection), connection])
   }
 
-  delete(peer: string, connection: Connection): boolean {
+  delete(peer: string, connection: SimulatedConnection): boolean {
     const known = this.to(peer)
     const left = known.filter((other) => other !== connection)
     if (left.length === 0) this.#of.delete(peer)
@@ -33,7 +33,7 @@ export class Connections {
     return [...this.#of.keys()]
   }
 
-  all(): Connection[] {
+  all(): SimulatedConnection[] {
     return [...this.#of.values()].flat()
   }
 }

@@ -3,7 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { abortable } from '../runtime/abortable.ts'
 import type { ContentRouting, WaitOptions } from '../runtime/ports.ts'
-import type { SimulatedHost, Surroundings } from './host.ts'
+import type { HostEnvironment, SimulatedHost } from './host.ts'
 
 /** How many hosts keep a record: Kademlia's k (Maymounkov and Mazières, 2002). */
 const REPLICATION = 20
@@ -19,14 +19,14 @@ type Choose = (key: string, values: Uint8Array[]) => number
  */
 export class SimulatedRouting implements ContentRouting {
   readonly #host: SimulatedHost
-  readonly #environment: Surroundings
+  readonly #environment: HostEnvironment
   readonly #registry: Tables
   readonly #values = new Map<string, Uint8Array>()
   readonly #providers = new Map<string, Set<string>>()
   readonly #checks = new Map<string, Check>()
   readonly #choices = new Map<string, Choose>()
 
-  constructor(host: SimulatedHost, environment: Surroundings, registry: Tables) {
+  constructor(host: SimulatedHost, environment: HostEnvironment, registry: Tables) {
     this.#host = host
     this.#environment = environment
     this.#registry = registry

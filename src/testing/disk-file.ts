@@ -9,7 +9,7 @@ const SECTOR = 512
 type Operation = { readonly at: number; readonly bytes: Uint8Array } | { readonly size: number }
 
 /** Holds two copies of a file: the bytes that programs read, and the bytes that survive a power loss. */
-export class Contents {
+export class FileContents {
   #visible = new Bytes()
   readonly #durable = new Bytes()
   /** Operations that are visible but not yet durable. */

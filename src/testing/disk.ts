@@ -2,7 +2,7 @@
 
 import type { Random } from '../core/machine.ts'
 import type { Clock, Disk, DiskFile } from '../runtime/ports.ts'
-import { Contents } from './disk-file.ts'
+import { FileContents } from './disk-file.ts'
 
 export interface DiskConditions {
   /** Sync duration in ms, drawn uniformly from [min, max]. Default [0.2, 2], roughly an SSD. */
@@ -32,7 +32,7 @@ const DEFAULT_DISK: DiskConditions = {
 export type DiskSnapshot = ReadonlyMap<string, Uint8Array>
 
 /** An atomic directory change. Each path is bound to a file, or removed. */
-type DirectoryChange = readonly (readonly [path: string, contents: Contents | undefined])[]
+type DirectoryChange = readonly (readonly [path: string, contents: FileContents | undefined])[]
 
 /**
  * The disk outlives its node. A crash acts as a power loss: the seed decides which unsynced writes and directory
@@ -44,8 +44,8 @@ export class SimulatedDisk {
   /** Called for every write. */
   onWrite: (path: string, bytes: Uint8Array) => void = () => {}
   readonly #random: Random
-  readonly #visible = new Map<string, Contents>()
-  readonly #durable = new Map<string, Contents>()
+  readonly #visible = new Map<string, FileContents>()
+  readonly #durable = new Map<string, FileContents>()
   #unsynced: DirectoryChange[] = []
   #incarnation = 0
 
@@ -95,7 +95,7 @@ export class SimulatedDisk {
     this.#visible.clear()
     this.#durable.clear()
     for (const [path, bytes] of snapshot) {
-      const contents = new Contents()
+      const contents = new FileContents()
       contents.write(bytes, 0)
       contents.sync(contents.deeds)
       this.#visible.set(path, contents)
@@ -112,16 +112,16 @@ export class SimulatedDisk {
     return incarnation !== this.#incarnation
   }
 
-  contents(path: string): Contents {
+  contents(path: string): FileContents {
     const known = this.#visible.get(path)
     if (known !== undefined) return known
     this.refuseReadOnly()
-    const contents = new Contents()
+    const contents = new FileContents()
     this.rename([[path, contents]])
     return contents
   }
 
-  known(path: string): Contents {
+  known(path: string): FileContents {
     const contents = this.#visible.get(path)
     if (contents === undefined) throw failure('ENOENT')
     return contents
@@ -145,7 +145,7 @@ export class SimulatedDisk {
     })
   }
 
-  write(contents: Contents, bytes: Uint8Array, at: number): void {
+  write(contents: FileContents, bytes: Uint8Array, at: number): void {
     this.refuseReadOnly()
     const fails = this.#chance(this.conditions.writeFailure)
     const growth = at + bytes.length - contents.size
@@ -159,12 +159,12 @@ export class SimulatedDisk {
     throw failure(fails ? 'EIO' : 'ENOSPC')
   }
 
-  truncate(contents: Contents, size: number): void {
+  truncate(contents: FileContents, size: number): void {
     this.refuseReadOnly()
     contents.truncate(size)
   }
 
-  finishSync(contents: Contents, deeds: number): void {
+  finishSync(contents: FileContents, deeds: number): void {
     if (this.#chance(this.conditions.syncFailure)) {
       contents.failSync(deeds, this.#random)
       throw failure('EIO')
@@ -255,7 +255,7 @@ class Attached implements Disk {
     return new Attached(this.#disk, this.#clock, this.#incarnation, `${this.#folder}${name}/`)
   }
 
-  #file(path: string, contents: Contents): DiskFile {
+  #file(path: string, contents: FileContents): DiskFile {
     const disk = this.#disk
     return {
       get size() {
@@ -293,7 +293,7 @@ class Attached implements Disk {
   }
 }
 
-function rename(names: Map<string, Contents>, change: DirectoryChange): void {
+function rename(names: Map<string, FileContents>, change: DirectoryChange): void {
   for (const [path, contents] of change) {
     if (contents === undefined) names.delete(path)
     else names.set(path, contents)

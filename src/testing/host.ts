@@ -5,21 +5,21 @@ import { MeshError } from '../../protocols/errors.ts'
 import { abortable } from '../runtime/abortable.ts'
 import type { Channel, ConnectionTransport, Host, OpenConnection, OpenOptions, WaitOptions } from '../runtime/ports.ts'
 import type { SimulatedChannel } from './channel.ts'
-import { Connection, type Endpoint } from './connection.ts'
-import { Connections } from './connections.ts'
+import { type Endpoint, SimulatedConnection } from './connection.ts'
+import { SimulatedConnections } from './connections.ts'
 import { addressOf, type Identity } from './identity.ts'
 import { type Medium, pairOf } from './medium.ts'
-import type { MortalClock } from './time.ts'
+import type { StoppableClock } from './time.ts'
 
 /**
  * State shared by all hosts: every current or former host by PeerId, and the latest connection per transport and pair.
  */
-export interface Surroundings {
+export interface HostEnvironment {
   readonly medium: Medium
   readonly hosts: Map<string, SimulatedHost>
   /** Hosts by label. Unlike `hosts`, this tells clones apart. */
   readonly machines: Map<string, SimulatedHost>
-  readonly connections: Map<string, Connection>
+  readonly connections: Map<string, SimulatedConnection>
 }
 
 type HostState = 'stopped' | 'online' | 'crashed' | 'silent'
@@ -32,16 +32,16 @@ export class SimulatedHost implements Host, Endpoint {
   onAttached: (peer: string) => void = () => {}
   onDetached: (peer: string) => void = () => {}
 
-  readonly #environment: Surroundings
+  readonly #environment: HostEnvironment
   readonly #identity: Identity
-  readonly #clock: MortalClock
+  readonly #clock: StoppableClock
   readonly #handlers = new Map<string, (channel: Channel) => void>()
   readonly #addressBook = new Map<string, readonly string[]>()
-  readonly #connections = new Connections()
-  readonly #dialling = new Map<string, Promise<Connection>>()
+  readonly #connections = new SimulatedConnections()
+  readonly #dialling = new Map<string, Promise<SimulatedConnection>>()
   #state: HostState = 'stopped'
 
-  constructor(environment: Surroundings, identity: Identity, clock: MortalClock) {
+  constructor(environment: HostEnvironment, identity: Identity, clock: StoppableClock) {
     this.#environment = environment
     this.#identity = identity
     this.#clock = clock
@@ -143,7 +143,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   /** The connection to a peer, for the simulated network's own messages. */
-  connectionTo(peer: string): Connection | undefined {
+  connectionTo(peer: string): SimulatedConnection | undefined {
     return this.#connections.get(peer)
   }
 
@@ -159,7 +159,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   /** A host that stopped or crashed during its dial drops the resulting connection. */
-  attached(connection: Connection): void {
+  attached(connection: SimulatedConnection): void {
     if (!this.online) {
       if (this.#state === 'stopped') connection.hangUp(this)
       else connection.vanish(this, this.#state === 'silent')
@@ -178,7 +178,7 @@ export class SimulatedHost implements Host, Endpoint {
     this.onConnect(peer)
   }
 
-  detached(connection: Connection): void {
+  detached(connection: SimulatedConnection): void {
     const { peer } = connection.peerOf(this)
     if (!this.#connections.delete(peer, connection) || this.isConnected(peer)) return
     this.onDetached(peer)
@@ -195,7 +195,7 @@ export class SimulatedHost implements Host, Endpoint {
     return host.peer
   }
 
-  async #connect(peer: string, wanted?: ConnectionTransport): Promise<Connection> {
+  async #connect(peer: string, wanted?: ConnectionTransport): Promise<SimulatedConnection> {
     if (!this.online) throw new MeshError('ERR_STOPPED', 'The host is not started.')
     if (peer === this.peer) throw unreachable(peer, 'a host cannot dial itself')
     const connection = this.#connections.get(peer, wanted)
@@ -213,7 +213,7 @@ export class SimulatedHost implements Host, Endpoint {
   }
 
   /** Simulates one round trip for the key exchange, then establishes the connection. */
-  async #dial(peer: string, transport: ConnectionTransport): Promise<Connection> {
+  async #dial(peer: string, transport: ConnectionTransport): Promise<SimulatedConnection> {
     const { medium, hosts, machines, connections } = this.#environment
     if (!this.#addressBook.has(peer)) throw unreachable(peer, 'no address known')
     await this.#elapse(2 * medium.latency() + medium.retransmissions(0))
@@ -234,7 +234,7 @@ export class SimulatedHost implements Host, Endpoint {
     const pair = `${transport} ${pairOf(this.label, listener.label)}`
     let connection = connections.get(pair)
     if (connection === undefined || connection.over) {
-      connection = new Connection(medium, transport, this, listener)
+      connection = new SimulatedConnection(medium, transport, this, listener)
       connections.set(pair, connection)
       connection.establish()
     }

@@ -1,6 +1,6 @@
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import type { Dice } from '../runtime/ports.ts'
+import type { RandomSource } from '../runtime/ports.ts'
 
 /** The identity of a simulated host. It survives crashes. */
 export interface Identity {
@@ -11,8 +11,8 @@ export interface Identity {
   readonly secret: Uint8Array
 }
 
-export async function createIdentity(label: string, dice: Dice): Promise<Identity> {
-  const secret = dice.bytes(32)
+export async function createIdentity(label: string, rng: RandomSource): Promise<Identity> {
+  const secret = rng.bytes(32)
   const key = await generateKeyPairFromSeed('Ed25519', secret)
   return { label, peer: peerIdFromPrivateKey(key).toString(), secret }
 }

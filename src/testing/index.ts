@@ -1,6 +1,13 @@
 /** Entry point of `phoenix-mesh/testing`: real nodes on a simulated network with a virtual clock. */
 
 export type { DiskConditions, DiskSnapshot } from './disk.ts'
-export type { Conditions } from './medium.ts'
+export type { NetworkConditions } from './medium.ts'
 export { createMesh, type Mesh, type MeshOptions, type RunOptions, type SimulatedNodeOptions } from './mesh.ts'
 export type { Trace } from './trace.ts'
+
+// Former names, kept for compatibility.
+
+export type {
+  /** @deprecated Use `NetworkConditions`. */
+  NetworkConditions as Conditions
+} from './medium.ts'

@@ -2,10 +2,10 @@
 
 import type { Random } from '../core/machine.ts'
 import type { ConnectionTransport } from '../runtime/ports.ts'
-import type { Time } from './time.ts'
+import type { VirtualTime } from './time.ts'
 import type { Trace } from './trace.ts'
 
-export interface Conditions {
+export interface NetworkConditions {
   /** One-way delay in ms, drawn uniformly from [min, max]. Default [1, 5], roughly one data centre. */
   latency: readonly [min: number, max: number]
   /**
@@ -31,7 +31,7 @@ export interface Conditions {
   transports: readonly ConnectionTransport[]
 }
 
-export const DEFAULT_CONDITIONS: Conditions = {
+export const DEFAULT_CONDITIONS: NetworkConditions = {
   latency: [1, 5],
   loss: 0,
   retransmission: 200,
@@ -52,15 +52,15 @@ const PACKET_BYTES = 1_460
 
 /** Draws delays and losses, and tracks partitions between host labels. */
 export class Medium {
-  readonly time: Time
+  readonly time: VirtualTime
   readonly trace: Trace
   readonly random: Random
-  readonly conditions: Conditions
+  readonly conditions: NetworkConditions
   /** Latency multiplier per transport. Infinity drops everything sent. */
   readonly detours = new Map<ConnectionTransport, number>()
   readonly #cuts = new Set<string>()
 
-  constructor(time: Time, trace: Trace, random: Random, conditions: Conditions) {
+  constructor(time: VirtualTime, trace: Trace, random: Random, conditions: NetworkConditions) {
     this.time = time
     this.trace = trace
     this.random = random

@@ -4,11 +4,11 @@ import { MeshError } from '../../protocols/errors.ts'
 import { assemble } from '../node/assemble.ts'
 import { type NodeOptions, resolveConfig } from '../node/config/config.ts'
 import type { Node } from '../node/node.ts'
-import { openTracer } from '../node/tracing/open.ts'
+import { openTracer } from '../node/tracing/open-tracer.ts'
 import { markRestored } from '../runtime/consensus/restore-marker.ts'
 import { repairDisk } from '../runtime/storage/integrity.ts'
 import type { DiskConditions, DiskSnapshot, SimulatedDisk } from './disk.ts'
-import type { Conditions } from './medium.ts'
+import type { NetworkConditions } from './medium.ts'
 import { checkDuration, checkMeshOptions } from './options.ts'
 import type { Trace } from './trace.ts'
 import { Waits } from './waits.ts'
@@ -21,7 +21,7 @@ export type SimulatedNodeOptions = Omit<
   'dataDir' | 'listen' | 'bootstrap' | 'transports' | 'start' | 'controlPlane'
 >
 
-export interface MeshOptions extends Partial<Conditions> {
+export interface MeshOptions extends Partial<NetworkConditions> {
   /**
    * The number of nodes, or each node's options: `[{ name: 'a', region: 'eu' }, …]`. Default names: `'node-0'`,
    * `'node-1'`, …

@@ -12,7 +12,7 @@ const EPOCH = Date.UTC(2026, 0, 1)
 const GRACE_MS = 250
 
 /** A node's clock. None of its timers fires after `stop`. */
-export interface MortalClock extends Clock {
+export interface StoppableClock extends Clock {
   stop(): void
   /** Moves the wall clock by `ms`. Timers are not affected. */
   shift(ms: number): void
@@ -32,7 +32,7 @@ export interface Audience {
  * Time moves only during an explicit advance or while callers wait. Events run one by one in time order, and all
  * microtasks finish between two events. An explicit advance suspends the automatic one.
  */
-export class Time {
+export class VirtualTime {
   audience: Audience | undefined
   readonly #queue = new EventQueue()
   readonly #inside = new AsyncLocalStorage<true>()
@@ -68,7 +68,7 @@ export class Time {
   }
 
   /** Creates a node's clock. `ahead` is its wall-clock skew in ms. */
-  clock(ahead = 0): MortalClock {
+  clock(ahead = 0): StoppableClock {
     let alive = true
     let offset = ahead
     const guarded = (fn: () => void) => () => {

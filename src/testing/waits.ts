@@ -2,7 +2,7 @@
  * Tracks the promises that a test awaits on a simulated mesh. Virtual time advances automatically while any is pending.
  */
 
-import type { Audience, Time } from './time.ts'
+import type { Audience, VirtualTime } from './time.ts'
 
 /**
  * `call` is a single operation. `part` is a sleep or the next item of a finite stream. `reading` is the next item of an
@@ -22,7 +22,7 @@ const MAX_READER_IDLE_MS = 60_000
 const MAX_CALL_IDLE_MS = 3_600_000
 
 export class Waits implements Audience {
-  readonly #time: Time
+  readonly #time: VirtualTime
   /** Pending waits. The owner is the node or mesh that was called. */
   readonly #calls = new Set<{ owner: object }>()
   readonly #readings = new Set<{ owner: object }>()
@@ -32,7 +32,7 @@ export class Waits implements Audience {
   /** Automatic advance in ms since a call started or ended. */
   #idle = 0
 
-  constructor(time: Time) {
+  constructor(time: VirtualTime) {
     this.#time = time
     time.audience = this
   }

@@ -1,7 +1,7 @@
 import type { Agent } from '../agent/agent.ts'
 import type { Receipt } from '../agent/types.ts'
 import type { Election, KeyValueGroup, OpenConsensus } from '../node/consensus/types.ts'
-import type { Gossip } from '../node/gossip/types.ts'
+import type { Gossip } from '../node/gossip/api-types.ts'
 import type { Node } from '../node/node.ts'
 import type { Pipeline } from '../node/pipeline/pipeline.ts'
 import type { GossipMap } from '../runtime/gossip/types.ts'

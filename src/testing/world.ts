@@ -1,36 +1,36 @@
 /** The simulated environment below the nodes: hosts, network, disks and virtual time. */
 
 import { HostKey } from '../runtime/keys/host-key.ts'
-import type { Clock, ConnectionTransport, Datagrams, Dice, Disk, Network } from '../runtime/ports.ts'
+import type { Clock, ConnectionTransport, Datagrams, Disk, Network, RandomSource } from '../runtime/ports.ts'
 import { type Broadcasts, SimulatedBroadcast } from './broadcast.ts'
-import type { Connection } from './connection.ts'
+import type { SimulatedConnection } from './connection.ts'
 import { SimulatedRouting, type Tables } from './content-routing.ts'
 import { SimulatedDatagrams, type Sockets } from './datagrams.ts'
-import { seededDice } from './dice.ts'
 import { type DiskConditions, SimulatedDisk } from './disk.ts'
-import { SimulatedHost, type Surroundings } from './host.ts'
+import { type HostEnvironment, SimulatedHost } from './host.ts'
 import { addressOf, createIdentity, type Identity } from './identity.ts'
-import { type Conditions, DEFAULT_CONDITIONS, Medium, pairOf } from './medium.ts'
-import { type MortalClock, Time } from './time.ts'
+import { DEFAULT_CONDITIONS, Medium, type NetworkConditions, pairOf } from './medium.ts'
+import { seededRng } from './random.ts'
+import { type StoppableClock, VirtualTime } from './time.ts'
 import { Trace } from './trace.ts'
 
 /** The platform services for one incarnation of a node. */
-export interface Place {
+export interface HostLocation {
   network: Network
   identity: HostKey
   datagrams: Datagrams
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   disk: Disk | undefined
   marks: Disk | undefined
 }
 
 /** Adds the address at which the host can be dialled once started. */
-export interface Residence extends Place {
+export interface HostSlot extends HostLocation {
   address: string
 }
 
-export type WorldOptions = Partial<Conditions> & {
+export type WorldOptions = Partial<NetworkConditions> & {
   /** Seeds every random choice. Default 1. */
   seed?: number
   /** Disk conditions. Hosts have no disks if this is omitted. */
@@ -39,19 +39,19 @@ export type WorldOptions = Partial<Conditions> & {
 
 /** Hosts are identified by label. */
 export class World {
-  readonly time = new Time()
+  readonly time = new VirtualTime()
   readonly trace = new Trace()
   /** Disks by host label. They survive restarts. */
   readonly disks = new Map<string, SimulatedDisk>()
   readonly #seed: number
   readonly #diskConditions: Partial<DiskConditions> | undefined
-  readonly #environment: Surroundings & { connections: Map<string, Connection> }
+  readonly #environment: HostEnvironment & { connections: Map<string, SimulatedConnection> }
   readonly #broadcasts: Broadcasts = new Map()
   readonly #tables: Tables = new Map()
   readonly #sockets: Sockets = new Map()
   readonly #residents = new Map<
     string,
-    { identity: Identity; host?: SimulatedHost; clock?: MortalClock; lives: number }
+    { identity: Identity; host?: SimulatedHost; clock?: StoppableClock; lives: number }
   >()
   /** How far each host's wall clock was moved, in ms. */
   readonly #shifts = new Map<string, number>()
@@ -60,18 +60,18 @@ export class World {
     const { seed = 1, disks, ...conditions } = options
     this.#seed = seed
     this.#diskConditions = disks
-    const { random } = seededDice(`${seed}/network`)
+    const { random } = seededRng(`${seed}/network`)
     const medium = new Medium(this.time, this.trace, random, { ...DEFAULT_CONDITIONS, ...conditions })
     this.#environment = { medium, hosts: new Map(), machines: new Map(), connections: new Map() }
   }
 
   /** Creates the platform services for a new node, or for the next incarnation of a crashed one. */
-  async place(label: string): Promise<Residence> {
+  async place(label: string): Promise<HostSlot> {
     const former = this.#residents.get(label)
     const identity = former?.identity ?? (await this.identity(label))
     const lives = (former?.lives ?? 0) + 1
     const { clockSkew } = this.#environment.medium.conditions
-    const clock = this.time.clock(clockSkew * (seededDice(`${this.#seed}/${label}/clock`).random() - 0.5))
+    const clock = this.time.clock(clockSkew * (seededRng(`${this.#seed}/${label}/clock`).random() - 0.5))
     clock.shift(this.#shifts.get(label) ?? 0)
     const host = new SimulatedHost(this.#environment, identity, clock)
     const broadcast = new SimulatedBroadcast(host, this.#environment, this.#broadcasts)
@@ -83,11 +83,11 @@ export class World {
     this.#environment.hosts.set(identity.peer, host)
     this.#broadcasts.set(identity.peer, broadcast)
     this.#tables.set(identity.peer, routing)
-    const dice = seededDice(`${this.#seed}/${label}/${lives}`)
+    const rng = seededRng(`${this.#seed}/${label}/${lives}`)
     const disk = this.#diskOf(label)?.attach(clock)
     const marks = disk?.folder('groups')
     return {
-      ...{ network: { host, broadcast, routing }, datagrams, clock, dice, disk, marks },
+      ...{ network: { host, broadcast, routing }, datagrams, clock, rng, disk, marks },
       identity: new HostKey(identity.secret),
       address: addressOf(identity)
     }
@@ -95,7 +95,7 @@ export class World {
 
   /** Derives a host's identity from the seed and its label. */
   identity(label: string): Promise<Identity> {
-    return createIdentity(label, seededDice(`${this.#seed}/${label}/identity`))
+    return createIdentity(label, seededRng(`${this.#seed}/${label}/identity`))
   }
 
   /** Gives a new host the identity of an existing one and a copy of its disk. */
@@ -146,14 +146,14 @@ export class World {
     if (this.#diskConditions === undefined) return undefined
     let disk = this.disks.get(label)
     if (disk === undefined) {
-      disk = new SimulatedDisk(seededDice(`${this.#seed}/${label}/disk`).random, this.#diskConditions)
+      disk = new SimulatedDisk(seededRng(`${this.#seed}/${label}/disk`).random, this.#diskConditions)
       disk.onWrite = (path, bytes) => this.trace.add(this.time.now, label, label, 'write', path, bytes)
       this.disks.set(label, disk)
     }
     return disk
   }
 
-  #connectionsOf(a: string, b: string): Connection[] {
+  #connectionsOf(a: string, b: string): SimulatedConnection[] {
     const { medium, connections } = this.#environment
     return medium.conditions.transports.flatMap((over) => connections.get(`${over} ${pairOf(a, b)}`) ?? [])
   }

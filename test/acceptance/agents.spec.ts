@@ -266,11 +266,11 @@ describe('the API, “Agents”', () => {
 
   it('publish: at-least-once resolves once all that are known were reached, each as it subscribed', async () => {
     const far = await b.agent('assured')
-    const [once, assured] = [far.subscribe('assured.a'), planner.subscribe('assured.*', { delivery: 'at-least-once' })]
-    await Promise.all([once.ready, assured.ready])
+    const [once, reliable] = [far.subscribe('assured.a'), planner.subscribe('assured.*', { delivery: 'at-least-once' })]
+    await Promise.all([once.ready, reliable.ready])
     const { acknowledged, subscribers } = await planner.publish('assured.a', 1, { delivery: 'at-least-once' })
     assert.deepEqual([acknowledged, subscribers], [true, 2])
-    for (const subscription of [once, assured]) {
+    for (const subscription of [once, reliable]) {
       for await (const { data, guarantee } of subscription) {
         assert.deepEqual([data, guarantee?.mode], [1, 'at-least-once'])
         break

@@ -194,10 +194,10 @@ describe('the API, “with at-least-once, asking for the next acknowledges the l
 
   it('counts both kinds of subscriptions in the evidence, each node once', async () => {
     await begin(8)
-    const assured = await subscribe(listener)
+    const reliable = await subscribe(listener)
     const plain = listener.subscribe('orders.*')
     await mesh.run(plain.ready)
-    const read = [collect(assured), collect(plain)]
+    const read = [collect(reliable), collect(plain)]
     const waitFor = { waitFor: { subscribers: 2 }, timeout: 5_000 }
     const evidence = await mesh.run(publisher.publish('orders.eu', 1, waitFor))
     const peer = mesh.nodes[1]!.peerId.toString()

@@ -7,7 +7,7 @@ import {
   type Receipt,
   type SendOptions
 } from '../../src/index.ts'
-import { lives } from '../kit/lives.ts'
+import { restartableNodes } from '../kit/restartable-nodes.ts'
 import { until } from '../kit/until.ts'
 
 const DURABLE = { durable: true } as const
@@ -24,7 +24,7 @@ function watched<T>(promise: Promise<T>): { value?: T; error?: MeshError } {
 }
 
 describe('durable messages over loopback, with data folders', () => {
-  const { life, end } = lives()
+  const { life, end } = restartableNodes()
 
   async function letters(node: Node): Promise<{ id: string; code: string; data: unknown; attempts: number }[]> {
     const found = []

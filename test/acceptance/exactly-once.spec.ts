@@ -9,8 +9,8 @@ import { createLibp2pNetwork } from '../../src/runtime/libp2p/network.ts'
 import type { Disk, DiskFile } from '../../src/runtime/ports.ts'
 import { FileDisk } from '../../src/runtime/storage/file-disk.ts'
 import { systemClock } from '../../src/runtime/system/clock.ts'
-import { systemDice } from '../../src/runtime/system/dice.ts'
-import { lives } from '../kit/lives.ts'
+import { systemRng } from '../../src/runtime/system/random.ts'
+import { restartableNodes } from '../kit/restartable-nodes.ts'
 import { until } from '../kit/until.ts'
 
 const ONCE = { delivery: 'exactly-once' } as const
@@ -64,7 +64,7 @@ class FailingDisk implements Disk {
 }
 
 describe('exactly-once over loopback, with data folders', () => {
-  const { dataDir, life, settle, end } = lives()
+  const { dataDir, life, settle, end } = restartableNodes()
 
   /** A life on a disk that can be made to fail. */
   async function lifeOnFailingDisk(name: string): Promise<{ node: Node; disk: FailingDisk }> {
@@ -72,7 +72,7 @@ describe('exactly-once over loopback, with data folders', () => {
     const network = await createLibp2pNetwork({ identity, listen: ['/ip4/127.0.0.1/tcp/0'] })
     const disk = new FailingDisk(new FileDisk(join(dataDir(name), 'store')))
     const config = resolveConfig({ name, dataDir: dataDir(name) })
-    const world = { network, identity: new HostKey(seedOf(identity)), clock: systemClock, dice: systemDice, disk }
+    const world = { network, identity: new HostKey(seedOf(identity)), clock: systemClock, rng: systemRng, disk }
     return { node: await settle(await assemble(config, world, network.libp2p), []), disk }
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createNode } from '../../src/index.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { heldUp, SMALL } from '../kit/full-mailbox.ts'
+import { blockedHandler, SMALL } from '../kit/full-mailbox.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { numbers } from '../kit/numbers.ts'
 import { record } from '../kit/record.ts'
@@ -16,7 +16,7 @@ describe('the API, “Overflow”, of an agent', () => {
       await using mesh = await meshOf({}, {})
       const [server, client] = mesh.nodes
       const events = record(server.events())
-      const { open, handled, receive } = heldUp()
+      const { open, handled, receive } = blockedHandler()
       await server.agent('worker', { receive, overflow, ...SMALL })
       const agent = await client.agent('sender')
       for (const i of numbers(5_000)) await agent.send('worker', i, ONCE)
@@ -39,7 +39,7 @@ describe('the API, “Overflow”, of an agent', () => {
     await using mesh = await meshOf({}, {})
     const [server, client] = mesh.nodes
     const events = record(server.events())
-    const { open, handled, receive } = heldUp()
+    const { open, handled, receive } = blockedHandler()
     await server.agent('worker', { receive: [receive, { overflow: 'reject', ...SMALL }] })
     const agent = await client.agent('sender')
     let sent = 0

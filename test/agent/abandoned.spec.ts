@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Context } from '../../src/agent/types.ts'
-import { fateOf, gate, withMesh } from './ground.ts'
+import { gate, settlementOf, withMesh } from './fixtures.ts'
 
 const ACKNOWLEDGED = { delivery: 'at-least-once', maxRetries: 0 } as const
 const ONCE = { delivery: 'at-most-once' } as const
@@ -20,10 +20,10 @@ describe('the signal of a message being handled', () => {
       for (const type of ['acknowledged', 'other', 'once']) worker.receive(type, receive)
       const dying = await mesh.run(mesh.nodes[1]!.agent('dying'))
       const living = await mesh.run(mesh.nodes[2]!.agent('living'))
-      void fateOf(dying.send('worker', 'first', { ...ACKNOWLEDGED, type: 'acknowledged' }))
-      void fateOf(dying.send('worker', 'next', { ...ACKNOWLEDGED, type: 'acknowledged' }))
-      void fateOf(dying.send('worker', 'once', { ...ONCE, type: 'once' }))
-      const other = fateOf(living.send('worker', 'other', { ...ACKNOWLEDGED, type: 'other' }))
+      void settlementOf(dying.send('worker', 'first', { ...ACKNOWLEDGED, type: 'acknowledged' }))
+      void settlementOf(dying.send('worker', 'next', { ...ACKNOWLEDGED, type: 'acknowledged' }))
+      void settlementOf(dying.send('worker', 'once', { ...ONCE, type: 'once' }))
+      const other = settlementOf(living.send('worker', 'other', { ...ACKNOWLEDGED, type: 'other' }))
       await mesh.advance(100)
       assert.deepEqual([...contexts.keys()].sort(), ['first', 'once', 'other'])
       mesh.crash(1)
@@ -49,11 +49,11 @@ describe('the signal of a message being handled', () => {
       for (const type of ['near', 'far', 'once']) worker.receive(type, receive)
       const far = await mesh.run(mesh.nodes[1]!.agent('far'))
       const near = await mesh.run(mesh.nodes[0]!.agent('near'))
-      void fateOf(near.send('worker', 0, { ...ACKNOWLEDGED, type: 'near' }))
-      void fateOf(far.send('worker', 0, { ...ACKNOWLEDGED, type: 'far' }))
-      void fateOf(far.send('worker', 0, { ...ONCE, type: 'once' }))
+      void settlementOf(near.send('worker', 0, { ...ACKNOWLEDGED, type: 'near' }))
+      void settlementOf(far.send('worker', 0, { ...ACKNOWLEDGED, type: 'far' }))
+      void settlementOf(far.send('worker', 0, { ...ONCE, type: 'once' }))
       await mesh.advance(100)
-      const stopped = fateOf(mesh.nodes[0]!.stop({ drain: true, timeout: 3_000 }))
+      const stopped = settlementOf(mesh.nodes[0]!.stop({ drain: true, timeout: 3_000 }))
       await mesh.advance(1_500)
       assert.deepEqual([contexts.length, contexts.filter(({ signal }) => signal.aborted).length], [3, 0])
       await mesh.advance(3_000)

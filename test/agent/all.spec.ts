@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { MeshError, type Receipt } from '../../src/index.ts'
-import { withMesh } from './ground.ts'
+import { withMesh } from './fixtures.ts'
 
 const ACKNOWLEDGED = { delivery: 'at-least-once', to: 'all' } as const
 

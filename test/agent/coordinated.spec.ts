@@ -4,7 +4,7 @@ import { assemble } from '../../src/node/assemble.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { World } from '../../src/testing/world.ts'
 import { TestProducer } from '../kit/producer.ts'
-import { gate } from './ground.ts'
+import { gate } from './fixtures.ts'
 
 /** Three hosts that agree, two of which have the agent, and a producer that reaches either of them. */
 async function ground(receive: (host: number) => Receiver) {

@@ -5,7 +5,7 @@ import type { Node } from '../../src/node/node.ts'
 import type { Disk } from '../../src/runtime/ports.ts'
 import { World } from '../../src/testing/world.ts'
 import { TestProducer } from '../kit/producer.ts'
-import { gate } from './ground.ts'
+import { gate } from './fixtures.ts'
 
 const EXACTLY_ONCE = { delivery: 'exactly-once' } as const
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { numbers } from '../kit/numbers.ts'
-import { eventsOf, fateOf, withMesh } from './ground.ts'
+import { eventsOf, settlementOf, withMesh } from './fixtures.ts'
 
 const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
 
@@ -33,8 +33,8 @@ for (const [where, sender] of [
       await withMesh({ nodes: 2 }, async (mesh) => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const early = fateOf(agent.send('worker', 1, ACKNOWLEDGED))
-        const asked = fateOf(agent.request('worker', 1, { type: 'other', timeout: 60_000 }))
+        const early = settlementOf(agent.send('worker', 1, ACKNOWLEDGED))
+        const asked = settlementOf(agent.request('worker', 1, { type: 'other', timeout: 60_000 }))
         await mesh.advance(1_000)
         assert.deepEqual([early.status, asked.status], ['pending', 'pending'])
         worker.handle('ask', () => 1)
@@ -55,7 +55,7 @@ for (const [where, sender] of [
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
         for (const i of numbers(15)) await mesh.run(agent.send('worker', i, { delivery: 'at-most-once' }))
-        const calls = numbers(15).map((i) => fateOf(agent.request('worker', i, { type: 'ask', timeout: 60_000 })))
+        const calls = numbers(15).map((i) => settlementOf(agent.request('worker', i, { type: 'ask', timeout: 60_000 })))
         await mesh.advance(1_100)
         const dropped = events.filter((event) => event.kind === 'dropped')
         assert.equal(

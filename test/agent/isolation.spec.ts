@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { fateOf, gate, withMesh } from './ground.ts'
+import { gate, settlementOf, withMesh } from './fixtures.ts'
 
 interface Order {
   list: number[]
@@ -70,7 +70,7 @@ for (const [where, sender] of [
         const options = { delivery: 'at-most-once', timeout: 60_000 } as const
         const data = { n: 1 }
         for (; data.n <= 4; data.n++) {
-          void fateOf(agent.send('worker', data, options))
+          void settlementOf(agent.send('worker', data, options))
           await mesh.advance(50)
         }
         held.open()
@@ -203,8 +203,8 @@ for (const [where, sender] of [
       await withMesh({ nodes: 2 }, async (mesh) => {
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => {}, handle: { echo: ({ data }) => data } }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        for (const wish of [{ instance: 'none' }, { peer: 'none' }]) {
-          const target = { name: 'worker', ...wish }
+        for (const constraints of [{ instance: 'none' }, { peer: 'none' }]) {
+          const target = { name: 'worker', ...constraints }
           for (const delivery of ['at-most-once', 'at-least-once'] as const) {
             await assert.rejects(mesh.run(agent.send(target, 1, { delivery })), { code: 'ERR_NO_RESPONDERS' })
           }

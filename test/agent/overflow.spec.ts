@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { HandlerOptions } from '../../src/agent/types.ts'
-import { heldUp, SMALL } from '../kit/full-mailbox.ts'
+import { blockedHandler, SMALL } from '../kit/full-mailbox.ts'
 import { numbers } from '../kit/numbers.ts'
-import { eventsOf, fateOf, gate, withMesh } from './ground.ts'
+import { eventsOf, gate, settlementOf, withMesh } from './fixtures.ts'
 
 const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
 const ONCE = { delivery: 'at-most-once' } as const
@@ -15,7 +15,7 @@ for (const [where, sender] of [
   describe(`a full mailbox, sent to from ${where}`, () => {
     it('drop-oldest: keeps the newest, and tells how many made room', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
-        const { open, handled, receive } = heldUp()
+        const { open, handled, receive } = blockedHandler()
         const events = eventsOf(mesh, 0)
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive, overflow: 'drop-oldest', ...SMALL }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
@@ -37,12 +37,12 @@ for (const [where, sender] of [
     it('spill-to-disk: whoever has the name next finds what was left, however soon that is', async () => {
       await withMesh({ nodes: 2, disks: true }, async (mesh) => {
         const options = { overflow: 'spill-to-disk', ...SMALL } as const
-        const worker = await mesh.run(mesh.nodes[0]!.agent('worker', { receive: heldUp().receive, ...options }))
+        const worker = await mesh.run(mesh.nodes[0]!.agent('worker', { receive: blockedHandler().receive, ...options }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
         for (const i of numbers(30)) await mesh.run(agent.send('worker', i, ONCE))
         await mesh.advance(1_000)
         await mesh.run(worker.close())
-        const { open, handled, receive } = heldUp()
+        const { open, handled, receive } = blockedHandler()
         open()
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive, ...options }))
         await mesh.advance(1_000)
@@ -92,11 +92,11 @@ for (const [where, sender] of [
 
     it('spill-to-disk: what does not fit waits on disk, everything in order, whoever acknowledges it', async () => {
       await withMesh({ nodes: 2, disks: true }, async (mesh) => {
-        const { open, handled, receive } = heldUp()
+        const { open, handled, receive } = blockedHandler()
         const events = eventsOf(mesh, 0)
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive, overflow: 'spill-to-disk', ...SMALL }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const sends = numbers(500).map((i) => fateOf(agent.send('worker', i, i % 3 === 0 ? ACKNOWLEDGED : ONCE)))
+        const sends = numbers(500).map((i) => settlementOf(agent.send('worker', i, i % 3 === 0 ? ACKNOWLEDGED : ONCE)))
         await mesh.advance(2_000)
         assert.deepEqual(
           sends.filter(({ status }) => status === 'fulfilled').length,
@@ -125,12 +125,12 @@ for (const [where, sender] of [
         }
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive, overflow: 'redirect', ...SMALL }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const sends = numbers(40).map((i) => fateOf(agent.send('worker', i, i % 2 ? ACKNOWLEDGED : ONCE)))
+        const sends = numbers(40).map((i) => settlementOf(agent.send('worker', i, i % 2 ? ACKNOWLEDGED : ONCE)))
         // Nobody else yet: they wait as they would without a strategy.
         await mesh.advance(500)
         await mesh.run(mesh.nodes[2]!.agent('worker', { receive: ({ data }) => void handled.push(['other', data]) }))
         const more = numbers(40, 40).map((i) =>
-          fateOf(agent.send({ name: 'worker', peer: mesh.nodes[0]!.peerId }, i, i % 2 ? ACKNOWLEDGED : ONCE))
+          settlementOf(agent.send({ name: 'worker', peer: mesh.nodes[0]!.peerId }, i, i % 2 ? ACKNOWLEDGED : ONCE))
         )
         await mesh.advance(900)
         closed.open()
@@ -155,7 +155,7 @@ for (const [where, sender] of [
           })
         )
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const sends = numbers(60).map((i) => fateOf(agent.send('worker', i, i % 2 ? ACKNOWLEDGED : ONCE)))
+        const sends = numbers(60).map((i) => settlementOf(agent.send('worker', i, i % 2 ? ACKNOWLEDGED : ONCE)))
         await mesh.advance(2_000)
         assert.deepEqual(
           taken,
@@ -180,7 +180,7 @@ for (const [where, sender] of [
         const receive = () => new Promise(() => {})
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive, overflow: 'redirect', redirect, ...SMALL }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const sends = numbers(40).map((i) => fateOf(agent.send('worker', i, i % 2 ? ACKNOWLEDGED : ONCE)))
+        const sends = numbers(40).map((i) => settlementOf(agent.send('worker', i, i % 2 ? ACKNOWLEDGED : ONCE)))
         await mesh.advance(2_000)
         assert.deepEqual(
           taken,
@@ -191,11 +191,11 @@ for (const [where, sender] of [
     })
     it('redirect: agents that point at each other slow their senders in the end', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
-        const { open, handled, receive } = heldUp()
+        const { open, handled, receive } = blockedHandler()
         await mesh.run(mesh.nodes[0]!.agent('left', { receive, overflow: 'redirect', redirect: 'right', ...SMALL }))
         await mesh.run(mesh.nodes[0]!.agent('right', { receive, overflow: 'redirect', redirect: 'left', ...SMALL }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const sends = numbers(100).map((i) => fateOf(agent.send('left', i, ACKNOWLEDGED)))
+        const sends = numbers(100).map((i) => settlementOf(agent.send('left', i, ACKNOWLEDGED)))
         await mesh.advance(1_000)
         assert.ok(mesh.nodes[0]!.counters().redirected < 1_000)
         open()
@@ -216,7 +216,7 @@ describe('a mailbox that spills', () => {
       await mesh.run(host.agent('worker', { receive: () => never, ...options }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
       const sends = numbers(200).map((i) =>
-        fateOf(agent.send('worker', i, i % 2 ? { ...ACKNOWLEDGED, maxRetries: 20 } : ONCE))
+        settlementOf(agent.send('worker', i, i % 2 ? { ...ACKNOWLEDGED, maxRetries: 20 } : ONCE))
       )
       await mesh.advance(2_000)
       await mesh.crash(0)
@@ -279,7 +279,7 @@ describe('a burst in one turn between two agents of one node', () => {
         })
       )
       const agent = await mesh.run(mesh.nodes[0]!.agent('sender'))
-      const sends = numbers(40_000).map((i) => fateOf(agent.send('worker', i, ONCE)))
+      const sends = numbers(40_000).map((i) => settlementOf(agent.send('worker', i, ONCE)))
       await mesh.advance(10)
       const taken = sends.filter(({ code }) => code === undefined).length
       assert.ok(taken >= 32_768 && taken < 40_000, `${taken} taken`)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Context } from '../../src/agent/types.ts'
 import { numbers } from '../kit/numbers.ts'
-import { eventsOf, fateOf, type Gate, gate, withMesh } from './ground.ts'
+import { eventsOf, type Gate, gate, settlementOf, withMesh } from './fixtures.ts'
 
 const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
 const ONCE = { delivery: 'at-most-once' } as const
@@ -146,7 +146,7 @@ for (const [where, sender] of [
         assert.equal((await mesh.run(send('nak'))).attempts, 2)
         assert.ok(mesh.now - before >= 3_000)
         await assert.rejects(mesh.run(send('term')), { code: 'ERR_TERMINATED', message: 'no use' })
-        const working = fateOf(send('working'))
+        const working = settlementOf(send('working'))
         for (let i = 0; i < 4; i++) {
           await mesh.advance(4_000)
           const last = beat
@@ -228,7 +228,7 @@ for (const [where, sender] of [
           code: 'ERR_BACKPRESSURE',
           retryable: true
         })
-        const waiting = fateOf(agent.send('worker', 41, { ...ONCE, timeout: 60_000 }))
+        const waiting = settlementOf(agent.send('worker', 41, { ...ONCE, timeout: 60_000 }))
         await mesh.advance(1_000)
         assert.equal(waiting.status, 'pending')
         held.open()
@@ -289,10 +289,10 @@ for (const [where, sender] of [
         }
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
-        const first = fateOf(agent.send('worker', 'first', ACKNOWLEDGED))
+        const first = settlementOf(agent.send('worker', 'first', ACKNOWLEDGED))
         await mesh.advance(50)
-        const second = fateOf(agent.send('worker', 'second', { ...ACKNOWLEDGED, ttl: 1_000 }))
-        const third = fateOf(agent.send('worker', 'third', { ...ONCE, ttl: 1_000 }))
+        const second = settlementOf(agent.send('worker', 'second', { ...ACKNOWLEDGED, ttl: 1_000 }))
+        const third = settlementOf(agent.send('worker', 'third', { ...ONCE, ttl: 1_000 }))
         await mesh.advance(1_100)
         assert.deepEqual([second.status, second.code], ['rejected', 'ERR_TTL'])
         held.open()
@@ -313,8 +313,8 @@ for (const [where, sender] of [
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
         const stop = new AbortController()
-        const late = fateOf(agent.send('worker', 1, { ...ACKNOWLEDGED, timeout: 500 }))
-        const aborted = fateOf(agent.send('worker', 2, { ...ACKNOWLEDGED, signal: stop.signal }))
+        const late = settlementOf(agent.send('worker', 1, { ...ACKNOWLEDGED, timeout: 500 }))
+        const aborted = settlementOf(agent.send('worker', 2, { ...ACKNOWLEDGED, signal: stop.signal }))
         await mesh.advance(600)
         stop.abort()
         await mesh.advance(10)

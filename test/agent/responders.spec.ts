@@ -3,7 +3,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { PART_WINDOW } from '../../protocols/request-response/constants.ts'
 import type { Context } from '../../src/agent/types.ts'
 import { numbers } from '../kit/numbers.ts'
-import { fateOf, gate, withMesh } from './ground.ts'
+import { gate, settlementOf, withMesh } from './fixtures.ts'
 
 async function collect(items: AsyncIterable<{ data: unknown }>): Promise<unknown[]> {
   const found: unknown[] = []
@@ -28,7 +28,7 @@ for (const [where, caller] of [
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
         const stop = new AbortController()
-        const fate = fateOf(agent.request('worker', 1, { type: 'wait', signal: stop.signal, timeout: 60_000 }))
+        const fate = settlementOf(agent.request('worker', 1, { type: 'wait', signal: stop.signal, timeout: 60_000 }))
         await mesh.advance(50)
         stop.abort(new Error('changed my mind'))
         await mesh.advance(0)
@@ -101,7 +101,7 @@ for (const [where, caller] of [
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
         const stop = new AbortController()
         const parts = agent.stream('worker', 0, { type: 'late', signal: stop.signal })[Symbol.asyncIterator]()
-        const fate = fateOf(parts.next())
+        const fate = settlementOf(parts.next())
         await mesh.advance(50)
         stop.abort()
         await mesh.advance(50)
@@ -145,7 +145,7 @@ for (const [where, caller] of [
         }
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
-        const fate = fateOf(agent.request('worker', 1, { type: 'wait', timeout: 700 }))
+        const fate = settlementOf(agent.request('worker', 1, { type: 'wait', timeout: 700 }))
         await mesh.advance(650)
         assert.equal(fate.status, 'pending')
         await mesh.advance(100)
@@ -217,7 +217,7 @@ for (const [where, caller] of [
         )
         worker.handle('stuck', () => new Promise(() => {}), { concurrency: 2 })
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
-        const fates = numbers(60).map((i) => fateOf(agent.request('worker', i, { type: 'job' })))
+        const fates = numbers(60).map((i) => settlementOf(agent.request('worker', i, { type: 'job' })))
         await mesh.advance(200)
         assert.ok(most <= 4)
         assert.deepEqual(
@@ -228,7 +228,7 @@ for (const [where, caller] of [
         for (let i = 0; i < 6; i++) {
           const stop = new AbortController()
           const stream = agent.stream('worker', i, { type: 'stuck', signal: stop.signal })
-          const fate = fateOf(collect(stream))
+          const fate = settlementOf(collect(stream))
           await mesh.advance(50)
           stop.abort()
           await mesh.advance(50)
@@ -251,7 +251,7 @@ for (const [where, caller] of [
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
         assert.deepEqual(await mesh.run(collect(agent.stream('worker', 0, { type: 'value' }))), ['value'])
         const stop = new AbortController()
-        const fate = fateOf(collect(agent.stream('worker', 0, { type: 'late', signal: stop.signal })))
+        const fate = settlementOf(collect(agent.stream('worker', 0, { type: 'late', signal: stop.signal })))
         await mesh.advance(50)
         stop.abort()
         await mesh.advance(50)
@@ -379,7 +379,7 @@ for (const [where, caller] of [
         }
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
-        const sum = fateOf(agent.request('worker', source(), { type: 'sum', timeout: 60_000 }))
+        const sum = settlementOf(agent.request('worker', source(), { type: 'sum', timeout: 60_000 }))
         await mesh.advance(1_000)
         assert.ok(made <= 4 + 64 + 1, `${made} made, 4 read`)
         hold.open()
@@ -441,8 +441,8 @@ describe('calls whose link is lost', () => {
       }
       await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('caller'))
-      const asked = fateOf(agent.request('worker', 1, { type: 'wait', timeout: 60_000 }))
-      const streamed = fateOf(collect(agent.stream('worker', 1, { type: 'wait' })))
+      const asked = settlementOf(agent.request('worker', 1, { type: 'wait', timeout: 60_000 }))
+      const streamed = settlementOf(collect(agent.stream('worker', 1, { type: 'wait' })))
       await mesh.advance(100)
       mesh.partition([0], [1, 2])
       await mesh.advance(8_000)
@@ -461,9 +461,9 @@ describe('calls whose link is lost', () => {
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle: { wait: never }, receive: never }))
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
         const fates = [
-          fateOf(agent.request('worker', 1, { type: 'wait', timeout: 600_000 })),
-          fateOf(collect(agent.stream('worker', 1, { type: 'wait' }))),
-          ...(caller === 1 ? [fateOf(agent.send('worker', 1, { delivery: 'at-least-once' }))] : [])
+          settlementOf(agent.request('worker', 1, { type: 'wait', timeout: 600_000 })),
+          settlementOf(collect(agent.stream('worker', 1, { type: 'wait' }))),
+          ...(caller === 1 ? [settlementOf(agent.send('worker', 1, { delivery: 'at-least-once' }))] : [])
         ]
         await mesh.advance(100)
         const began = mesh.now
@@ -488,7 +488,7 @@ describe('requests for a handler whose queue never drains', () => {
       worker.handle('work', () => new Promise<void>((resolve) => waits.push(resolve)), { concurrency: 1 })
       const agent = await mesh.run(mesh.nodes[1]!.agent('caller'))
       const ask = (priority: 'low' | 'normal' | 'critical') =>
-        fateOf(agent.request('worker', 0, { type: 'work', timeout: 600_000, priority }))
+        settlementOf(agent.request('worker', 0, { type: 'work', timeout: 600_000, priority }))
       const first = Array.from({ length: 40 }, () => ask('normal'))
       const proceed = async (times: number) => {
         for (let i = 0; i < times; i++) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { Agent } from '../../src/agent/agent.ts'
 import type { Context } from '../../src/agent/types.ts'
-import { withMesh } from './ground.ts'
+import { withMesh } from './fixtures.ts'
 
 const traceOf = (message: Message): string => message.trace!.traceparent.split('-')[1]!
 const spanOf = (message: Message): string => message.trace!.traceparent.split('-')[2]!

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { SendOptions } from '../../src/agent/types.ts'
 import { numbers } from '../kit/numbers.ts'
-import { gate, withMesh } from './ground.ts'
+import { gate, withMesh } from './fixtures.ts'
 
 const LIMITS = { mailbox: { messages: 8, highWatermark: 4, lowWatermark: 1 } }
 /** More than may be under way to an agent of which nothing is known. */

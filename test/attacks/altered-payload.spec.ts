@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
-import { besideHonest } from '../kit/honest.ts'
-import { openInsides } from '../kit/insides.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
-import { tapSecure } from '../kit/tapped.ts'
+import { tapSecure } from '../kit/wiretap.ts'
 
 describe('attack: an altered payload', () => {
   for (const asked of [{ authenticate: true }, { sign: true }, { encrypt: true }]) {
     it(`costs the channel and reaches no handler: ${Object.keys(asked)}`, async () => {
-      await using victim = await openInsides()
-      await using sender = await openInsides({ bootstrap: victim.node.multiaddrs })
+      await using victim = await openInternals()
+      await using sender = await openInternals({ bootstrap: victim.node.multiaddrs })
       const events = record(victim.node.events())
       const got: unknown[] = []
       await victim.node.agent('bank', { receive: ({ data }) => void got.push(data) })
@@ -22,7 +22,7 @@ describe('attack: an altered payload', () => {
         }
         return [bytes]
       })
-      await besideHonest(sender.node, victim.node, async () => {
+      await withHonestTraffic(sender.node, victim.node, async () => {
         await planner.send('bank', { pay: 5 }, asked)
         altering = true
         const lost = planner.send('bank', { pay: 6 }, { ...asked, retryStrategy: 'fixed' })

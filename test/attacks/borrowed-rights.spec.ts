@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createNode, type Node } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { Client, EVENT, http2Node } from '../kit/http2-node.ts'
 import { record } from '../kit/record.ts'
 
@@ -26,7 +26,7 @@ describe('attack: rights borrowed from a node that lets one in', function () {
     using client = new Client(url, trust.ca)
     const headers = { authorization: `Bearer ${TOKEN}`, ...EVENT, 'content-type': 'application/json' }
     const ask = async (): Promise<number> => (await client.post('/agents/vault/requests', headers, '1')).status
-    await besideHonest(gateway, bank, async () => {
+    await withHonestTraffic(gateway, bank, async () => {
       assert.equal(await ask(), 403)
       const refused = await events.first((event) => event.kind === 'forbidden' && event.from === 'shop')
       assert.equal('peer' in refused && refused.peer, peer)

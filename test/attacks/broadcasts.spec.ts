@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Node, NodeEvent } from '../../src/index.ts'
 import { forgeries, grafts, murmurs } from '../kit/floods/gossip.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { type Recording, record } from '../kit/record.ts'
 import { until } from '../kit/until.ts'
@@ -32,7 +32,7 @@ describe('a member of the broadcast that is none of the mesh', () => {
   it('forges publications: none is passed on, and it is shut out', async () => {
     const elsewhere = record(other.events())
     await using flood = await forgeries(String(node.multiaddrs[0]))
-    await besideHonest(other, node, async () => {
+    await withHonestTraffic(other, node, async () => {
       await until('it to be shut out', async () => {
         await flood.stroke()
         return node.counters().connectionsRefused > 0
@@ -51,7 +51,7 @@ describe('a member of the broadcast that is none of the mesh', () => {
     it(`${what} without end: its connection ends before gossipsub has read all that, and nobody else's`, async () => {
       await using attack = await flood(String(node.multiaddrs[0]))
       const { peer } = attack
-      await besideHonest(other, node, async () => {
+      await withHonestTraffic(other, node, async () => {
         await until('it to be cut off', async () => {
           await attack.stroke()
           return tooMuch().length > 0

@@ -5,9 +5,9 @@ import { type AddressInfo, connect as connectTcp, createServer, type Socket } fr
 import { join } from 'node:path'
 import { type ConnectionOptions, connect } from 'node:tls'
 import { createNode, type Node, type NodeEvent } from '../../src/index.ts'
-import { AUTHORITY, CertificateAuthority } from '../../src/runtime/tls/authority.ts'
+import { AUTHORITY, CertificateAuthority } from '../../src/runtime/tls/certificate-authority.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { over } from '../kit/http2-node.ts'
 import { type Recording, record } from '../kit/record.ts'
 
@@ -60,7 +60,7 @@ describe('attack: who should not get through a TLS handshake', function () {
     const since = events.all.length
     const told = (event: NodeEvent): boolean =>
       event.kind === 'refused' && 'message' in event && why.test(event.message) && events.all.indexOf(event) >= since
-    await besideHonest(honest, node, () => Promise.all([attack(), events.first(told)]), url)
+    await withHonestTraffic(honest, node, () => Promise.all([attack(), events.first(told)]), url)
     assert.ok(node.counters().outsidersRefused > counted)
   }
 
@@ -112,7 +112,7 @@ describe('attack: who should not get through a TLS handshake', function () {
       far!.write(Buffer.concat(held))
       await Promise.all([ended, events.first(({ kind }) => kind === 'certificate-revoked')])
     }
-    await besideHonest(honest, node, attack, url)
+    await withHonestTraffic(honest, node, attack, url)
     wire.close()
   })
 

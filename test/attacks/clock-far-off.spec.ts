@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
-import { besideHonest } from '../kit/honest.ts'
-import { openInsides } from '../kit/insides.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 
 const HOUR = 3_600_000
 
 describe('attack: a clock far off', () => {
   it('makes no key good before its time, and is told of', async () => {
-    await using liar = await openInsides()
+    await using liar = await openInternals()
     liar.clock.ahead = HOUR
-    await using victim = await openInsides({ bootstrap: liar.node.multiaddrs })
+    await using victim = await openInternals({ bootstrap: liar.node.multiaddrs })
     const events = record(victim.node.events())
     await liar.node.agent('planner')
-    await besideHonest(victim.node, liar.node, async () => {
+    await withHonestTraffic(victim.node, liar.node, async () => {
       await assert.rejects(victim.services.keys.of(liar.peer, 'planner'), /has not begun/)
       const skew = await events.first((event) => event.kind === 'clock-skew')
       assert.equal(skew.peer, liar.peer)
@@ -21,8 +21,8 @@ describe('attack: a clock far off', () => {
   })
 
   it('protects no message: what was signed an hour ahead would be good for an hour more', async () => {
-    await using victim = await openInsides()
-    await using liar = await openInsides({ bootstrap: victim.node.multiaddrs })
+    await using victim = await openInternals()
+    await using liar = await openInternals({ bootstrap: victim.node.multiaddrs })
     const events = record(victim.node.events())
     const got: unknown[] = []
     await victim.node.agent('bank', { receive: ({ data }) => void got.push(data) })
@@ -30,7 +30,7 @@ describe('attack: a clock far off', () => {
     await planner.send('bank', 1, { sign: true })
     liar.clock.ahead = HOUR
     const other = await liar.node.agent('other')
-    await besideHonest(liar.node, victim.node, async () => {
+    await withHonestTraffic(liar.node, victim.node, async () => {
       const lost = other.send('bank', 2, { sign: true, maxRetries: 1, retryStrategy: 'fixed' })
       const refused = await events.first((event) => event.kind === 'refused' && 'code' in event)
       assert.equal('code' in refused && refused.code, 'ERR_UNTRUSTED')

@@ -7,10 +7,10 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { Node, NodeEvent } from '../../src/index.ts'
 import { connections } from '../kit/floods/connections.ts'
 import { handshakes } from '../kit/floods/handshakes.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
+import { connectRawPeer, RawPeer } from '../kit/raw-peer.ts'
 import { type Recording, record } from '../kit/record.ts'
-import { Stranger, strangerTo } from '../kit/stranger.ts'
 import { until } from '../kit/until.ts'
 
 /** Counts those that servers of this process make. */
@@ -54,7 +54,7 @@ describe('whoever connects and should not', () => {
 
   it('floods a node with handshakes that lead nowhere: one address has so many, and the rest is refused unread', async () => {
     await using flood = await handshakes(String(node.multiaddrs[0]))
-    await besideHonest(other, node, async () => {
+    await withHonestTraffic(other, node, async () => {
       for (let i = 0; i < 100; i++) await flood.stroke()
       await until('the surplus to be refused', () => node.counters().connectionsRefused >= 80)
     })
@@ -66,7 +66,7 @@ describe('whoever connects and should not', () => {
     await using flood = await connections(String(node.multiaddrs[0]))
     const began = performance.now()
     using sockets = new Sockets()
-    await besideHonest(other, node, async () => {
+    await withHonestTraffic(other, node, async () => {
       await until('a thousand to be refused', async () => {
         await flood.stroke()
         return node.counters().connectionsRefused >= 1_000
@@ -80,7 +80,7 @@ describe('whoever connects and should not', () => {
 
   it('has left before it is asked who it is: it becomes no socket either', async () => {
     using sockets = new Sockets()
-    await besideHonest(other, node, async () => {
+    await withHonestTraffic(other, node, async () => {
       // This process accepts nothing meanwhile.
       const leave = `for (let i = 0; i < 20; i++) {
         const socket = require('node:net').connect(${port()}, '127.0.0.1', () => socket.resetAndDestroy())
@@ -91,8 +91,8 @@ describe('whoever connects and should not', () => {
   })
 
   it('is denied while the node runs: its connections end, and new ones are refused', async () => {
-    await using stranger = await strangerTo(node)
-    await besideHonest(other, node, async () => {
+    await using stranger = await connectRawPeer(node)
+    await withHonestTraffic(other, node, async () => {
       node.gate.use({ deny: [stranger.peer], unlimited: ['127.0.0.1'] })
       await until('the connection to end', () => stranger.connection.status !== 'open')
       await stranger.libp2p.dial(node.multiaddrs[0]!).catch(() => {})
@@ -113,8 +113,8 @@ describe('whoever connects and should not', () => {
 
   it('is not allowed: only those who are named can connect', async () => {
     node.gate.use({ allow: [other.peerId], unlimited: ['127.0.0.1'] })
-    await besideHonest(other, node, async () => {
-      await using stranger = await strangerTo(node)
+    await withHonestTraffic(other, node, async () => {
+      await using stranger = await connectRawPeer(node)
       await until('the stranger to be cut off', () => stranger.connection.status !== 'open')
     })
     assert(refused('ERR_FORBIDDEN'))
@@ -123,8 +123,8 @@ describe('whoever connects and should not', () => {
   it('comes six times at once, and is in no more often than one peer may be', async () => {
     const key = await generateKeyPair('Ed25519')
     const peer = peerIdFromPrivateKey(key)
-    const comes = () => Stranger.to(String(node.multiaddrs[0]), {}, key)
-    await besideHonest(other, node, async () => {
+    const comes = () => RawPeer.to(String(node.multiaddrs[0]), {}, key)
+    await withHonestTraffic(other, node, async () => {
       const coming = await Promise.allSettled(Array.from({ length: 6 }, comes))
       await until('the surplus to be refused', () => refused('ERR_LIMIT'))
       assert(node.libp2p.getConnections(peer).length <= 2)
@@ -134,8 +134,8 @@ describe('whoever connects and should not', () => {
 
   it('earns refusal after refusal: it is shut out, and its address has to wait before it comes as somebody else', async () => {
     const protocol = '/phoenix/point-to-point/1.0.0/normal'
-    await using stranger = await strangerTo(node)
-    await besideHonest(other, node, async () => {
+    await using stranger = await connectRawPeer(node)
+    await withHonestTraffic(other, node, async () => {
       await until('it to be shut out', async () => {
         const stream = await stranger.open(protocol).catch(() => undefined)
         if (stream?.status === 'open') stream.send(Uint8Array.of(0))
@@ -143,7 +143,7 @@ describe('whoever connects and should not', () => {
       })
       assert(refused('ERR_LIMIT'))
       const before = node.counters().connectionsRefused
-      await assert.rejects(strangerTo(node))
+      await assert.rejects(connectRawPeer(node))
       assert(node.counters().connectionsRefused > before)
     })
     assert(node.counters().streamsRefused >= 20)

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { MeshError } from '../../protocols/errors.ts'
-import { besideHonest } from '../kit/honest.ts'
-import { openInsides } from '../kit/insides.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
-import { tapSecure } from '../kit/tapped.ts'
+import { tapSecure } from '../kit/wiretap.ts'
 
 describe('attack: protection is negotiated away', () => {
   it('the offer is changed on its way: nothing is said on that channel', async () => {
-    await using victim = await openInsides()
-    await using sender = await openInsides({ bootstrap: victim.node.multiaddrs })
+    await using victim = await openInternals()
+    await using sender = await openInternals({ bootstrap: victim.node.multiaddrs })
     const got: unknown[] = []
     await victim.node.agent('bank', { receive: ({ data }) => void got.push(data) })
     const planner = await sender.node.agent('planner')
@@ -22,7 +22,7 @@ describe('attack: protection is negotiated away', () => {
       }
       return [bytes]
     })
-    await besideHonest(sender.node, victim.node, async () => {
+    await withHonestTraffic(sender.node, victim.node, async () => {
       const options = { encrypt: true, maxRetries: 1, retryStrategy: 'fixed' } as const
       await assert.rejects(planner.send('bank', 'secret', options), { code: 'ERR_MAX_RETRIES' })
     })
@@ -31,8 +31,8 @@ describe('attack: protection is negotiated away', () => {
   })
 
   it('the peer says that it has no secure channels: nothing goes without', async () => {
-    await using victim = await openInsides()
-    await using sender = await openInsides({ bootstrap: victim.node.multiaddrs })
+    await using victim = await openInternals()
+    await using sender = await openInternals({ bootstrap: victim.node.multiaddrs })
     const events = record(victim.node.events())
     const got: unknown[] = []
     await victim.node.agent('bank', { receive: ({ data }) => void got.push(data) })
@@ -43,7 +43,7 @@ describe('attack: protection is negotiated away', () => {
       if (!protocol.includes('/secure/')) return open(peer, protocol, options)
       return Promise.reject(new MeshError('ERR_UNSUPPORTED', `${peer} does not speak ${protocol}`))
     }
-    await besideHonest(sender.node, victim.node, async () => {
+    await withHonestTraffic(sender.node, victim.node, async () => {
       await assert.rejects(planner.send('bank', 'secret', { encrypt: true, maxRetries: 1, retryStrategy: 'fixed' }))
     })
     assert.deepEqual(got, [])

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { sourceOf } from '../../src/agent/source.ts'
 import type { Node } from '../../src/index.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type Insider, insiderAmong } from '../kit/insider.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
@@ -32,7 +32,7 @@ describe('attack: a publication or rumour in another host’s name', () => {
     await Promise.all(readers.map(({ ready }) => ready))
     const heard = readers.map((subscription) => record(subscription))
     const forged = insider.message(sourceOf(String(other.peerId), 'treasurer'), 'payments.out', 'forged')
-    await besideHonest(victim, other, async () => {
+    await withHonestTraffic(victim, other, async () => {
       await insider.services.pubsub.publish(forged)
       await refusals.first(isRefusal)
       await treasurer.publish('payments.out', 'genuine')

@@ -4,12 +4,12 @@ import { connect } from 'node:net'
 import type { Stream } from '@libp2p/interface'
 import { encodeCredit } from '../../protocols/framing/messages.ts'
 import type { Agent, Node, NodeEvent } from '../../src/index.ts'
-import type { Dice } from '../../src/runtime/ports.ts'
-import { seededDice } from '../../src/testing/dice.ts'
+import type { RandomSource } from '../../src/runtime/ports.ts'
+import { seededRng } from '../../src/testing/random.ts'
 import { frame, HELLO as hello, helloOf } from '../kit/frames.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
+import { connectRawPeer, type RawPeer } from '../kit/raw-peer.ts'
 import { type Recording, record } from '../kit/record.ts'
-import { type Stranger, strangerTo } from '../kit/stranger.ts'
 import { until } from '../kit/until.ts'
 
 const HELLO = 0x00
@@ -50,12 +50,12 @@ describe('a stranger that talks garbage', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let caller: Agent
-  let stranger: Stranger
+  let stranger: RawPeer
   let ours: string[]
   let events: Recording<NodeEvent>
-  let dice: Dice
+  let rng: RandomSource
 
-  const noise = (length: number): Uint8Array => dice.bytes(length)
+  const noise = (length: number): Uint8Array => rng.bytes(length)
   const refused = (code: string): number =>
     events.all.filter((event) => {
       if (event.kind !== 'refused' || event.peer !== stranger.peer || !('code' in event)) return false
@@ -74,12 +74,12 @@ describe('a stranger that talks garbage', () => {
     caller = await mesh.nodes[1].agent('caller')
     ours = node.libp2p.getProtocols().filter((id) => /^\/phoenix\/.*\/(control|normal|bulk)$/.test(id))
     events = record(node.events())
-    dice = seededDice(process.env.SEED ?? '1')
+    rng = seededRng(process.env.SEED ?? '1')
   })
   after(() => mesh[Symbol.asyncDispose]())
 
   beforeEach(async () => {
-    stranger = await strangerTo(node)
+    stranger = await connectRawPeer(node)
   })
   afterEach(async () => {
     // Whatever it was: it cost the stranger its streams, not its connection, and nobody else anything.
@@ -124,7 +124,7 @@ describe('a stranger that talks garbage', () => {
         if (opened.status === 'rejected') continue
         const { value: stream } = opened
         if (ours.includes(stream.protocol) && round > 0) stream.send(hello)
-        for (let i = 0; i < 3 && !over(stream); i++) stream.send(noise(1 + Math.floor(dice.random() * 2_000)))
+        for (let i = 0; i < 3 && !over(stream); i++) stream.send(noise(1 + Math.floor(rng.random() * 2_000)))
         if (round % 2 === 1) stream.abort(new Error('gone'))
       }
       assert.equal((await caller.request('worker', round, { type: 'double' })).data, round * 2)
@@ -137,7 +137,7 @@ describe('a stranger that talks garbage', () => {
         const stream = await stranger.open(protocol)
         stream.send(hello)
         for (let i = 0; i < 4 && !over(stream); i++) {
-          stream.send(frame(i % 2 === 0 ? kind : kind | COUNTED, noise(Math.floor(dice.random() * 40))))
+          stream.send(frame(i % 2 === 0 ? kind : kind | COUNTED, noise(Math.floor(rng.random() * 40))))
         }
         void stream.close().catch(() => {})
       }
@@ -167,7 +167,7 @@ describe('a stranger that talks garbage', () => {
   })
 
   it('may lose its connection when it opens a thousand at once, and nobody else loses anything', async () => {
-    await using hasty = await strangerTo(node)
+    await using hasty = await connectRawPeer(node)
     await Promise.allSettled(Array.from({ length: 1_000 }, (_, i) => hasty.open(ours[i % ours.length]!)))
     assert.equal((await caller.request('worker', 4, { type: 'double' })).data, 8)
     assert.ok((node.libp2p.getConnections(hasty.libp2p.peerId)[0]?.streams.length ?? 0) <= 700)

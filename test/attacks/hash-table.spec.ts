@@ -4,10 +4,10 @@ import { KAD_PROTOCOL, TABLE_MESSAGES } from '../../protocols/directory/constant
 import { hostKey } from '../../protocols/directory/keys.ts'
 import { encodeRecord, encodeSignedRecord, signingInput } from '../../protocols/overlay/record.ts'
 import { Ask, about, putting } from '../kit/floods/table.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { meshOf } from '../kit/mesh.ts'
+import { connectRawPeer } from '../kit/raw-peer.ts'
 import { record } from '../kit/record.ts'
-import { strangerTo } from '../kit/stranger.ts'
 import { until } from '../kit/until.ts'
 
 describe('attack: a peer that poisons the hash table, or asks it without end', () => {
@@ -16,10 +16,10 @@ describe('attack: a peer that poisons the hash table, or asks it without end', (
       await using mesh = await meshOf({}, {})
       const [node, other] = mesh.nodes
       const events = record(node.events())
-      await using stranger = await strangerTo(node)
+      await using stranger = await connectRawPeer(node)
       const batch = Buffer.concat(Array.from({ length: 100 }, () => about(type)))
       let said = 0
-      await besideHonest(other, node, async () => {
+      await withHonestTraffic(other, node, async () => {
         await until('it to be cut off', async () => {
           // Whoever does not notice that in time, on a busy machine, loses the connection.
           const stream = await stranger.open(KAD_PROTOCOL).catch(() => undefined)
@@ -62,8 +62,8 @@ describe('attack: a peer that poisons the hash table, or asks it without end', (
       await using mesh = await meshOf({}, {})
       const [node, other] = mesh.nodes
       const events = record(node.events())
-      await using stranger = await strangerTo(node)
-      await besideHonest(other, node, async () => {
+      await using stranger = await connectRawPeer(node)
+      await withHonestTraffic(other, node, async () => {
         const stream = await stranger.open(KAD_PROTOCOL)
         stream.send(putting(key(String(other.peerId)), await forgedRecord(String(other.peerId))))
         const told = await events.first((event) => event.kind === 'refused' && event.peer === stranger.peer)

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { constants } from 'node:http2'
 import { gzipSync } from 'node:zlib'
 import { createNode, type Node, type NodeEvent } from '../../src/index.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { Flag, Frames, Kind, literal, repeated } from '../kit/http2-frames.ts'
 import { Client, EVENT, http2Node, over } from '../kit/http2-node.ts'
 import { type Recording, record } from '../kit/record.ts'
@@ -13,7 +13,7 @@ const TOKEN = 'sixteen-letters-or-more'
 const CALLER = { ...EVENT, authorization: `Bearer ${TOKEN}` }
 const ASK = { ':method': 'POST', ':path': '/agents/worker/requests', ...CALLER }
 const RAW = { ':scheme': 'https', ':authority': 'localhost', ...ASK }
-const MOST_MEMORY = 64 * 2 ** 20
+const MAX_MEMORY = 64 * 2 ** 20
 
 describe('attack: over HTTP/2', function () {
   this.timeout(60_000)
@@ -47,9 +47,9 @@ describe('attack: over HTTP/2', function () {
       await attack()
       await until('the refusal to be told', told)
     }
-    await besideHonest(honest, node, whole, url)
+    await withHonestTraffic(honest, node, whole, url)
     assert.ok(node.counters().outsidersRefused > counted)
-    assert.ok(process.memoryUsage().rss - memory < MOST_MEMORY)
+    assert.ok(process.memoryUsage().rss - memory < MAX_MEMORY)
   }
 
   /** What a client says over and over, until the server has had enough. */
@@ -96,9 +96,9 @@ describe('attack: over HTTP/2', function () {
       say(201, literal({ ...RAW, 'ce-type': 'last' }))
       await until('the last to be asked', () => asked.length > before)
     }
-    await besideHonest(honest, node, bombs, url)
+    await withHonestTraffic(honest, node, bombs, url)
     assert.deepEqual(asked.slice(before), ['last'])
-    assert.ok(process.memoryUsage().rss - memory < MOST_MEMORY)
+    assert.ok(process.memoryUsage().rss - memory < MAX_MEMORY)
   })
 
   it('a body that does not come to its end', () =>
@@ -140,7 +140,7 @@ describe('attack: over HTTP/2', function () {
         assert.deepEqual([answer.status, answer.headers['accept-encoding']], [415, 'identity'])
       }
     }
-    await besideHonest(honest, node, drop, url)
-    assert.ok(process.memoryUsage().rss - memory < MOST_MEMORY)
+    await withHonestTraffic(honest, node, drop, url)
+    assert.ok(process.memoryUsage().rss - memory < MAX_MEMORY)
   })
 })

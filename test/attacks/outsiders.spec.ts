@@ -5,14 +5,14 @@ import { connect, type Socket } from 'node:net'
 import { OURS } from '../../protocols/distributed-erlang/constants.ts'
 import { Handshake } from '../../src/core/erlang/handshake.ts'
 import { createNode, type Node } from '../../src/index.ts'
-import { greet } from '../../src/runtime/erlang/greeting.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { performHandshake } from '../../src/runtime/erlang/handshake.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { Client, http2Node, over } from '../kit/http2-node.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
 import { until } from '../kit/until.ts'
 
 const ATTACKER = '127.0.0.9'
-const MOST = 8
+const MAX = 8
 
 describe('attack: connections to what a node serves outside the mesh', function () {
   this.timeout(60_000)
@@ -34,9 +34,9 @@ describe('attack: connections to what a node serves outside the mesh', function 
     mapper = await startPortMapper()
     const erlang = { name: 'phoenix@127.0.0.1', cookie: 'secret', epmdPort: mapper.port }
     // Loopback has no bounds by default.
-    const security = { connections: { unlimited: [], perSubnet: MOST } }
+    const security = { connections: { unlimited: [], perSubnet: MAX } }
     // Fewer places than the attacker asks for.
-    const served = await http2Node({ connections: 2 * MOST }, { security }, { erlang })
+    const served = await http2Node({ connections: 2 * MAX }, { security }, { erlang })
     ;({ node, url } = served)
     ca = served.trust.ca
     honest = await createNode({ transports: { http2: { peers: { [url]: { ca } } } } })
@@ -54,18 +54,18 @@ describe('attack: connections to what a node serves outside the mesh', function 
     const before = node.counters().connectionsRefused
     const flood = async (): Promise<void> => {
       const silent = knock(Number(new URL(url).port), 100)
-      await until('the surplus to be refused', () => silent.filter(({ destroyed }) => !destroyed).length <= MOST)
+      await until('the surplus to be refused', () => silent.filter(({ destroyed }) => !destroyed).length <= MAX)
       using newcomer = new Client(url, ca)
       assert.equal((await newcomer.get('/healthz')).status, 200)
     }
-    await besideHonest(honest, node, flood, url)
-    assert.ok(node.counters().connectionsRefused >= before + 100 - MOST)
+    await withHonestTraffic(honest, node, flood, url)
+    assert.ok(node.counters().connectionsRefused >= before + 100 - MAX)
   })
 
   it('that say nothing: as many over Erlang’s protocol', async () => {
     const port = (await mapper.portOf('phoenix'))!
     const silent = knock(port, 50)
-    await until('the surplus to be refused', () => silent.filter(({ destroyed }) => !destroyed).length <= MOST)
+    await until('the surplus to be refused', () => silent.filter(({ destroyed }) => !destroyed).length <= MAX)
   })
 
   it('that say nothing: as many as one address may have leave places for other Erlang nodes', async () => {
@@ -83,7 +83,7 @@ describe('attack: connections to what a node serves outside the mesh', function 
     })
     const socket = connect({ host: '127.0.0.1', port })
     sockets.push(socket)
-    assert.equal((await greet(socket, handshake)).peer.node, erlang.name)
+    assert.equal((await performHandshake(socket, handshake)).peer.node, erlang.name)
   })
 
   it('from where nobody may come: they end, and there are no others', async () => {
@@ -94,6 +94,6 @@ describe('attack: connections to what a node serves outside the mesh', function 
     node.gate.use({ ...node.gate.rules, deny: [ATTACKER] })
     await ended
     await Promise.all(knock(port, 3).map(over))
-    await besideHonest(honest, node, async () => {}, url)
+    await withHonestTraffic(honest, node, async () => {}, url)
   })
 })

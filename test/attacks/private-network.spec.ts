@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { createNode } from '../../src/index.ts'
 import { makeSwarmKey } from '../../src/runtime/libp2p/private-network.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { meshOf } from '../kit/mesh.ts'
-import { strangerTo } from '../kit/stranger.ts'
+import { connectRawPeer } from '../kit/raw-peer.ts'
 
 describe('a private network', () => {
   it('has those who have its key, as text or in a file, and nobody else', async () => {
@@ -17,8 +17,8 @@ describe('a private network', () => {
     await writeFile(file, key, { mode: 0o600 })
     await using mesh = await meshOf({ privateNetwork: key }, { privateNetwork: file })
     const [a, b] = mesh.nodes
-    await besideHonest(a, b, async () => {
-      await assert.rejects(strangerTo(a), 'without a key')
+    await withHonestTraffic(a, b, async () => {
+      await assert.rejects(connectRawPeer(a), 'without a key')
       await using outsider = await createNode({ privateNetwork: makeSwarmKey(), bootstrap: a.multiaddrs })
       await assert.rejects(outsider.ready({ timeout: 500 }), { code: 'ERR_TIMEOUT' })
       assert.deepEqual(

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
-import { besideHonest } from '../kit/honest.ts'
-import { openInsides } from '../kit/insides.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
-import { tapSecure } from '../kit/tapped.ts'
+import { tapSecure } from '../kit/wiretap.ts'
 
 describe('attack: a request is reflected to whoever sent it', () => {
   it('and does not pass for one of somebody else', async () => {
-    await using victim = await openInsides()
-    await using mirror = await openInsides({ bootstrap: victim.node.multiaddrs })
+    await using victim = await openInternals()
+    await using mirror = await openInternals({ bootstrap: victim.node.multiaddrs })
     const answered: unknown[] = []
     const bank = { handle: { 'pay.now': ({ data }: { data: unknown }) => void answered.push(data) } }
     await mirror.node.agent('bank', bank)
@@ -23,7 +23,7 @@ describe('attack: a request is reflected to whoever sent it', () => {
     // The victim has an agent of that name as well: it could take it.
     await victim.node.agent('bank', bank)
     const events = record(victim.node.events())
-    await besideHonest(victim.node, mirror.node, async () => {
+    await withHonestTraffic(victim.node, mirror.node, async () => {
       const channel = await mirror.services.host.open(victim.peer, protocol)
       channel.onBytes = channel.onClose = () => {}
       for (const bytes of recorded) channel.write(bytes)

@@ -6,7 +6,7 @@ import { BatchWriter, packetToSign, sealPacket, signatureInput } from '../../pro
 import { channelName } from '../../protocols/publish-subscribe/constants.ts'
 import { sourceOf } from '../../src/agent/source.ts'
 import { channelOf } from '../../src/core/pubsub/topic.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type Insider, insiderAmong } from '../kit/insider.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
@@ -40,7 +40,7 @@ describe('attack: a relay that replaces what it passes on', () => {
       const link = by.services.links.to(String(victim.peerId), PLUMTREE, 'normal')
       link.send(FRAME.gossip, encodeGossip(channelName(CHANNEL), payload, 1), true)
     }
-    await besideHonest(victim, other, async () => {
+    await withHonestTraffic(victim, other, async () => {
       const genuine = await packetOf(publisher, 'genuine')
       const altered = genuine.slice()
       // What it says, behind the bytes that its beginning is known by.

@@ -2,15 +2,20 @@ import assert from 'node:assert/strict'
 import { createNode, type Node } from '../../src/index.ts'
 import type { Channel } from '../../src/runtime/ports.ts'
 import { temporaryFolder } from '../kit/folder.ts'
-import { besideHonest } from '../kit/honest.ts'
-import { type Insides, openInsides } from '../kit/insides.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { type NodeInternals, openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
-import { tapSecure } from '../kit/tapped.ts'
 import { until } from '../kit/until.ts'
+import { tapSecure } from '../kit/wiretap.ts'
 
 describe('attack: a recorded message is sent again', () => {
   /** The host that sent it says all of it once more, without its agent's key. */
-  async function replay(from: Insides, to: Node, protocol: string, recorded: readonly Uint8Array[]): Promise<void> {
+  async function replay(
+    from: NodeInternals,
+    to: Node,
+    protocol: string,
+    recorded: readonly Uint8Array[]
+  ): Promise<void> {
     const events = record(to.events())
     const channel: Channel = await from.services.host.open(String(to.peerId), protocol)
     let over = false
@@ -35,7 +40,7 @@ describe('attack: a recorded message is sent again', () => {
         return node
       }
       let victim = await open()
-      await using sender = await openInsides({ bootstrap: victim.multiaddrs })
+      await using sender = await openInternals({ bootstrap: victim.multiaddrs })
       await using other = await createNode({ bootstrap: sender.node.multiaddrs })
       const recorded: Uint8Array[] = []
       let protocol = ''
@@ -48,7 +53,7 @@ describe('attack: a recorded message is sent again', () => {
       await planner.send('bank', { pay: 5 }, asked)
       // What is said again is heard by the tap as well.
       const said = [...recorded]
-      await besideHonest(sender.node, victim, () => replay(sender, victim, protocol, said))
+      await withHonestTraffic(sender.node, victim, () => replay(sender, victim, protocol, said))
       await victim.stop()
       await other.agent('bank', bank)
       await replay(sender, other, protocol, said)

@@ -4,16 +4,16 @@ import { encodeGossip } from '../../protocols/plumtree/codec.ts'
 import { FRAME, PLUMTREE } from '../../protocols/plumtree/constants.ts'
 import { PUBLISH_SUBSCRIBE } from '../../protocols/publish-subscribe/constants.ts'
 import type { Node } from '../../src/index.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { insiderAmong } from '../kit/insider.ts'
-import { lives } from '../kit/lives.ts'
 import { record } from '../kit/record.ts'
+import { restartableNodes } from '../kit/restartable-nodes.ts'
 import { until } from '../kit/until.ts'
 
 const wide = { limits: { directFanout: 0 } }
 
 describe('attack: publications that are played again', () => {
-  const { life, end } = lives()
+  const { life, end } = restartableNodes()
 
   async function listen(node: Node) {
     const reader = await node.agent('reader')
@@ -48,7 +48,7 @@ describe('attack: publications that are played again', () => {
       for (const { channel, payload } of kept) link.send(FRAME.gossip, encodeGossip(channel, payload, 1), true)
     }
     const isStale = (event: object): boolean => 'reason' in event && event.reason === 'stale'
-    await besideHonest(victim, publishing, async () => {
+    await withHonestTraffic(victim, publishing, async () => {
       replay(victim)
       await publish()
       await first.heard.first(({ data }) => data === count)
@@ -63,7 +63,7 @@ describe('attack: publications that are played again', () => {
       await until('the insider to know whom to attack', () =>
         [...membership.members()].some(({ record }) => record.peer === String(node.peerId))
       )
-      await besideHonest(node, publishing, async () => {
+      await withHonestTraffic(node, publishing, async () => {
         replay(node)
         await refusals.first(isStale)
         await publish()

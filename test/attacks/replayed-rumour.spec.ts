@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { encodeGossip } from '../../protocols/gossip/codec.ts'
 import { FRAME, GOSSIP } from '../../protocols/gossip/constants.ts'
 import { openPacket } from '../../protocols/gossip/packet.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { insiderAmong } from '../kit/insider.ts'
-import { lives } from '../kit/lives.ts'
 import { record } from '../kit/record.ts'
+import { restartableNodes } from '../kit/restartable-nodes.ts'
 
 /** ms of a rumour: it comes within that, however busy the machine. */
 const LIFE = 1_000
@@ -14,7 +14,7 @@ const exact = { security: { clockSkew: 0 } }
 
 describe('attack: a rumour that has died is spread anew', function () {
   this.timeout(60_000)
-  const { life, end } = lives()
+  const { life, end } = restartableNodes()
 
   it('comes to nobody: neither to who has forgotten it nor to who never heard it', async () => {
     const origin = await life('origin', [], exact)
@@ -44,7 +44,7 @@ describe('attack: a rumour that has died is spread anew', function () {
       const node = await life(name, [origin], exact)
       const heard = record(node.gossip.listen('alarm.*'))
       const refusals = record(node.events())
-      await besideHonest(node, origin, async () => {
+      await withHonestTraffic(node, origin, async () => {
         const { kind, body } = encodeGossip({ kind: 'packet', packet: openPacket(kept[0]!), hops: 1, age: 0 })
         insider.services.links.to(String(node.peerId), GOSSIP, 'bulk').send(kind, body, kind === FRAME.packet)
         // Who has heard a later one of that life knows that this one is over, and drops it unseen.

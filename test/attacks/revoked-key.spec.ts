@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { verifies } from '../../src/runtime/keys/certificate.ts'
-import { besideHonest } from '../kit/honest.ts'
-import { openInsides } from '../kit/insides.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 
 describe('attack: a stolen key that was revoked', () => {
   it('is refused everywhere, also for what is under way', async () => {
-    await using host = await openInsides()
-    await using victim = await openInsides({ bootstrap: host.node.multiaddrs })
+    await using host = await openInternals()
+    await using victim = await openInternals({ bootstrap: host.node.multiaddrs })
     const events = record(victim.node.events())
     await host.node.agent('planner')
     const stolen = host.services.keys.own('planner')
     const { id, blob } = await victim.services.keys.of(host.peer, 'planner')
-    await besideHonest(victim.node, host.node, async () => {
+    await withHonestTraffic(victim.node, host.node, async () => {
       const bytes = Buffer.from('pay the thief')
       const signature = stolen.sign(bytes)
       assert.ok(verifies(victim.services.keys.byId(id)!, bytes, signature), 'until then it is good')

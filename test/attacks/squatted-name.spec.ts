@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { meshOf } from '../kit/mesh.ts'
 import { record } from '../kit/record.ts'
 
@@ -25,7 +25,7 @@ describe('attack: squatting on the name of an agent', () => {
     const planner = await client.agent('planner')
     await assert.rejects(planner.request('ledger', 0, { type: 'pay' }), { code: 'ERR_NO_RESPONDERS' })
     await bank.agent('ledger', { handle: { pay: ({ data }) => data } })
-    await besideHonest(client, bank, async () => {
+    await withHonestTraffic(client, bank, async () => {
       for (let i = 0; i < 20; i++) assert.equal((await planner.request('ledger', i, { type: 'pay' })).data, i)
       const thief = await squatter.agent('planner')
       await assert.rejects(thief.request({ name: 'ledger', peer: bank.peerId }, 1, { type: 'pay' }), {

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { readDelegation, writeDelegation } from '../../protocols/delegation/index.ts'
 import type { Node } from '../../src/index.ts'
-import { besideHonest } from '../kit/honest.ts'
-import { type Insides, openInsides } from '../kit/insides.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { type NodeInternals, openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 
 const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
 
 /** `planner` may read and write the ledger, and has let `helper` read it. */
 async function ground() {
-  const bank = await openInsides()
-  const owner = await openInsides({ bootstrap: bank.node.multiaddrs })
-  const friend = await openInsides({ bootstrap: bank.node.multiaddrs })
-  const thief = await openInsides({ bootstrap: bank.node.multiaddrs })
+  const bank = await openInternals()
+  const owner = await openInternals({ bootstrap: bank.node.multiaddrs })
+  const friend = await openInternals({ bootstrap: bank.node.multiaddrs })
+  const thief = await openInternals({ bootstrap: bank.node.multiaddrs })
   bank.node.authority.use([
     { effect: 'allow', action: 'host', from: owner.peer, to: '*' },
     { effect: 'allow', action: 'request', from: 'planner', to: 'ledger' },
@@ -36,7 +36,7 @@ describe('attack: a delegation in the wrong hands', () => {
     await using given = await ground()
     const { bank, owner, friend, thief, delegation, ask } = given
     const events = record(bank.node.events())
-    await besideHonest(owner.node, bank.node, async () => {
+    await withHonestTraffic(owner.node, bank.node, async () => {
       assert.equal(await ask(friend, 'helper', 'read', delegation), 'read')
       await assert.rejects(ask(thief, 'helper', 'read', delegation), FORBIDDEN)
       await assert.rejects(ask(friend, 'thief', 'read', delegation), FORBIDDEN)
@@ -52,9 +52,9 @@ describe('attack: a delegation in the wrong hands', () => {
     const events = record(bank.node.events())
     const grant = readDelegation(delegation).grants[0]!
     const from = { peer: owner.peer, agent: 'planner' }
-    const signed = ({ host }: Insides, held: string | undefined, wish: object): string =>
-      writeDelegation(from, held, { ...grant, type: undefined, ...wish }, host.sign)
-    await besideHonest(owner.node, bank.node, async () => {
+    const signed = ({ host }: NodeInternals, held: string | undefined, constraints: object): string =>
+      writeDelegation(from, held, { ...grant, type: undefined, ...constraints }, host.sign)
+    await withHonestTraffic(owner.node, bank.node, async () => {
       // Signed by who has it, not by who gave it.
       await assert.rejects(ask(friend, 'helper', 'write', signed(friend, undefined, {})), FORBIDDEN)
       await events.first((event) => event.kind === 'forbidden' && event.delegation === 'it is forged')

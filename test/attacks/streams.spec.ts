@@ -10,10 +10,10 @@ import * as calls from '../../protocols/request-response/constants.ts'
 import type { Node, NodeEvent } from '../../src/index.ts'
 import { resets } from '../kit/floods/streams.ts'
 import { frame, HELLO } from '../kit/frames.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'
+import { connectRawPeer, type RawPeer } from '../kit/raw-peer.ts'
 import { type Recording, record } from '../kit/record.ts'
-import { type Stranger, strangerTo } from '../kit/stranger.ts'
 import { until } from '../kit/until.ts'
 
 const ids = { ms: 0, counter: 0, time: undefined, trace: undefined, extra: undefined }
@@ -36,7 +36,7 @@ describe('attack: a stream that is abused', () => {
   let mesh: Mesh<[object, object]>
   let node: Node
   let other: Node
-  let stranger: Stranger
+  let stranger: RawPeer
   let events: Recording<NodeEvent>
 
   before(async () => {
@@ -54,7 +54,7 @@ describe('attack: a stream that is abused', () => {
   after(() => mesh[Symbol.asyncDispose]())
 
   beforeEach(async () => {
-    stranger = await strangerTo(node)
+    stranger = await connectRawPeer(node)
   })
   afterEach(() => stranger[Symbol.asyncDispose]())
 
@@ -76,7 +76,7 @@ describe('attack: a stream that is abused', () => {
     protocol = PROTOCOL
   ): Promise<void> {
     const before = node.counters().streamsRefused
-    await besideHonest(other, node, async () => {
+    await withHonestTraffic(other, node, async () => {
       const stream = await stranger.open(`${protocol}/normal`)
       stream.send(HELLO)
       await play(stream)
@@ -133,7 +133,7 @@ describe('attack: a stream that is abused', () => {
   it('by opening one after the other and resetting it at once: it is shut out', async () => {
     await using attack = await resets(String(node.multiaddrs[0]))
     const before = node.counters()
-    await besideHonest(other, node, () =>
+    await withHonestTraffic(other, node, () =>
       until('it to be shut out', async () => {
         await attack.stroke()
         return node.counters().connectionsRefused > before.connectionsRefused

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
 import type { Message } from '../../src/index.ts'
-import { ProvingEncoder } from '../../src/runtime/secure-channel/proving-codec.ts'
-import { besideHonest } from '../kit/honest.ts'
-import { openInsides } from '../kit/insides.ts'
+import { SigningEncoder } from '../../src/runtime/secure-channel/signing-codec.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 
 const policy = [{ type: 'pay.>', to: 'bank', sign: true }]
 
 describe('attack: a signature stripped off', () => {
   it('is refused by whoever demands one, whatever the message says of itself', async () => {
-    await using victim = await openInsides({ security: { policy } })
-    await using attacker = await openInsides({ bootstrap: victim.node.multiaddrs })
+    await using victim = await openInternals({ security: { policy } })
+    await using attacker = await openInternals({ bootstrap: victim.node.multiaddrs })
     const events = record(victim.node.events())
     const got: unknown[] = []
     await victim.node.agent('bank', {
@@ -18,7 +18,7 @@ describe('attack: a signature stripped off', () => {
       handle: { 'pay.now': ({ data }) => void got.push(data) }
     })
     const mallory = await attacker.node.agent('mallory')
-    await besideHonest(attacker.node, victim.node, async () => {
+    await withHonestTraffic(attacker.node, victim.node, async () => {
       // The attacker's node has no such policy, and sends as it likes.
       const refused = { code: 'ERR_UNTRUSTED' }
       for (const weaker of [{}, { authenticate: true }, { encrypt: true }]) {
@@ -35,33 +35,33 @@ describe('attack: a signature stripped off', () => {
   })
 
   it('is none either where it is of something else, which its sender could deny later', async () => {
-    await using victim = await openInsides({ security: { policy } })
-    await using attacker = await openInsides({ bootstrap: victim.node.multiaddrs })
+    await using victim = await openInternals({ security: { policy } })
+    await using attacker = await openInternals({ bootstrap: victim.node.multiaddrs })
     const got: unknown[] = []
     const receive = ({ data, security }: Message): void => void got.push([data, security?.signed, security?.proof])
     await victim.node.agent('bank', { receive })
     await victim.node.agent('shop', { receive })
     const mallory = await attacker.node.agent('mallory')
-    const { take } = ProvingEncoder.prototype
-    ProvingEncoder.prototype.take = function (this: ProvingEncoder) {
+    const { take } = SigningEncoder.prototype
+    SigningEncoder.prototype.take = function (this: SigningEncoder) {
       return take.call(this)?.map((byte) => byte ^ 1)
     }
     try {
-      await besideHonest(attacker.node, victim.node, async () => {
+      await withHonestTraffic(attacker.node, victim.node, async () => {
         const refused = { code: 'ERR_UNTRUSTED' }
         await assert.rejects(mallory.send('bank', 1, { type: 'pay.now', sign: true }), refused)
         await mallory.send('shop', 2, { type: 'pay.now', sign: true })
       })
     } finally {
-      ProvingEncoder.prototype.take = take
+      SigningEncoder.prototype.take = take
     }
     assert.deepEqual(got, [[2, false, undefined]])
     assert.equal(victim.services.counters.unprotected, 1)
   })
 
   it('does not befall whoever has the same policy, and agents of one node need none', async () => {
-    await using victim = await openInsides({ security: { policy } })
-    await using sender = await openInsides({ bootstrap: victim.node.multiaddrs, security: { policy } })
+    await using victim = await openInternals({ security: { policy } })
+    await using sender = await openInternals({ bootstrap: victim.node.multiaddrs, security: { policy } })
     const got: (boolean | undefined)[] = []
     await victim.node.agent('bank', { receive: ({ security }) => void got.push(security?.signed) })
     const planner = await sender.node.agent('planner')

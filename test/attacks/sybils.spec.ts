@@ -7,10 +7,10 @@ import { OVERLAY_PROTOCOL } from '../../protocols/overlay/constants.ts'
 import type { DeltaItem } from '../../protocols/overlay/messages.ts'
 import { encodeRecord, encodeSignedRecord, signingInput } from '../../protocols/overlay/record.ts'
 import { frame, HELLO } from '../kit/frames.ts'
-import { besideHonest } from '../kit/honest.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { meshOf } from '../kit/mesh.ts'
+import { connectRawPeer } from '../kit/raw-peer.ts'
 import { record } from '../kit/record.ts'
-import { strangerTo } from '../kit/stranger.ts'
 
 /** A member that never was, with a record that its own key has signed. */
 async function madeUp(): Promise<DeltaItem> {
@@ -37,10 +37,10 @@ describe('a crowd of members that one peer has made up', () => {
     await using mesh = await meshOf({ limits: { members: 16 } }, {})
     const [node, other] = mesh.nodes
     const events = record(node.events())
-    await using stranger = await strangerTo(node)
+    await using stranger = await connectRawPeer(node)
     const stream = await stranger.open(`${OVERLAY_PROTOCOL}/control`)
     stream.send(HELLO)
-    await besideHonest(other, node, async () => {
+    await withHonestTraffic(other, node, async () => {
       for (let sent = 0; sent < 64 && stream.status === 'open'; sent += 8) {
         const items = await Promise.all(Array.from({ length: 8 }, madeUp))
         const { kind, body } = encodeMessage({ kind: 'delta', last: false, items })

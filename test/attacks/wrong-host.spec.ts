@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { encodeKeysMessage } from '../../protocols/keys/codec.ts'
 import { ENTRY_PREFIX, KEYS, Kind } from '../../protocols/keys/constants.ts'
 import { readCertificate, signCertificate, signRevocation } from '../../protocols/keys/signed.ts'
-import { createPair } from '../../src/runtime/keys/pair.ts'
-import { besideHonest } from '../kit/honest.ts'
-import { openInsides } from '../kit/insides.ts'
+import { createPair } from '../../src/runtime/keys/key-pair.ts'
+import { withHonestTraffic } from '../kit/honest-traffic.ts'
+import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'
 import { until as poll } from '../kit/until.ts'
 
@@ -13,13 +13,13 @@ const CLOCK_SKEW = 60_000
 
 describe('attack: a host speaks for another', () => {
   it('is not believed when it vouches for an agent of the other, nor shows a certificate of it as its own', async () => {
-    await using honest = await openInsides()
-    await using forger = await openInsides({ bootstrap: honest.node.multiaddrs })
+    await using honest = await openInternals()
+    await using forger = await openInternals({ bootstrap: honest.node.multiaddrs })
     const { keys } = honest.services
     await forger.node.agent('planner')
     await honest.node.agent('planner')
     const events = record(honest.node.events())
-    await besideHonest(honest.node, forger.node, async () => {
+    await withHonestTraffic(honest.node, forger.node, async () => {
       const now = Date.now()
       const term = { from: now, use: now, renewal: now + 60_000, until: now + 60_000 }
       const holder = { peer: honest.peer, agent: 'planner', algorithm: 'ed25519' } as const
@@ -36,12 +36,12 @@ describe('attack: a host speaks for another', () => {
   })
 
   it('cannot revoke a key of the other: that costs it the stream', async () => {
-    await using honest = await openInsides()
-    await using forger = await openInsides({ bootstrap: honest.node.multiaddrs })
+    await using honest = await openInternals()
+    await using forger = await openInternals({ bootstrap: honest.node.multiaddrs })
     await honest.node.agent('planner')
     const events = record(honest.node.events())
     const { id, until: end } = honest.services.keys.own('planner').certificate
-    await besideHonest(forger.node, honest.node, async () => {
+    await withHonestTraffic(forger.node, honest.node, async () => {
       const said = { issuer: honest.peer, peer: honest.peer, key: id, at: Date.now(), until: end }
       const blobs = [signRevocation(said, forger.host.sign)]
       const link = forger.services.links.to(honest.peer, KEYS, 'control')
@@ -59,15 +59,15 @@ describe('attack: a host speaks for another', () => {
   })
 
   it('does not silence an agent of the other by vouching for the same public keys', async () => {
-    await using bank = await openInsides()
-    await using honest = await openInsides({ bootstrap: bank.node.multiaddrs })
-    await using thief = await openInsides({ bootstrap: bank.node.multiaddrs })
+    await using bank = await openInternals()
+    await using honest = await openInternals({ bootstrap: bank.node.multiaddrs })
+    await using thief = await openInternals({ bootstrap: bank.node.multiaddrs })
     const planner = await honest.node.agent('planner')
     const got: unknown[] = []
     const clerk = await bank.node.agent('clerk', { receive: ({ data }) => void got.push(data) })
     const orders = clerk.subscribe('orders.*')
     await orders.ready
-    await besideHonest(honest.node, bank.node, async () => {
+    await withHonestTraffic(honest.node, bank.node, async () => {
       const { said } = readCertificate(honest.services.keys.own('planner').certificate.blob)
       // Good for another moment, and shown before the agent has shown its own.
       const until = Date.now() - CLOCK_SKEW + 500
@@ -83,9 +83,9 @@ describe('attack: a host speaks for another', () => {
   })
 
   it('does not silence it by signing in the name of its key either', async () => {
-    await using bank = await openInsides()
-    await using honest = await openInsides({ bootstrap: bank.node.multiaddrs })
-    await using thief = await openInsides({ bootstrap: bank.node.multiaddrs })
+    await using bank = await openInternals()
+    await using honest = await openInternals({ bootstrap: bank.node.multiaddrs })
+    await using thief = await openInternals({ bootstrap: bank.node.multiaddrs })
     const planner = await honest.node.agent('planner')
     const { id } = honest.services.keys.own('planner').certificate
     const { keys } = thief.services
@@ -99,7 +99,7 @@ describe('attack: a host speaks for another', () => {
       const { data, security } = (await heard.next()).value!
       return [data, security?.signed === true]
     }
-    await besideHonest(honest.node, bank.node, async () => {
+    await withHonestTraffic(honest.node, bank.node, async () => {
       await forger.publish('orders.new', 'forged', { sign: true })
       assert.deepEqual(await next(), ['forged', false])
       await planner.publish('orders.new', 'true', { sign: true })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Node } from '../../src/node/node.ts'
 import type { GossipMap, Rumour } from '../../src/runtime/gossip/types.ts'
 import type { SimulatedNodeOptions } from '../../src/testing/mesh.ts'
-import { type Ground, meshes } from './meshes.ts'
+import { type MeshBackend, meshes } from './meshes.ts'
 
 /** What a node hears, as it comes. */
 function hear(node: Node, pattern: string): Rumour[] {
@@ -25,7 +25,7 @@ const grounds = Object.entries(meshes).flatMap(([where, lay]) =>
 
 for (const { name, lay, options } of grounds) {
   describe(`gossip over ${name}`, () => {
-    let ground: Ground
+    let ground: MeshBackend
     let nodes: readonly Node[]
 
     before(async () => {

@@ -5,7 +5,7 @@ import { createMesh } from '../../src/testing/index.ts'
 import type { SimulatedNodeOptions } from '../../src/testing/mesh.ts'
 
 /** Nodes that know each other, and the way to wait where they live. */
-export interface Ground {
+export interface MeshBackend {
   nodes: readonly Node[]
   run<T>(promise: Promise<T>): Promise<T>
   /** Lets time pass until the condition holds; the test's own time-out bounds it. */
@@ -14,7 +14,7 @@ export interface Ground {
 }
 
 /** `options` are each node's. */
-type Lay = (count: number, options?: SimulatedNodeOptions) => Promise<Ground>
+type Lay = (count: number, options?: SimulatedNodeOptions) => Promise<MeshBackend>
 
 /** Every scenario runs on both: what a program sees of the simulated mesh is what it will see of a real one. */
 export const meshes: Record<string, Lay> = {
@@ -22,7 +22,7 @@ export const meshes: Record<string, Lay> = {
   'nodes on loopback': loopback
 }
 
-async function simulated(count: number, options: SimulatedNodeOptions = {}): Promise<Ground> {
+async function simulated(count: number, options: SimulatedNodeOptions = {}): Promise<MeshBackend> {
   const nodes = Array.from({ length: count }, () => options)
   const mesh = await createMesh({ nodes, seed: 1, latency: [1, 20], loss: 0.01 })
   return {
@@ -35,7 +35,7 @@ async function simulated(count: number, options: SimulatedNodeOptions = {}): Pro
   }
 }
 
-async function loopback(count: number, options: SimulatedNodeOptions = {}): Promise<Ground> {
+async function loopback(count: number, options: SimulatedNodeOptions = {}): Promise<MeshBackend> {
   const first = await createNode({ ...options, name: 'node-0' })
   const bootstrap = first.multiaddrs
   const others = Array.from({ length: count - 1 }, (_, i) =>

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Host } from '../../src/runtime/ports.ts'
 import { type Ear, listen, text } from '../testing/hosts.ts'
-import { type Ground, grounds } from './grounds.ts'
+import { type Backend, backends } from './backends.ts'
 
-for (const [name, lay] of Object.entries(grounds)) {
+for (const [name, lay] of Object.entries(backends)) {
   describe(`the network's ports on ${name}`, () => {
-    let ground: Ground
+    let ground: Backend
     let a: Host
     let b: Host
     let accepted: Ear[]

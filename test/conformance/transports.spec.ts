@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import type { Host } from '../../src/runtime/ports.ts'
 import { type Ear, listen, text } from '../testing/hosts.ts'
-import { crossings, type Ground } from './grounds.ts'
+import { type Backend, crossings } from './backends.ts'
 
 for (const [name, lay] of Object.entries(crossings)) {
   describe(`two transports between two hosts on ${name}`, () => {
-    let ground: Ground
+    let ground: Backend
     let a: Host
     let b: Host
     let accepted: Ear[]

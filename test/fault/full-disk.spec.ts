@@ -7,7 +7,7 @@ import { Reserve } from '../../src/runtime/storage/reserve.ts'
 import { SpillQueue } from '../../src/runtime/storage/spill-queue.ts'
 import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { createMesh } from '../../src/testing/index.ts'
-import { Time } from '../../src/testing/time.ts'
+import { VirtualTime } from '../../src/testing/time.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { smallDisk } from '../kit/small-disk.ts'
 import { until } from '../kit/until.ts'
@@ -102,7 +102,7 @@ describe('a full disk', () => {
   })
 
   it('lets a spill queue drain while pushes fail, and frees its space', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const simulated = new SimulatedDisk(() => 0.5, { capacity: CAPACITY })
     const disk = simulated.attach(time.clock())
     const reserve = new Reserve(disk)

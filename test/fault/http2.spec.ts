@@ -11,7 +11,7 @@ import { until } from '../kit/until.ts'
 const TOKEN = 'a token of sixteen or more'.replaceAll(' ', '-')
 
 /** Bytes of a message. */
-const MOST = 2 ** 16
+const MAX = 2 ** 16
 
 describe('a node that serves HTTP/2', () => {
   let node: Node
@@ -22,7 +22,7 @@ describe('a node that serves HTTP/2', () => {
   before(async () => {
     ;({ node, url, trust } = await http2Node(
       { timeout: 1_000, tokens: { shop: TOKEN } },
-      { limits: { messageBytes: MOST } }
+      { limits: { messageBytes: MAX } }
     ))
     await node.agent('worker', {
       handle: {
@@ -114,7 +114,7 @@ describe('a node that serves HTTP/2', () => {
     using client = new Client(url, trust.ca)
     const stream = client.session.request({ ':method': 'POST', ':path': '/agents/worker/requests', ...EVENT, ...KNOWN })
     stream.on('error', () => {})
-    const chunk = new Uint8Array(MOST / 4)
+    const chunk = new Uint8Array(MAX / 4)
     let written = 0
     const pump = (): void => {
       while (!stream.closed && stream.write(chunk)) written += chunk.length
@@ -124,7 +124,7 @@ describe('a node that serves HTTP/2', () => {
     const [headers] = await once(stream, 'response')
     assert.equal(headers[':status'], 413)
     await over(stream.resume())
-    assert.ok(written < 64 * MOST, `${written} bytes were taken`)
+    assert.ok(written < 64 * MAX, `${written} bytes were taken`)
     const huge = await client
       .post('/agents/worker/requests', { ...EVENT, ...KNOWN, 'ce-x': 'x'.repeat(20_000) })
       .catch((error) => error)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { again, type Fault, fuzz } from '../../scripts/fuzz/campaign.ts'
+import { type Fault, fuzz, replayInput } from '../../scripts/fuzz/campaign.ts'
 import { nodeForJazzer } from '../../scripts/fuzz/glibc.ts'
 
 const url = new URL('./faulty.ts', import.meta.url).href
@@ -40,7 +40,7 @@ describe('a campaign', function () {
     assert.match(memory!.text, /out-of-memory/)
     assert.ok(memory!.input!.length > 0)
     assert.match(growth!.text, /MiB more are held/)
-    assert.equal(again('a', growth!.input), 'npm run fuzz -- --only "a"')
+    assert.equal(replayInput('a', growth!.input), 'npm run fuzz -- --only "a"')
     assert.equal(sound, undefined)
   })
 })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { again, fuzz } from '../../scripts/fuzz/campaign.ts'
+import { fuzz, replayInput } from '../../scripts/fuzz/campaign.ts'
 import { readCorpus } from '../../scripts/fuzz/corpus.ts'
 import { nodeForJazzer } from '../../scripts/fuzz/glibc.ts'
 import { targets } from '../../scripts/fuzz/targets/index.ts'
@@ -26,7 +26,7 @@ describe('whatever a stranger sends', () => {
         try {
           target.play(input)
         } catch (cause) {
-          throw new Error(`${String(cause)}\n${again(target.name, input)}`, { cause })
+          throw new Error(`${String(cause)}\n${replayInput(target.name, input)}`, { cause })
         }
       }
     })
@@ -40,7 +40,7 @@ describe('whatever a stranger sends', () => {
     const names = targets.map(({ name }) => name)
     await fuzz({ node, names, ms: 60_000, runs: RUNS }, ({ name, played, fault }) => {
       if (played! < RUNS) faults.push(`${name} was given ${played} inputs`)
-      if (fault !== undefined) faults.push(`${fault.text}\n${again(name, fault.input)}`)
+      if (fault !== undefined) faults.push(`${fault.text}\n${replayInput(name, fault.input)}`)
     })
     assert.deepEqual(faults, [])
   })

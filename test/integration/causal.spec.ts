@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createNode, type Message, type Ordering } from '../../src/index.ts'
-import { slowWay } from '../kit/slow-way.ts'
+import { delayProxy } from '../kit/delay-proxy.ts'
 
 const LISTEN = ['/ip4/127.0.0.1/tcp/0']
 /** ms that each byte takes longer from a to c and back. */
@@ -10,7 +10,7 @@ const SLOW = 100
 async function triangle() {
   const stack = new AsyncDisposableStack()
   const c = stack.use(await createNode({ name: 'c', listen: LISTEN }))
-  const way = stack.use(await slowWay(Number(String(c.multiaddrs[0]).split('/')[4]), SLOW))
+  const way = stack.use(await delayProxy(Number(String(c.multiaddrs[0]).split('/')[4]), SLOW))
   const slow = `/ip4/127.0.0.1/tcp/${way.port}/p2p/${c.peerId}`
   const a = stack.use(await createNode({ name: 'a', listen: LISTEN, bootstrap: [slow] }))
   await a.ready({ peers: 1 })
@@ -85,13 +85,13 @@ describe('causal order over libp2p', () => {
     const last = await c.agent('last')
     const topic = last.subscribe('news')
     const middle = await b.agent('middle')
-    const assured = middle.subscribe('news', { delivery: 'at-least-once' })
-    await Promise.all([topic.ready, assured.ready])
+    const reliable = middle.subscribe('news', { delivery: 'at-least-once' })
+    await Promise.all([topic.ready, reliable.ready])
     const received = Promise.withResolvers<number>()
     last.receive(() => received.resolve(topic.stats().received))
     const first = await a.agent('first')
     await first.publish('news', 'm1', { type: 'phoenix.agent.event.publish' })
-    for await (const _ of assured) break
+    for await (const _ of reliable) break
     await middle.send('last', 'after m1')
     assert.equal(await received.promise, 1)
   })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { NodeOptions } from '../../src/index.ts'
-import { Homes, type Translation } from '../kit/homes.ts'
 import { type HostProcess, hostProcess } from '../kit/host-process.ts'
 import { Namespaces } from '../kit/namespaces.ts'
+import { NatNetwork, type NatType } from '../kit/nat-network.ts'
 import { until } from '../kit/until.ts'
 
 type Host = HostProcess<typeof import('./nat-script.ts')>
@@ -12,14 +12,14 @@ const SCRIPT = new URL('./nat-script.ts', import.meta.url)
 /** A relay with a public address, and two hosts behind routers of their own. */
 class Neighbours implements AsyncDisposable {
   readonly #stack = new AsyncDisposableStack()
-  homes!: Homes
+  homes!: NatNetwork
   relay!: Host
   left!: Host
   right!: Host
 
   /** `apart`: only through the relay, until the left home's router is told to `join`. */
   static async create(
-    translations: readonly [Translation, Translation],
+    translations: readonly [NatType, NatType],
     options: NodeOptions,
     apart = false
   ): Promise<Neighbours> {
@@ -33,12 +33,8 @@ class Neighbours implements AsyncDisposable {
     }
   }
 
-  async #create(
-    translations: readonly [Translation, Translation],
-    options: NodeOptions,
-    apart: boolean
-  ): Promise<void> {
-    const homes = this.#stack.use(await Homes.create(1, translations))
+  async #create(translations: readonly [NatType, NatType], options: NodeOptions, apart: boolean): Promise<void> {
+    const homes = this.#stack.use(await NatNetwork.create(1, translations))
     this.homes = homes
     if (apart) await homes.part(0, 1)
     const listen = (address: string): string[] =>

@@ -20,7 +20,7 @@ const CONFIGURED = 64 * MIB
 /** What was freed and not collected or given back yet. Measured: 100 MiB, the same after 5 s and after a minute. */
 const COLLECTOR = 160 * MIB
 /** Messages that are more than all of that together, so that whoever keeps them is found out. */
-const LEAST = 60_000
+const MIN = 60_000
 
 /** Counts what a subscription is given, all of it in order. */
 function follow(subscription: Subscription): { count: number; ended: Promise<void> } {
@@ -52,12 +52,12 @@ describe('subscriptions that never read, beside a publisher at full speed', func
     await sloth.call('ignore')
     const agent = await reader.agent('reader')
     const durable = agent.subscribe('ticks', { durable: true, name: 'reader' })
-    const assured = agent.subscribe('ticks', { delivery: 'at-least-once' })
-    await Promise.all([durable.ready, assured.ready])
-    const read = [follow(durable), follow(assured)]
+    const reliable = agent.subscribe('ticks', { delivery: 'at-least-once' })
+    await Promise.all([durable.ready, reliable.ready])
+    const read = [follow(durable), follow(reliable)]
 
     let published: number | undefined
-    const flood = publisher.call('flood', SECONDS * 1_000, LEAST).then((count) => {
+    const flood = publisher.call('flood', SECONDS * 1_000, MIN).then((count) => {
       published = count
     })
     const first = await Promise.all([publisher.call('memory'), sloth.call('memory')])

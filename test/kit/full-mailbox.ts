@@ -1,7 +1,7 @@
 /** A mailbox or subscription that a handful of messages fill. */
 export const SMALL = { maxQueue: { messages: 10 }, highWatermark: 8, lowWatermark: 2 } as const
 
-export interface HeldUp {
+export interface BlockedHandler {
   /** Ends what it began, and whatever comes from then on at once. */
   open(): void
   /** What has ended, in order. */
@@ -10,7 +10,7 @@ export interface HeldUp {
 }
 
 /** A handler that ends nothing until it is let. */
-export function heldUp(): HeldUp {
+export function blockedHandler(): BlockedHandler {
   const { promise, resolve } = Promise.withResolvers<void>()
   const handled: number[] = []
   const receive = async ({ data }: { data: number }): Promise<void> => {

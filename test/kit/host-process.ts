@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import type { Node, NodeOptions } from '../../src/index.ts'
 import { bundled } from './bundled.ts'
 import type { FromHost, Script, ToHost } from './script.ts'
-import type { DiskFaults } from './withholding-disk.ts'
+import type { DiskFaults } from './volatile-disk.ts'
 
 const HOST = new URL('./host.ts', import.meta.url)
 

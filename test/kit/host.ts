@@ -3,13 +3,13 @@ import { flushCompileCache } from 'node:module'
 import type { NodeOptions } from '../../src/index.ts'
 import { createNodeOn } from '../../src/node/create.ts'
 import type { FromHost, Script, ToHost } from './script.ts'
-import { WithholdingDisk } from './withholding-disk.ts'
+import { VolatileDisk } from './volatile-disk.ts'
 
 const [script = '', options = '{}', faults] = process.argv.slice(2)
 const deeds = (await import(script)) as Script
 const given = JSON.parse(options) as NodeOptions
 const node = await createNodeOn(given, (disk) =>
-  faults === undefined ? disk : new WithholdingDisk(disk, JSON.parse(faults))
+  faults === undefined ? disk : new VolatileDisk(disk, JSON.parse(faults))
 )
 const tell = (message: FromHost): void => void process.send?.(message)
 

@@ -2,14 +2,14 @@ import type { Node, NodeOptions } from '../../src/index.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import type { NodeEvent } from '../../src/node/events.ts'
 import { Lifecycle } from '../../src/node/lifecycle.ts'
-import { Publications } from '../../src/node/publishing.ts'
+import { PublicationFactory } from '../../src/node/publishing.ts'
 import { Services } from '../../src/node/services.ts'
-import type { PublishedMessage } from '../../src/runtime/delivery/composer.ts'
+import type { PublishedMessage } from '../../src/runtime/delivery/message-builder.ts'
 import { HostKey } from '../../src/runtime/keys/host-key.ts'
 import { loadIdentity, seedOf } from '../../src/runtime/libp2p/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/runtime/libp2p/network.ts'
 import { systemClock } from '../../src/runtime/system/clock.ts'
-import { systemDice } from '../../src/runtime/system/dice.ts'
+import { systemRng } from '../../src/runtime/system/random.ts'
 import { until } from './until.ts'
 
 /** A member of the mesh whose insides a test can reach: it says and does what no honest node would. */
@@ -29,7 +29,7 @@ export async function insiderAmong(nodes: readonly Node[], options: NodeOptions 
   const network = await createLibp2pNetwork({ identity, listen: config.listen })
   const events: NodeEvent[] = []
   const services = new Services(config, {
-    ...{ network, clock: systemClock, dice: systemDice, identity: new HostKey(seedOf(identity)) },
+    ...{ network, clock: systemClock, rng: systemRng, identity: new HostKey(seedOf(identity)) },
     log: (event) => events.push(event)
   })
   const lifecycle = new Lifecycle(services)
@@ -38,7 +38,7 @@ export async function insiderAmong(nodes: readonly Node[], options: NodeOptions 
   await until('all to know the insider', () =>
     nodes.every((node) => node.peers().some(({ peerId }) => String(peerId) === identity.peer))
   )
-  const publications = new Publications(services.composer, () => undefined)
+  const publications = new PublicationFactory(services.messageBuilder, () => undefined)
   const message = (source: string, topic: string, data: unknown): PublishedMessage =>
     publications.message(source, topic, data, {}, undefined, Date.now())
   return { peer: identity.peer, services, network, events, message, [Symbol.asyncDispose]: () => lifecycle.close() }

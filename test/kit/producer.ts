@@ -3,18 +3,18 @@ import { IdSource } from '../../protocols/envelope/id.ts'
 import type { Delivery } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { PROTOCOL } from '../../protocols/point-to-point/constants.ts'
-import { Composer, Draft } from '../../src/runtime/delivery/composer.ts'
 import { Compressor } from '../../src/runtime/delivery/compressor.ts'
 import { DataFormats } from '../../src/runtime/delivery/data-formats.ts'
+import { Draft, MessageBuilder } from '../../src/runtime/delivery/message-builder.ts'
 import { PointToPoint } from '../../src/runtime/delivery/point-to-point.ts'
-import { LinkTable } from '../../src/runtime/links/table.ts'
-import type { Clock, Dice, Host } from '../../src/runtime/ports.ts'
-import { LIMITS } from '../runtime/links/ground.ts'
+import { LinkTable } from '../../src/runtime/links/link-table.ts'
+import type { Clock, Host, RandomSource } from '../../src/runtime/ports.ts'
+import { LIMITS } from '../runtime/links/fixtures.ts'
 
 export interface ProducerWorld {
   network: { host: Host }
   clock: Clock
-  dice: Dice
+  rng: RandomSource
 }
 
 export interface Numbered {
@@ -45,16 +45,16 @@ export class TestProducer implements AsyncDisposable {
   readonly #host: Host
   readonly #links: LinkTable
   readonly #pointToPoint: PointToPoint
-  readonly #composer: Composer
+  readonly #messageBuilder: MessageBuilder
   readonly #to: string
 
-  constructor({ network: { host }, clock, dice }: ProducerWorld, to: string) {
+  constructor({ network: { host }, clock, rng }: ProducerWorld, to: string) {
     this.#host = host
     this.#to = to
     this.#links = new LinkTable({
       host,
       clock,
-      dice,
+      rng,
       formats: ['messagepack'],
       limits: LIMITS,
       onEvent: () => {},
@@ -76,7 +76,7 @@ export class TestProducer implements AsyncDisposable {
       rules: {},
       debug: false
     })
-    this.#composer = new Composer(new IdSource(dice.bytes(8)), turn, formats, new Compressor(() => 'near'))
+    this.#messageBuilder = new MessageBuilder(new IdSource(rng.bytes(8)), turn, formats, new Compressor(() => 'near'))
   }
 
   async start(addresses: readonly string[]): Promise<this> {
@@ -94,8 +94,8 @@ export class TestProducer implements AsyncDisposable {
     const { number, floor = 1, epoch = 1, attempt = 1, id, key } = numbered
     const draft = new Draft(this.#attributes(agent, numbered))
     const extra = key === undefined ? undefined : { key, deadline: undefined }
-    this.#composer.stamp(draft, draft.attributes, { id, parent: undefined, extra })
-    this.#composer.encode(draft, data, 'messagepack')
+    this.#messageBuilder.stamp(draft, draft.attributes, { id, parent: undefined, extra })
+    this.#messageBuilder.encode(draft, data, 'messagepack')
     const { promise, resolve } = Promise.withResolvers<Answer>()
     const link = this.#links.to(this.#to, PROTOCOL, 'normal')
     this.#pointToPoint.trackNumbered(
@@ -130,7 +130,7 @@ export class TestProducer implements AsyncDisposable {
       type: type ?? 'phoenix.agent.message.send',
       guarantee: { mode, ordering: 'none', timeout, acknowledgmentRequired: true },
       routing: { pattern: 'point-to-point', target, priority: 'normal' },
-      lineage: this.#composer.lineage
+      lineage: this.#messageBuilder.lineage
     }
   }
 }

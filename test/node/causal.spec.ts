@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { MAX_ENTRIES } from '../../protocols/causality/constants.ts'
-import { eventsOf, fateOf, withMesh } from '../agent/ground.ts'
+import { eventsOf, settlementOf, withMesh } from '../agent/fixtures.ts'
 import { numbers } from '../kit/numbers.ts'
 
 const ROUNDS = 30
@@ -148,7 +148,7 @@ describe('a host that is back at once', () => {
       for (const i of numbers(10))
         await mesh.run(agent.send('worker', i, { delivery: 'at-most-once', ordering: 'causal' }))
       // Some are sent again before it is known that the host lives anew.
-      const sends = numbers(100, 10).map((i) => fateOf(agent.send('worker', i, options)))
+      const sends = numbers(100, 10).map((i) => settlementOf(agent.send('worker', i, options)))
       await mesh.advance(100)
       mesh.crash(0)
       await mesh.restart(0)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { openDoor } from '../../src/cli/serve.ts'
+import { openControlSocket } from '../../src/cli/serve.ts'
 import { createNode, type KeyValueGroup } from '../../src/index.ts'
 import { createNodeOn } from '../../src/node/create.ts'
 import type { Disk } from '../../src/runtime/ports.ts'
@@ -51,7 +51,7 @@ describe('the data folder of a node', () => {
 
   it('is the command’s and its node’s together', async () => {
     await using folder = await temporaryFolder()
-    await using _door = await openDoor(folder.path)
+    await using _door = await openControlSocket(folder.path)
     await using _node = await createNode({ dataDir: folder.path })
   })
 

@@ -12,7 +12,7 @@ import { jsonLogger, textLogger } from '../../src/runtime/telemetry/log.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { recordingLogger } from '../kit/logger.ts'
 import { until } from '../kit/until.ts'
-import { Clockwork } from '../runtime/clockwork.ts'
+import { CountingClock } from '../runtime/counting-clock.ts'
 
 function failure(error: unknown, agent = 'worker'): NodeEvent {
   return { kind: 'handler-failed', at: 0, agent, type: 'job', id: '1', attempt: 1, error }
@@ -20,14 +20,14 @@ function failure(error: unknown, agent = 'worker'): NodeEvent {
 
 function printed(create: (stream: PassThrough) => Logger, event: NodeEvent): string {
   const stream = new PassThrough()
-  new EventLog({ logger: create(stream), debug: false }, 'a', new Clockwork().clock).write(event)
+  new EventLog({ logger: create(stream), debug: false }, 'a', new CountingClock().clock).write(event)
   return String(stream.read())
 }
 
 describe('the event log', () => {
   it('limits each source separately and counts what it suppresses', () => {
     const { logger, entries } = recordingLogger()
-    const time = new Clockwork()
+    const time = new CountingClock()
     const log = new EventLog({ logger, debug: false }, 'a', time.clock)
     for (let i = 0; i < 100; i++) log.write(failure('noisy'))
     assert.equal(entries('handler-failed').length, 5)

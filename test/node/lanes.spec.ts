@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Agent } from '../../src/index.ts'
-import { withMesh } from '../agent/ground.ts'
+import { withMesh } from '../agent/fixtures.ts'
 
 /** A little less than the least that goes on the bulk lane, and a little more, as it is written. */
 const SMALL = { text: 'x'.repeat(65_000) }

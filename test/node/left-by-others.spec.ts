@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Mesh } from '../../src/testing/index.ts'
-import { withMesh } from '../agent/ground.ts'
-import { heldUp, SMALL } from '../kit/full-mailbox.ts'
+import { withMesh } from '../agent/fixtures.ts'
+import { blockedHandler, SMALL } from '../kit/full-mailbox.ts'
 import { numbers } from '../kit/numbers.ts'
 
 const never = (): Promise<void> => new Promise(() => {})
@@ -35,7 +35,7 @@ describe('what instances of an agent have left on disk', () => {
   it('goes to the one that stays when others are closed', async () => {
     await withMesh({ nodes: 1, disks: true }, async (mesh) => {
       const [node] = mesh.nodes
-      const { open, handled, receive } = heldUp()
+      const { open, handled, receive } = blockedHandler()
       const others = []
       for (const _ of numbers(2)) others.push(await mesh.run(node!.agent('worker', { receive: never, ...SPILLS })))
       await mesh.run(node!.agent('worker', { receive, ...SPILLS }))

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import type { Agent, Node, Receiver } from '../../src/index.ts'
-import { seededDice } from '../../src/testing/dice.ts'
 import { createMesh } from '../../src/testing/index.ts'
+import { seededRng } from '../../src/testing/random.ts'
 
 const MESSAGES = 60
 const SEEDS = (process.env['PLACEMENT_SEEDS'] ?? '1,2,3').split(',').map(Number)
 
 /** Crashes, cuts and moves while messages are sent; whatever happens, each is booked once. */
 async function storm(seed: number): Promise<unknown[]> {
-  const { random } = seededDice(`placement/${seed}`)
+  const { random } = seededRng(`placement/${seed}`)
   const below = (n: number): number => Math.floor(random() * n)
   await using mesh = await createMesh({
     ...{ nodes: 6, seed, latency: [1, 1 + below(30)], disks: true, controlPlane: { voters: [0, 1, 2] } }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Mesh } from '../../src/testing/index.ts'
-import { fateOf, withMesh } from '../agent/ground.ts'
+import { settlementOf, withMesh } from '../agent/fixtures.ts'
 import { numbers } from '../kit/numbers.ts'
 
 const never = (): Promise<void> => new Promise(() => {})
@@ -13,7 +13,8 @@ async function fill(mesh: Mesh): Promise<void> {
     const handle = { work: [never, { concurrency: 1 }] } as const
     const worker = await mesh.run(mesh.nodes[host]!.agent('worker', { handle }))
     const peer = mesh.nodes[host]!.peerId
-    for (const _ of numbers(2)) fateOf(worker.request({ name: 'worker', peer }, 0, { type: 'work', timeout: 600_000 }))
+    for (const _ of numbers(2))
+      settlementOf(worker.request({ name: 'worker', peer }, 0, { type: 'work', timeout: 600_000 }))
   }
   await mesh.advance(100)
 }

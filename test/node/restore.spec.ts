@@ -61,7 +61,7 @@ describe('a node restored from a snapshot', () => {
             relayed: (data) => shop.send('relay', data),
             total: (data) => shop.send('worker', data, { ordering: 'total' }),
             plain: (data) => shop.publish('plain', data),
-            assured: (data) => shop.publish('assured', data),
+            reliable: (data) => shop.publish('assured', data),
             logged: (data) => shop.publish('logged', data, { durable: true })
           }
           // Keys and rumours expire by the wall clock, so they need it within security.clockSkew.

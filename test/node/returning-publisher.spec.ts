@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { withMesh } from '../agent/ground.ts'
+import { withMesh } from '../agent/fixtures.ts'
 import { numbers } from '../kit/numbers.ts'
 
 describe('a durable subscription that has forgotten a publisher', () => {

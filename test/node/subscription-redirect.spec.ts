@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Message } from '../../src/index.ts'
-import { withMesh } from '../agent/ground.ts'
+import { withMesh } from '../agent/fixtures.ts'
 
 describe('what a full subscription redirects', () => {
   it('goes to the host that was named, in its trace, and is worth nothing beyond its time', async () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { fateOf, withMesh } from '../agent/ground.ts'
+import { settlementOf, withMesh } from '../agent/fixtures.ts'
 
 describe('a burst of requests beyond what their agent answers', () => {
   for (const [where, caller] of [
@@ -18,7 +18,7 @@ describe('a burst of requests beyond what their agent answers', () => {
         const waits: (() => void)[] = []
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
         const fates = Array.from({ length: 5_000 }, (_, i) =>
-          fateOf(agent.request('worker', i, { type: 'work', timeout: 600_000 }))
+          settlementOf(agent.request('worker', i, { type: 'work', timeout: 600_000 }))
         )
         await mesh.advance(100)
         assert.equal(asked.length, 256)
@@ -41,7 +41,7 @@ describe('a burst of requests beyond what their agent answers', () => {
       const never = () => new Promise(() => {})
       await mesh.run(mesh.nodes[0]!.agent('worker', { handle: { stuck: never, well: ({ data }) => data } }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('caller'))
-      const fates = Array.from({ length: 3_000 }, (_, i) => fateOf(agent.request('worker', i, { type: 'stuck' })))
+      const fates = Array.from({ length: 3_000 }, (_, i) => settlementOf(agent.request('worker', i, { type: 'stuck' })))
       await mesh.advance(5_100)
       assert.ok(fates.every(({ code }) => code === 'ERR_TIMEOUT'))
       // The circuit is open now, which is another matter; once it lets a probe through, all is well.
@@ -70,7 +70,7 @@ describe('a burst of requests beyond what their agent answers', () => {
       }
       for (let second = 0; second < 60; second++) {
         feed()
-        const status = fateOf(agent.request('worker', second, { type: 'status', timeout: 900 }))
+        const status = settlementOf(agent.request('worker', second, { type: 'status', timeout: 900 }))
         await mesh.advance(1_000)
         assert.equal(status.status, 'fulfilled', `at ${second} s, after ${done}`)
       }

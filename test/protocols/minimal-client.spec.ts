@@ -5,7 +5,7 @@ import { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
 import { FrameReader } from '../../protocols/framing/frame-reader.ts'
 import { messagesOf } from '../../protocols/publish-subscribe/codec.ts'
 import { createNode, type Node } from '../../src/index.ts'
-import { Stranger } from '../kit/stranger.ts'
+import { RawPeer } from '../kit/raw-peer.ts'
 import { until } from '../kit/until.ts'
 import { CLIENT_KEY, VECTORS } from './client-vectors.ts'
 
@@ -31,8 +31,8 @@ function converse(stream: Stream, vectors: Vector[], kind?: number, bodies: Buff
   return bodies
 }
 
-function connect(node: Node): Promise<Stranger> {
-  return Stranger.to(String(node.multiaddrs[0]), {}, CLIENT_KEY)
+function connect(node: Node): Promise<RawPeer> {
+  return RawPeer.to(String(node.multiaddrs[0]), {}, CLIENT_KEY)
 }
 
 describe('the minimal client page', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { Alarm } from '../../src/runtime/delivery/alarm.ts'
 import { LocalBus } from '../../src/runtime/delivery/local-bus.ts'
-import { Turn } from '../../src/runtime/links/turn.ts'
+import { TimerQueue } from '../../src/runtime/delivery/timer-queue.ts'
+import { FlushScheduler } from '../../src/runtime/links/flush-scheduler.ts'
 import type { Clock } from '../../src/runtime/ports.ts'
 import { systemClock } from '../../src/runtime/system/clock.ts'
 
@@ -32,7 +32,7 @@ const broken = new Error('broken')
 describe('one of several that throws', () => {
   it('at the end of a turn loses no other link its flush, and is heard of', () => {
     const clock = new Clockwork()
-    const turn = new Turn(clock)
+    const turn = new FlushScheduler(clock)
     const flushed: number[] = []
     const links = [0, 1, 2, 3].map((i) => ({
       flush: () => {
@@ -51,7 +51,7 @@ describe('one of several that throws', () => {
   it('at a deadline loses no other its own, now or later; of several all are heard of', () => {
     const clock = new Clockwork()
     const late: number[] = []
-    const alarm = new Alarm<{ at: number; slot: number }>(clock, ({ at }) => {
+    const alarm = new TimerQueue<{ at: number; slot: number }>(clock, ({ at }) => {
       late.push(at)
       if (at === 1 || at === 2) throw broken
     })

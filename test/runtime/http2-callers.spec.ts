@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { Callers, certifiedName } from '../../src/runtime/http2/callers.ts'
+import { Authenticator, certifiedName } from '../../src/runtime/http2/authenticator.ts'
 
 const NOBODY = { authorized: false, getPeerX509Certificate: () => undefined }
 
 describe('callers over HTTP/2', () => {
   it('are called by their token, and never by another’s certificate', () => {
-    const callers = new Callers({
+    const callers = new Authenticator({
       tokens: { shop: 'the-token-of-the-shop', till: 'the-token-of-the-till' },
       anonymous: undefined
     })

@@ -4,8 +4,8 @@ import { createSecureServer, type Http2SecureServer } from 'node:http2'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { Http2Peer } from '../../src/runtime/http2/client/peer.ts'
 import { systemClock } from '../../src/runtime/system/clock.ts'
-import { systemDice } from '../../src/runtime/system/dice.ts'
-import { Certificates } from '../../src/runtime/tls/certificates.ts'
+import { systemRng } from '../../src/runtime/system/random.ts'
+import { TlsCertificates } from '../../src/runtime/tls/certificates.ts'
 import { authority, LOOPBACK } from '../kit/certificates.ts'
 
 /** A peer behind a wire that can go dead without a word, while new connections work. */
@@ -32,10 +32,10 @@ describe('a peer that is asked over HTTP/2', () => {
     })
     await once(wire.listen(0, '127.0.0.1'), 'listening')
     const origin = `https://127.0.0.1:${(wire.address() as AddressInfo).port}`
-    const certificates = new Certificates({ ca: trust.ca }, 'test', systemClock, () => {})
+    const certificates = new TlsCertificates({ ca: trust.ca }, 'test', systemClock, () => {})
     await certificates.start()
     const options = { origin, certificates, headers: {}, handshakeTimeout: 2_000 }
-    peer = new Http2Peer(options, systemClock, systemDice)
+    peer = new Http2Peer(options, systemClock, systemRng)
   })
   after(() => {
     peer.close()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { PeerSession } from '../../src/runtime/http2/client/peer-session.ts'
-import { Pool } from '../../src/runtime/http2/client/pool.ts'
+import { SessionPool } from '../../src/runtime/http2/client/session-pool.ts'
 
 /** Connections that take three requests each. */
 class Fake {
@@ -17,7 +17,7 @@ class Fake {
 }
 
 interface Ground {
-  pool: Pool
+  pool: SessionPool
   opened: Fake[]
   /** Fires what waits for time to pass. */
   late(): void
@@ -33,7 +33,7 @@ function ground(size = 2, overflow = 1): Ground {
     failure: undefined,
     late: () => [...timers].forEach((fn) => void fn())
   }
-  made.pool = new Pool(
+  made.pool = new SessionPool(
     {
       async open() {
         if (made.failure !== undefined) throw made.failure

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { campaign, type Outcome, playSeed } from '../../scripts/simulate/campaign.ts'
+import { campaign, type Outcome, runSeed } from '../../scripts/simulate/campaign.ts'
 import { failureText, replay, summaryText } from '../../scripts/simulate/report.ts'
 import type { Scenario } from '../../scripts/simulate/scenarios/types.ts'
 
@@ -37,13 +37,13 @@ describe('a campaign', () => {
   })
 
   it('traces the network and what the scenario did, the same each time', async () => {
-    const [first, again] = [await playSeed(evenOnly, 6), await playSeed(evenOnly, 6)]
+    const [first, again] = [await runSeed(evenOnly, 6), await runSeed(evenOnly, 6)]
     assert.ok(first.trace.some((line) => line.endsWith('# the only call: resolved')))
     assert.ok(first.trace.some((line) => line.includes('/phoenix/request-response/')))
     assert.deepEqual(again.trace, first.trace)
   })
 
-  const play = (name: string, work: Scenario['play']) => playSeed({ name, play: work }, 1)
+  const play = (name: string, work: Scenario['play']) => runSeed({ name, play: work }, 1)
 
   it('takes a hang and a throw for failures', async () => {
     const forever = await play('forever', async (it) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { hunt, play, type Trophy } from '../../scripts/simulate/mutants/hunt.ts'
 import { mutants } from '../../scripts/simulate/mutants/index.ts'
 import { patched } from '../../scripts/simulate/mutants/patch.ts'
+import { type MutantResult, runMutant, runMutants } from '../../scripts/simulate/mutants/runner.ts'
 import { scenarios } from '../../scripts/simulate/scenarios/index.ts'
 
 /** Of each promise, so many of those that are noticed soon; `npm run mutants` is the long form. */
@@ -38,7 +38,7 @@ describe('bugs put into production code on purpose', () => {
       mutants.filter((mutant) => mutant.promise === promise && mutant.soon === true).slice(0, OF_EACH)
     )
     const escaped: string[] = []
-    await hunt(soon, SEEDS, ({ mutant, caught }: Trophy) => {
+    await runMutants(soon, SEEDS, ({ mutant, caught }: MutantResult) => {
       if (caught === undefined) escaped.push(mutant.name)
     })
     const others = promises.filter((promise) => !writtenDown.some((mutant) => mutant.promise === promise))
@@ -49,9 +49,9 @@ describe('bugs put into production code on purpose', () => {
   for (const mutant of played) {
     it(`are noticed: ${mutant.name} (${mutant.seed} seeds)`, async function () {
       this.timeout(240_000)
-      const caught = await play(mutant, mutant.seed!, 1)
+      const caught = await runMutant(mutant, mutant.seed!, 1)
       // What a seed does changes with the code, and with it which one notices.
-      assert.notEqual(caught ?? (await play(mutant, 1, ENOUGH)), undefined)
+      assert.notEqual(caught ?? (await runMutant(mutant, 1, ENOUGH)), undefined)
     })
   }
 })

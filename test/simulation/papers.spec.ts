@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
-import { Play } from '../../scripts/simulate/play.ts'
 import { compare } from '../../scripts/simulate/scenarios/hyparview/papers.ts'
+import { SimulationRun } from '../../scripts/simulate/simulation-run.ts'
 
 /** `npm run simulate -- --scenario hyparview-10000` is the long form. */
 const NODES = 300
 
 describe(`the experiments of the papers on HyParView and Plumtree, with ${NODES} nodes`, () => {
   it('reach everybody at no redundancy, and again after 30, 50 and 80 % of the nodes fail at once', async () => {
-    const play = new Play('papers', 1)
+    const play = new SimulationRun('papers', 1)
     await compare(play, NODES)
     assert.equal(play.figures.length, 10)
   })

@@ -224,7 +224,7 @@ describe('a simulated host', () => {
       await reborn.network.host.start()
       introduce([places[0]!, reborn])
       assert.equal(reborn.network.host.peer, b!.peer)
-      assert.notDeepEqual(reborn.dice.bytes(8), places[1]!.dice.bytes(8))
+      assert.notDeepEqual(reborn.rng.bytes(8), places[1]!.rng.bytes(8))
       const near = listen(await world.time.run(a!.open(b!.peer, '/test'), 10_000))
       near.channel.write(text('welcome back'))
       await world.time.advance(100)

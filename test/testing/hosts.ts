@@ -1,5 +1,5 @@
 import type { Channel } from '../../src/runtime/ports.ts'
-import { type Place, World, type WorldOptions } from '../../src/testing/world.ts'
+import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
 /** What happened at one end of a channel. */
 export interface Ear {
@@ -31,7 +31,7 @@ export const text = (value: string): Uint8Array => new TextEncoder().encode(valu
 /** Hosts a, b, c … that know each other's addresses, are started, and accept '/test'. */
 export async function hosts(count: number, options: WorldOptions = {}) {
   const world = new World(options)
-  const places: Place[] = []
+  const places: HostLocation[] = []
   const accepted: Ear[][] = []
   for (let i = 0; i < count; i++) {
     const place = await world.place('abcdefgh'[i]!)
@@ -43,13 +43,13 @@ export async function hosts(count: number, options: WorldOptions = {}) {
   return { world, places, hosts: places.map(({ network }) => network.host), accepted }
 }
 
-export function acceptAll(place: Place): Ear[] {
+export function acceptAll(place: HostLocation): Ear[] {
   const ears: Ear[] = []
   place.network.host.handle('/test', (channel) => ears.push(listen(channel)))
   return ears
 }
 
-export function introduce(places: Place[]): void {
+export function introduce(places: HostLocation[]): void {
   for (const { network } of places) {
     for (const other of places) network.host.learn(other.network.host.peer, other.network.host.addresses())
   }

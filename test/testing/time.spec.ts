@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { EventQueue } from '../../src/testing/event-queue.ts'
-import { Time } from '../../src/testing/time.ts'
+import { VirtualTime } from '../../src/testing/time.ts'
 
 describe('virtual time', () => {
   it('runs events in the order of their time, and of their birth where times are equal', () => {
@@ -23,7 +23,7 @@ describe('virtual time', () => {
   })
 
   it('stands still until it is advanced', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const clock = time.clock()
     const fired: number[] = []
     for (const ms of [30, 10, 20]) clock.after(ms, () => fired.push(clock.monotonic()))
@@ -36,7 +36,7 @@ describe('virtual time', () => {
   })
 
   it('lets promises settle between two events of one moment', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const clock = time.clock()
     const steps: string[] = []
     clock.after(1, async () => {
@@ -49,7 +49,7 @@ describe('virtual time', () => {
   })
 
   it('ends a turn after everything that was due at the moment', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const clock = time.clock()
     const steps: string[] = []
     clock.after(5, () => {
@@ -62,7 +62,7 @@ describe('virtual time', () => {
   })
 
   it('fires no cancelled timer, and none of a stopped clock', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const [clock, other] = [time.clock(), time.clock()]
     const fired: string[] = []
     clock.after(1, () => fired.push('cancelled')).cancel()
@@ -74,7 +74,7 @@ describe('virtual time', () => {
   })
 
   it('throws from advance what an event throws', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     time.clock().after(1, () => {
       throw new Error('a driver broke')
     })
@@ -84,7 +84,7 @@ describe('virtual time', () => {
 
   describe('run', () => {
     it('advances until the promise settles, and no further', async () => {
-      const time = new Time()
+      const time = new VirtualTime()
       const clock = time.clock()
       const promise = new Promise((resolve) => clock.after(700, () => resolve('done')))
       clock.after(701, () => assert.fail('time ran on'))
@@ -93,13 +93,13 @@ describe('virtual time', () => {
     })
 
     it('rethrows what the promise rejects with', async () => {
-      const time = new Time()
+      const time = new VirtualTime()
       const promise = new Promise((_, reject) => time.clock().after(5, () => reject(new Error('no'))))
       await assert.rejects(time.run(promise, 1_000), /^Error: no$/)
     })
 
     it('gives up at its limit of virtual time', async () => {
-      const time = new Time()
+      const time = new VirtualTime()
       const clock = time.clock()
       const tick = () => void clock.after(100, tick)
       tick()
@@ -108,11 +108,11 @@ describe('virtual time', () => {
     })
 
     it('gives up when nothing is left to happen', async () => {
-      await assert.rejects(new Time().run(new Promise(() => undefined), 1_000), { code: 'ERR_TIMEOUT' })
+      await assert.rejects(new VirtualTime().run(new Promise(() => undefined), 1_000), { code: 'ERR_TIMEOUT' })
     })
 
     it('refuses a second advance at the same time', async () => {
-      const time = new Time()
+      const time = new VirtualTime()
       const first = time.advance(10)
       await assert.rejects(time.advance(10), { code: 'ERR_CONFIG' })
       await first

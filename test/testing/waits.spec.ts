@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
-import { Time } from '../../src/testing/time.ts'
+import { VirtualTime } from '../../src/testing/time.ts'
 import { Waits } from '../../src/testing/waits.ts'
 
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
 
 /** A time that always has something to come, each second. */
-function ticking(): { time: Time; waits: Waits; owner: object; later(ms: number): Promise<void> } {
-  const time = new Time()
+function ticking(): { time: VirtualTime; waits: Waits; owner: object; later(ms: number): Promise<void> } {
+  const time = new VirtualTime()
   const tick = () => void time.at(time.now + 1_000, tick)
   tick()
   return {
@@ -19,7 +19,7 @@ function ticking(): { time: Time; waits: Waits; owner: object; later(ms: number)
 }
 
 /** Turns of the event loop until time stands still, which it does only where it does not move in many of them. */
-async function still(time: Time): Promise<void> {
+async function still(time: VirtualTime): Promise<void> {
   for (let before = -1; before !== time.now; ) {
     before = time.now
     for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve))
@@ -80,7 +80,7 @@ describe('time that passes by itself', () => {
   })
 
   it('does not leap past that minute to an event far away', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const waits = new Waits(time)
     time.at(10 * MINUTE, () => assert.fail('time leapt'))
     void waits.follow({}, 'reading', new Promise(() => {}))

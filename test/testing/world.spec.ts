@@ -4,13 +4,13 @@ import { hosts, listen, text } from './hosts.ts'
 /** A little of everything: chatter, broadcasts, a cut, a crash. */
 async function busyDay(seed: number): Promise<{ lines: readonly string[]; digest: string }> {
   const { world, places } = await hosts(3, { seed, loss: 0.1, latency: [1, 30] })
-  const [a, b, c] = places.map(({ network, dice }) => ({ ...network, dice }))
+  const [a, b, c] = places.map(({ network, rng }) => ({ ...network, rng }))
   const near = listen(await world.time.run(a!.host.open(b!.host.peer, '/test'), 60_000))
   await world.time.run(b!.host.dial(c!.host.peer), 60_000)
   c!.broadcast.join('news')
   await world.time.advance(1_000)
   for (let i = 0; i < 50; i++) {
-    near.channel.write(a!.dice.bytes(100))
+    near.channel.write(a!.rng.bytes(100))
     await b!.broadcast.publish('news', text(`${i}`))
     await world.time.advance(10)
   }

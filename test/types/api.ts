@@ -12,15 +12,14 @@ import {
   characteristicsOf,
   createMessage,
   createNode,
+  type DeadLetter,
   decode,
-  type Evidence,
   encode,
   fromCloudEvent,
   type GossipMap,
   type GossipSet,
   type KeyValueGroup,
   keyValue,
-  type Letter,
   type MachineGroup,
   MeshError,
   type Message,
@@ -29,6 +28,7 @@ import {
   type NodeEvent,
   type Pipeline,
   type Placed,
+  type PublishResult,
   type Receipt,
   type Rumour,
   type Subscription,
@@ -176,7 +176,7 @@ export async function agents(node: Node, data: { total: number }): Promise<void>
   for await (const part of planner.stream('worker', source, { type: 'plan.read' })) is<number>(part.data)
 
   const evidence = await planner.publish('orders.eu.created', data, { waitFor: { subscribers: 2 }, timeout: 500 })
-  is<Evidence>(evidence)
+  is<PublishResult>(evidence)
   is<number>(evidence.subscribers)
   await planner.publish('orders.eu.created', data, { type: 'order.created', subject: 's', priority: 'low', ttl: 5 })
   await using subscription = planner.subscribe('orders.*.created', {
@@ -324,7 +324,7 @@ export function messages(): void {
 
 export async function deadLetters(node: Node): Promise<void> {
   for await (const letter of node.deadLetters.list({ agent: 'worker' })) {
-    is<Letter>(letter)
+    is<DeadLetter>(letter)
     const { id, agent, type, code, reason, attempts, at } = letter
     is<string>(id + agent + type + code + reason)
     is<number>(attempts + at)

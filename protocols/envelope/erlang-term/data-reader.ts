@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import { recentText } from '../recent-texts.ts'
+import { cachedString } from '../string-cache.ts'
 import { Tag, VERSION } from './constants.ts'
 import type { TermInput } from './input.ts'
 import { TermOutput } from './output.ts'
@@ -57,7 +57,7 @@ function readText(input: TermInput): string | undefined {
   const length = input.word()
   const from = input.skip(length)
   const { bytes, position } = input
-  const recent = length <= SHORT ? recentText(bytes, from, position) : undefined
+  const recent = length <= SHORT ? cachedString(bytes, from, position) : undefined
   if (recent !== undefined) return recent
   if (isUtf8(bytes.subarray(from, position))) return Buffer.prototype.utf8Slice.call(bytes, from, position)
   input.position = from - 4

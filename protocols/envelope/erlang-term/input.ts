@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../../errors.ts'
 import { MAX_WIRE_DEPTH } from '../kinds.ts'
-import { recentText } from '../recent-texts.ts'
+import { cachedString } from '../string-cache.ts'
 import { MAX_ATOM, Tag } from './constants.ts'
 
 const float = new Float64Array(1)
@@ -138,7 +138,7 @@ export class TermInput {
 
   #name(length: number, utf8: boolean): string {
     const from = this.skip(length)
-    const recent = length <= USUAL_ATOM ? recentText(this.bytes, from, this.position) : undefined
+    const recent = length <= USUAL_ATOM ? cachedString(this.bytes, from, this.position) : undefined
     return recent ?? this.#unusualName(from, utf8)
   }
 

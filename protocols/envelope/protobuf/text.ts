@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../../errors.ts'
-import { recentText } from '../recent-texts.ts'
+import { cachedString } from '../string-cache.ts'
 
 /** Strings up to this length use the string cache. */
 const SHORT_TEXT = 40
 
 /** Decodes `source[from, end)` as a string. Throws `ERR_MALFORMED` for invalid UTF-8. */
 export function readText(source: Uint8Array, from: number, end: number): string {
-  const recent = end - from > SHORT_TEXT ? undefined : recentText(source, from, end)
+  const recent = end - from > SHORT_TEXT ? undefined : cachedString(source, from, end)
   return recent ?? readLong(source, from, end)
 }
 

@@ -18,7 +18,7 @@ export interface RunningBroker {
 }
 
 /** What is said to a broker on one connection. */
-export interface Dialogue {
+export interface BrokerConnection {
   /** Resolves when messages may be sent. */
   ready: Promise<void>
   /** `done` is called when the broker has acknowledged it. */
@@ -26,7 +26,7 @@ export interface Dialogue {
 }
 
 /** What a measurement of the broker would lack on this machine: the broker, or the means to count what it takes. */
-export function lackedBy(command: string): string | undefined {
+export function missingPrograms(command: string): string | undefined {
   if (!existsSync('/proc/self/stat')) return '/proc'
   return isOnPath(command) ? undefined : command
 }
@@ -58,7 +58,12 @@ export async function startBroker({ command, args }: Broker): Promise<RunningBro
 }
 
 /** Has so many messages acknowledged by the broker, `inFlight` of them under way. */
-export function flood(dialogue: Dialogue, count: number, inFlight: number, payload: () => Uint8Array): Promise<void> {
+export function flood(
+  dialogue: BrokerConnection,
+  count: number,
+  inFlight: number,
+  payload: () => Uint8Array
+): Promise<void> {
   return new Promise((resolve) => {
     let sent = 0
     let acknowledged = 0

@@ -7,7 +7,7 @@ import { Latency } from '../harness/latency.ts'
 import { peakMiBOf } from '../harness/other-process.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Job, Solo } from '../harness/types.ts'
-import { Gate } from '../ours/gate.ts'
+import { ConcurrencyLimit } from '../ours/concurrency-limit.ts'
 import { payloads } from '../payload.ts'
 import { freePort } from './broker.ts'
 
@@ -58,7 +58,7 @@ export const etcd: Solo = async (job) => {
 }
 
 async function flood(count: number, inFlight: Job['inFlight'], once: (i: number) => Promise<unknown>): Promise<void> {
-  const gate = new Gate(inFlight)
+  const gate = new ConcurrencyLimit(inFlight)
   for (let i = 0; i < count; i++) {
     gate.pass(once(i), () => {})
     if (gate.full) await gate.room()

@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import { peakMiBOf } from '../harness/other-process.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
-import { type Dialogue, flood, reach, startBroker } from './broker.ts'
+import { type BrokerConnection, flood, reach, startBroker } from './broker.ts'
 
 const SERVER = {
   command: 'nats-server',
@@ -30,7 +30,7 @@ export const jetstream: Solo = async ({ messages, warmUp, inFlight, bytes }) => 
 }
 
 /** As much of the client's protocol (docs.nats.io, "Client Protocol") as a publisher needs. */
-function converse(socket: Socket): Dialogue {
+function converse(socket: Socket): BrokerConnection {
   const waiting = new Map<string, () => void>()
   let number = 0
   let text = ''

@@ -1,8 +1,8 @@
 /** The hand-written loops: one stream, MessagePack envelopes, no semantics at all. */
 
-import { alone } from '../alone.ts'
 import type { Tally } from '../harness/tally.ts'
 import type { Contender, Job, Sender } from '../harness/types.ts'
+import { nextTurn } from '../next-turn.ts'
 import { payloads } from '../payload.ts'
 import { type Envelope, envelopes, packr, readEnvelope } from './envelope.ts'
 import { type FrameWriter, readFrames } from './frames.ts'
@@ -50,7 +50,7 @@ function sender(pipe: Pipe, framing: Framing, job: Job, tally: Tally): Pick<Send
         tally.sent(envelope.id, envelope.data)
         if (answered) window.take(envelope.id, timed ? performance.now() : 0)
         if (!writer.write(packr.pack(envelope))) await writer.drained()
-        if (job.pattern === 'lone') await window.empty().then(alone)
+        if (job.pattern === 'lone') await window.empty().then(nextTurn)
       }
       if (answered) await window.empty()
     }

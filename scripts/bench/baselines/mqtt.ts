@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Tally } from '../harness/tally.ts'
 import type { Contender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { type Dialogue, flood, reach, startBroker } from './broker.ts'
+import { type BrokerConnection, flood, reach, startBroker } from './broker.ts'
 import { connectPacket, Kind, number, packet, readPackets, text } from './mqtt-packets.ts'
 
 /** Bounds nothing by numbers of messages; what it persists it writes when it likes, every half an hour by default. */
@@ -84,7 +84,7 @@ async function subscribe(socket: Socket, tally: Tally): Promise<void> {
 }
 
 /** A message is done when the broker has completed its handshake. */
-function publisher(socket: Socket): Dialogue {
+function publisher(socket: Socket): BrokerConnection {
   const waiting = new Map<number, () => void>()
   const free = Array.from({ length: 65_535 }, (_, i) => i + 1)
   const connected = Promise.withResolvers<void>()

@@ -1,4 +1,4 @@
-import { lackedBy } from '../baselines/broker.ts'
+import { missingPrograms } from '../baselines/broker.ts'
 import { measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'
 import type { Job, Measurement } from '../harness/types.ts'
@@ -16,7 +16,7 @@ const file = (contender: string) => job({ contender, pattern: 'store', messages:
 const group = (contender: string, pattern: Job['pattern'], messages: number, more: Partial<Job> = {}) =>
   job({ contender, pattern, messages, inFlight: IN_FLIGHT, ...more })
 
-const etcdLacks = lackedBy('etcd')
+const etcdLacks = missingPrograms('etcd')
 
 /** Three voters in processes of their own, from a client outside until it is on a majority's disks, applied and answered. */
 const throughput: Case = {

@@ -1,4 +1,4 @@
-import { lackedByLoss } from '../harness/lossy.ts'
+import { missingForLoss } from '../harness/lossy.ts'
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, p50, p99 } from './types.ts'
 
@@ -21,7 +21,7 @@ const lossy = (contender: string) => job({ contender, pattern: 'requests', messa
 const tail: Case = {
   ...median,
   name: 'datagram-lossy-p99',
-  lacks: lackedByLoss(),
+  lacks: missingForLoss(),
   value: p99,
   ours: lossy('datagram'),
   against: [{ job: lossy('plain'), atMost: 0.3 }]

@@ -1,4 +1,4 @@
-import { lackedBy } from '../baselines/broker.ts'
+import { missingPrograms } from '../baselines/broker.ts'
 import { measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'
 import type { Job, Measurement } from '../harness/types.ts'
@@ -36,7 +36,7 @@ export const durable: Case = {
 export const durableJetstream: Case = {
   ...durable,
   name: 'durable-jetstream',
-  lacks: lackedBy('nats-server'),
+  lacks: missingPrograms('nats-server'),
   against: [
     { job: job({ contender: 'jetstream', pattern: 'durable', messages: LONG, inFlight: IN_FLIGHT }), atLeast: 4 }
   ]
@@ -79,7 +79,7 @@ export const exactlyOnce: Case = {
 export const exactlyOnceMqtt: Case = {
   ...exactlyOnce,
   name: 'exactly-once-mqtt',
-  lacks: lackedBy('mosquitto'),
+  lacks: missingPrograms('mosquitto'),
   against: [
     { job: job({ contender: 'mqtt', pattern: 'exactly-once', messages: LONG / 5, inFlight: IN_FLIGHT }), atLeast: 4 }
   ]

@@ -1,4 +1,4 @@
-import { lackedBy } from '../baselines/broker.ts'
+import { missingPrograms } from '../baselines/broker.ts'
 import { measureSolo } from '../harness/solo.ts'
 import type { Pattern } from '../harness/types.ts'
 import { type Case, job, rate } from './types.ts'
@@ -9,7 +9,7 @@ const to = (contender: string, pattern: Pattern, messages: number) =>
 const held = (name: string, pattern: Pattern, messages: number): Case => ({
   name,
   unit: 'messages/s',
-  lacks: lackedBy('erl'),
+  lacks: missingPrograms('erl'),
   measure: measureSolo,
   value: rate,
   ours: to('to-erlang', pattern, messages),

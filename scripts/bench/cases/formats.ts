@@ -1,6 +1,6 @@
 import type { Measurement, Solo } from '../harness/types.ts'
 import { reading, writing } from '../ours/formats.ts'
-import { type Against, type Case, job, rate } from './types.ts'
+import { type Case, type ComparedWith, job, rate } from './types.ts'
 
 const SIZES = [
   { name: 'small', messages: 100_000 },
@@ -18,7 +18,7 @@ function formats(size: number, what: string, unit: string, measure: Solo, value:
   const { name, messages } = SIZES[size]!
   const hand = (contender: string) =>
     job({ contender, pattern: measure === reading ? 'read' : 'write', messages, size })
-  const first: Against = { job: hand('messagepack'), ...(most === undefined ? {} : { atMost: most }) }
+  const first: ComparedWith = { job: hand('messagepack'), ...(most === undefined ? {} : { atMost: most }) }
   const others = [...OTHERS, ...(size === 0 ? [] : COMPRESSED)].map((contender) => ({ job: hand(contender) }))
   return { name: `formats-${name}-${what}`, unit, measure, value, ours: hand('protobuf'), against: [first, ...others] }
 }

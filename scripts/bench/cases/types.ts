@@ -1,7 +1,7 @@
 import type { Job, Measurement } from '../harness/types.ts'
 
 /** What ours is held against, and the ratio it has to reach. */
-export type Against = (Baseline | Limit) & Aim
+export type ComparedWith = (Baseline | Limit) & Aim
 
 interface Baseline {
   /** Names the comparison; the contender itself unless it says more. */
@@ -35,7 +35,7 @@ export interface Case {
   ours: Job
   /** Where several differ in what they ask of the same machinery: its name. Else whoever is measured, and the pattern, are the kind. */
   kind?: string
-  against: Against[]
+  against: ComparedWith[]
 }
 
 export const rate = ({ messages, seconds }: Measurement): number => messages / seconds

@@ -1,10 +1,10 @@
 /** The entry of a forked process: one end of a contender, driven by calls from the parent. */
 import { flushCompileCache } from 'node:module'
 import { contender } from '../contenders.ts'
-import { answer } from './answer.ts'
 import type { Calls } from './calls.ts'
 import { Latency } from './latency.ts'
 import { peakMiBOf } from './other-process.ts'
+import { serveCalls } from './serve-calls.ts'
 import { Stopwatch } from './stopwatch.ts'
 import { Tally } from './tally.ts'
 import type { Receiver, Sender } from './types.ts'
@@ -15,7 +15,7 @@ let sender: Sender | undefined
 let watch: Stopwatch
 let reached: Promise<bigint>
 
-answer<Calls>({
+serveCalls<Calls>({
   async load(job) {
     await contender(job.contender)
     flushCompileCache()

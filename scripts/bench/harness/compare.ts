@@ -1,4 +1,4 @@
-import type { Against, Case } from '../cases/types.ts'
+import type { Case, ComparedWith } from '../cases/types.ts'
 import type { Job, Measurement } from './types.ts'
 
 /** One line of the results: ours against one baseline. */
@@ -82,7 +82,7 @@ export class Comparison {
   }
 }
 
-function row(it: Case, against: Against, ours: Measurement[], theirs: Measurement[]): Row {
+function row(it: Case, against: ComparedWith, ours: Measurement[], theirs: Measurement[]): Row {
   const both = (figure: (measurement: Measurement) => number) => ({
     value: median(ours.map(figure)),
     baseline: theirs.length === 0 ? 0 : median(theirs.map(figure))
@@ -114,11 +114,11 @@ function extraOf(ours: Measurement[]): Record<string, number> | undefined {
   )
 }
 
-export function nameOf(against: Against): string {
+export function nameOf(against: ComparedWith): string {
   return 'job' in against ? (against.name ?? against.job.contender) : against.name
 }
 
-function aim({ atLeast, atMost }: Against, ratio: number): Pick<Row, 'aim' | 'met'> {
+function aim({ atLeast, atMost }: ComparedWith, ratio: number): Pick<Row, 'aim' | 'met'> {
   if (atLeast !== undefined) return { aim: `≥ ${atLeast}`, met: ratio >= atLeast }
   if (atMost !== undefined) return { aim: `≤ ${atMost}`, met: ratio <= atMost }
   return {}

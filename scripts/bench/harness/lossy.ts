@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 const PROGRAM = 'ip'
 
 /** Where a process runs, for `fork`. */
-export interface Whereabouts {
+export interface NetworkLocation {
   readonly execPath: string
   readonly execArgv: readonly string[]
 }
@@ -21,7 +21,7 @@ export class LossyLoopback implements Disposable {
     ip('netns', 'exec', this.#name, 'nft', rules)
   }
 
-  get whereabouts(): Whereabouts {
+  get whereabouts(): NetworkLocation {
     return { execPath: PROGRAM, execArgv: ['netns', 'exec', this.#name, process.execPath] }
   }
 
@@ -33,7 +33,7 @@ export class LossyLoopback implements Disposable {
 let lossy = 0
 
 /** What this machine lacks for it, or does not allow; undefined where it works. */
-export function lackedByLoss(): string | undefined {
+export function missingForLoss(): string | undefined {
   try {
     new LossyLoopback(0.5)[Symbol.dispose]()
     return undefined

@@ -1,8 +1,8 @@
 import { deepStrictEqual } from 'node:assert/strict'
 import type { Calls, Finished, Ran } from './calls.ts'
-import { dismiss, hire } from './crew.ts'
 import { LossyLoopback } from './lossy.ts'
 import { Forked } from './process.ts'
+import { acquireProcess, releaseProcess } from './process-pool.ts'
 import type { Job, Measurement } from './types.ts'
 
 const CHILD = new URL('./child.ts', import.meta.url)
@@ -11,7 +11,7 @@ const CHILD = new URL('./child.ts', import.meta.url)
 export async function measurePair(job: Job, deadline?: number): Promise<Measurement> {
   using lossy = job.loss === undefined ? undefined : new LossyLoopback(job.loss)
   const begin = () =>
-    lossy ? new Forked<Calls>(CHILD, undefined, lossy.whereabouts) : hire<Calls>(CHILD, job.used, deadline)
+    lossy ? new Forked<Calls>(CHILD, undefined, lossy.whereabouts) : acquireProcess<Calls>(CHILD, job.used, deadline)
   const [receiver, sender] = [begin(), begin()]
   let again = false
   try {
@@ -34,7 +34,7 @@ export async function measurePair(job: Job, deadline?: number): Promise<Measurem
     }
   } finally {
     for (const child of [receiver, sender]) {
-      if (again) dismiss(CHILD, child)
+      if (again) releaseProcess(CHILD, child)
       else child.end()
     }
   }

@@ -1,6 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Answer, Call } from './calls.ts'
-import type { Whereabouts } from './lossy.ts'
+import type { NetworkLocation } from './lossy.ts'
 
 /** No single call of a measurement takes this long on a machine that is alive. ms */
 const DEADLINE = 120_000
@@ -13,7 +13,7 @@ export class Forked<Calls> {
   readonly #deadline: number
 
   /** `deadline`: ms of one call at most. `where`: default here. */
-  constructor(entry: URL, deadline = DEADLINE, where?: Whereabouts) {
+  constructor(entry: URL, deadline = DEADLINE, where?: NetworkLocation) {
     this.#deadline = deadline
     this.#child = fork(entry, {
       serialization: 'advanced',

@@ -1,4 +1,4 @@
-import { dismiss, hire } from './crew.ts'
+import { acquireProcess, releaseProcess } from './process-pool.ts'
 import type { Job, Measurement } from './types.ts'
 
 export interface SoloCalls {
@@ -9,14 +9,14 @@ const CHILD = new URL('./solo-child.ts', import.meta.url)
 
 /** Runs one job within one process, in so many ms at most. */
 export async function measureSolo(job: Job, deadline?: number): Promise<Measurement> {
-  const child = hire<SoloCalls>(CHILD, job.used, deadline)
+  const child = acquireProcess<SoloCalls>(CHILD, job.used, deadline)
   let again = false
   try {
     const measurement = await child.calls.measure(job)
     again = job.used === true
     return measurement
   } finally {
-    if (again) dismiss(CHILD, child)
+    if (again) releaseProcess(CHILD, child)
     else child.end()
   }
 }

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type ClientHttp2Session, connect } from 'node:http2'
 import type { Tally } from '../harness/tally.ts'
 import type { Job, Sender } from '../harness/types.ts'
-import { Gate } from '../ours/gate.ts'
+import { ConcurrencyLimit } from '../ours/concurrency-limit.ts'
 import { payloads } from '../payload.ts'
 
 /** What either server is asked by: the same bytes, from a bare `node:http2`. */
@@ -39,7 +39,7 @@ function requests(session: ClientHttp2Session, job: Job, tally: Tally): Sender['
     return promise
   }
   return async (messages, latency) => {
-    const gate = new Gate(job.inFlight)
+    const gate = new ConcurrencyLimit(job.inFlight)
     for (let i = 0; i < messages; i++) {
       const data = payload()
       const id = String(serial++)

@@ -4,7 +4,7 @@ import type { Agent } from '../../../src/index.ts'
 import type { Tally } from '../harness/tally.ts'
 import type { Job, Sender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 /** The type that the receiver answers with the data it got. */
 export const ECHO = 'bench.echo'
@@ -36,7 +36,7 @@ export function control(agent: Agent, job: Job, tally: Tally): Sender['run'] {
 
 async function fill(agent: Agent, bytes: number, signal: AbortSignal): Promise<void> {
   const payload = payloads(bytes)
-  const gate = new Gate(Math.max(4, OUTSTANDING / bytes))
+  const gate = new ConcurrencyLimit(Math.max(4, OUTSTANDING / bytes))
   while (!signal.aborted) {
     gate.pass(
       agent.send('sink', payload(), { type: 'bench.bulk', delivery: 'at-most-once', priority: 'low' }),

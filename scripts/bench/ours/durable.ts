@@ -2,7 +2,7 @@ import type { Agent, Message, Node, Receipt } from '../../../src/index.ts'
 import type { Tally } from '../harness/tally.ts'
 import type { Job, Pattern, Sender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 const DURABLE = new Set<Pattern>(['durable', 'lone-durable', 'exactly-once'])
 /** Keys of the agent's state that the handlers change in turn. */
@@ -34,7 +34,7 @@ export function durableSends(agent: Agent, job: Job, tally: Tally): Sender['run'
   const options = { type: 'bench.message', delivery, durable: true } as const
   const payload = payloads(job.bytes)
   return async (messages, latency) => {
-    const gate = new Gate(job.inFlight)
+    const gate = new ConcurrencyLimit(job.inFlight)
     for (let i = 0; i < messages; i++) {
       const data = payload()
       const at = performance.now()

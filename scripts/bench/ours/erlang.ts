@@ -4,7 +4,7 @@ import { until } from '../../../test/kit/until.ts'
 import { COOKIE, SINK_NODE, timed, withSink } from '../baselines/erlang.ts'
 import type { Solo } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 /** A process there that is found by its name alone. */
 const TO = 'sink'
@@ -31,7 +31,7 @@ async function flood(agent: Agent, payload: () => Uint8Array, messages: number):
 }
 
 async function ask(agent: Agent, payload: () => Uint8Array, messages: number, inFlight: number): Promise<void> {
-  const gate = new Gate(inFlight)
+  const gate = new ConcurrencyLimit(inFlight)
   for (let i = 0; i < messages; i++) {
     if (gate.full) await gate.room()
     gate.pass(agent.request(TO, payload(), { timeout: 60_000 }), () => {})

@@ -5,7 +5,7 @@ import { Stopwatch } from '../harness/stopwatch.ts'
 import { Tally } from '../harness/tally.ts'
 import type { Job, Measurement, Solo } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { joinedNodes, stopAll } from './nodes.ts'
 
 const TOPIC = 'bench.tick'
@@ -47,7 +47,7 @@ export const gossip: Solo = async (job) => {
   return measured(job, nodes, async (messages) => {
     received.clear()
     const all = received.reached(messages * (job.size - 1))
-    const gate = new Gate(OUTSTANDING)
+    const gate = new ConcurrencyLimit(OUTSTANDING)
     for (let i = 0; i < messages; i++) {
       gate.pass(nodes[0]!.gossip.spread(TOPIC, payload(), { ttl: TTL }), () => {})
       if (gate.full) await gate.room()

@@ -1,15 +1,15 @@
 import { type Agent, createNode, type Message, type Node } from '../../../src/index.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
-import { type Reading, reading } from '../reading.ts'
+import { type SampleMessage, sampleMessage } from '../sample-message.ts'
 
 /** Asks for so many values, has them all, and returns their sum. */
 type Ask = (count: number, caller: Agent, node: Node, inFlight: number) => Promise<number>
 
-const value = ({ data }: Message): number => (data as Reading).value
+const value = ({ data }: Message): number => (data as SampleMessage).value
 
-function* readings(count: number): Generator<Reading> {
-  for (let i = 0; i < count; i++) yield reading(i)
+function* readings(count: number): Generator<SampleMessage> {
+  for (let i = 0; i < count; i++) yield sampleMessage(i)
 }
 
 /** Replies between two agents of one node. */
@@ -35,7 +35,7 @@ export const localRequests = answered(async (count, caller, _node, inFlight) => 
   let next = 0
   const work = async () => {
     while (next < count) {
-      const { data } = await caller.request('worker', reading(next++), { type: 'value' })
+      const { data } = await caller.request('worker', sampleMessage(next++), { type: 'value' })
       sum += data as number
     }
   }

@@ -1,9 +1,9 @@
 import { createNode, type Message, type NodeOptions } from '../../../src/index.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
-import { type Reading, reading } from '../reading.ts'
+import { type SampleMessage, sampleMessage } from '../sample-message.ts'
 import { rules } from './authority.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 /** From one agent to another on the same node. */
 const under =
@@ -14,17 +14,17 @@ const under =
     let count = 0
     await node.agent('sink', {
       receive: (message: Message) => {
-        sum += (message.data as Reading).value
+        sum += (message.data as SampleMessage).value
         count++
       }
     })
     const agent = await node.agent('source')
     const options = { type: 'bench.reading', delivery: 'at-most-once' } as const
     const run = async (sends: number) => {
-      const gate = new Gate(inFlight)
+      const gate = new ConcurrencyLimit(inFlight)
       const until = count + sends
       for (let i = 0; i < sends; i++) {
-        gate.pass(agent.send('sink', reading(i), options), () => {})
+        gate.pass(agent.send('sink', sampleMessage(i), options), () => {})
         if (gate.full) await gate.room()
       }
       await gate.empty()

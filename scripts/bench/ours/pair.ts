@@ -11,11 +11,11 @@ import { folder } from '../harness/folder.ts'
 import type { Tally } from '../harness/tally.ts'
 import type { Contender, Job, Receiver, Sender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { company, ear, orderingOf } from './company.ts'
+import { backgroundNodes, ear, orderingOf } from './background-nodes.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { control, ECHO } from './control.ts'
 import { durableSends, isDurable, receiveOnce } from './durable.ts'
-import { Gate } from './gate.ts'
-import { loneSends } from './lone.ts'
+import { singleSends } from './single-sends.ts'
 import { receiveSpilled, spills } from './spill.ts'
 import { store, streams } from './stream.ts'
 import { TOPIC } from './withheld.ts'
@@ -73,7 +73,7 @@ async function receive(
   })
   if (job.size === 1) return { address, close }
   await ear(node, 'ear-of-the-receiver')
-  const others = await company(job, address)
+  const others = await backgroundNodes(job, address)
   return { address, close: async () => void (await Promise.all([others.close(), close()])) }
 }
 
@@ -92,7 +92,7 @@ async function connect(
   if (job.pattern === 'control') return { run: control(agent, job, tally), close }
   if (job.pattern === 'stream') return { run: streams(agent, job, tally), close }
   const flush = () => sent(node)
-  if (job.pattern === 'lone') return { run: loneSends(agent, job, tally, flush), close }
+  if (job.pattern === 'lone') return { run: singleSends(agent, job, tally, flush), close }
   return { run: job.pattern === 'requests' ? requests(agent, job, tally) : sends(agent, job, tally, flush), close }
 }
 
@@ -126,7 +126,7 @@ function sends(agent: Agent, job: Job, tally: Tally, sent: () => void): Sender['
   const send: (data: Uint8Array) => Promise<{ id: string }> =
     job.pattern === 'spill-topic' ? (data) => agent.publish(TOPIC, data) : (data) => agent.send('sink', data, options)
   return async (messages) => {
-    const gate = new Gate(job.inFlight)
+    const gate = new ConcurrencyLimit(job.inFlight)
     for (let i = 0; i < messages; i++) {
       const data = payload()
       gate.pass(send(data), ({ id }) => tally.sent(id, data))
@@ -141,7 +141,7 @@ function requests(agent: Agent, job: Job, tally: Tally): Sender['run'] {
   const options = { type: ECHO, ...(job.contender === 'datagram' && { latency: 'realtime' as const }) }
   const payload = payloads(job.bytes)
   return async (messages, latency) => {
-    const gate = new Gate(job.inFlight)
+    const gate = new ConcurrencyLimit(job.inFlight)
     for (let i = 0; i < messages; i++) {
       const data = payload()
       const at = performance.now()

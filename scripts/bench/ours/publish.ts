@@ -6,7 +6,7 @@ import { Stopwatch } from '../harness/stopwatch.ts'
 import { Tally } from '../harness/tally.ts'
 import type { Job, Solo } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { joinedNodes, stopAll } from './nodes.ts'
 
 const TOPIC = 'bench.tick'
@@ -57,7 +57,7 @@ export const publish: Solo = async (job) => {
     received.clear()
     const watch = new Stopwatch()
     const all = received.reached(messages * (job.size - 1))
-    const gate = new Gate(OUTSTANDING)
+    const gate = new ConcurrencyLimit(OUTSTANDING)
     for (let i = 0; i < messages; i++) {
       gate.pass(publisher.publish(TOPIC, payload()), () => {})
       if (gate.full) await gate.room()

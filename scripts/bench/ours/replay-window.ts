@@ -4,7 +4,7 @@ import { HEAP_HELD, held } from '../harness/heap.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 import { joinedNodes, stopAll } from './nodes.ts'
 
 const TOPIC = 'bench.tick'
@@ -30,7 +30,7 @@ export const replayWindow: Solo = async (job) => {
   const payload = payloads(job.bytes)
   const run = async (messages: number): Promise<number> => {
     heard = 0
-    const gate = new Gate(OUTSTANDING)
+    const gate = new ConcurrencyLimit(OUTSTANDING)
     for (let i = 0; i < messages; i += 2) {
       gate.pass(writer.send('reader', payload(), ASKED), () => {})
       gate.pass(writer.publish(TOPIC, payload(), ASKED), () => {})

@@ -4,14 +4,14 @@ import { folder } from '../harness/folder.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Job, Solo } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 const OPTIONS = { type: 'bench.message', delivery: 'at-least-once', durable: true } as const
 
 /** Messages for an agent that nobody knows: they are stored, and wait. */
 async function store(agent: Agent, messages: number, { bytes, inFlight }: Job): Promise<void> {
   const payload = payloads(bytes)
-  const gate = new Gate(inFlight)
+  const gate = new ConcurrencyLimit(inFlight)
   for (let i = 0; i < messages; i++) {
     gate.pass(agent.send('nobody', payload(), OPTIONS), ({ status }) => {
       if (status !== 'stored') throw new Error(`a message for nobody is ${status}`)

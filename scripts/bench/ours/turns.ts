@@ -4,7 +4,7 @@ import { createNode, type Message, type Node, type Ordering } from '../../../src
 import type { Tally } from '../harness/tally.ts'
 import type { Contender, Sender } from '../harness/types.ts'
 import { payloads } from '../payload.ts'
-import { Gate } from './gate.ts'
+import { ConcurrencyLimit } from './concurrency-limit.ts'
 
 const LISTEN = ['/ip4/127.0.0.1/tcp/0']
 
@@ -32,7 +32,7 @@ function turns(ordering: Ordering): Contender {
       const options = { type: 'bench.message', delivery: 'at-most-once', ordering } as const
       const payload = payloads(job.bytes)
       const run: Sender['run'] = async (messages) => {
-        const gate = new Gate(job.inFlight)
+        const gate = new ConcurrencyLimit(job.inFlight)
         for (let i = 0; i < messages; i++) {
           const data = payload()
           gate.pass(agent.send(`sink-${i % job.size}`, data, options), ({ id }) => tally.sent(id, data))

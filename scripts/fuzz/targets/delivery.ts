@@ -121,8 +121,8 @@ export const delivery: readonly Target[] = [
   }),
   target({
     name: 'point-to-point place',
-    read: cursor(pointToPoint.readPlace),
-    write: (place) => written(pointToPoint.MAX_PLACE_BYTES, (out) => pointToPoint.writePlace(out, 0, place)),
+    read: cursor(pointToPoint.readProducerSequence),
+    write: (place) => written(pointToPoint.MAX_PLACE_BYTES, (out) => pointToPoint.writeProducerSequence(out, 0, place)),
     values: [{ epoch: 1_700, number: 9, floor: 3 }]
   }),
   target({
@@ -234,8 +234,8 @@ export const delivery: readonly Target[] = [
   }),
   target({
     name: 'publish-subscribe progress',
-    read: pubsub.decodeTaken,
-    write: pubsub.encodeTaken,
+    read: pubsub.decodeStreamAck,
+    write: pubsub.encodeStreamAck,
     values: [{ epoch: 3, stream: 1, received: 4, taken: 2 }]
   }),
   target({

@@ -1,5 +1,5 @@
 import * as causality from '../../../protocols/causality/codec.ts'
-import { DestinationKind, Way } from '../../../protocols/causality/constants.ts'
+import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
 import * as consensus from '../../../protocols/consensus/codec.ts'
 import type { Call } from '../../../protocols/consensus/messages.ts'
 import { decodeGossip, encodeGossip } from '../../../protocols/gossip/codec.ts'
@@ -153,18 +153,18 @@ export const groups: readonly Target[] = [
     name: 'causality missing',
     read: causality.decodeMissing,
     write: causality.encodeMissing,
-    values: [{ epoch: 3, way: Way.wide, passed: 4, number: 6 }]
+    values: [{ epoch: 3, way: DeliveryPath.wide, passed: 4, number: 6 }]
   }),
   target({
     name: 'causality coming',
     read: causality.decodeComing,
     write: ({ epoch, way }) => causality.encodeComing(epoch, way),
-    values: [{ epoch: 3, way: Way.link }]
+    values: [{ epoch: 3, way: DeliveryPath.link }]
   }),
   target({
     name: 'causality fill',
     read: causality.decodeFill,
     write: causality.encodeFill,
-    values: [{ epoch: 3, way: Way.assured, previous: 4, number: 6, dependencies: [dependency] }]
+    values: [{ epoch: 3, way: DeliveryPath.assured, previous: 4, number: 6, dependencies: [dependency] }]
   })
 ]

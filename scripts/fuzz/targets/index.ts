@@ -1,8 +1,8 @@
 import { delivery } from './delivery.ts'
 import { envelope } from './envelope.ts'
+import { gateways } from './gateways.ts'
 import { groups } from './groups.ts'
 import { members } from './members.ts'
-import { outside } from './outside.ts'
 import { replicas } from './replicas.ts'
 import { security } from './security.ts'
 import { storage } from './storage.ts'
@@ -19,5 +19,5 @@ export const targets: readonly Target[] = [
   ...replicas,
   ...security,
   ...storage,
-  ...outside
+  ...gateways
 ]

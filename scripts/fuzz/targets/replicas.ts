@@ -1,16 +1,16 @@
 import { isDeepStrictEqual } from 'node:util'
 import { encodeCommand } from '../../../src/core/replicated/command.ts'
-import { Deliveries, lockOf } from '../../../src/core/replicated/deliveries.ts'
+import { DeliveryLog, lockOf } from '../../../src/core/replicated/delivery-log.ts'
 import { keyValue } from '../../../src/core/replicated/key-value.ts'
 import { Locks } from '../../../src/core/replicated/locks.ts'
-import { Members } from '../../../src/core/replicated/members.ts'
+import { MemberRegistry } from '../../../src/core/replicated/member-registry.ts'
 import { ReplicatedState } from '../../../src/core/replicated/replicated-state.ts'
 import { Sequences } from '../../../src/core/replicated/sequences.ts'
 import { type Target, target, Unequal } from './target.ts'
 
 function replica(): ReplicatedState {
   const locks = new Locks()
-  const [deliveries, sequences, members] = [new Deliveries(locks), new Sequences(), new Members()]
+  const [deliveries, sequences, members] = [new DeliveryLog(locks), new Sequences(), new MemberRegistry()]
   return new ReplicatedState({ machine: keyValue(), locks, deliveries, sequences, members })
 }
 

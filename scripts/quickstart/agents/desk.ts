@@ -6,7 +6,7 @@ import type { FromHost, ToHost } from '../supervisor.ts'
 import { watchAlerts } from './alerts.ts'
 import { ingest } from './ingest.ts'
 import { interview } from './interview.ts'
-import { persistently } from './persistently.ts'
+import { withRetries } from './with-retries.ts'
 
 export async function desk(node: Node, _host: string, tell: (message: FromHost) => void): Promise<void> {
   const agent = await node.agent('desk')
@@ -27,13 +27,13 @@ async function work(node: Node, agent: Agent, tell: (message: FromHost) => void)
   const flow = await ingest(node, records, (done) => tell({ kind: 'progress', done, total: records.length }))
   const { airports, latency } = await questions.end()
 
-  const { data } = await persistently(() => agent.request('aggregator', null, { type: 'statistics' }))
+  const { data } = await withRetries(() => agent.request('aggregator', null, { type: 'statistics' }))
   const { alerts: published, ...statistics } = data
   return {
     ...flow.figures,
     statistics,
     alerts: await alerts.counted(published),
-    stream: await persistently(() => weatherOf(agent, '2014')),
+    stream: await withRetries(() => weatherOf(agent, '2014')),
     airports,
     latency: { pipeline: flow.latency, alerts: alerts.latency(), ...latency }
   }

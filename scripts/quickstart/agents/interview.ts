@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Agent } from '../../../src/index.ts'
 import { Latency } from '../latency.ts'
 import type { Outcome } from '../outcome.ts'
-import { persistently } from './persistently.ts'
+import { withRetries } from './with-retries.ts'
 
 /** Between two rounds of questions. ms */
 const PAUSE = 10
@@ -27,7 +27,7 @@ export function interview(agent: Agent): Interview {
   async function ask(latency: Latency, to: string, data: unknown, type: string) {
     const at = performance.now()
     // asking twice does no harm, so another member may answer if the first one dies
-    const reply = await persistently(() => agent.request(to, data, { type, idempotent: true }))
+    const reply = await withRetries(() => agent.request(to, data, { type, idempotent: true }))
     latency.add(performance.now() - at)
     return reply.data
   }

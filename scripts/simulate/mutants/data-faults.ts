@@ -22,7 +22,7 @@ export const dataFaults: readonly Mutant[] = [
     ...common,
     name: 'a restored sender believes every duplicate answer',
     file: 'src/node/delivery/collisions.ts',
-    find: 'if (claim === undefined || consignment.gone)',
+    find: 'if (claim === undefined || trackedSend.gone)',
     replace: 'if (claim !== null)'
   },
   {

@@ -24,7 +24,7 @@ export const gossip: readonly Mutant[] = [
     name: 'what was heard of is forgotten with the next one',
     promise,
     scenario: 'gossip',
-    file: 'src/core/gossip/rumours.ts',
+    file: 'src/core/gossip/rumour-store.ts',
     find: 'state.heard.add(packet.number)',
     replace: 'state.heard.clear()\n    state.heard.add(packet.number)'
   },

@@ -1,35 +1,35 @@
-import { agreement } from './agreement.ts'
 import { causalOrder } from './causal-order.ts'
-import { council } from './council.ts'
+import { consensus } from './consensus.ts'
 import { dataFaults } from './data-faults.ts'
-import { disorder } from './disorder.ts'
+import { deadLetters } from './dead-letters.ts'
+import { duplicates } from './duplicates.ts'
 import { gaps } from './gaps.ts'
 import { gossip } from './gossip.ts'
+import { keyOrder } from './key-order.ts'
 import { keys } from './keys.ts'
-import { letters } from './letters.ts'
-import { lost } from './lost.ts'
+import { messageLoss } from './message-loss.ts'
 import { overlay } from './overlay.ts'
 import { protection } from './protection.ts'
 import { queueGroups } from './queue-groups.ts'
+import { raft } from './raft.ts'
 import { recovery } from './recovery.ts'
 import { totalOrder } from './total-order.ts'
-import { twice } from './twice.ts'
 import type { Mutant } from './types.ts'
 import { workerPool } from './worker-pool.ts'
 
 export const mutants: readonly Mutant[] = [
-  ...lost,
-  ...twice,
+  ...messageLoss,
+  ...duplicates,
   ...dataFaults,
-  ...disorder,
+  ...keyOrder,
   ...causalOrder,
-  ...letters,
+  ...deadLetters,
   ...workerPool,
   ...gaps,
   ...queueGroups,
-  ...agreement,
+  ...raft,
   ...totalOrder,
-  ...council,
+  ...consensus,
   ...recovery,
   ...gossip,
   ...keys,

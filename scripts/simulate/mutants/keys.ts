@@ -36,7 +36,7 @@ export const keys: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/core/keys/revocations.ts',
-    find: 'if (said.size >= MOST_OF_ISSUER)',
+    find: 'if (said.size >= MAX_OF_ISSUER)',
     replace: 'if (said.size >= 1)'
   },
   {

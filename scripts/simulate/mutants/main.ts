@@ -8,8 +8,8 @@
  * The exit code is 1 if one is not caught. The short form is test/simulation.
  */
 import { argumentsOf } from '../../arguments.ts'
-import { hunt, type Trophy } from './hunt.ts'
 import { mutants } from './index.ts'
+import { type MutantResult, runMutants } from './runner.ts'
 
 const { values: options } = argumentsOf(import.meta.url, {
   options: {
@@ -27,19 +27,19 @@ if (chosen.length === 0) {
   process.exit(2)
 }
 let escaped = 0
-await hunt(chosen, Number(options.seeds), (trophy) => {
+await runMutants(chosen, Number(options.seeds), (trophy) => {
   if (trophy.caught === undefined) escaped++
   console.log(options.json ? JSON.stringify(object(trophy)) : text(trophy))
 })
 if (!options.json) console.log(`${chosen.length - escaped} of ${chosen.length} caught`)
 if (escaped > 0) process.exitCode = 1
 
-function object({ mutant, caught }: Trophy): object {
+function object({ mutant, caught }: MutantResult): object {
   const { name, promise, scenario } = mutant
   return { kind: 'mutant', name, promise, scenario, seeds: caught?.seed, invariant: caught?.invariant }
 }
 
-function text({ mutant, caught }: Trophy): string {
+function text({ mutant, caught }: MutantResult): string {
   const end =
     caught === undefined
       ? `ESCAPED ${options.seeds} seeds of ${mutant.scenario}`

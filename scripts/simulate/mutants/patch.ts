@@ -15,7 +15,7 @@ export function patched({ name, file, find, replace }: Mutant): string {
 }
 
 /** From here on this process loads the file with the bug in it: call it before anything imports the file. */
-export function infect(mutant: Mutant): void {
+export function installMutant(mutant: Mutant): void {
   const source = patched(mutant)
   const { href } = new URL(mutant.file, ROOT)
   registerHooks({

@@ -17,7 +17,7 @@ export const protection: readonly Mutant[] = [
     promise,
     scenario: 'group-keys',
     soon: true,
-    file: 'src/core/sealed/calls.ts',
+    file: 'src/core/sealed/retrying-calls.ts',
     find: 'else if (call.due <= now) this.#say(name, call, now, sink)',
     replace: 'else call.due = Number.POSITIVE_INFINITY'
   },
@@ -34,7 +34,7 @@ export const protection: readonly Mutant[] = [
     promise,
     scenario: 'protected-topics',
     soon: true,
-    file: 'src/core/pubsub/recency.ts',
+    file: 'src/core/pubsub/replay-window.ts',
     find: 'return time >= Math.max(this.#floor, now - this.#validity) && time <= now + this.#lead',
     replace: 'return time <= now + this.#lead'
   },
@@ -42,7 +42,7 @@ export const protection: readonly Mutant[] = [
     name: 'a node that starts again has forgotten how far ahead publishers were',
     promise,
     scenario: 'protected-topics',
-    file: 'src/core/pubsub/recency.ts',
+    file: 'src/core/pubsub/replay-window.ts',
     find: 'this.#floor = Math.max(this.#floor, now + lead)',
     replace: 'this.#floor = Math.max(this.#floor, now)'
   },
@@ -50,7 +50,7 @@ export const protection: readonly Mutant[] = [
     name: 'two agents keep their secret though their keys have changed',
     promise,
     scenario: 'protected-messages',
-    file: 'src/runtime/secure-channel/agreements.ts',
+    file: 'src/runtime/secure-channel/shared-secrets.ts',
     find: 'return this.#keep(this.#made, pair,',
     replace: 'return this.#keep(this.#made, peer.agent + peer.peer,'
   },

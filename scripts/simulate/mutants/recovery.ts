@@ -74,7 +74,7 @@ export const recovery: readonly Mutant[] = [
     name: 'sequence numbers are reused in a new epoch',
     promise,
     scenario,
-    file: 'src/runtime/consensus/engine.ts',
+    file: 'src/runtime/consensus/raft-driver.ts',
     find: 'state.startEpoch?.(epoch)',
     replace: ''
   },
@@ -82,7 +82,7 @@ export const recovery: readonly Mutant[] = [
     name: 'the last commit index is not stored',
     promise,
     scenario,
-    file: 'src/runtime/consensus/engine.ts',
+    file: 'src/runtime/consensus/raft-driver.ts',
     find: 'if (write?.sync === false) this.#saveCommitSoon()',
     replace: ''
   }

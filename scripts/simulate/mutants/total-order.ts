@@ -43,7 +43,7 @@ export const totalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/node/ordering/places.ts',
+    file: 'src/node/ordering/sequencer-client.ts',
     find: 'settled: Math.min(known, extra.sequence - 1)',
     replace: 'settled: extra.sequence - 1'
   },
@@ -51,7 +51,7 @@ export const totalOrder: readonly Mutant[] = [
     name: 'whose number was given up asks for the same again',
     promise,
     scenario,
-    file: 'src/node/ordering/places.ts',
+    file: 'src/node/ordering/sequencer-client.ts',
     find: "voids === 0 ? ''",
     replace: "voids >= 0 ? ''"
   },

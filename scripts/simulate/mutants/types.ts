@@ -1,5 +1,5 @@
 /** What is promised, and would be broken. */
-export type Promised =
+export type Invariant =
   | 'acknowledged is never lost'
   | 'no effect twice'
   | 'data faults lose nothing silently'
@@ -25,7 +25,7 @@ export type Promised =
 export interface Mutant {
   /** What the bug is, in a few words. */
   readonly name: string
-  readonly promise: Promised
+  readonly promise: Invariant
   /** The scenario that has to notice. */
   readonly scenario: string
   /** Noticed within a dozen seeds: of those without a `seed` the tests play some. */

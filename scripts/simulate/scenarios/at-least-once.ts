@@ -1,10 +1,10 @@
 import type { Receipt, SendOptions } from '../../../src/agent/types.ts'
 import { ROUTING_DEFAULTS } from '../../../src/core/routing/settings.ts'
 import type { MeshOptions } from '../../../src/testing/index.ts'
-import type { Chance } from '../chance.ts'
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
-import type { Watched } from '../watched.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
 import type { Scenario } from './types.ts'
 
 /** With so many, and a member that always lives, giving up is a fault of the mesh. */
@@ -16,7 +16,7 @@ const REASONS = new Set(['ERR_MAX_RETRIES', 'ERR_TTL', 'ERR_TIMEOUT', 'ERR_NO_RE
 interface Send {
   number: number
   options: SendOptions
-  watched: Watched<Receipt>
+  watched: TrackedPromise<Receipt>
   /** Begun when all faults had ended. */
   late: boolean
 }
@@ -37,7 +37,7 @@ export const atLeastOnceInTime: Scenario = {
 }
 
 /** `common`: to all messages. */
-async function deliver(play: Play, more: Partial<MeshOptions>, common: SendOptions): Promise<void> {
+async function deliver(play: SimulationRun, more: Partial<MeshOptions>, common: SendOptions): Promise<void> {
   const { chance } = play
   const nodes = 4 + chance.below(3)
   const mesh = await play.mesh({ nodes, ...play.network(), ...more })
@@ -56,7 +56,7 @@ async function deliver(play: Play, more: Partial<MeshOptions>, common: SendOptio
     return node.agent('worker', { receive })
   }
   const members = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
-  const storm = new Storm(play, mesh, { nodes, victims: members.slice(1), together: [0, 1], revive: host })
+  const storm = new FaultInjector(play, mesh, { nodes, victims: members.slice(1), together: [0, 1], revive: host })
   await mesh.run(Promise.all(members.map(host)))
 
   const sender = await mesh.run(mesh.nodes[0]!.agent('sender'))
@@ -79,7 +79,7 @@ async function deliver(play: Play, more: Partial<MeshOptions>, common: SendOptio
   }
 }
 
-function anyOptions(chance: Chance): SendOptions {
+function anyOptions(chance: SeededRandom): SendOptions {
   return {
     maxRetries: chance.pick([0, 3, MANY_RETRIES, MANY_RETRIES]),
     ...(chance.happens(0.2) && { ttl: Math.ceil(chance.between(1, 10_000)) }),
@@ -89,7 +89,7 @@ function anyOptions(chance: Chance): SendOptions {
   }
 }
 
-function judgeReceipt(play: Play, { number, watched }: Send, handled: Handled): void {
+function judgeReceipt(play: SimulationRun, { number, watched }: Send, handled: Handled): void {
   const { what, value } = watched
   const { status, peer } = value!
   play.must(status === 'delivered', 'a receipt says delivered', { what, status })
@@ -97,7 +97,7 @@ function judgeReceipt(play: Play, { number, watched }: Send, handled: Handled): 
   play.must(handled.get(number)!.has(peer), 'a receipt names who handled it', { what, peer })
 }
 
-function judgeRefusal(play: Play, { options, watched, late }: Send): void {
+function judgeRefusal(play: SimulationRun, { options, watched, late }: Send): void {
   const { what, error, took } = watched
   const { code = '', message, cause } = error!
   const why = { what, code, message, cause }

@@ -1,7 +1,7 @@
 import type { Mesh } from '../../../src/testing/index.ts'
-import { type Play, RARE } from '../play.ts'
-import { Storm } from '../storm.ts'
-import { Talk } from './talk.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import { RARE, type SimulationRun } from '../simulation-run.ts'
+import { OneWayWorkload } from './one-way-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** Everything twice is a fault, everything lost without a fault too, and what is lost is counted. */
@@ -18,7 +18,7 @@ export const atMostOnce: Scenario = {
     })
     const slow = chance.pick([0, 0, 5, 30])
     const talks = [0, 1, 2].map((i) => {
-      return new Talk(play, mesh, i, { from: chance.below(nodes), to: chance.below(nodes), slow })
+      return new OneWayWorkload(play, mesh, i, { from: chance.below(nodes), to: chance.below(nodes), slow })
     })
     await mesh.run(Promise.all(talks.map((talk) => talk.begin())))
     const dropped = countDropped(mesh)
@@ -45,10 +45,10 @@ export const atMostOnce: Scenario = {
 }
 
 /** Receivers come and go, senders stay. */
-function storm(play: Play, mesh: Mesh, nodes: number, talks: readonly Talk[]): Storm {
+function storm(play: SimulationRun, mesh: Mesh, nodes: number, talks: readonly OneWayWorkload[]): FaultInjector {
   const victims = talks.map(({ to }) => to).filter((i) => talks.every(({ from }) => from !== i))
   const revive = (i: number) => Promise.all(talks.filter(({ to }) => to === i).map((talk) => talk.host()))
-  return new Storm(play, mesh, { nodes, victims, together: [], revive })
+  return new FaultInjector(play, mesh, { nodes, victims, together: [], revive })
 }
 
 /** What every node says it has lost. */

@@ -2,14 +2,14 @@ import type { Agent } from '../../../src/agent/agent.ts'
 import type { SendOptions } from '../../../src/agent/types.ts'
 import type { Node } from '../../../src/node/node.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Chance } from '../chance.ts'
-import { type Play, RARE } from '../play.ts'
-import { Storm } from '../storm.ts'
-import { Chronicle, type Door } from './chronicle.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import { RARE, type SimulationRun } from '../simulation-run.ts'
+import { CausalChecker, type Door } from './causal-checker.ts'
 import type { Scenario } from './types.ts'
 
 /** Messages of one play at most, and the share of those heard that are answered. Guesses: some long chains, none without end. */
-const MOST = 300
+const MAX = 300
 const ANSWERED = 0.45
 /** As much among faults, so that something is said as long as they last. */
 const ANSWERED_AMONG_FAULTS = 0.15
@@ -43,7 +43,7 @@ export const causal: Scenario = {
   }
 }
 
-async function delays(play: Play, mesh: Mesh, parley: Parley): Promise<void> {
+async function delays(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<void> {
   const { chance } = play
   const all = [...mesh.nodes.keys()]
   for (let i = 0; i < 60; i++) {
@@ -68,10 +68,10 @@ async function delays(play: Play, mesh: Mesh, parley: Parley): Promise<void> {
   )
 }
 
-async function faults(play: Play, mesh: Mesh, parley: Parley): Promise<void> {
+async function faults(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<void> {
   const { chance } = play
   const all = [...mesh.nodes.keys()]
-  const storm = new Storm(play, mesh, {
+  const storm = new FaultInjector(play, mesh, {
     ...{ nodes: all.length, victims: chance.happens(0.5) ? all : [], together: [] },
     prepare: (i) => parley.chronicle.died(i),
     revive: (i) => parley.host(i)
@@ -85,20 +85,20 @@ async function faults(play: Play, mesh: Mesh, parley: Parley): Promise<void> {
 
 /** Each node speaks to another or to all, and answers what it hears now and then. */
 class Parley {
-  readonly chronicle: Chronicle
-  readonly #play: Play
+  readonly chronicle: CausalChecker
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #agents = new Map<Node, Agent>()
   /** A message has its place when it is sent; else, on a network that may keep it from leaving, when its send has resolved. */
   readonly #atOnce: boolean
   readonly #answered: number
 
-  constructor(play: Play, mesh: Mesh, calm: boolean) {
+  constructor(play: SimulationRun, mesh: Mesh, calm: boolean) {
     this.#play = play
     this.#mesh = mesh
     this.#atOnce = calm
     this.#answered = calm ? ANSWERED : ANSWERED_AMONG_FAULTS
-    this.chronicle = new Chronicle(play, mesh, calm)
+    this.chronicle = new CausalChecker(play, mesh, calm)
   }
 
   async host(i: number): Promise<void> {
@@ -123,7 +123,7 @@ class Parley {
     const { chance } = this.#play
     const node = this.#mesh.nodes[i]!
     const agent = this.#agents.get(node)
-    if (agent === undefined || this.chronicle.said >= MOST) return
+    if (agent === undefined || this.chronicle.said >= MAX) return
     const others = this.#mesh.nodes.map((_, other) => other).filter((other) => other !== i)
     const to = chance.happens(0.6) ? chance.pick(others) : undefined
     const id = this.chronicle.say(node, to)
@@ -137,7 +137,7 @@ class Parley {
   }
 }
 
-function anyOptions(chance: Chance): SendOptions {
+function anyOptions(chance: SeededRandom): SendOptions {
   return {
     ordering: 'causal',
     delivery: chance.pick(['at-most-once', 'at-least-once'] as const),

@@ -1,4 +1,4 @@
-import { Play } from '../play.ts'
+import { SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
 /** The same seed gives the same trace, byte for byte: each seed plays one of the others twice. */
@@ -21,8 +21,8 @@ export function determinism(others: readonly Scenario[]): Scenario {
 }
 
 /** Whether the scenario's own claims hold is its own affair. */
-async function rehearse(scenario: Scenario, main: Play): Promise<string[]> {
-  const play = new Play(scenario.name, main.seed)
+async function rehearse(scenario: Scenario, main: SimulationRun): Promise<string[]> {
+  const play = new SimulationRun(scenario.name, main.seed)
   try {
     await scenario.play(play)
     await play.stop()

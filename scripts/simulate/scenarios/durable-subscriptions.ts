@@ -1,8 +1,8 @@
-import type { Evidence } from '../../../src/runtime/pubsub/types.ts'
-import { RARE } from '../play.ts'
-import { Storm } from '../storm.ts'
-import type { Watched } from '../watched.ts'
-import { Auditor, type Entry } from './auditor.ts'
+import type { PublishResult } from '../../../src/runtime/pubsub/types.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import { RARE } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
+import { DurableSubscriber, type Entry } from './durable-subscriber.ts'
 import type { Scenario } from './types.ts'
 
 /**
@@ -17,8 +17,8 @@ export const durableSubscriptions: Scenario = {
     // On a slow disk a crash takes what others might have seen, were it shown to them too early.
     const disks = { syncLatency: [0.2, chance.pick([2, 50, 500])] as const }
     const mesh = await play.mesh({ nodes, disks, ...play.network(RARE) })
-    const auditors = Array.from({ length: nodes }, (_, i) => new Auditor(play, mesh, i))
-    const published: { entry: Entry; durable: boolean; watched: Watched<Evidence> }[] = []
+    const auditors = Array.from({ length: nodes }, (_, i) => new DurableSubscriber(play, mesh, i))
+    const published: { entry: Entry; durable: boolean; watched: TrackedPromise<PublishResult> }[] = []
     const counts = new Map<number, number>()
     const all = Array.from({ length: nodes }, (_, i) => i)
     /** A disk on which nothing can be synced: a node starts on one that works, and then it may fail. */
@@ -27,7 +27,13 @@ export const durableSubscriptions: Scenario = {
       mesh.disk(i).syncFailure = share
     }
     const revive = (i: number) => auditors[i]!.subscribe(storm.lifeOf(i))
-    const storm = new Storm(play, mesh, { nodes, victims: all, together: [], prepare: (i) => fail(i, 0), revive })
+    const storm = new FaultInjector(play, mesh, {
+      nodes,
+      victims: all,
+      together: [],
+      prepare: (i) => fail(i, 0),
+      revive
+    })
     await mesh.run(Promise.all(all.map(revive)))
     await mesh.run(Promise.all(auditors.map((auditor) => auditor.ready())))
 

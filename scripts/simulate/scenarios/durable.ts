@@ -1,7 +1,7 @@
 import type { SendOptions } from '../../../src/agent/types.ts'
-import type { Chance } from '../chance.ts'
-import { Exchange, type Note, type Posting } from './exchange.ts'
-import { Letters, replayAny } from './letters.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import { DeadLetterChecker, replayAny } from './dead-letter-checker.ts'
+import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** With so many, whoever gives a message up does so because of what its handler said. */
@@ -18,7 +18,7 @@ export const durable: Scenario = {
     const handled = new Set<number>()
     let failing = chance.pick([0, 0.1, 0.3])
     let poisonous = true
-    const exchange = await Exchange.open(play, {
+    const exchange = await DurableWorkload.open(play, {
       host: (_, node, lives) => {
         const receive = async ({ data }: { data: Note }, ctx: { term(reason: string): void }): Promise<void> => {
           await mesh.sleep(chance.between(0, 60))
@@ -35,7 +35,7 @@ export const durable: Scenario = {
       meanwhile: (sender) => void replayAny(play, sender).catch(() => {})
     })
     const { mesh } = exchange
-    const letters = new Letters(play, exchange)
+    const letters = new DeadLetterChecker(play, exchange)
     await exchange.trouble(chance.between(2_000, 10_000))
     failing = 0
     for (let i = 0; i < 5; i++) exchange.post()
@@ -56,7 +56,7 @@ export const durable: Scenario = {
   }
 }
 
-function anyOptions(chance: Chance): SendOptions {
+function anyOptions(chance: SeededRandom): SendOptions {
   return {
     delivery: 'at-least-once',
     durable: chance.happens(0.85),

@@ -1,10 +1,10 @@
 import type { Agent } from '../../../src/agent/agent.ts'
 import type { SendOptions } from '../../../src/agent/types.ts'
-import type { Chance } from '../chance.ts'
-import type { Play } from '../play.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import { DeadLetterChecker, replayAny } from './dead-letter-checker.ts'
 import { isAccepted } from './durable.ts'
-import { Exchange, type Note } from './exchange.ts'
-import { Letters, replayAny } from './letters.ts'
+import { DurableWorkload, type Note } from './durable-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** How often each message took effect, all members together. */
@@ -21,7 +21,7 @@ export const exactlyOnce: Scenario = {
     let failing = chance.pick([0, 0.1, 0.3])
     let poisonous = true
     const concurrency = chance.pick([1, 1, 4])
-    const exchange = await Exchange.open(play, {
+    const exchange = await DurableWorkload.open(play, {
       host: async (_, node, lives) => {
         const agent = await node.agent('worker')
         agent.receive(
@@ -47,7 +47,7 @@ export const exactlyOnce: Scenario = {
       meanwhile: (sender) => void replayAny(play, sender).catch(() => {})
     })
     const { mesh } = exchange
-    const letters = new Letters(play, exchange)
+    const letters = new DeadLetterChecker(play, exchange)
     await exchange.trouble(chance.between(2_000, 10_000))
     failing = 0
     for (let i = 0; i < 5; i++) exchange.post()
@@ -76,7 +76,7 @@ export const exactlyOnce: Scenario = {
   }
 }
 
-function anyOptions(chance: Chance): SendOptions {
+function anyOptions(chance: SeededRandom): SendOptions {
   return {
     delivery: 'exactly-once',
     durable: chance.happens(0.8),
@@ -91,7 +91,7 @@ interface State {
 }
 
 /** Nothing took effect twice, and the sum is that of the effects. */
-async function judge(play: Play, exchange: Exchange): Promise<Effects> {
+async function judge(play: SimulationRun, exchange: DurableWorkload): Promise<Effects> {
   const effects: Effects = new Map()
   for (const i of exchange.members) {
     const { sum, counts } = await exchange.mesh.run(settled(exchange.workers[i]!))

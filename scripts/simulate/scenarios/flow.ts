@@ -1,9 +1,9 @@
 import { INITIAL_CREDIT } from '../../../protocols/framing/constants.ts'
 import type { LimitOptions } from '../../../src/node/config/limits.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Chance } from '../chance.ts'
-import { type Play, RARE } from '../play.ts'
-import type { Watched } from '../watched.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import { RARE, type SimulationRun } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
 import { StallingReceiver } from './stalling-receiver.ts'
 import type { Scenario } from './types.ts'
 
@@ -29,7 +29,7 @@ export const flow: Scenario = {
     })
     const receiver = await StallingReceiver.on(play, mesh, 1 + chance.below(4))
     const sent = { untracked: 0, tracked: 0 }
-    const runs: Watched<void>[] = []
+    const runs: TrackedPromise<void>[] = []
     for (let i = 1; i <= senders; i++) runs.push(await startSender(play, mesh, i, sent))
 
     // What a sender was told has gone is handled, queued, or within the credit and the queue of its link.
@@ -52,7 +52,7 @@ export const flow: Scenario = {
   }
 }
 
-function anyLimits(chance: Chance) {
+function anyLimits(chance: SeededRandom) {
   const messages = 4 + chance.below(40)
   const highWatermark = 1 + chance.below(messages)
   return {
@@ -66,11 +66,11 @@ function anyLimits(chance: Chance) {
 
 /** At most once, one after another; or at least once, many at a time. */
 async function startSender(
-  play: Play,
+  play: SimulationRun,
   mesh: Mesh,
   i: number,
   sent: { untracked: number; tracked: number }
-): Promise<Watched<void>> {
+): Promise<TrackedPromise<void>> {
   const agent = await mesh.run(mesh.nodes[i]!.agent(`sender-${i}`))
   const padding = new Uint8Array(SIZE)
   const tracked = play.chance.happens(0.5)

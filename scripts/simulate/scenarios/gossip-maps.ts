@@ -1,7 +1,7 @@
 import type { GossipMap } from '../../../src/runtime/gossip/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SimulationRun } from '../simulation-run.ts'
 import { OVERLAYS } from './gossip.ts'
 import type { Scenario } from './types.ts'
 
@@ -34,7 +34,7 @@ export const gossipMaps: Scenario = {
     }
     // The others write all the time, so that each has one life.
     const victims = everybody.slice(Math.ceil(nodes / 2))
-    const storm = new Storm(play, mesh, { nodes, victims, together: [], revive: open })
+    const storm = new FaultInjector(play, mesh, { nodes, victims, together: [], revive: open })
     await mesh.run(Promise.all(everybody.map(open)))
 
     const own = everybody.map((): Own => ({ last: undefined, saved: 0 }))
@@ -74,7 +74,14 @@ export const gossipMaps: Scenario = {
 }
 
 /** Victims only set: what a former life has deleted may be there again. */
-function change(play: Play, map: GossipMap<number>, key: string, own: Own, number: number, mayDelete: boolean): void {
+function change(
+  play: SimulationRun,
+  map: GossipMap<number>,
+  key: string,
+  own: Own,
+  number: number,
+  mayDelete: boolean
+): void {
   own.last = mayDelete && play.chance.happens(0.3) ? undefined : number
   if (own.last === undefined) map.delete(key)
   else map.set(key, number)
@@ -84,7 +91,7 @@ function stateOf(map: GossipMap<number>): string {
   return JSON.stringify([...map].sort())
 }
 
-async function agree(play: Play, mesh: Mesh, maps: readonly GossipMap<number>[]): Promise<void> {
+async function agree(play: SimulationRun, mesh: Mesh, maps: readonly GossipMap<number>[]): Promise<void> {
   const states = () => maps.map(stateOf)
   const same = () => new Set(states()).size === 1
   await play.until(mesh, 'all replicas are the same', same, () => ({ states: states() }), CONVERGENCE)

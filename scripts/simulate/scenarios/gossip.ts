@@ -1,7 +1,7 @@
 import type { Rumour } from '../../../src/runtime/gossip/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
 /** ms that rumours live: more than a play lasts, so that each of them still has to come. */
@@ -18,7 +18,7 @@ class Ear {
   readonly lives: () => boolean
   readonly heard = new Map<number, Rumour<number>>()
 
-  constructor(play: Play, mesh: Mesh, node: number, lives: () => boolean, origins: readonly string[]) {
+  constructor(play: SimulationRun, mesh: Mesh, node: number, lives: () => boolean, origins: readonly string[]) {
     this.node = node
     this.lives = lives
     const self = mesh.nodes[node]!.peerId.toString()
@@ -50,7 +50,7 @@ export const gossip: Scenario = {
     const listen = async (i: number): Promise<void> => {
       ears.push(new Ear(play, mesh, i, storm.lifeOf(i), origins))
     }
-    const storm = new Storm(play, mesh, { nodes, victims: everybody.slice(1), together: [], revive: listen })
+    const storm = new FaultInjector(play, mesh, { nodes, victims: everybody.slice(1), together: [], revive: listen })
     for (const i of everybody) await listen(i)
 
     const spread = (): void => {

@@ -1,9 +1,9 @@
 import type { SendOptions } from '../../../src/agent/types.ts'
-import type { Chance } from '../chance.ts'
-import type { Play } from '../play.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import { DeadLetterChecker } from './dead-letter-checker.ts'
 import { isAccepted } from './durable.ts'
-import { Exchange, type Note } from './exchange.ts'
-import { Letters } from './letters.ts'
+import { DurableWorkload, type Note } from './durable-workload.ts'
 import type { Scenario } from './types.ts'
 
 const KEYS = ['a', 'b', 'c']
@@ -19,7 +19,7 @@ export const keyOrder: Scenario = {
     const first = new Map<number, number>()
     let failing = chance.pick([0.1, 0.3])
     const concurrency = chance.pick([1, 4, 4])
-    const exchange = await Exchange.open(play, {
+    const exchange = await DurableWorkload.open(play, {
       host: async (_, node, lives) => {
         const agent = await node.agent('worker')
         const running = new Map<string, number>()
@@ -45,7 +45,7 @@ export const keyOrder: Scenario = {
       options: () => anyOptions(chance)
     })
     const { mesh } = exchange
-    const letters = new Letters(play, exchange)
+    const letters = new DeadLetterChecker(play, exchange)
     await exchange.trouble(chance.between(2_000, 10_000))
     failing = 0
     for (let i = 0; i < 5; i++) exchange.post()
@@ -62,7 +62,7 @@ export const keyOrder: Scenario = {
   }
 }
 
-function anyOptions(chance: Chance): SendOptions {
+function anyOptions(chance: SeededRandom): SendOptions {
   return {
     delivery: chance.pick(['at-least-once', 'at-least-once', 'exactly-once'] as const),
     durable: chance.happens(0.8),
@@ -71,7 +71,7 @@ function anyOptions(chance: Chance): SendOptions {
   }
 }
 
-function keyOf(exchange: Exchange, number: number): string {
+function keyOf(exchange: DurableWorkload, number: number): string {
   const { from, options } = exchange.postings[number]!
   return `${options.key} of node-${from}`
 }
@@ -80,7 +80,12 @@ function keyOf(exchange: Exchange, number: number): string {
  * Durable messages keep their place across the lives of their sender; what was not durable is gone with the life, and
  * a copy of it that is still on its way has no place any more.
  */
-function judge(play: Play, exchange: Exchange, first: Map<number, number>, letters: ReadonlySet<number>): void {
+function judge(
+  play: SimulationRun,
+  exchange: DurableWorkload,
+  first: Map<number, number>,
+  letters: ReadonlySet<number>
+): void {
   const last = new Map<string, { number: number; at: number }>()
   for (const one of exchange.postings) {
     const { note, options, life, sent } = one

@@ -1,16 +1,16 @@
 import type { SecurityContext } from '../../../protocols/envelope/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
-import { protectionOf, protectionSaid } from '../../../src/core/security/protection.ts'
+import { declaredProtection, protectionOf } from '../../../src/core/security/protection.ts'
 import type { Node } from '../../../src/node/node.ts'
 import type { Subscription } from '../../../src/runtime/pubsub/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
+import type { SimulationRun } from '../simulation-run.ts'
 import type { Publication, Publisher } from './publisher.ts'
 
 interface Wish {
   pattern: string
   filtered: boolean
-  assured: boolean
+  reliable: boolean
 }
 
 interface Said {
@@ -39,8 +39,8 @@ export class Listener {
   /** The life of a node that it is on. */
   readonly node: Node
   readonly lives: () => boolean
-  readonly #play: Play
-  readonly #wish: Wish
+  readonly #play: SimulationRun
+  readonly #constraints: Wish
   readonly #subscription: Subscription
   readonly #heard: Heard[] = []
   /** Publishers of which a gap was told, by their PeerIds. */
@@ -51,17 +51,17 @@ export class Listener {
   #readyAt = Number.POSITIVE_INFINITY
 
   private constructor(
-    play: Play,
+    play: SimulationRun,
     mesh: Mesh,
     node: Node,
     what: string,
-    wish: Wish,
+    constraints: Wish,
     subscription: Subscription,
     lives: () => boolean
   ) {
     this.#play = play
     this.#since = mesh.now
-    this.#wish = wish
+    this.#constraints = constraints
     this.#subscription = subscription
     this.what = what
     this.node = node
@@ -76,20 +76,26 @@ export class Listener {
     subscription.ready.then(ready, () => play.note(mesh, `closed ${what}`))
   }
 
-  static async on(play: Play, mesh: Mesh, i: number, pattern: string, lives: () => boolean): Promise<Listener> {
+  static async on(
+    play: SimulationRun,
+    mesh: Mesh,
+    i: number,
+    pattern: string,
+    lives: () => boolean
+  ): Promise<Listener> {
     const { chance } = play
     const node = mesh.nodes[i]!
     const agent = await node.agent('listener')
     const filtered = chance.happens(0.3)
     const slow = chance.happens(0.3)
-    const assured = chance.happens(0.3)
-    const overflow = assured ? 'reject' : chance.pick(['drop-oldest', 'drop-newest', 'reject'] as const)
-    const delivery = assured ? 'at-least-once' : 'at-most-once'
+    const reliable = chance.happens(0.3)
+    const overflow = reliable ? 'reject' : chance.pick(['drop-oldest', 'drop-newest', 'reject'] as const)
+    const delivery = reliable ? 'at-least-once' : 'at-most-once'
     const small = { overflow, maxQueue: { messages: 8, bytes: 2 ** 20 }, highWatermark: 4, lowWatermark: 1 }
     const options = { delivery, ...(filtered && { filter: isEven }), ...(slow && small) } as const
     const subscription = agent.subscribe(pattern, options)
     const what = `node-${i} ${pattern}, ${delivery}${filtered ? ', filtered' : ''}${slow ? `, slow, ${overflow}` : ''}`
-    const listener = new Listener(play, mesh, node, what, { pattern, filtered, assured }, subscription, lives)
+    const listener = new Listener(play, mesh, node, what, { pattern, filtered, reliable }, subscription, lives)
     void listener.#read(slow ? () => mesh.sleep(chance.between(0, 50)) : undefined)
     return listener
   }
@@ -135,7 +141,7 @@ export class Listener {
       this.#play.must(number !== before, 'each message at most once', details)
       this.#play.must(number > before, 'in the publisher’s order', { ...details, before })
       this.#play.must(at > this.#since - OLD, 'nobody hears what was over before he listened', { ...details, at })
-      const found = protectionSaid(security ?? {})
+      const found = declaredProtection(security ?? {})
       this.#play.must(found === protectionOf(protection), 'each is as protected as it was', { ...details, security })
       last.set(topic, number)
     }
@@ -145,8 +151,8 @@ export class Listener {
    * What a publisher that lives has published since `ready` was heard, whatever happened meanwhile; or a gap was told. One
    * that was born on the other side of a partition can know of the subscription only once the faults are over, `since` then.
    */
-  judgeAssured({ name, node, publications }: Publisher, since: number): void {
-    if (!this.#wish.assured || this.#gaps.has(node.peerId.toString())) return
+  judgeReliable({ name, node, publications }: Publisher, since: number): void {
+    if (!this.#constraints.reliable || this.#gaps.has(node.peerId.toString())) return
     const from = Math.max(this.#readyAt, this.#told.has(node) ? 0 : since)
     const heard = new Set(this.#heard.filter(({ publisher }) => publisher === name).map(({ number }) => number))
     for (const { at, watched, number, topic } of publications) {
@@ -174,6 +180,6 @@ export class Listener {
   }
 
   #wants({ topic, number }: { topic: string; number: number }): boolean {
-    return matches(this.#wish.pattern, topic) && (!this.#wish.filtered || number % 2 === 0)
+    return matches(this.#constraints.pattern, topic) && (!this.#constraints.filtered || number % 2 === 0)
   }
 }

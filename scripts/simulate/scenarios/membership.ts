@@ -1,7 +1,7 @@
 import type { NodeEvent } from '../../../src/node/events.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
 /** As node.config.limits has it, less than the default to spare time. */
@@ -33,7 +33,7 @@ export const membership: Scenario = {
       const agent = await mesh.nodes[i]!.agent(name)
       hosted.set(agent.instance, name)
     }
-    const storm = new Storm(play, mesh, { nodes, victims: everybody.slice(1), together: [], revive: host })
+    const storm = new FaultInjector(play, mesh, { nodes, victims: everybody.slice(1), together: [], revive: host })
     await mesh.run(Promise.all(everybody.map(host)))
 
     await storm.rage(chance.between(5_000, 30_000), () => play.messages++)
@@ -45,9 +45,9 @@ export const membership: Scenario = {
 
 /** A death in a quiet mesh, and a return. */
 async function oneDies(
-  play: Play,
+  play: SimulationRun,
   mesh: Mesh,
-  storm: Storm,
+  storm: FaultInjector,
   everybody: number[],
   truth: Map<number, Map<string, string>>
 ): Promise<void> {
@@ -89,7 +89,7 @@ function follow(mesh: Mesh, i: number, peer: string): string[] {
 
 /** Every one of the living sees the others, their agents, and nobody else. */
 async function agree(
-  play: Play,
+  play: SimulationRun,
   mesh: Mesh,
   living: number[],
   truth: Map<number, Map<string, string>>,

@@ -1,10 +1,10 @@
 import type { Receipt } from '../../../src/agent/types.ts'
 import type { OverlayOptions } from '../../../src/core/overlay/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import { type Play, RARE } from '../play.ts'
-import type { Watched } from '../watched.ts'
-import { Newsroom } from './newsroom.ts'
+import { RARE, type SimulationRun } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
 import { countLost } from './publish-subscribe.ts'
+import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** The overlay of a node; its first one serves where there are servers. */
@@ -28,7 +28,7 @@ export const overlays: Scenario = {
     let overlay = chance.pick(OVERLAYS)
     const options = Array.from({ length: nodes }, (_, i) => ({ overlay: overlay(i) }))
     const mesh = await play.mesh({ nodes: options, ...play.network(RARE) })
-    const room = new Newsroom(play, mesh, nodes)
+    const room = new PubsubWorkload(play, mesh, nodes)
     for (let i = 0; i < 3; i++) await mesh.run(room.hire(chance.below(nodes)))
     for (let i = 0; i < 3; i++) {
       const { ready } = await mesh.run(room.listen(chance.below(nodes)))
@@ -37,7 +37,7 @@ export const overlays: Scenario = {
     const since = mesh.now
     const lost = countLost(mesh)
     const handled = new Set<number>()
-    const sends: Watched<Receipt>[] = []
+    const sends: TrackedPromise<Receipt>[] = []
     for (let round = 0; round < 2; round++) {
       const home = chance.below(nodes)
       const name = `worker-${round}`
@@ -65,7 +65,7 @@ export const overlays: Scenario = {
   }
 }
 
-function change(play: Play, mesh: Mesh, moments: number[], i: number, next: OverlayFor): void {
+function change(play: SimulationRun, mesh: Mesh, moments: number[], i: number, next: OverlayFor): void {
   if (moments[i] === Number.POSITIVE_INFINITY) return
   moments[i] = Number.POSITIVE_INFINITY
   play.faults++

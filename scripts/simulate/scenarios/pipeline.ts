@@ -1,10 +1,10 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { StageOptions } from '../../../src/node/pipeline/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Chance } from '../chance.ts'
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
-import type { Watched } from '../watched.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
 import type { Scenario } from './types.ts'
 
 type OnError = 'retry' | 'skip' | 'stop'
@@ -31,7 +31,7 @@ export const pipeline: Scenario = {
     const host = (i: number) => hostStages(play, mesh, i, policy)
     const workers = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
     // The host of a pipeline and one of the stages stay: what the others leave undone has somebody to do it.
-    const storm = new Storm(play, mesh, { nodes, victims: workers.slice(1), together: [0, 1], revive: host })
+    const storm = new FaultInjector(play, mesh, { nodes, victims: workers.slice(1), together: [0, 1], revive: host })
     await mesh.run(Promise.all(workers.map(host)))
 
     const highWatermark = chance.pick([1, 5, 50])
@@ -60,7 +60,7 @@ export const pipeline: Scenario = {
     }
     const running = play.watch(mesh, `${policy}, ${count} items`, run())
     play.messages += count
-    const changes: Watched<void>[] = []
+    const changes: TrackedPromise<void>[] = []
     const reconfigure = (): void => {
       if (policy !== 'retry' || !chance.happens(0.1)) return
       const names = chance.pick(PATHS)
@@ -78,12 +78,18 @@ export const pipeline: Scenario = {
   }
 }
 
-function anyStages(chance: Chance, names: readonly string[], onError: OnError): StageOptions[] {
+function anyStages(chance: SeededRandom, names: readonly string[], onError: OnError): StageOptions[] {
   const patient = onError === 'retry' && { retries: 60, maxRetryDelay: 1_000 }
   return names.map((name) => ({ name, agent: name, concurrency: 1 + chance.below(8), onError, ...patient }))
 }
 
-function judge(play: Play, policy: OnError, count: number, results: Trip[], error: MeshError | undefined): void {
+function judge(
+  play: SimulationRun,
+  policy: OnError,
+  count: number,
+  results: Trip[],
+  error: MeshError | undefined
+): void {
   const items = results.map(({ item }) => item)
   const unfinished = (error?.details?.['unfinished'] ?? []) as number[]
   const story = { policy, items, code: error?.code, unfinished, cause: error?.cause }
@@ -102,7 +108,7 @@ function judge(play: Play, policy: OnError, count: number, results: Trip[], erro
   play.must(error?.code === code, 'a run ends as its policy says', story)
 }
 
-async function hostStages(play: Play, mesh: Mesh, i: number, policy: OnError): Promise<void> {
+async function hostStages(play: SimulationRun, mesh: Mesh, i: number, policy: OnError): Promise<void> {
   const { chance } = play
   const node = mesh.nodes[i]!
   const stage =

@@ -1,7 +1,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
-import { protectionOf, protectionSaid } from '../../../src/core/security/protection.ts'
+import { declaredProtection, protectionOf } from '../../../src/core/security/protection.ts'
 import { isAccepted } from './durable.ts'
-import { Exchange, type Note, type Posting } from './exchange.ts'
+import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'
 import { anyProtection } from './protected-topics.ts'
 import type { Scenario } from './types.ts'
 
@@ -25,14 +25,14 @@ export const protectedMessages: Scenario = {
     const keys = new Map<string, number>()
     const clockSkew = chance.pick([0, 500])
     const mostOfKey = SECURITY.rotateAfter + SECURITY.overlap + 2 * clockSkew + SWEEP
-    const exchange = await Exchange.open(play, {
+    const exchange = await DurableWorkload.open(play, {
       settings: { security: SECURITY },
       conditions: { clockSkew },
       host: (_, node, lives) => {
         const receive = ({ data, security }: Message<Note>): void => {
           if (!lives()) return
           const protection = protectionOf(exchange.postings[data.number]!.options)
-          const isAsAsked = protectionSaid(security ?? {}) === protection
+          const isAsAsked = declaredProtection(security ?? {}) === protection
           play.must(isAsAsked, 'a message is as protected as it was sent', { ...data, security })
           const isProven = protection === 0 || security?.agent === 'sender'
           play.must(isProven, 'a protected message is of the agent that sent it', { ...data, security })

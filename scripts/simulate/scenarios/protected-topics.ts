@@ -1,9 +1,9 @@
 import type { ProtectionOptions } from '../../../src/core/security/protection.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Chance } from '../chance.ts'
-import { type Play, RARE } from '../play.ts'
-import { Newsroom } from './newsroom.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import { RARE, type SimulationRun } from '../simulation-run.ts'
 import { countLost } from './publish-subscribe.ts'
+import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
 /**
@@ -19,7 +19,7 @@ export const protectedTopics: Scenario = {
     const nodes = Array.from({ length: count }, () => ({ limits: { directFanout: 0 } }))
     const clockSkew = chance.pick([0, 1_000, 30_000])
     const mesh = await play.mesh({ nodes, ...play.network(RARE), clockSkew, replay: 0.3, disks: {} })
-    const room = new Newsroom(play, mesh, count, {
+    const room = new PubsubWorkload(play, mesh, count, {
       protection: () => anyProtection(chance),
       // Few, so that several want each and it goes by gossip.
       ...{ tokens: ['a'], depth: 2 }
@@ -35,7 +35,7 @@ export const protectedTopics: Scenario = {
   }
 }
 
-async function publish(play: Play, mesh: Mesh, room: Newsroom): Promise<void> {
+async function publish(play: SimulationRun, mesh: Mesh, room: PubsubWorkload): Promise<void> {
   for (let i = 0; i < 15; i++) {
     room.publish()
     await mesh.advance(play.chance.between(0, 600))
@@ -43,7 +43,7 @@ async function publish(play: Play, mesh: Mesh, room: Newsroom): Promise<void> {
 }
 
 /** Every other is not protected. */
-export function anyProtection(chance: Chance): ProtectionOptions {
+export function anyProtection(chance: SeededRandom): ProtectionOptions {
   const [sign, authenticate, encrypt] = [0, 1, 2].map(() => chance.happens(0.2))
   return { sign, authenticate, encrypt }
 }

@@ -1,6 +1,6 @@
 import type { Mesh } from '../../../src/testing/index.ts'
-import { RARE } from '../play.ts'
-import { Newsroom } from './newsroom.ts'
+import { RARE } from '../simulation-run.ts'
+import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
 /** Once each, in order, nothing that was not asked for; and while there is no fault nothing is missed. */
@@ -12,7 +12,7 @@ export const publishSubscribe: Scenario = {
     // 0 sends everything by gossip that may go there.
     const limits = { directFanout: chance.pick([0, 1, 32]) }
     const mesh = await play.mesh({ nodes: Array.from({ length: nodes }, () => ({ limits })), ...play.network(RARE) })
-    const room = new Newsroom(play, mesh, nodes)
+    const room = new PubsubWorkload(play, mesh, nodes)
     for (let i = 0; i < 3; i++) await mesh.run(room.hire(chance.below(nodes)))
     for (let i = 0; i < 5; i++) await mesh.run(room.listen(chance.below(nodes)))
 

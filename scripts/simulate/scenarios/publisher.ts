@@ -2,8 +2,8 @@ import type { Agent } from '../../../src/agent/agent.ts'
 import type { ProtectionOptions } from '../../../src/core/security/protection.ts'
 import type { Node } from '../../../src/node/node.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
-import type { Watched } from '../watched.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
 
 export interface Publication {
   publisher: string
@@ -11,7 +11,7 @@ export interface Publication {
   topic: string
   protection: ProtectionOptions
   at: number
-  watched: Watched<unknown>
+  watched: TrackedPromise<unknown>
 }
 
 /** An agent that publishes, and all that it has published. */
@@ -22,11 +22,11 @@ export class Publisher {
   readonly node: Node
   /** False once its node has crashed: what it published then may never end. */
   readonly lives: () => boolean
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #agent: Agent
 
-  constructor(play: Play, mesh: Mesh, agent: Agent, node: Node, lives: () => boolean) {
+  constructor(play: SimulationRun, mesh: Mesh, agent: Agent, node: Node, lives: () => boolean) {
     this.#play = play
     this.#mesh = mesh
     this.name = agent.name

@@ -1,6 +1,6 @@
 import type { Subscription } from '../../../src/runtime/pubsub/types.ts'
-import { RARE } from '../play.ts'
-import { Storm } from '../storm.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import { RARE } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
 interface Job {
@@ -47,7 +47,7 @@ export const queueGroups: Scenario = {
       subscriptions.set(i, subscription)
       void work(subscription, () => lives() && subscriptions.get(i) === subscription)
     }
-    const storm = new Storm(play, mesh, { nodes, victims, together: [], revive: join })
+    const storm = new FaultInjector(play, mesh, { nodes, victims, together: [], revive: join })
     await mesh.run(Promise.all(members.map(join)))
     await mesh.run(Promise.all(Array.from(subscriptions.values(), ({ ready }) => ready)))
     const planners = await mesh.run(Promise.all(PUBLISHERS.map((i) => mesh.nodes[i]!.agent('planner'))))

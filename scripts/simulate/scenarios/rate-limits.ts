@@ -1,9 +1,9 @@
 import { TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Acquired } from '../../../src/index.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
-import type { Watched } from '../watched.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
 import type { Scenario } from './types.ts'
 
 const ID = 'shared'
@@ -18,7 +18,7 @@ interface Definition {
 interface Call {
   key: string
   tokens: number
-  watched: Watched<Acquired>
+  watched: TrackedPromise<Acquired>
 }
 
 /**
@@ -38,7 +38,7 @@ export const rateLimits: Scenario = {
     await mesh.run(Promise.all(all.map(create)))
 
     // A next life does not take part: started anew behind a partition, it would be a side of its own.
-    const storm = new Storm(play, mesh, { nodes, victims: [], together: [], revive: async () => undefined })
+    const storm = new FaultInjector(play, mesh, { nodes, victims: [], together: [], revive: async () => undefined })
     const victim = chance.happens(0.5) ? chance.below(nodes) : -1
     const living = all.filter((i) => i !== victim)
     const calls: Call[] = []
@@ -62,7 +62,7 @@ export const rateLimits: Scenario = {
 }
 
 /** A few at once, small ones for the most part, for one key. */
-function anyCalls(play: Play, mesh: Mesh, i: number, most: number): Call[] {
+function anyCalls(play: SimulationRun, mesh: Mesh, i: number, most: number): Call[] {
   const { chance } = play
   const key = chance.pick(KEYS)
   const wait = chance.happens(0.5)
@@ -79,13 +79,13 @@ interface Wish {
   timeout?: number
 }
 
-function call(play: Play, mesh: Mesh, i: number, { key, tokens, ...options }: Wish): Call {
+function call(play: SimulationRun, mesh: Mesh, i: number, { key, tokens, ...options }: Wish): Call {
   const acquired = mesh.nodes[i]!.rateLimits.acquire(ID, tokens, { key, ...options })
   return { key, tokens, watched: play.watch(mesh, `node-${i} wants ${tokens} of '${key}'`, acquired) }
 }
 
 /** Of each key no window saw more than the bound. */
-function bounded(play: Play, calls: readonly Call[], { capacity, refillRate, burst }: Definition): void {
+function bounded(play: SimulationRun, calls: readonly Call[], { capacity, refillRate, burst }: Definition): void {
   const bound = capacity + burst + (refillRate * TERM) / 1_000 + 1e-3
   for (const key of KEYS) {
     const granted = calls

@@ -1,9 +1,9 @@
 import type { Latency } from '../../../protocols/envelope/message.ts'
 import { ROUTING_DEFAULTS } from '../../../src/core/routing/settings.ts'
 import type { Mesh, MeshOptions } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
-import { Asker } from './asker.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import { RequestClient } from './request-client.ts'
 import { Responders } from './responders.ts'
 import type { Scenario } from './types.ts'
 
@@ -19,16 +19,16 @@ export const realTime: Scenario = {
   play: (play) => converse(play, { datagrams: true, duplication: play.chance.pick([0, 0.1]) }, 'realtime')
 }
 
-async function converse(play: Play, more: Partial<MeshOptions>, latency?: Latency): Promise<void> {
+async function converse(play: SimulationRun, more: Partial<MeshOptions>, latency?: Latency): Promise<void> {
   const { chance } = play
   const nodes = 3 + chance.below(3)
   const mesh = await play.mesh({ nodes, ...play.network(), ...more })
   const servers = Array.from({ length: nodes - 1 }, (_, i) => i + 1)
   const responders = new Responders(play, mesh, (i) => storm.lifeOf(i))
   const revive = (i: number) => responders.host(i)
-  const storm = new Storm(play, mesh, { nodes, victims: servers, together: [], revive })
+  const storm = new FaultInjector(play, mesh, { nodes, victims: servers, together: [], revive })
   await mesh.run(Promise.all(servers.map(revive)))
-  const asker = new Asker(play, mesh, await mesh.run(mesh.nodes[0]!.agent('asker')), latency)
+  const asker = new RequestClient(play, mesh, await mesh.run(mesh.nodes[0]!.agent('asker')), latency)
 
   await storm.rage(chance.between(5_000, 20_000), () => asker.askAnything())
   await asker.ended()
@@ -37,7 +37,13 @@ async function converse(play: Play, more: Partial<MeshOptions>, latency?: Latenc
 }
 
 /** All circuits are closed, and one of several servers dies with calls in its hands. */
-async function oneDies(play: Play, mesh: Mesh, storm: Storm, asker: Asker, servers: number[]): Promise<void> {
+async function oneDies(
+  play: SimulationRun,
+  mesh: Mesh,
+  storm: FaultInjector,
+  asker: RequestClient,
+  servers: number[]
+): Promise<void> {
   const { chance } = play
   const patient = { idempotent: true, timeout: 60_000 }
   await mesh.advance(ROUTING_DEFAULTS.circuit.maxCoolDown)

@@ -1,6 +1,6 @@
 import type { Context } from '../../../src/agent/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
+import type { SimulationRun } from '../simulation-run.ts'
 
 interface Question {
   data: { number: number; idempotent: boolean }
@@ -8,7 +8,7 @@ interface Question {
 
 /** The servers of the request-response scenario, and what they saw. */
 export class Responders {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #lifeOf: (i: number) => () => boolean
   /** How often each request was begun. */
@@ -16,7 +16,7 @@ export class Responders {
   /** Handlers that wait for nothing but their signal. */
   readonly #hanging: { number: number; signal: AbortSignal; lives: () => boolean }[] = []
 
-  constructor(play: Play, mesh: Mesh, lifeOf: (i: number) => () => boolean) {
+  constructor(play: SimulationRun, mesh: Mesh, lifeOf: (i: number) => () => boolean) {
     this.#play = play
     this.#mesh = mesh
     this.#lifeOf = lifeOf

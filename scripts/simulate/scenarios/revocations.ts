@@ -1,6 +1,6 @@
-import type { Play } from '../play.ts'
-import { Storm } from '../storm.ts'
-import type { Watched } from '../watched.ts'
+import { FaultInjector } from '../fault-injector.ts'
+import type { SimulationRun } from '../simulation-run.ts'
+import type { TrackedPromise } from '../tracked-promise.ts'
 import type { Scenario } from './types.ts'
 
 /** ms between comparisons with somebody drawn by lot, and as much again for those that find nobody new. */
@@ -18,10 +18,10 @@ export const revocations: Scenario = {
     const mesh = await play.mesh({ nodes, disks: {}, ...play.network() })
     const everybody = Array.from({ length: nodes }, (_, i) => i)
     const agent = (i: number): Promise<unknown> => mesh.nodes[i]!.agent(`agent-${i}`)
-    const storm = new Storm(play, mesh, { nodes, victims: everybody, together: [], revive: agent })
+    const storm = new FaultInjector(play, mesh, { nodes, victims: everybody, together: [], revive: agent })
     await mesh.run(Promise.all(everybody.map(agent)))
 
-    const revocations: { id: string; watched: Watched<unknown> }[] = []
+    const revocations: { id: string; watched: TrackedPromise<unknown> }[] = []
     const revoke = (): void => {
       const i = chance.pick(everybody)
       const node = mesh.nodes[i]!
@@ -41,7 +41,12 @@ export const revocations: Scenario = {
   }
 }
 
-function known(play: Play, mesh: Awaited<ReturnType<Play['mesh']>>, everybody: number[], revoked: Set<string>) {
+function known(
+  play: SimulationRun,
+  mesh: Awaited<ReturnType<SimulationRun['mesh']>>,
+  everybody: number[],
+  revoked: Set<string>
+) {
   const missing = () =>
     everybody.flatMap((i) => {
       const there = new Set(mesh.nodes[i]!.keys.revoked().map(({ key }) => key))

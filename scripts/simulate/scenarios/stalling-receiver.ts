@@ -1,5 +1,5 @@
 import type { Mesh } from '../../../src/testing/index.ts'
-import type { Play } from '../play.ts'
+import type { SimulationRun } from '../simulation-run.ts'
 
 /** The receiver of the flow scenario, on node 0: slow, and now and then at a stand. */
 export class StallingReceiver {
@@ -7,18 +7,18 @@ export class StallingReceiver {
   readonly handled = { untracked: 0, tracked: 0 }
   /** The longest queue that its node told of. */
   longest = 0
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   #running = 0
   #stalledUntil = 0
 
-  private constructor(play: Play, mesh: Mesh, concurrency: number) {
+  private constructor(play: SimulationRun, mesh: Mesh, concurrency: number) {
     this.#play = play
     this.#mesh = mesh
     this.concurrency = concurrency
   }
 
-  static async on(play: Play, mesh: Mesh, concurrency: number): Promise<StallingReceiver> {
+  static async on(play: SimulationRun, mesh: Mesh, concurrency: number): Promise<StallingReceiver> {
     const receiver = new StallingReceiver(play, mesh, concurrency)
     const agent = await mesh.run(mesh.nodes[0]!.agent('receiver'))
     agent.receive((message) => receiver.#receive(message.data), { concurrency })

@@ -1,7 +1,7 @@
-import type { Play } from '../play.ts'
+import type { SimulationRun } from '../simulation-run.ts'
 
 /** A claim of the mesh, and what may befall it. Throws a `Violation` where the claim does not hold. */
 export interface Scenario {
   readonly name: string
-  play(play: Play): Promise<void>
+  play(play: SimulationRun): Promise<void>
 }

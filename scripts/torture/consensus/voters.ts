@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { type HostProcess, hostProcess } from '../../../test/kit/host-process.ts'
 import { Network } from './network.ts'
 
-export type Host = HostProcess<typeof import('./deeds.ts')>
+export type Host = HostProcess<typeof import('./host-script.ts')>
 
-const DEEDS = new URL('./deeds.ts', import.meta.url)
+const DEEDS = new URL('./host-script.ts', import.meta.url)
 const PORT = 4_101
 
 /**

@@ -1,16 +1,16 @@
 /** `phoenix dead-letters`: lists, shows, replays and deletes dead letters. */
 
 import type { Receipt } from '../../agent/types.ts'
-import type { Letter } from '../../node/delivery/dead-letters.ts'
+import type { DeadLetter } from '../../node/delivery/dead-letters.ts'
 import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
-import { Output, shown, table } from '../output.ts'
+import { formatValue, Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
 type Flags = SessionFlags & { json?: boolean; agent?: string }
 
 /** A dead letter as returned over the control socket. */
-type PrintedLetter = Omit<Letter, 'message'>
+type PrintedLetter = Omit<DeadLetter, 'message'>
 
 export const deadLetters: Register = (program, cli) => {
   const group = program.command('dead-letters').description('Inspect and replay messages that could not be delivered')
@@ -74,5 +74,5 @@ function described(letter: PrintedLetter): string {
     ['given up', new Date(at).toISOString()],
     ...(pipeline ? [['pipeline', `${pipeline.id}, stage ${pipeline.stage}, item ${pipeline.sequence}`]] : [])
   ]
-  return `${lines.map(([name, value]) => `${name!.padEnd(10)}${value}`).join('\n')}\n\n${shown(data)}`
+  return `${lines.map(([name, value]) => `${name!.padEnd(10)}${value}`).join('\n')}\n\n${formatValue(data)}`
 }

@@ -4,7 +4,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Cli, Register } from '../cli.ts'
 import { count, milliseconds, withSession } from '../options.ts'
-import { Output, shown, table } from '../output.ts'
+import { formatValue, Output, table } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openSession, type Session, type SessionFlags } from '../session.ts'
 
@@ -111,7 +111,7 @@ function textOf(found: Entry[] | (Entry & { deleted?: boolean })): string {
     return rows.length === 0 ? 'the map is empty' : table(['KEY', 'VALUE'], rows)
   }
   if (found.deleted !== undefined) return found.deleted ? `deleted ${found.key}` : `there was no ${found.key}`
-  return found.value === undefined ? `there is no ${found.key}` : shown(found.value)
+  return found.value === undefined ? `there is no ${found.key}` : formatValue(found.value)
 }
 
 function oneLine(data: unknown): string {

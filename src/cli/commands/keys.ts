@@ -3,7 +3,7 @@
 import { Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Register } from '../cli.ts'
-import type { KeyFacts, KeyFormat } from '../identity.ts'
+import type { KeyFormat, KeyInfo } from '../identity.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'
 import { dataOf } from '../session.ts'
@@ -51,7 +51,7 @@ export const keys: Register = (program, cli) => {
   keysSwarm(group, cli)
 }
 
-function show(output: Output, facts: KeyFacts): void {
+function show(output: Output, facts: KeyInfo): void {
   const { peerId, type, publicKey, file } = facts
   output.value(facts, `PeerId      ${peerId}\ntype        ${type}\npublic key  ${publicKey}\nfile        ${file}`)
 }

@@ -1,6 +1,6 @@
 /** `phoenix publish`: publishes one message to a topic. */
 
-import type { Evidence } from '../../runtime/pubsub/types.ts'
+import type { PublishResult } from '../../runtime/pubsub/types.ts'
 import type { Register } from '../cli.ts'
 import { count, milliseconds, withSession } from '../options.ts'
 import { Output } from '../output.ts'
@@ -32,12 +32,19 @@ export const publish: Register = (program, cli) => {
       const data = await payload(argument, cli.stdin, output)
       const { type, waitFor, timeout, durable } = flags
       await using session = await openSession(cli, flags)
-      const evidence = (await session.call('publish', { topic, data, type, waitFor, timeout, durable })) as Evidence
+      const evidence = (await session.call('publish', {
+        topic,
+        data,
+        type,
+        waitFor,
+        timeout,
+        durable
+      })) as PublishResult
       output.value(evidence, line(evidence))
     })
 }
 
-function line({ id, topic, path, subscribers, acknowledged }: Evidence): string {
+function line({ id, topic, path, subscribers, acknowledged }: PublishResult): string {
   const reached = `${subscribers} subscription${subscribers === 1 ? '' : 's'} ${acknowledged ? 'reached' : 'known'}`
   return `published ${id} to ${topic}, ${path}, ${reached}`
 }

@@ -7,7 +7,7 @@ import { registerAgents } from '../agents-module.ts'
 import type { Cli, Register } from '../cli.ts'
 import { collect, duration, withJson } from '../options.ts'
 import { Output, table } from '../output.ts'
-import { openDoor } from '../serve.ts'
+import { openControlSocket } from '../serve.ts'
 import type { NodeFlags } from '../settings/flags.ts'
 import type { Settings } from '../settings/layers.ts'
 
@@ -69,7 +69,7 @@ async function run(
   drainTimeout: number
 ): Promise<void> {
   if (config.dataDir === undefined) throw new MeshError('ERR_NO_DATA_DIR', 'phoenix start needs a data folder: --data')
-  await using control = await openDoor(config.dataDir)
+  await using control = await openControlSocket(config.dataDir)
   const { createNode } = await import('../../node/create.ts')
   const { jsonLogger, textLogger } = await import('../../runtime/telemetry/log.ts')
   const logger = config.logger ?? (output.json || config.debug ? jsonLogger : textLogger)(cli.stderr)

@@ -4,7 +4,7 @@ import type { Policy } from './policy.ts'
 import type { Principal } from './types.ts'
 
 /** Something that is wanted under a delegation. */
-export interface Wanted {
+export interface RequestedAccess {
   readonly action: Grant['action']
   readonly holder: Holder
   readonly to: string
@@ -15,10 +15,10 @@ export interface Wanted {
  * Why a delegation does not allow what is wanted, provided that it was signed as it has to be; undefined where it does. No holder
  * can give on more than he has: each grant in the chain has to allow it. `principal` says what more is known of a host.
  */
-export function objection(
+export function denialReason(
   policy: Policy,
   { from, grants }: Delegation,
-  { action, holder, to, type }: Wanted,
+  { action, holder, to, type }: RequestedAccess,
   now: number,
   principal: (holder: Holder) => Principal
 ): string | undefined {

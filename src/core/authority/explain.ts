@@ -16,7 +16,7 @@ export interface AuthorityExplanation {
   readonly change: string
 }
 
-export interface Asked {
+export interface AccessQuery {
   readonly action: Action
   /** A name, taken to count; a PeerId, or the id of a key. */
   readonly from: string
@@ -31,7 +31,10 @@ const AS_A_WHOLE: ReadonlySet<Action> = new Set(['subscribe', 'vote', 'propose',
 /** On the node whose agents' names count as they are nobody has this PeerId. */
 const HERE = ''
 
-export function explain(rules: readonly Rule[], { action, from, to, type, zone }: Asked): AuthorityExplanation {
+export function explainAccess(
+  rules: readonly Rule[],
+  { action, from, to, type, zone }: AccessQuery
+): AuthorityExplanation {
   const isHost = isPeerId(from)
   const principal: Principal = isHost ? { peer: from, zone } : { peer: HERE, agent: from, key: from, zone }
   const policy = new Policy(rules, HERE)
@@ -58,7 +61,7 @@ export function explain(rules: readonly Rule[], { action, from, to, type, zone }
   }
 }
 
-function changeOf(allowed: boolean, denying: number, isAllowed: boolean, asked: Asked): string {
+function changeOf(allowed: boolean, denying: number, isAllowed: boolean, asked: AccessQuery): string {
   const rule = (effect: Rule['effect']): string => textOf({ effect, ...asked })
   if (allowed) return `to refuse it, add: ${rule('deny')}`
   const less =

@@ -1,4 +1,4 @@
-import { covers } from '../pubsub/pattern.ts'
+import { covers } from '../pubsub/topic-pattern.ts'
 
 /**
  * Whether what a rule says matches a name; where `name` is itself a pattern of topics, all that this matches. As patterns of topics do,
@@ -9,7 +9,7 @@ export function matches(pattern: string, name: string): boolean {
 }
 
 /** Whether what a rule says matches anything that `name` does: of a plain name the same as `matches`. */
-export function meets(pattern: string, name: string): boolean {
+export function overlaps(pattern: string, name: string): boolean {
   if (matches(pattern, name)) return true
   if (!isWide(name)) return false
   const [one, other] = [pattern.split('.'), name.split('.')]

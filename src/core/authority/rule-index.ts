@@ -1,6 +1,6 @@
-import { PatternTrie } from '../pubsub/trie.ts'
+import { PatternTrie } from '../pubsub/pattern-trie.ts'
 import { hashText } from '../routing/hash.ts'
-import { isWide, matches, meets } from './pattern.ts'
+import { isWide, matches, overlaps } from './pattern.ts'
 
 /** Names of which an index remembers the rules, and 32-bit words that it has for that. Guesses: 1 MiB. */
 const KEPT = 8_192
@@ -64,7 +64,7 @@ export class RuleIndex {
     if (isWide(name)) {
       const at = this.#place(name)
       for (const [rule, pattern] of this.#patterns.entries()) {
-        if (pattern !== undefined && (isAny(rule) ? meets : matches)(pattern, name)) this.#include(at, rule)
+        if (pattern !== undefined && (isAny(rule) ? overlaps : matches)(pattern, name)) this.#include(at, rule)
       }
       return at
     }

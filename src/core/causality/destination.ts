@@ -1,6 +1,6 @@
 import type { DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
-import { Roster } from '../delivery/roster.ts'
+import { IntrusiveSet } from '../delivery/intrusive-set.ts'
 
 /** A dependency that this host holds. Invariant: `place` ≥ 0 while it is held, `slot` ≥ 0 once a message told of it. */
 export class Entry implements HeldDependency {
@@ -20,7 +20,7 @@ export class Entry implements HeldDependency {
   askedAt = Number.NEGATIVE_INFINITY
   /** Of an own entry of a topic: who got its last message over links, and who for at-least-once subscriptions. */
   linked: readonly Destination[] = []
-  assured: readonly Destination[] = []
+  reliable: readonly Destination[] = []
 
   constructor(target: Destination, producer: string, epoch: number) {
     this.target = target
@@ -63,7 +63,7 @@ interface Covered {
 }
 
 /** Kept of what was told and may have to be told again. Beyond it a message that is lost leaves a hole: see `cover`. */
-const MOST_COVERED = 64
+const MAX_COVERED = 64
 
 /** Where messages of this host go to, or others' that it has heard of. */
 export class Destination {
@@ -91,7 +91,7 @@ export class Destination {
   /** The host is gone: should it come back, another takes this one's place. */
   over = false
   /** What will be sent again. */
-  readonly unsettled = new Roster<Mark>()
+  readonly unsettled = new IntrusiveSet<Mark>()
   #covered: Covered[] = []
 
   constructor(kind: DestinationKind, name: string, self: string, epoch: number) {
@@ -106,7 +106,7 @@ export class Destination {
    */
   cover(carrier: number, { kind, destination, producer, epoch, number }: Dependency): void {
     if (this.#covered.length > 0) this.#covered = this.#covered.filter((item) => item.carrier > this.confirmed)
-    if (this.#covered.length >= MOST_COVERED) this.#covered.shift()
+    if (this.#covered.length >= MAX_COVERED) this.#covered.shift()
     const before = this.last
     this.#covered.push({ before, carrier, dependency: { kind, destination, producer, epoch, number } })
   }

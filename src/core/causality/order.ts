@@ -1,12 +1,12 @@
-import { DestinationKind, Way } from '../../../protocols/causality/constants.ts'
+import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, Fill, IncomingStamp, Missing, Statement } from '../../../protocols/causality/messages.ts'
 import type { Sink } from '../machine.ts'
-import { Arrivals } from './arrivals.ts'
-import { Confirmations } from './confirmations.ts'
+import { CausalBuffer } from './causal-buffer.ts'
+import { CausalSender } from './causal-sender.ts'
+import type { CausalSource } from './causal-source.ts'
+import { ConfirmationTracker } from './confirmation-tracker.ts'
 import type { Destination, Entry } from './destination.ts'
-import { publicationStamp } from './hearsay.ts'
-import { Sending } from './sending.ts'
-import type { Source } from './source.ts'
+import { publicationStamp } from './transitive-dependencies.ts'
 import { type CausalEffect, type CausalLimits, DEFAULT_CAUSAL_LIMITS } from './types.ts'
 
 export interface CausalHost {
@@ -26,7 +26,7 @@ export interface CausalHost {
 /** Where a publication comes from: by which ways it goes, and by which of them this copy came. */
 export interface PublicationSource {
   readonly kind: DestinationKind
-  readonly way: Way
+  readonly way: DeliveryPath
   readonly topic: string
   readonly producer: string
 }
@@ -37,7 +37,7 @@ export type CausalInput =
   | { kind: 'passed'; peer: string; statement: Statement }
   | { kind: 'missing'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
-  | { kind: 'coming'; peer: string; epoch: number; way: Way }
+  | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
   /** A link to the peer closed that carried messages in order. */
   | { kind: 'severed'; peer: string }
   /** It left, or is held to be dead. */
@@ -52,9 +52,9 @@ const SLOWEST_ASK = 4
 /** A message that its producer says is on its way is waited for so many times as long. A guess. */
 const PATIENCE = 6
 /** Dependencies held. A guess: far more than one message may carry, so that only a host that never sends, or is lied to, has so many. */
-const MOST_HELD = 4_096
+const MAX_HELD = 4_096
 /** Hosts that wait for an answer of ours, all numbers. A guess; who is left out asks again. */
-const MOST_ASKERS = 4_096
+const MAX_ASKERS = 4_096
 
 /**
  * Causal order among hosts, for messages to one and to many: a message is handed out at a host when all that it follows,
@@ -68,20 +68,20 @@ const MOST_ASKERS = 4_096
  * alone is lost when it crashes.
  */
 export class CausalOrder<T> {
-  readonly sending: Sending
-  readonly arrivals: Arrivals<T>
+  readonly sending: CausalSender
+  readonly arrivals: CausalBuffer<T>
   readonly #host: CausalHost
   readonly #limits: CausalLimits
-  readonly #confirmations: Confirmations
+  readonly #confirmations: ConfirmationTracker
   /** What was not taken over for want of room. */
   #unheld: Dependency | undefined
 
   constructor(host: CausalHost, limits: CausalLimits = DEFAULT_CAUSAL_LIMITS) {
     this.#host = host
     this.#limits = limits
-    this.sending = new Sending(host.self, host.epoch, (publication) => this.arrivals.awaits(publication))
-    this.#confirmations = new Confirmations(this.sending, limits.gapTimeout, (peer) => host.retained(peer))
-    this.arrivals = new Arrivals<T>(
+    this.sending = new CausalSender(host.self, host.epoch, (publication) => this.arrivals.awaits(publication))
+    this.#confirmations = new ConfirmationTracker(this.sending, limits.gapTimeout, (peer) => host.retained(peer))
+    this.arrivals = new CausalBuffer<T>(
       {
         self: host.self,
         wants: (kind, topic) => host.wants(kind, topic),
@@ -109,7 +109,7 @@ export class CausalOrder<T> {
     now: number,
     sink: Sink<CausalEffect<T>>
   ): boolean {
-    return this.#arrive(stamp, Way.link, peer, item, bytes, now, sink)
+    return this.#arrive(stamp, DeliveryPath.link, peer, item, bytes, now, sink)
   }
 
   /** A publication came. As `arrive`. */
@@ -126,7 +126,7 @@ export class CausalOrder<T> {
 
   #arrive(
     stamp: IncomingStamp,
-    way: Way,
+    way: DeliveryPath,
     peer: string,
     item: T,
     bytes: number,
@@ -193,7 +193,7 @@ export class CausalOrder<T> {
     if (entry === undefined || entry.place < 0) {
       const { kind, destination, producer } = dependency
       if (!this.#host.alive(kind === DestinationKind.host ? destination : producer)) return
-      if (past.entries.length >= MOST_HELD) {
+      if (past.entries.length >= MAX_HELD) {
         this.#unheld = dependency
         return
       }
@@ -209,9 +209,9 @@ export class CausalOrder<T> {
       this.#confirmations.asked(peer, statement, now, sink)
       return
     }
-    const source = this.#host.alive(producer) ? this.arrivals.source(producer, epoch, Way.link) : undefined
+    const source = this.#host.alive(producer) ? this.arrivals.source(producer, epoch, DeliveryPath.link) : undefined
     if (source === undefined || source.passed >= number) sink.push({ kind: 'passed', peer, statement })
-    else if (this.arrivals.askers < MOST_ASKERS) {
+    else if (this.arrivals.askers < MAX_ASKERS) {
       this.arrivals.wait([{ source, number }], { kind: 'asker', peer, source, number }, now)
     }
   }
@@ -243,7 +243,7 @@ export class CausalOrder<T> {
     this.arrivals.fill(source, previous, number, told, now)
   }
 
-  #force(source: Source, reason: 'timeout' | 'full', now: number, sink: Sink<CausalEffect<T>>): void {
+  #force(source: CausalSource, reason: 'timeout' | 'full', now: number, sink: Sink<CausalEffect<T>>): void {
     const number = this.arrivals.force(source, now)
     sink.push({ kind: 'gap', producer: source.peer, number, reason })
     this.arrivals.release(now, sink)

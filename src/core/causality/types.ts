@@ -1,4 +1,4 @@
-import type { Way } from '../../../protocols/causality/constants.ts'
+import type { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import type { Fill, Missing, Statement } from '../../../protocols/causality/messages.ts'
 
 export interface CausalLimits {
@@ -24,6 +24,6 @@ export type CausalEffect<T> =
   | { kind: 'passed'; peer: string; statement: Statement }
   | { kind: 'missing'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
-  | { kind: 'coming'; peer: string; epoch: number; way: Way }
+  | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
   /** What waited goes on without `number` of the producer: nobody said in time what became of it, or too much waits. */
   | { kind: 'gap'; producer: string; number: number; reason: 'timeout' | 'full' }

@@ -1,13 +1,13 @@
-import { isJoint, isVoter, leave } from './configuration.ts'
+import { isJoint, isVoter, leaveJoint } from './configuration.ts'
 import { beginEarlyReads } from './read-index.ts'
 import { append, broadcast } from './replication.ts'
-import type { State } from './state.ts'
+import type { RaftState } from './state.ts'
 
 /**
  * A leader's: what a quorum has on disk is committed, if it is of the leader's own term. An entry of an earlier one may
  * be on a majority and yet be replaced (thesis 3.6.2, figure 3.7).
  */
-export function advanceCommit(state: State): void {
+export function advanceCommit(state: RaftState): void {
   const index = state.quorumMatched
   if (index <= state.commit || state.log.term(index) !== state.term) return
   state.commit = index
@@ -21,8 +21,8 @@ export function advanceCommit(state: State): void {
 }
 
 /** A joint configuration that is committed is left at once, by whoever leads by then (thesis 4.3). */
-function endChange(state: State): void {
+function endChange(state: RaftState): void {
   const { configurations } = state.log
   if (configurations.index > state.commit || !isJoint(configurations.current)) return
-  append(state, [{ kind: 'configuration', configuration: leave(configurations.current) }])
+  append(state, [{ kind: 'configuration', configuration: leaveJoint(configurations.current) }])
 }

@@ -1,7 +1,7 @@
 import type { Configuration } from './types.ts'
 
 /** What a configuration is to become. */
-export interface Target {
+export interface TargetConfiguration {
   readonly voters: readonly string[]
   /** Have the log and no vote (thesis 4.2.1). */
   readonly learners: readonly string[]
@@ -28,7 +28,10 @@ export function members({ voters, outgoing, learners }: Configuration): string[]
  * The first step of a change: joint, or at once the target where the voters stay the same (thesis 4.3). Undefined where
  * a group would have no voter, or somebody two parts.
  */
-export function begin(current: Configuration, { voters, learners }: Target): Configuration | undefined {
+export function enterJoint(
+  current: Configuration,
+  { voters, learners }: TargetConfiguration
+): Configuration | undefined {
   const everybody = [...voters, ...learners]
   if (voters.length === 0 || new Set(everybody).size !== everybody.length) return undefined
   const same = voters.length === current.voters.length && voters.every((id) => current.voters.includes(id))
@@ -36,6 +39,6 @@ export function begin(current: Configuration, { voters, learners }: Target): Con
 }
 
 /** The second step: the new voters are among themselves. */
-export function leave({ voters, learners }: Configuration): Configuration {
+export function leaveJoint({ voters, learners }: Configuration): Configuration {
   return { voters, outgoing: [], learners }
 }

@@ -1,8 +1,8 @@
-import type { State } from './state.ts'
+import type { RaftState } from './state.ts'
 import type { MessageOf } from './types.ts'
 
 /** A round of heartbeats: the leader is there, and asks whether it still is the leader. */
-export function beat(state: State): void {
+export function sendHeartbeats(state: RaftState): void {
   state.sinceHeartbeat = 0
   state.reads.begin(state.now)
   for (const [to, progress] of state.progress) {
@@ -13,7 +13,7 @@ export function beat(state: State): void {
 }
 
 /** Throws where what this node once had on disk is not there: it has forgotten what others count on. */
-export function onHeartbeat(state: State, { from, commit, round }: MessageOf<'heartbeat'>): void {
+export function onHeartbeat(state: RaftState, { from, commit, round }: MessageOf<'heartbeat'>): void {
   const { last } = state.log
   if (commit > last) throw new RangeError(`entry ${commit} is committed, and was here; the log ends with ${last}`)
   // A log that went back in time may hold entries that this leader has since replaced. Only an entry of the current term

@@ -6,7 +6,7 @@ const BACKOFF = { first: 25, most: 100 } as const
 /** Rounds in vain after which members that answer may know no more than those that do not. A guess: three seconds at least. */
 const CLUELESS = 40
 
-export interface SearchParts {
+export interface SearchComponents {
   readonly self: string
   readonly members: readonly string[]
   readonly random: Random
@@ -38,7 +38,7 @@ export class LeaderSearch {
   #rounds = 0
   #found = false
 
-  constructor({ self, members, random, isAlive, claimants }: SearchParts) {
+  constructor({ self, members, random, isAlive, claimants }: SearchComponents) {
     this.#self = self
     this.#random = random
     this.#isAlive = isAlive

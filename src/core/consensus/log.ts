@@ -1,15 +1,15 @@
-import { Configurations } from './configurations.ts'
+import { ConfigurationHistory } from './configuration-history.ts'
 import type { Entry, Hint, Snapshot } from './types.ts'
-import { Writes } from './writes.ts'
+import { WriteTracker } from './write-tracker.ts'
 
 /** What an entry counts for beside its data, in bytes: index, term and kind, estimated from above. */
 const ENTRY_OVERHEAD = 24
 
 /** The log as it stands in memory: the entries since it was compacted, and the latest snapshot. */
-export class Log {
+export class RaftLog {
   snapshot: Snapshot
-  readonly writes: Writes
-  configurations: Configurations
+  readonly writes: WriteTracker
+  configurations: ConfigurationHistory
   /** The entry before the first, which is known by its term only. */
   #offset: number
   #offsetTerm: number
@@ -20,9 +20,9 @@ export class Log {
     this.snapshot = snapshot
     this.#offset = snapshot.index
     this.#offsetTerm = snapshot.term
-    this.configurations = new Configurations(snapshot.index, snapshot.configuration)
+    this.configurations = new ConfigurationHistory(snapshot.index, snapshot.configuration)
     for (const entry of entries) if (entry.index > snapshot.index) this.append(entry)
-    this.writes = new Writes(this.last, term)
+    this.writes = new WriteTracker(this.last, term)
   }
 
   get last(): number {
@@ -117,7 +117,7 @@ export class Log {
     this.#offset = snapshot.index
     this.#offsetTerm = snapshot.term
     this.#entries = []
-    this.configurations = new Configurations(snapshot.index, snapshot.configuration)
+    this.configurations = new ConfigurationHistory(snapshot.index, snapshot.configuration)
     this.writes.restart(snapshot.index)
   }
 }

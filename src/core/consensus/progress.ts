@@ -1,6 +1,6 @@
-import { Patience } from './patience.ts'
+import { Inflights } from './inflights.ts'
+import { SnapshotBackoff } from './snapshot-backoff.ts'
 import type { Snapshot } from './types.ts'
-import { Window } from './window.ts'
 
 /**
  * What a leader knows of one follower; the states are those of etcd's `tracker.Progress`.
@@ -29,12 +29,12 @@ export class Progress {
   snapshot: Snapshot | undefined
   received = 0
   /** With the part that is under way. */
-  readonly patience = new Patience()
-  readonly window: Window
+  readonly patience = new SnapshotBackoff()
+  readonly window: Inflights
 
   constructor(next: number, messages: number, bytes: number) {
     this.next = next
-    this.window = new Window(messages, bytes)
+    this.window = new Inflights(messages, bytes)
   }
 
   toProbe(next = this.match + 1): void {

@@ -1,24 +1,24 @@
 import type { Machine, Random, Sink } from '../machine.ts'
 import { advanceCommit } from './commit.ts'
-import { begin, isJoint, type Target } from './configuration.ts'
+import { enterJoint, isJoint, type TargetConfiguration } from './configuration.ts'
 import {
   campaign,
   countOwnVote,
+  hasLiveLeader,
   onVote,
   onVoteReply,
-  stand,
-  standsByLeader,
+  startElection,
   suspectLeader,
   tickFollower
 } from './election.ts'
 import { onHeartbeat } from './heartbeat.ts'
-import { onAppendReply, onHeartbeatReply, tickLeader } from './leading.ts'
+import { onAppendReply, onHeartbeatReply, tickLeader } from './leader.ts'
 import type { RaftOptions } from './options.ts'
 import { knowsCommit, readIndex } from './read-index.ts'
-import { Outlet, type Ready } from './ready.ts'
+import { type Ready, ReadyBuilder } from './ready.ts'
 import { append, broadcast, onAppend } from './replication.ts'
 import { install, onSnapshot, onSnapshotReply, onSnapshotStatus } from './snapshot.ts'
-import { type Start, State } from './state.ts'
+import { RaftState, type Start } from './state.ts'
 import { transferTo } from './transfer.ts'
 import type { EntryContent, HardState, Message, Role, Snapshot, SnapshotMeta } from './types.ts'
 
@@ -27,7 +27,7 @@ export type RaftInput =
   | { kind: 'tick' }
   | { kind: 'receive'; message: Message }
   | { kind: 'propose'; data: readonly Uint8Array[] }
-  | { kind: 'reconfigure'; target: Target }
+  | { kind: 'reconfigure'; target: TargetConfiguration }
   | { kind: 'read'; context: number }
   | { kind: 'transfer'; to: string }
   /** Something sent to that peer is lost for sure. */
@@ -45,7 +45,9 @@ export type RaftInput =
   | { kind: 'start-epoch'; snapshot: Snapshot }
 
 /** A live view of the state, for reading only. */
-export type RaftView = Readonly<Pick<State, 'id' | 'role' | 'term' | 'commit' | 'applied' | 'log' | 'configuration'>>
+export type RaftView = Readonly<
+  Pick<RaftState, 'id' | 'role' | 'term' | 'commit' | 'applied' | 'log' | 'configuration'>
+>
 
 export type Refusal = 'not-leader' | 'transferring' | 'changing' | 'invalid'
 
@@ -80,12 +82,12 @@ export type RaftEffect =
  * for (let ready = raft.take(); ready !== undefined; ready = raft.take()) carryOut(ready)
  */
 export class Raft implements Machine<RaftInput, RaftEffect> {
-  readonly #state: State
-  readonly #outlet: Outlet
+  readonly #state: RaftState
+  readonly #outlet: ReadyBuilder
 
   constructor(start: Start, options: Partial<RaftOptions>, random: Random) {
-    this.#state = new State(start, options, random)
-    this.#outlet = new Outlet(this.#state)
+    this.#state = new RaftState(start, options, random)
+    this.#outlet = new ReadyBuilder(this.#state)
   }
 
   handle(input: RaftInput, now: number, sink: Sink<RaftEffect>): void {
@@ -186,7 +188,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
   #receive(message: Message): void {
     const state = this.#state
     if (message.term > state.term) {
-      if (message.kind === 'vote' && standsByLeader(state, message)) return
+      if (message.kind === 'vote' && hasLiveLeader(state, message)) return
       if (message.kind === 'vote' && message.force) state.sinceLeader = state.options.electionTicks
       // A pre-vote, asked for or granted, is about a term that nobody has begun (thesis 9.6).
       const asks =
@@ -228,7 +230,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
         onVoteReply(state, message)
         break
       case 'timeout-now':
-        stand(state, true)
+        startElection(state, true)
         break
     }
   }
@@ -246,10 +248,10 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
   }
 
   /** One change at a time, and none before the leader's term has anything committed (thesis 4.1). */
-  #reconfigure(target: Target, sink: Sink<RaftEffect>): void {
+  #reconfigure(target: TargetConfiguration, sink: Sink<RaftEffect>): void {
     const state = this.#state
     const { configurations } = state.log
-    const configuration = begin(configurations.current, target)
+    const configuration = enterJoint(configurations.current, target)
     if (configuration === undefined) this.#refuse('invalid', sink)
     else if (state.role === 'leader' && (configurations.index > state.commit || isJoint(configurations.current)))
       this.#refuse('changing', sink)
@@ -298,7 +300,7 @@ export interface Status extends Pick<HardState, 'term' | 'vote' | 'commit'> {
 }
 
 /** A leader that was replaced learns it; else a node ahead of everybody's term could never follow again (thesis 6.2). */
-function answerStale(state: State, message: Message): void {
+function answerStale(state: RaftState, message: Message): void {
   const { kind, from } = message
   if (kind === 'append' || kind === 'heartbeat' || kind === 'snapshot') {
     state.send(from, { kind: 'append-reply', index: 0, rejected: { index: 0, term: 0 } })

@@ -10,7 +10,7 @@ interface Waiting extends ReadState {
 }
 
 /** A leader's reads, from when they begin until a quorum has said that there is no newer leader. */
-export class Reads {
+export class ReadIndexQueue {
   /** The latest round of heartbeats. */
   round = 0
   /** The next read needs a round of its own: what has left already may have been answered before it began. */

@@ -1,5 +1,5 @@
 import type { ReadState } from './reads.ts'
-import type { State } from './state.ts'
+import type { RaftState } from './state.ts'
 import type { Entry, HardState, Message, Role, Snapshot } from './types.ts'
 
 /** One write, all of it or nothing. Writes are made in the order of their numbers, and told as `persisted`. */
@@ -34,19 +34,19 @@ export interface Ready {
 }
 
 /** Where what a node decided leaves it, each piece once. */
-export class Outlet {
+export class ReadyBuilder {
   #hard: HardState
   #role: Role
   #leader: string | undefined
 
-  constructor({ term, vote, commit, role, leader }: State) {
+  constructor({ term, vote, commit, role, leader }: RaftState) {
     this.#hard = { term, vote, commit }
     this.#role = role
     this.#leader = leader
   }
 
   /** Undefined where nothing is to be done. */
-  take(state: State): Ready | undefined {
+  take(state: RaftState): Ready | undefined {
     const { reads } = state
     const ready: Ready = {
       write: this.#write(state),
@@ -72,7 +72,7 @@ export class Outlet {
     return ready
   }
 
-  #write(state: State): Write | undefined {
+  #write(state: RaftState): Write | undefined {
     const { term, vote, commit, log, installed: snapshot } = state
     const before = this.#hard
     const entries = log.unwritten()
@@ -85,7 +85,7 @@ export class Outlet {
     return { number: log.writes.give(log.last, term), sync, hardState, snapshot, entries }
   }
 
-  #soft({ role, leader }: State): Ready['soft'] {
+  #soft({ role, leader }: RaftState): Ready['soft'] {
     if (role === this.#role && leader === this.#leader) return undefined
     this.#role = role
     this.#leader = leader
@@ -94,7 +94,7 @@ export class Outlet {
 }
 
 /** As much as a batch holds, once the one before is applied. Never what the own disk does not have: after a crash it would be applied twice or differ. */
-function committed(state: State): Entry[] {
+function committed(state: RaftState): Entry[] {
   const { log, commit, handedOut, applied, options } = state
   if (applied < handedOut) return []
   const entries = log.slice(handedOut + 1, Math.min(commit, log.writes.stable), options.maxAppendBytes)

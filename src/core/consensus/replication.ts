@@ -1,11 +1,11 @@
 import { sizeOf } from './log.ts'
 import type { Progress } from './progress.ts'
 import { sendSnapshot } from './snapshot.ts'
-import type { State } from './state.ts'
+import type { RaftState } from './state.ts'
 import type { EntryContent, MessageOf } from './types.ts'
 
 /** A leader's new entries. It counts them itself once they are on its disk, and sends them before (thesis 10.2.1). */
-export function append(state: State, contents: readonly EntryContent[]): void {
+export function append(state: RaftState, contents: readonly EntryContent[]): void {
   for (const content of contents) {
     state.log.append({ ...content, index: state.log.last + 1, term: state.term })
     if (content.kind === 'configuration') state.followMembers()
@@ -13,18 +13,18 @@ export function append(state: State, contents: readonly EntryContent[]): void {
 }
 
 /** To every follower what it lacks, and how far the log is committed. */
-export function broadcast(state: State): void {
+export function broadcast(state: RaftState): void {
   for (const [to, progress] of state.progress) replicate(state, to, progress)
 }
 
 /** As much as its window holds. `ask`: something in any case, whose answer tells what was lost. */
-export function replicate(state: State, to: string, progress: Progress, ask = false): void {
+export function replicate(state: RaftState, to: string, progress: Progress, ask = false): void {
   let must = ask
   while (sendAppend(state, to, progress, must)) must = false
 }
 
 /** True where another may follow. */
-function sendAppend(state: State, to: string, progress: Progress, must: boolean): boolean {
+function sendAppend(state: RaftState, to: string, progress: Progress, must: boolean): boolean {
   const { log, commit, options } = state
   if (progress.paused || progress.state === 'snapshot') return false
   const prevIndex = progress.next - 1
@@ -46,7 +46,7 @@ function sendAppend(state: State, to: string, progress: Progress, must: boolean)
 }
 
 /** A follower's side (thesis, figure 3.1): agrees only where the entry before is the leader's, by induction all before too. */
-export function onAppend(state: State, message: MessageOf<'append'>): void {
+export function onAppend(state: RaftState, message: MessageOf<'append'>): void {
   const { log } = state
   const { from, prevIndex, prevTerm, entries } = message
   if (prevIndex <= state.commit) checkCommitted(state, message)
@@ -66,7 +66,7 @@ export function onAppend(state: State, message: MessageOf<'append'>): void {
 }
 
 /** Throws if the leader contradicts a committed entry, which means that voters who elected it had lost data. */
-function checkCommitted({ log, commit }: State, { prevIndex, prevTerm, entries }: MessageOf<'append'>): void {
+function checkCommitted({ log, commit }: RaftState, { prevIndex, prevTerm, entries }: MessageOf<'append'>): void {
   const overlap = Math.min(entries.length, commit - prevIndex)
   const index = prevIndex + overlap
   const term = overlap === 0 ? prevTerm : entries[overlap - 1]!.term

@@ -1,9 +1,9 @@
 import type { Progress } from './progress.ts'
-import type { State } from './state.ts'
+import type { RaftState } from './state.ts'
 import type { MessageOf, Snapshot } from './types.ts'
 
 /** A leader's: the follower needs what the log has no more (thesis 5.3). */
-export function sendSnapshot(state: State, to: string, progress: Progress): void {
+export function sendSnapshot(state: RaftState, to: string, progress: Progress): void {
   const { snapshot } = state.log
   // It would wait for nothing: whoever is silent is asked by heartbeats first.
   if (!progress.active) return
@@ -12,7 +12,7 @@ export function sendSnapshot(state: State, to: string, progress: Progress): void
 }
 
 /** One part is under way at a time. */
-function sendPart(state: State, to: string, progress: Progress, snapshot: Snapshot): void {
+function sendPart(state: RaftState, to: string, progress: Progress, snapshot: Snapshot): void {
   const { index, term, configuration, data } = snapshot
   const offset = progress.received
   state.sendAtOnce(to, {
@@ -25,7 +25,7 @@ function sendPart(state: State, to: string, progress: Progress, snapshot: Snapsh
 }
 
 /** A follower's answer to a part: the next one goes. Less than before tells that it has begun again. */
-export function onSnapshotReply(state: State, { from, index, received }: MessageOf<'snapshot-reply'>): void {
+export function onSnapshotReply(state: RaftState, { from, index, received }: MessageOf<'snapshot-reply'>): void {
   const progress = state.progress.get(from)
   if (progress?.snapshot?.index !== index || received === progress.received) return
   progress.received = Math.min(received, progress.snapshot.data.byteLength)
@@ -34,12 +34,12 @@ export function onSnapshotReply(state: State, { from, index, received }: Message
 }
 
 /** The follower gives a sign: what it has not taken for so many of them was lost. */
-export function resumeSnapshot(state: State, to: string, progress: Progress): void {
+export function resumeSnapshot(state: RaftState, to: string, progress: Progress): void {
   if (progress.snapshot !== undefined && progress.patience.isOver()) sendPart(state, to, progress, progress.snapshot)
 }
 
 /** Said by whoever carries the parts, or brought the snapshot another way. After a failure the follower is probed again. */
-export function onSnapshotStatus(state: State, peer: string, ok: boolean): void {
+export function onSnapshotStatus(state: RaftState, peer: string, ok: boolean): void {
   const progress = state.progress.get(peer)
   if (progress?.snapshot === undefined) return
   progress.toProbe(ok ? progress.snapshot.index + 1 : undefined)
@@ -47,7 +47,7 @@ export function onSnapshotStatus(state: State, peer: string, ok: boolean): void 
 }
 
 /** A follower's: takes parts in order, and says what it has, so that the leader knows which is next. */
-export function onSnapshot(state: State, message: MessageOf<'snapshot'>): void {
+export function onSnapshot(state: RaftState, message: MessageOf<'snapshot'>): void {
   const { from, term, meta, offset, total, data } = message
   if (meta.index <= state.commit) {
     state.incoming = undefined
@@ -74,7 +74,7 @@ export function onSnapshot(state: State, message: MessageOf<'snapshot'>): void {
 }
 
 /** A log that has the snapshot's last entry only learns that it is committed (thesis, figure 5.3, step 6). */
-export function install(state: State, snapshot: Snapshot): void {
+export function install(state: RaftState, snapshot: Snapshot): void {
   state.commit = snapshot.index
   if (state.log.matches(snapshot.index, snapshot.term)) return
   state.log.restore(snapshot)

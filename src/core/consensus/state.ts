@@ -1,10 +1,10 @@
 import type { Random } from '../machine.ts'
 import { isVoter, members } from './configuration.ts'
-import { Log } from './log.ts'
+import { RaftLog } from './log.ts'
 import { type RaftOptions, withDefaults } from './options.ts'
 import { Progress } from './progress.ts'
 import { quorumReached } from './quorum.ts'
-import { Reads } from './reads.ts'
+import { ReadIndexQueue } from './reads.ts'
 import type { Configuration, Entry, HardState, Message, MessageContent, Role, Snapshot } from './types.ts'
 
 /** What was on disk when the node started. `snapshot` at index 0 is the group's first configuration. */
@@ -30,11 +30,11 @@ export interface Incoming {
 }
 
 /** What one node of a group knows: what its rules read and change. */
-export class State {
+export class RaftState {
   readonly id: string
   readonly options: RaftOptions
-  readonly log: Log
-  readonly reads = new Reads()
+  readonly log: RaftLog
+  readonly reads = new ReadIndexQueue()
   readonly #random: Random
   /** Never falls; on disk before anybody hears of it (thesis, figure 3.1). */
   term: number
@@ -86,7 +86,7 @@ export class State {
     this.#random = random
     this.term = hardState.term
     this.vote = hardState.vote
-    this.log = new Log(snapshot, entries, hardState.term)
+    this.log = new RaftLog(snapshot, entries, hardState.term)
     this.applied = this.handedOut = Math.max(snapshot.index, applied)
     this.commit = Math.max(this.applied, Math.min(hardState.commit, this.log.last))
     // Whoever starts again does not know when it last heard of a leader, which may rely on it.

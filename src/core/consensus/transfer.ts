@@ -1,9 +1,9 @@
 import { isVoter } from './configuration.ts'
 import { replicate } from './replication.ts'
-import type { State } from './state.ts'
+import type { RaftState } from './state.ts'
 
 /** Hands leadership to another voter (thesis 3.10): no proposal is taken until it has the log, or an election's time is over. */
-export function transferTo(state: State, to: string): boolean {
+export function transferTo(state: RaftState, to: string): boolean {
   const progress = state.progress.get(to)
   if (progress === undefined || !isVoter(state.configuration, to)) return false
   state.transfer = { to, ticks: state.options.electionTicks }
@@ -17,7 +17,7 @@ export function transferTo(state: State, to: string): boolean {
  * committed waits for it, while its heartbeats keep anybody else from leading. After an election's time of that it hands over to whoever has
  * most of the log. Where the others' disks are no quicker nothing is committed, and there is nobody to hand over to.
  */
-export function yieldToDisks(state: State): void {
+export function yieldToDisks(state: RaftState): void {
   const { log, commit, options } = state
   const { stable } = log.writes
   if (stable >= state.awaited.index) state.awaited = { index: commit, ticks: 0 }
@@ -29,7 +29,7 @@ export function yieldToDisks(state: State): void {
 }
 
 /** Once it has all of the log, the heir need not wait for its election timer. */
-export function handOver(state: State): void {
+export function handOver(state: RaftState): void {
   const { transfer } = state
   if (transfer === undefined || state.progress.get(transfer.to)?.match !== state.log.last) return
   state.sendAtOnce(transfer.to, { kind: 'timeout-now' })

@@ -1,11 +1,11 @@
 import type { Acknowledgement } from '../../../protocols/datagram/messages.ts'
-import { RoundTrip } from './round-trip.ts'
+import { RttEstimator } from './rtt-estimator.ts'
 
 /** Datagrams under way at most, counted from the oldest. A guess; each costs its place for as long as the peer is known. */
 const UNDER_WAY = 256
 
 /** A datagram that is to be acknowledged. The object is used again for another. */
-export interface Sent<T> {
+export interface SentPacket<T> {
   number: number
   /** Monotonic ms. */
   at: number
@@ -15,9 +15,9 @@ export interface Sent<T> {
 }
 
 /** Hears what becomes of each datagram, once. */
-export interface Fate<T> {
-  arrived(sent: Readonly<Sent<T>>, what: T): void
-  lost(sent: Readonly<Sent<T>>, what: T): void
+export interface PacketOutcome<T> {
+  arrived(sent: Readonly<SentPacket<T>>, what: T): void
+  lost(sent: Readonly<SentPacket<T>>, what: T): void
 }
 
 /**
@@ -25,13 +25,13 @@ export interface Fate<T> {
  * that leave together come in any order where the path varies, so their numbers say little.
  */
 export class LossDetection<T> {
-  readonly roundTrip = new RoundTrip()
+  readonly roundTrip = new RttEstimator()
   /** Bytes under way. */
   bytes = 0
   /** Time-outs since anything was acknowledged. */
   timeouts = 0
-  readonly #fate: Fate<T>
-  readonly #ring: Sent<T>[] = Array.from({ length: UNDER_WAY }, () => ({
+  readonly #fate: PacketOutcome<T>
+  readonly #ring: SentPacket<T>[] = Array.from({ length: UNDER_WAY }, () => ({
     number: -1,
     at: 0,
     bytes: 0,
@@ -49,7 +49,7 @@ export class LossDetection<T> {
   /** When the oldest that it has overtaken counts as lost. */
   #lossAt = Number.POSITIVE_INFINITY
 
-  constructor(fate: Fate<T>) {
+  constructor(fate: PacketOutcome<T>) {
     this.#fate = fate
   }
 
@@ -140,7 +140,7 @@ export class LossDetection<T> {
     }
   }
 
-  #arrived(sent: Sent<T>): void {
+  #arrived(sent: SentPacket<T>): void {
     const { what } = sent
     this.#take(sent)
     this.#fate.arrived(sent, what!)
@@ -166,17 +166,17 @@ export class LossDetection<T> {
     }
   }
 
-  #take(sent: Sent<T>): void {
+  #take(sent: SentPacket<T>): void {
     sent.what = undefined
     this.#count--
     this.bytes -= sent.bytes
   }
 
-  #at(number: number): Sent<T> {
+  #at(number: number): SentPacket<T> {
     return this.#ring[number % UNDER_WAY]!
   }
 
-  #under(number: number): Sent<T> | undefined {
+  #under(number: number): SentPacket<T> | undefined {
     if (number < this.#oldest) return undefined
     const sent = this.#at(number)
     return sent.number === number && sent.what !== undefined ? sent : undefined

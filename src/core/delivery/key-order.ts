@@ -1,7 +1,7 @@
-import { type InLine, WaitingLine } from './waiting-line.ts'
+import { type QueueMember, RemovableQueue } from './removable-queue.ts'
 
 /** Something of which, where it has an order, one at a time may go. */
-export interface Ordered extends InLine {
+export interface Ordered extends QueueMember {
   readonly order: string | undefined
 }
 
@@ -9,7 +9,7 @@ interface Lane<T extends Ordered> {
   /** It may go, or is under way. */
   head: T
   /** What waits behind it; most lanes have nobody there. */
-  line: WaitingLine<T> | undefined
+  line: RemovableQueue<T> | undefined
 }
 
 /** First in, first out for each lane: the next may go when the one before has ended, however it ended. */
@@ -29,7 +29,7 @@ export class KeyOrder<T extends Ordered> {
       this.#lanes.set(item.order, { head: item, line: undefined })
       return true
     }
-    lane.line ??= new WaitingLine()
+    lane.line ??= new RemovableQueue()
     lane.line.push(item)
     return false
   }

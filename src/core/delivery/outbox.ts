@@ -1,6 +1,6 @@
 import type { ErrorCode } from '../../../protocols/errors.ts'
 import type { Machine, Random, Sink } from '../machine.ts'
-import { Deadlines } from './deadlines.ts'
+import { DeadlineHeap } from './deadline-heap.ts'
 import { type RetryPolicy, retryDelay } from './retry.ts'
 
 /**
@@ -10,7 +10,7 @@ import { type RetryPolicy, retryDelay } from './retry.ts'
  * Invariants: a parcel is at any time in flight or waiting, never both; `done` or `given-up` is its last effect, once,
  * and no later than `expires`, whoever still has it then.
  */
-export interface Parcel {
+export interface OutboxEntry {
   policy: RetryPolicy
   /** Monotonic ms after which no further attempt is made. */
   expires: number
@@ -25,7 +25,7 @@ export interface Parcel {
   failure: unknown
 }
 
-export type OutboxInput<P extends Parcel> =
+export type OutboxInput<P extends OutboxEntry> =
   | { kind: 'send'; parcel: P }
   /** The attempt was none: nothing was sent. As after `keep`. */
   | { kind: 'withdraw'; parcel: P }
@@ -39,15 +39,15 @@ export type OutboxInput<P extends Parcel> =
   /** Nothing is tried again: what waits or may expire is given up with this error now, the rest once its attempt fails. */
   | { kind: 'close'; error: unknown }
 
-export type OutboxEffect<P extends Parcel> =
+export type OutboxEffect<P extends OutboxEntry> =
   | { kind: 'transmit'; parcel: P }
   | { kind: 'done'; parcel: P }
   | { kind: 'given-up'; parcel: P; code: ErrorCode | undefined; error: unknown }
 
-export class Outbox<P extends Parcel> implements Machine<OutboxInput<P>, OutboxEffect<P>> {
+export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, OutboxEffect<P>> {
   readonly #random: Random
   /** Parcels that wait for their next attempt, and those in flight that may expire. */
-  readonly #due = new Deadlines<P>()
+  readonly #due = new DeadlineHeap<P>()
   /** Parcels neither acknowledged nor given up. */
   size = 0
   /** Why nothing is tried any more. */
@@ -167,8 +167,8 @@ export class Outbox<P extends Parcel> implements Machine<OutboxInput<P>, OutboxE
 
 /** A delay that a handler or a peer asked for; whatever is none leaves it to the strategy. */
 function asked(delay: number | undefined): number | undefined {
-  return delay !== undefined && delay >= 0 ? Math.min(delay, MOST_ASKED) : undefined
+  return delay !== undefined && delay >= 0 ? Math.min(delay, MAX_RETRY_AFTER) : undefined
 }
 
 /** ms that a handler may ask for at most. */
-export const MOST_ASKED = 86_400_000
+export const MAX_RETRY_AFTER = 86_400_000

@@ -1,4 +1,4 @@
-const LEAST = 1_024
+const MIN = 1_024
 /** A fingerprint is less than 2^48; 0 stands for a free slot. */
 const FREE = 0
 
@@ -10,8 +10,8 @@ const FREE = 0
  * Open addressing with linear probing, at most half full; what was forgotten goes when the table is made anew.
  */
 export class PageIndex {
-  #fingerprints = new Float64Array(LEAST)
-  #pages = new Uint32Array(LEAST)
+  #fingerprints = new Float64Array(MIN)
+  #pages = new Uint32Array(MIN)
   #used = 0
   #first = 0
 
@@ -56,7 +56,7 @@ export class PageIndex {
     const pages = this.#pages
     let live = 1
     for (let at = 0; at < pages.length; at++) if (fingerprints[at] !== FREE && pages[at]! >= this.#first) live++
-    let length = LEAST
+    let length = MIN
     while (length < 4 * live) length *= 2
     this.#fingerprints = new Float64Array(length)
     this.#pages = new Uint32Array(length)

@@ -9,7 +9,7 @@ export interface RetryPolicy {
 
 /** ms before the first retry (a guess: a link that was reset is open again by then), and at most before any. */
 export const RETRY_BASE = 100
-export const RETRY_MOST = 5_000
+export const RETRY_MAX = 5_000
 
 /**
  * ms to wait before attempt `attempts + 1`. Exponential has full jitter ("Exponential Backoff And Jitter", AWS
@@ -21,8 +21,8 @@ export function retryDelay(strategy: RetryStrategy, attempts: number, random: Ra
     case 'fixed':
       return RETRY_BASE
     case 'linear':
-      return Math.min(RETRY_MOST, RETRY_BASE * attempts)
+      return Math.min(RETRY_MAX, RETRY_BASE * attempts)
     case 'exponential':
-      return Math.min(RETRY_MOST, RETRY_BASE * 2 ** (attempts - 1)) * random()
+      return Math.min(RETRY_MAX, RETRY_BASE * 2 ** (attempts - 1)) * random()
   }
 }

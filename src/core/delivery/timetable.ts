@@ -1,4 +1,4 @@
-import { Deadlines, type Due } from './deadlines.ts'
+import { DeadlineHeap, type Due } from './deadline-heap.ts'
 
 /** A reading of both clocks, in ms. */
 export interface ClockReading {
@@ -18,7 +18,7 @@ const WALL_CLOCK_CHECK_MS = 1_000
 
 /** Priority queue over two clocks: a delay ignores changes of the system time, and a date follows them. */
 export class Timetable<T extends TimetableEntry> {
-  readonly #heaps = { wall: new Deadlines<T>(), monotonic: new Deadlines<T>() }
+  readonly #heaps = { wall: new DeadlineHeap<T>(), monotonic: new DeadlineHeap<T>() }
 
   /** Adding an entry that is already present has no effect. */
   add(entry: T): void {

@@ -5,7 +5,7 @@ import type { HandshakeMessage, Identity } from '../../../protocols/distributed-
 import { MeshError } from '../../../protocols/errors.ts'
 
 /** The local connection state for a node that is connecting. */
-export interface Acquaintance {
+export interface HandshakeResult {
   /** A connection already exists, though it may have failed silently. */
   readonly connected: boolean
   /** This node is dialling the peer at the same time. */
@@ -20,7 +20,7 @@ export interface HandshakeOptions {
   readonly challenge: number
   /** MD5 of the cookie and a challenge, which proves knowledge of the cookie. */
   digest(challenge: number): Uint8Array
-  acquaintance(node: string): Acquaintance
+  acquaintance(node: string): HandshakeResult
 }
 
 /**

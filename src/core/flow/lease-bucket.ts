@@ -1,12 +1,12 @@
 import { MAX_NEEDS, PROMISE, RETRY, TERM } from '../../../protocols/rate-limits/constants.ts'
 import type { Ask, Grant, RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import type { Machine, Sink } from '../machine.ts'
-import { Asks, type Granted } from './asks.ts'
-import { Demand, type Request } from './demand.ts'
 import { KeyedBuckets } from './keyed-buckets.ts'
 import type { LeaseBucketOptions, LeaseEffect, LeaseInput } from './lease-types.ts'
+import { LimitParticipants } from './limit-participants.ts'
 import { OwnedLimit } from './owned-limit.ts'
-import { Sharers } from './sharers.ts'
+import { type Request, TokenDemand } from './token-demand.ts'
+import { type Granted, TokenRequests } from './token-requests.ts'
 
 /**
  * A rate limit whose tokens the nodes of a mesh share. One of them, the owner, keeps the buckets; the others lease tokens
@@ -20,12 +20,12 @@ import { Sharers } from './sharers.ts'
  */
 export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   readonly #options: LeaseBucketOptions
-  readonly #sharers: Sharers
+  readonly #sharers: LimitParticipants
   readonly #buckets: KeyedBuckets
   readonly #limit: OwnedLimit
-  readonly #asks: Asks
+  readonly #asks: TokenRequests
   /** By key: where somebody waits, or holds a lease. */
-  readonly #demands = new Map<string, Demand>()
+  readonly #demands = new Map<string, TokenDemand>()
   #waiting = 0
   #owner: string
   /** Monotonic ms at which a `tick` is due: never too late, sometimes too early. */
@@ -34,10 +34,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   constructor(options: LeaseBucketOptions, now: number) {
     const { self, life, id, definition, keys, forgetAfter, shared } = options
     this.#options = options
-    this.#sharers = new Sharers(self, life, id, forgetAfter, PROMISE)
+    this.#sharers = new LimitParticipants(self, life, id, forgetAfter, PROMISE)
     this.#buckets = new KeyedBuckets(definition, keys, now)
     this.#limit = new OwnedLimit(self, id, this.#sharers, this.#buckets)
-    this.#asks = new Asks(this.#buckets, keys)
+    this.#asks = new TokenRequests(this.#buckets, keys)
     this.#owner = self
     if (!shared) this.#limit.takeAll()
   }
@@ -105,14 +105,14 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   }
 
   /** Undefined where there are too many keys, all of them in use. */
-  #demand(key: string, now: number): Demand | undefined {
+  #demand(key: string, now: number): TokenDemand | undefined {
     const known = this.#demands.get(key)
     if (known !== undefined) return known
     if (this.#demands.size >= this.#options.keys) {
       for (const [other, demand] of this.#demands) if (demand.idle(now)) this.#demands.delete(other)
       if (this.#demands.size >= this.#options.keys) return undefined
     }
-    const demand = new Demand()
+    const demand = new TokenDemand()
     this.#demands.set(key, demand)
     return demand
   }
@@ -127,7 +127,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   }
 
   /** What was asked for is not wanted any more as it was; what is asked instead keeps its place where the owner is the same. */
-  #askAnew(key: string, demand: Demand, now: number, sink: Sink<LeaseEffect>): void {
+  #askAnew(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {
     const { self, id } = this.#options
     const of = demand.asked?.of
     demand.asked = undefined
@@ -141,12 +141,12 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     if (this.#limit.owned && demand.idle(now)) this.#demands.delete(key)
   }
 
-  #end({ ticket, key }: Request, demand: Demand, granted: boolean, now: number, sink: Sink<LeaseEffect>): void {
+  #end({ ticket, key }: Request, demand: TokenDemand, granted: boolean, now: number, sink: Sink<LeaseEffect>): void {
     const left = this.#limit.owned ? Math.floor(this.#buckets.level(key) + 1e-6) : demand.remaining
     sink.push({ kind: 'end', ticket, granted, remaining: left + demand.held(now) })
   }
 
-  #ask(key: string, demand: Demand, now: number, sink: Sink<LeaseEffect>): void {
+  #ask(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {
     const { line } = demand
     const [first] = line
     if (first === undefined || demand.asked !== undefined) return
@@ -185,7 +185,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   }
 
   /** Those who do not wait and were asked for, up to the ticket `last`. */
-  #refuse(demand: Demand, last: number, now: number, sink: Sink<LeaseEffect>): void {
+  #refuse(demand: TokenDemand, last: number, now: number, sink: Sink<LeaseEffect>): void {
     const { line } = demand
     while (line.length > 0 && !line[0]!.wait && line[0]!.ticket <= last) {
       this.#waiting--
@@ -270,7 +270,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     for (const [key, demand] of this.#demands) this.#askAgain(key, demand, now, sink)
   }
 
-  #askAgain(key: string, demand: Demand, now: number, sink: Sink<LeaseEffect>): void {
+  #askAgain(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {
     const { asked } = demand
     if (asked === undefined || asked.of === this.#options.self) return
     if (asked.at + RETRY > now) {

@@ -1,6 +1,6 @@
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
-import type { Request } from './demand.ts'
 import type { RateDefinition } from './token-bucket.ts'
+import type { Request } from './token-demand.ts'
 
 export interface LeaseBucketOptions {
   self: string

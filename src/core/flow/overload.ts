@@ -31,7 +31,7 @@ const MAX_LEVEL = 2
  * Reacts as DAGOR does (Zhou et al., "Overload Control for Scaling WeChat Microservices", 2018). A bad interval raises
  * the level, a good one lowers it, and each level above 0 sheds one more priority.
  */
-export class Overload {
+export class OverloadDetector {
   readonly #settings: OverloadSettings
   #level = 0
   #minDelay = Number.POSITIVE_INFINITY

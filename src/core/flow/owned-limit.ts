@@ -3,8 +3,8 @@ import type { Call, Pledge } from '../../../protocols/rate-limits/messages.ts'
 import type { Sink } from '../machine.ts'
 import type { KeyedBuckets } from './keyed-buckets.ts'
 import type { LeaseEffect } from './lease-types.ts'
+import type { LimitParticipants } from './limit-participants.ts'
 import { Pledges } from './pledges.ts'
-import type { Sharers } from './sharers.ts'
 
 /**
  * Which share of a limit is here, and to whom this node has pledged its own part. Everybody pledges to whom they take for
@@ -17,7 +17,7 @@ import type { Sharers } from './sharers.ts'
 export class OwnedLimit {
   readonly #self: string
   readonly #id: string
-  readonly #sharers: Sharers
+  readonly #sharers: LimitParticipants
   readonly #buckets: KeyedBuckets
   readonly #pledges = new Pledges()
   #promise: { to: string; until: number } | undefined
@@ -29,7 +29,7 @@ export class OwnedLimit {
   /** When the owner calls next. */
   callAt = Number.POSITIVE_INFINITY
 
-  constructor(self: string, id: string, sharers: Sharers, buckets: KeyedBuckets) {
+  constructor(self: string, id: string, sharers: LimitParticipants, buckets: KeyedBuckets) {
     this.#self = self
     this.#id = id
     this.#sharers = sharers

@@ -4,7 +4,7 @@ import type { Digest, Packet, RumourMessage, SealedPacket } from '../../../proto
 import type { Machine, Random, Sink } from '../machine.ts'
 import { DEFAULT_GOSSIP_OPTIONS, type GossipOptions } from './options.ts'
 import { pick } from './pick.ts'
-import { type Living, Rumours } from './rumours.ts'
+import { type LiveRumour, RumourStore } from './rumour-store.ts'
 
 export type GossipInput =
   /** This node signed a packet. `audience` says which of the connected peers the broadcast will reach. */
@@ -38,7 +38,7 @@ export type GossipEffect =
 export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   readonly #options: GossipOptions
   readonly #random: Random
-  readonly #rumours: Rumours
+  readonly #rumours: RumourStore
   #now = 0
   #sink: Sink<GossipEffect> = []
   /** The minimum number of peers in the next round. */
@@ -50,7 +50,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   constructor(options: Partial<GossipOptions>, random: Random) {
     this.#options = { ...DEFAULT_GOSSIP_OPTIONS, ...options }
     this.#random = random
-    this.#rumours = new Rumours(this.#options.maxBytes, 3 * this.#options.interval)
+    this.#rumours = new RumourStore(this.#options.maxBytes, 3 * this.#options.interval)
   }
 
   handle(input: GossipInput, now: number, sink: Sink<GossipEffect>): void {
@@ -82,7 +82,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     return this.#rumours.heard(packet)
   }
 
-  living(now: number): Iterable<Living> {
+  living(now: number): Iterable<LiveRumour> {
     return this.#rumours.living(now)
   }
 

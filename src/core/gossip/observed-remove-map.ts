@@ -2,7 +2,7 @@
 
 import { BUCKETS, MAX_KEYS, MAX_MAP_BYTES, MAX_SIBLINGS, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapCensus, MapChange, MapDigest, Seen } from '../../../protocols/gossip/messages.ts'
-import { Ranges } from '../delivery/ranges.ts'
+import { RangeSet } from '../delivery/range-set.ts'
 import { fingerprint, withMember, withoutMember } from '../fingerprint.ts'
 import { LastWriterWins } from '../last-writer-wins.ts'
 import { SeenWrites } from './seen-writes.ts'
@@ -127,7 +127,7 @@ export class ObservedRemoveMap {
     digest: Pick<MapDigest, 'sums' | 'seen'>,
     bytes: number
   ): Pick<MapCensus, 'buckets' | 'whole'> & { cells: Cell[] } {
-    const theirs = new Map(digest.seen.map(([writer, ranges]) => [writer, new Ranges([...ranges])]))
+    const theirs = new Map(digest.seen.map(([writer, ranges]) => [writer, new RangeSet([...ranges])]))
     const cells: Cell[] = []
     const buckets: { bucket: number; dots: Dot[] }[] = []
     let left = bytes
@@ -148,7 +148,7 @@ export class ObservedRemoveMap {
 
   /** Removes the cells that the peer has seen but no longer lists. The census's cells must be merged first. */
   take({ seen, buckets, whole }: Pick<MapCensus, 'seen' | 'buckets' | 'whole'>): void {
-    const theirs = new Map(seen.map(([writer, ranges]) => [writer, new Ranges([...ranges])]))
+    const theirs = new Map(seen.map(([writer, ranges]) => [writer, new RangeSet([...ranges])]))
     for (const { bucket, dots } of buckets) {
       const named = new Set(dots.map(({ writer, number }) => `${writer} ${number}`))
       for (const cell of this.#cellsIn(bucket)) {

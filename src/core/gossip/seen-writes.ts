@@ -1,7 +1,7 @@
 /** A set of write numbers, stored as ranges. */
 
 import { MAX_GAPS } from '../../../protocols/gossip/constants.ts'
-import { Ranges } from '../delivery/ranges.ts'
+import { RangeSet } from '../delivery/range-set.ts'
 
 /** The buffer is merged once it exceeds a fixed number of ranges plus a fraction of the main set. */
 const MIN_BUFFERED_RANGES = 512
@@ -12,8 +12,8 @@ const BUFFER_DIVISOR = 16
  * insertion expensive. New numbers therefore go into a small buffer that is merged in one pass.
  */
 export class SeenWrites {
-  #all = new Ranges()
-  #buffer = new Ranges()
+  #all = new RangeSet()
+  #buffer = new RangeSet()
 
   has(number: number): boolean {
     return this.#buffer.has(number) || this.#all.has(number)
@@ -43,8 +43,8 @@ export class SeenWrites {
     if (surplus > 0) merged.splice(1, surplus)
     const { bounds } = this.#all
     const isSame = merged.length === bounds.length && merged.every((bound, i) => bound === bounds[i])
-    if (!isSame) this.#all = new Ranges(merged)
-    this.#buffer = new Ranges()
+    if (!isSame) this.#all = new RangeSet(merged)
+    this.#buffer = new RangeSet()
   }
 }
 

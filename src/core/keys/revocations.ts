@@ -2,11 +2,11 @@ import type { Revocation } from '../../../protocols/keys/messages.ts'
 import { fingerprint, withMember, withoutMember } from '../fingerprint.ts'
 
 /** Revocations of one issuer at most, so that none can fill the table: a host that has more to revoke revokes itself. A guess. */
-const MOST_OF_ISSUER = 256
+const MAX_OF_ISSUER = 256
 /** Of all together: some MB. A guess. */
-const MOST = 16_384
+const MAX = 16_384
 /** Of those what strangers said of themselves: identities cost nothing, and must not push out what was said of others. A guess. */
-const MOST_OF_STRANGERS = 4_096
+const MAX_OF_STRANGERS = 4_096
 
 /** A revocation, and what proves it. */
 export interface SignedRevocation extends Revocation {
@@ -55,7 +55,7 @@ export class RevocationList {
 
   /** Whether one more stranger can say something of itself. */
   get hearsStrangers(): boolean {
-    return this.#strangers < MOST_OF_STRANGERS
+    return this.#strangers < MAX_OF_STRANGERS
   }
 
   /** False where it says nothing new, or is a stranger's and there is no room. `dropped` is told what had to make room. */
@@ -66,8 +66,8 @@ export class RevocationList {
     const before = said.get(subjectOf(revocation.peer, revocation.key))
     if (before !== undefined) this.remove(before)
     if (before?.isStranger === !isStranger) dropped(before)
-    if (said.size >= MOST_OF_ISSUER) this.#dropSoonest(said, dropped)
-    else if (this.#size >= MOST) this.#dropSoonest(this.#longest(), dropped)
+    if (said.size >= MAX_OF_ISSUER) this.#dropSoonest(said, dropped)
+    else if (this.#size >= MAX) this.#dropSoonest(this.#longest(), dropped)
     this.#issuers.set(revocation.issuer, said)
     const subject = subjectOf(revocation.peer, revocation.key)
     said.set(subject, revocation)

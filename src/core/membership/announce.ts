@@ -3,9 +3,9 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../../protocols/overlay/constants.ts'
 import { toDeltas } from './chunks.ts'
+import { utf8Length } from './encoded-size.ts'
 import { sizeOf } from './log.ts'
-import type { View } from './view.ts'
-import { utf8Length } from './weight.ts'
+import type { MembershipView } from './view.ts'
 
 /**
  * Capacity that keys containing a slash (`agent/…`) may not use. It is reserved for per-node entries such as `load`,
@@ -17,7 +17,7 @@ const RESERVED = { entries: 16, bytes: 16_384 }
  * Sets a local entry, or deletes it if `value` is undefined. Throws `ERR_LIMIT` if the key, the value or the total of
  * all entries is too large.
  */
-export function announce(view: View, key: string, value: unknown): void {
+export function announce(view: MembershipView, key: string, value: unknown): void {
   const { own, options, now } = view
   const entry = { key, value, version: own.version + 1 }
   if (utf8Length(key) > MAX_KEY_BYTES)
@@ -42,7 +42,7 @@ export function announce(view: View, key: string, value: unknown): void {
 }
 
 /** Marks this node as left and notifies every contact. */
-export function leave(view: View): void {
+export function leave(view: MembershipView): void {
   if (view.leaving || !view.ready) return
   view.leaving = true
   view.own.state = 'left'

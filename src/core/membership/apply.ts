@@ -3,14 +3,14 @@
 import { MAX_REFUTATION } from '../../../protocols/overlay/constants.ts'
 import type { DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
 import { isLive, outranks } from './claim.ts'
-import { speaksForItself } from './evidence.ts'
 import { digestAbout } from './exchange.ts'
-import type { Known } from './known.ts'
-import { hear } from './standing.ts'
-import type { View } from './view.ts'
+import { speaksForItself } from './liveness.ts'
+import type { MemberEntry } from './member-entry.ts'
+import { applyClaim } from './status.ts'
+import type { MembershipView } from './view.ts'
 
 /** Applies what the peer `from` reports about one member. */
-export function applyItem(view: View, item: DeltaItem, from: string): void {
+export function applyItem(view: MembershipView, item: DeltaItem, from: string): void {
   if (item.peer === view.own.peer) {
     applyToOurselves(view, item)
     return
@@ -22,7 +22,7 @@ export function applyItem(view: View, item: DeltaItem, from: string): void {
     view.learn(member)
     view.tell(member.peer, { from, record: true })
   }
-  hear(view, member, item, item.accuser, from)
+  applyClaim(view, member, item, item.accuser, from)
   // A revived member is dropped if the view is full.
   const isHeld = view.known.get(member.peer) === member
   if (!isHeld || !member.isLive || item.to <= member.version) return
@@ -33,7 +33,7 @@ export function applyItem(view: View, item: DeltaItem, from: string): void {
 }
 
 /** Returns the item's member. A signed record admits a new member or replaces an older incarnation. */
-function memberFor(view: View, item: DeltaItem, from: string): Known | undefined {
+function memberFor(view: MembershipView, item: DeltaItem, from: string): MemberEntry | undefined {
   const known = view.known.get(item.peer)
   if (known !== undefined && item.incarnation <= known.incarnation) return known
   if (item.record === undefined) return undefined
@@ -49,7 +49,7 @@ function memberFor(view: View, item: DeltaItem, from: string): Known | undefined
 }
 
 /** Handles a claim about this node: outbids a record that another process signed, and refutes an accusation. */
-function applyToOurselves(view: View, item: DeltaItem): void {
+function applyToOurselves(view: MembershipView, item: DeltaItem): void {
   const { own } = view
   const record = item.record?.record
   const isLater = item.incarnation === own.incarnation && record !== undefined && record.expires > own.record.expires
@@ -69,7 +69,7 @@ function applyToOurselves(view: View, item: DeltaItem): void {
   view.tell(own.peer, { everybody: true })
 }
 
-function applyEntries(view: View, member: Known, item: DeltaItem, from: string): void {
+function applyEntries(view: MembershipView, member: MemberEntry, item: DeltaItem, from: string): void {
   const after = member.version
   const { log } = member
   if (item.full && item.from === 0) member.refill = { keys: new Set(), reached: 0 }
@@ -89,7 +89,7 @@ function applyEntries(view: View, member: Known, item: DeltaItem, from: string):
   if (view.partial || view.loose) view.tell(member.peer, { from, after })
 }
 
-function applyEntry(view: View, member: Known, entry: DeltaEntry): void {
+function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry): void {
   const { log } = member
   const { maxEntries, maxEntryBytes } = view.options
   if (entry.value !== undefined && !log.fits(entry, maxEntries, maxEntryBytes)) {
@@ -106,7 +106,7 @@ function applyEntry(view: View, member: Known, entry: DeltaEntry): void {
 }
 
 /** Completes a full log transfer. A key that no chunk contained was deleted, and its tombstone has expired. */
-function finishRefill(view: View, member: Known, version: number): void {
+function finishRefill(view: MembershipView, member: MemberEntry, version: number): void {
   const keys = member.refill!.keys
   member.refill = undefined
   member.version = version
@@ -118,7 +118,7 @@ function finishRefill(view: View, member: Known, version: number): void {
 }
 
 /** Requests a member's missing versions. Rate-limited, so that a gap causes one request and not one per chunk. */
-function ask(view: View, member: Known, from: string): void {
+function ask(view: MembershipView, member: MemberEntry, from: string): void {
   if (view.steady - member.askedAt < view.options.exchangeInterval / 4) return
   member.askedAt = view.steady
   view.sink.push({ kind: 'send', to: [from], message: digestAbout(view, member) })

@@ -2,12 +2,12 @@
 
 import { CHUNK_BYTES, MAX_DELTA_ENTRIES, MAX_DELTA_ITEMS } from '../../../protocols/overlay/constants.ts'
 import type { Delta, DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
-import type { Known } from './known.ts'
 import { sizeOf } from './log.ts'
+import type { MemberEntry } from './member-entry.ts'
 
 /** Selects what a delta carries about one member. */
 export interface Part {
-  member: Known
+  member: MemberEntry
   record: boolean
   /** Include the changes after this version. Undefined includes none. */
   after: number | undefined

@@ -2,8 +2,8 @@
 
 import type { DeltaEntry } from '../../../protocols/overlay/messages.ts'
 import { LastWriterWins } from '../last-writer-wins.ts'
+import { estimateSize, utf8Length } from './encoded-size.ts'
 import type { Entry } from './types.ts'
-import { utf8Length, weigh } from './weight.ts'
 
 /** Equals the default entry limit. Beyond it, the oldest tombstones expire early. */
 const MAX_TOMBSTONES = 32_768
@@ -116,5 +116,5 @@ export class EntryLog {
 
 /** Bytes an entry adds to a delta, estimated from above. */
 export function sizeOf(entry: Entry): number {
-  return 16 + utf8Length(entry.key) + weigh(entry.value)
+  return 16 + utf8Length(entry.key) + estimateSize(entry.value)
 }

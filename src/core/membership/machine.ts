@@ -1,16 +1,16 @@
 import type { OverlayMessage, OverlayRecord, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { Machine, Random, Sink } from '../machine.ts'
 import { announce, leave } from './announce.ts'
-import { Announced } from './announced.ts'
-import { Detector } from './detector.ts'
-import { Dialer } from './dialer.ts'
+import { AnnouncementTracker } from './announcement-tracker.ts'
+import { AntiEntropy } from './anti-entropy.ts'
+import { DialScheduler } from './dial-scheduler.ts'
+import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
 import type { MembershipEffect, MembershipInput } from './effects.ts'
-import { met, watch } from './evidence.ts'
+import { FailureDetector } from './failure-detector.ts'
+import { met, watch } from './liveness.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
-import { Repair } from './repair.ts'
-import { askFor, onAck, onDelta, onDigest, onSummary, spread } from './spread.ts'
 import type { Member } from './types.ts'
-import { View } from './view.ts'
+import { MembershipView } from './view.ts'
 
 /**
  * The membership state machine of one node. It combines the view, dissemination, failure detection and dial scheduling.
@@ -21,11 +21,11 @@ import { View } from './view.ts'
  * machine.handle({ kind: 'connected', peer }, now, effects)
  */
 export class MembershipMachine implements Machine<MembershipInput, MembershipEffect> {
-  readonly #view: View
-  readonly #detector: Detector
-  readonly #repair: Repair
-  readonly #dialer: Dialer
-  readonly announced: Announced
+  readonly #view: MembershipView
+  readonly #detector: FailureDetector
+  readonly #repair: AntiEntropy
+  readonly #dialer: DialScheduler
+  readonly announced: AnnouncementTracker
   readonly #tickInterval: number
   /** Total time for which the local event loop has stalled, in ms. */
   #lag = 0
@@ -33,11 +33,11 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
   #tickedAt = Number.POSITIVE_INFINITY
 
   constructor(self: OverlayRecord, options: Partial<MembershipOptions>, random: Random) {
-    this.#view = new View({ record: self, blob: new Uint8Array(0) }, withDefaults(options), random)
-    this.#detector = new Detector(this.#view)
-    this.#repair = new Repair(this.#view)
-    this.#dialer = new Dialer(this.#view)
-    this.announced = new Announced(this.#view, this.#dialer)
+    this.#view = new MembershipView({ record: self, blob: new Uint8Array(0) }, withDefaults(options), random)
+    this.#detector = new FailureDetector(this.#view)
+    this.#repair = new AntiEntropy(this.#view)
+    this.#dialer = new DialScheduler(this.#view)
+    this.announced = new AnnouncementTracker(this.#view, this.#dialer)
     this.#tickInterval = tickInterval(this.#view.options)
   }
 
@@ -58,7 +58,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         this.#tick(input.lag)
         break
       case 'flush':
-        spread(view)
+        disseminate(view)
         break
       case 'receive':
         this.#receive(input.from, input.message)

@@ -5,12 +5,12 @@
 
 import type { Claim, SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { Random, Sink } from '../machine.ts'
-import { tierOf } from '../routing/topology.ts'
+import { tierOf } from '../routing/locality.ts'
 import { isLive } from './claim.ts'
 import { Contact } from './contact.ts'
 import type { MembershipEffect } from './effects.ts'
 import { IdentityConflict } from './identity-conflict.ts'
-import { Known } from './known.ts'
+import { MemberEntry } from './member-entry.ts'
 import type { MembershipOptions } from './options.ts'
 import type { MembershipEvent } from './types.ts'
 
@@ -30,11 +30,11 @@ export interface News {
 /**
  * `known` never contains this node. It holds at most `maxMembers` live members, and half as many dead or departed ones.
  */
-export class View {
-  readonly own: Known
+export class MembershipView {
+  readonly own: MemberEntry
   readonly options: MembershipOptions
   readonly random: Random
-  readonly known = new Map<string, Known>()
+  readonly known = new Map<string, MemberEntry>()
   readonly contacts = new Map<string, Contact>()
   readonly conflict = new IdentityConflict()
   readonly news = new Map<string, News>()
@@ -54,7 +54,7 @@ export class View {
   #flushAsked = false
 
   constructor(self: SignedRecord, options: MembershipOptions, random: Random) {
-    this.own = new Known(self, { refutation: 0, state: 'alive' }, 0)
+    this.own = new MemberEntry(self, { refutation: 0, state: 'alive' }, 0)
     this.options = options
     this.random = random
   }
@@ -104,7 +104,7 @@ export class View {
   }
 
   /** Adds a member. A full view admits it only by evicting a more distant one. */
-  admit(signed: SignedRecord, claim: Claim): Known | undefined {
+  admit(signed: SignedRecord, claim: Claim): MemberEntry | undefined {
     const { peer } = signed.record
     if (this.closed) {
       const weakest = this.#weakest()
@@ -113,7 +113,7 @@ export class View {
       this.remove(weakest, 'evicted')
       this.known.delete(weakest.peer)
     }
-    const member = new Known(signed, claim, this.now)
+    const member = new MemberEntry(signed, claim, this.now)
     member.evidenceAt = this.steady
     this.known.set(peer, member)
     this.#count()
@@ -123,7 +123,7 @@ export class View {
   }
 
   /** Marks a live member as down and drops its entries. */
-  remove(member: Known, reason: 'left' | 'dead' | 'replaced' | 'evicted'): void {
+  remove(member: MemberEntry, reason: 'left' | 'dead' | 'replaced' | 'evicted'): void {
     if (!member.isLive) return
     this.live--
     if (reason === 'dead' || reason === 'left') member.state = reason
@@ -133,7 +133,7 @@ export class View {
   }
 
   /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
-  revive(member: Known): boolean {
+  revive(member: MemberEntry): boolean {
     if (this.closed) {
       this.known.delete(member.peer)
       return false
@@ -144,7 +144,7 @@ export class View {
     return true
   }
 
-  learn(member: Known): void {
+  learn(member: MemberEntry): void {
     this.sink.push({ kind: 'learn', peer: member.peer, addresses: member.record.addresses })
   }
 
@@ -152,7 +152,7 @@ export class View {
   sweep(): void {
     const moment = this.now - this.options.retention
     this.own.log.forget(moment)
-    const dead: Known[] = []
+    const dead: MemberEntry[] = []
     for (const member of this.known.values()) {
       member.log.forget(moment)
       if (isLive(member.state)) continue
@@ -179,8 +179,8 @@ export class View {
     this.partial ||= this.closed
   }
 
-  #weakest(): Known | undefined {
-    let weakest: Known | undefined
+  #weakest(): MemberEntry | undefined {
+    let weakest: MemberEntry | undefined
     let least = Number.POSITIVE_INFINITY
     for (const member of this.known.values()) {
       if (!member.isLive) continue

@@ -1,7 +1,7 @@
-import { Deadlines, type Due } from '../delivery/deadlines.ts'
+import { DeadlineHeap, type Due } from '../delivery/deadline-heap.ts'
 
 /** What comes with a place in a sequence. */
-export interface Placed {
+export interface SequencedItem {
   /** Which sequence: each is apart. */
   readonly sequence: string
   /** From 1 on; a group gave each number once. */
@@ -10,7 +10,7 @@ export interface Placed {
   readonly settled: number
 }
 
-export type HoldBackEffect<T extends Placed> =
+export type HoldBackEffect<T extends SequencedItem> =
   /** It is its turn; `ended` is to say how it went. */
   | { readonly kind: 'deliver'; readonly item: T }
   /** `'void'`: its number was given up, another is needed. `'full'`: too much waits here, or another copy of it does. */
@@ -18,7 +18,7 @@ export type HoldBackEffect<T extends Placed> =
   /** What these numbers stand for did not come in time: from now on it comes too late. */
   | { readonly kind: 'void'; readonly sequence: string; readonly from: number; readonly to: number }
 
-export interface HoldBackSink<T extends Placed> {
+export interface HoldBackSink<T extends SequencedItem> {
   push(effect: HoldBackEffect<T>): void
 }
 
@@ -32,7 +32,7 @@ export interface HoldBackLimits {
 }
 
 /** One sequence. `next`: all below have met their end, or are void. */
-class Line<T extends Placed> implements Due {
+class Line<T extends SequencedItem> implements Due {
   readonly name: string
   next: number
   /** The number whose handler is at work; 0: none. */
@@ -61,10 +61,10 @@ class Line<T extends Placed> implements Due {
  * Invariants: of a sequence at most one is at work; numbers are handed out in rising order, but for one that failed and comes
  * again before the next; none is handed out that was void; a deadline runs exactly while something waits and nothing is at work.
  */
-export class HoldBack<T extends Placed> {
+export class HoldBack<T extends SequencedItem> {
   readonly #limits: HoldBackLimits
   readonly #lines = new Map<string, Line<T>>()
-  readonly #deadlines = new Deadlines<Line<T>>()
+  readonly #deadlines = new DeadlineHeap<Line<T>>()
   #waiting = 0
 
   constructor(limits: HoldBackLimits) {
@@ -94,7 +94,7 @@ export class HoldBack<T extends Placed> {
   }
 
   /** What was handed out was handled, or will never be (`over`); else it comes again. */
-  ended({ sequence, number }: Placed, over: boolean, now: number, sink: HoldBackSink<T>): void {
+  ended({ sequence, number }: SequencedItem, over: boolean, now: number, sink: HoldBackSink<T>): void {
     const line = this.#lines.get(sequence)
     if (line === undefined || line.running !== number) return
     line.running = 0
@@ -120,7 +120,7 @@ export class HoldBack<T extends Placed> {
     return held
   }
 
-  #line({ sequence, settled }: Placed): Line<T> {
+  #line({ sequence, settled }: SequencedItem): Line<T> {
     let line = this.#lines.get(sequence)
     // The one used last stands at the end.
     if (line !== undefined) this.#lines.delete(sequence)

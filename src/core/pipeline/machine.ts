@@ -1,5 +1,5 @@
 import type { Machine, Random, Sink } from '../machine.ts'
-import { createLine, type Item, type Line, type Stage, statusOf } from './stage.ts'
+import { createStageChain, type Item, type Stage, type StageChain, statusOf } from './stage.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan, StageStatus } from './types.ts'
 
 export interface PipelineMachineOptions {
@@ -24,7 +24,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   /** Items from entry until they leave, by number. */
   readonly #items = new Map<number, Item>()
   /** The line at work first, the one that takes new items last. */
-  #lines: [Line, ...Line[]]
+  #lines: [StageChain, ...StageChain[]]
   #next = 0
   /** The number of the item that leaves next. */
   #head = 0
@@ -34,7 +34,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   constructor(options: PipelineMachineOptions) {
     this.#highWatermark = options.highWatermark
     this.#random = options.random
-    this.#lines = [createLine(options.stages, 0, undefined)]
+    this.#lines = [createStageChain(options.stages, 0, undefined)]
   }
 
   get nextSequence(): number {
@@ -87,7 +87,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
         this.#withdraw(this.#items.get(input.sequence), effects)
         break
       case 'reconfigure':
-        this.#lines.push(createLine(input.stages, this.#next, this.#lines.at(-1)))
+        this.#lines.push(createStageChain(input.stages, this.#next, this.#lines.at(-1)))
         this.#shiftLines(effects)
         break
       case 'abort':
@@ -122,7 +122,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   }
 
   /** Starts what may start at a stage: in order, as far as slots reach. */
-  #startWaiting(line: Line, index: number, effects: Effects): void {
+  #startWaiting(line: StageChain, index: number, effects: Effects): void {
     if (line !== this.#lines[0]) return
     const stage = line.stages[index]!
     if (stage.due.size > 0) this.#startRetries(stage, effects)

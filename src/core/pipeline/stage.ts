@@ -5,7 +5,7 @@ export type ItemState = 'waiting' | 'running' | 'pausing' | 'finished' | 'droppe
 
 export interface Item {
   readonly sequence: number
-  readonly line: Line
+  readonly line: StageChain
   /** As it entered. */
   readonly original: unknown
   /** What the stage at `stage` gets, or the result. */
@@ -37,13 +37,17 @@ export interface Stage {
 }
 
 /** The stages of one configuration, and what is on them. */
-export interface Line {
+export interface StageChain {
   readonly stages: Stage[]
   /** Items that are neither finished nor dropped. */
   unfinished: number
 }
 
-export function createLine(plans: readonly StagePlan[], first: number, before: Line | undefined): Line {
+export function createStageChain(
+  plans: readonly StagePlan[],
+  first: number,
+  before: StageChain | undefined
+): StageChain {
   const stages = plans.map((plan): Stage => {
     const same = before?.stages.find((stage) => stage.plan.name === plan.name)
     return {

@@ -2,7 +2,7 @@
 
 import type { Choice } from '../selection/choice.ts'
 import type { PeerInterest } from './interest.ts'
-import { hearingOf, type Path, type Route, type RouteLimits } from './route.ts'
+import { hearingOf, type PublishPath, type Route, type RouteLimits } from './route.ts'
 
 /** A node that subscribes to a topic, and how publications reach it. */
 export interface Reader {
@@ -10,30 +10,30 @@ export interface Reader {
   /** The number of matching subscriptions on the node. */
   subscribers: number
   delivery: 'at-most-once' | 'at-least-once'
-  path: Path
+  path: PublishPath
   reason: string
 }
 
 /** The path that the topic's next message would take, and the reason. */
 export interface RouteExplanation {
-  path: Choice<Path>
+  path: Choice<PublishPath>
   /** The alternative path and why it was not chosen. */
-  runnersUp: Choice<Path>[]
+  runnersUp: Choice<PublishPath>[]
   /** One entry for each known node and delivery guarantee. */
   readers: Reader[]
 }
 
-/** `assured` lists the at-least-once subscribers. `partial` is true if the membership view is incomplete. */
+/** `reliable` lists the at-least-once subscribers. `partial` is true if the membership view is incomplete. */
 export function explainRoute(
   route: Route,
-  assured: readonly PeerInterest[],
+  reliable: readonly PeerInterest[],
   partial: boolean,
   limits: RouteLimits
 ): RouteExplanation {
   const hearing = hearingOf(route.interested, route.channel).length
   const readers = [
     ...route.interested.map((interest) => readerOf(route, interest)),
-    ...assured.map(({ peer, subscribers }): Reader => {
+    ...reliable.map(({ peer, subscribers }): Reader => {
       const reason = 'at-least-once delivery uses a dedicated stream with retransmission'
       return { peer, subscribers, delivery: 'at-least-once', path: 'direct', reason }
     })

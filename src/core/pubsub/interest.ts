@@ -1,8 +1,8 @@
 /** Parses and indexes the subscriptions that peers announce. */
 
 import { CHANNELS } from '../../../protocols/publish-subscribe/constants.ts'
+import { PatternTrie } from './pattern-trie.ts'
 import { validatePattern } from './topic.ts'
-import { PatternTrie } from './trie.ts'
 
 /** The announcement of one pattern, stored under `subscription/<id>` in the membership view. */
 export interface InterestEntry {
@@ -46,8 +46,8 @@ export function readInterest(value: unknown): InterestEntry | undefined {
   } catch {
     return undefined
   }
-  const assured = delivery === 'at-least-once'
-  return { pattern, delivery: assured ? 'at-least-once' : 'at-most-once', count, linked: linked === true }
+  const reliable = delivery === 'at-least-once'
+  return { pattern, delivery: reliable ? 'at-least-once' : 'at-most-once', count, linked: linked === true }
 }
 
 /** One member of a queue group, as its node announces it. */

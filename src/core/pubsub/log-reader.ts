@@ -1,6 +1,6 @@
 /** Subscriber-side state for fetching one publisher's log, with credit-based flow control. */
 
-import type { Beginning, Entries, Fetch, LogEntry, LogMark } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Entries, Fetch, LogEntry, LogMark, StartPosition } from '../../../protocols/publish-subscribe/messages.ts'
 import { LogCursor } from './log-cursor.ts'
 
 /** A position in a publisher's log. The epoch identifies the log; sequence numbers are comparable only within it. */
@@ -24,13 +24,13 @@ export interface LogCheckpoint extends LogPosition {
 }
 
 /** How much a subscription may buffer from one publisher. */
-export interface Room {
+export interface FetchCapacity {
   messages: number
   bytes: number
 }
 
 /** The result of processing an `entries` frame. */
-export interface Brought {
+export interface FetchResult {
   /** The frame covers the sequence numbers above this one. */
   after: number
   entries: readonly LogEntry[]
@@ -56,7 +56,7 @@ export class LogReader {
   readonly id: number
   readonly publisher: string
   readonly #pattern: string
-  readonly #begin: { beginning: Beginning; value: number }
+  readonly #begin: { beginning: StartPosition; value: number }
   #turn = 0
   #mark: LogMark | undefined
   #hole: LogRange | undefined
@@ -68,18 +68,18 @@ export class LogReader {
   #received: LogPosition | undefined
   #cursor = new LogCursor(0)
   /** Total received since the last `open`. */
-  #taken: Room = { messages: 0, bytes: 0 }
+  #taken: FetchCapacity = { messages: 0, bytes: 0 }
   /** Received but not yet settled. */
-  #held: Room = { messages: 0, bytes: 0 }
+  #held: FetchCapacity = { messages: 0, bytes: 0 }
   /** Total credit granted since the last `open`. */
-  #granted: Room = { messages: 0, bytes: 0 }
+  #granted: FetchCapacity = { messages: 0, bytes: 0 }
 
   /** `at` is the checkpoint to resume from. */
   constructor(
     id: number,
     publisher: string,
     pattern: string,
-    begin: { beginning: Beginning; value: number },
+    begin: { beginning: StartPosition; value: number },
     at: LogCheckpoint | undefined
   ) {
     this.id = id
@@ -111,7 +111,7 @@ export class LogReader {
   }
 
   /** Passes over entries that no peer holds, and remembers them for `rewind`. */
-  skip(to: number): Brought {
+  skip(to: number): FetchResult {
     const { epoch, sequence: after } = this.#received!
     this.#hole = { after: Math.min(after, this.#hole?.after ?? after), to }
     this.#cursor.delivered(to)
@@ -143,7 +143,7 @@ export class LogReader {
   }
 
   /** Opens or reopens the reader. Responses still in flight will be ignored. */
-  open(room: Room): Fetch {
+  open(room: FetchCapacity): Fetch {
     this.#turn++
     this.#taken = { messages: 0, bytes: 0 }
     this.#granted = { messages: 0, bytes: 0 }
@@ -152,14 +152,14 @@ export class LogReader {
   }
 
   /** Reports progress and grants more credit. Reopens the reader if no response has arrived yet. */
-  renew(room: Room): Fetch {
+  renew(room: FetchCapacity): Fetch {
     if (this.#received === undefined) return this.open(room)
     this.#granted = this.#grant(room)
     return this.#fetch('more')
   }
 
   /** Whether enough capacity is free to justify `renew`. */
-  due(room: Room): boolean {
+  due(room: FetchCapacity): boolean {
     const { messages, bytes } = this.#grant(room)
     return (
       messages - this.#granted.messages >= room.messages * CREDIT_THRESHOLD ||
@@ -177,7 +177,7 @@ export class LogReader {
     return { ...this.#fetch('digest'), turn: 0 }
   }
 
-  #grant({ messages, bytes }: Room): Room {
+  #grant({ messages, bytes }: FetchCapacity): FetchCapacity {
     const most = (room: number, taken: number, held: number, granted: number) =>
       Math.max(granted, taken + Math.max(0, room - held))
     return {
@@ -186,7 +186,7 @@ export class LogReader {
     }
   }
 
-  #fetch(beginning: Beginning): Fetch {
+  #fetch(beginning: StartPosition): Fetch {
     const { epoch, sequence } = this.#received ?? { epoch: 0, sequence: this.#begin.value }
     const { id: reader, publisher } = this
     return {
@@ -196,7 +196,7 @@ export class LogReader {
   }
 
   /** Returns undefined for a frame from an earlier turn. */
-  take(frame: Entries): Brought | undefined {
+  take(frame: Entries): FetchResult | undefined {
     const { turn, epoch, after, to, entries } = frame
     if (turn !== this.#turn) return undefined
     const before = this.#received
@@ -236,7 +236,7 @@ export class LogReader {
   }
 
   /** Settles a message or a gap notice. A gap notice uses no capacity. */
-  settle(epoch: number, sequence: number, room: Room, time?: number): void {
+  settle(epoch: number, sequence: number, room: FetchCapacity, time?: number): void {
     this.#held.messages -= room.messages
     this.#held.bytes -= room.bytes
     if (epoch === this.#received?.epoch) this.#cursor.settled(sequence, time)

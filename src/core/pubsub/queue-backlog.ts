@@ -1,6 +1,6 @@
 /** The backlog of one queue group at a publisher. */
 
-import { WaitingLine } from '../delivery/waiting-line.ts'
+import { RemovableQueue } from '../delivery/removable-queue.ts'
 
 /** A publication that a queue group has not finished. */
 export interface Job {
@@ -14,14 +14,14 @@ export interface Job {
 
 interface Ticket {
   readonly job: Job
-  readonly lines: WaitingLine<Ticket>[]
+  readonly lines: RemovableQueue<Ticket>[]
   gone: boolean
 }
 
 /** FIFO queue with several named lanes. A job can wait in many lanes; taking it from one removes it from all. */
 export class QueueBacklog {
-  readonly #lanes = new Map<string, WaitingLine<Ticket>>()
-  #all = new WaitingLine<Ticket>()
+  readonly #lanes = new Map<string, RemovableQueue<Ticket>>()
+  #all = new RemovableQueue<Ticket>()
   bytes = 0
 
   get length(): number {
@@ -55,15 +55,15 @@ export class QueueBacklog {
   /** Removes all jobs and returns them in order. */
   clear(): Job[] {
     const jobs = Array.from(this.#all, ({ job }) => job)
-    this.#all = new WaitingLine()
+    this.#all = new RemovableQueue()
     this.#lanes.clear()
     this.bytes = 0
     return jobs
   }
 
-  #line(lane: string): WaitingLine<Ticket> {
+  #line(lane: string): RemovableQueue<Ticket> {
     let line = this.#lanes.get(lane)
-    if (line === undefined) this.#lanes.set(lane, (line = new WaitingLine()))
+    if (line === undefined) this.#lanes.set(lane, (line = new RemovableQueue()))
     return line
   }
 }

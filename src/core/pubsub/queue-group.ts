@@ -3,8 +3,8 @@
 import { MAX_BATCH_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
 import type { AssignedMessage, QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { QueueInterest } from './interest.ts'
-import { matches } from './pattern.ts'
 import { type Job, QueueBacklog } from './queue-backlog.ts'
+import { matches } from './topic-pattern.ts'
 
 export interface QueueGroupLimits {
   /** Bounds of one group's backlog at one publisher. */

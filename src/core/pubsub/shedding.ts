@@ -29,7 +29,7 @@ export class ShedCounts {
  * Publishers wait for a slow subscription as long as it makes progress. If it settles nothing between two backpressure
  * timeouts, it sheds its overflow so that it cannot block other subscriptions forever.
  */
-export class Shedding {
+export class SheddingPolicy {
   #settled = 0
   /** The value of `#settled` at the previous timeout. */
   #before = 0

@@ -1,6 +1,6 @@
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
-import { malformed } from './malformed.ts'
-import { owned } from './owned.ts'
+import { withOwnBytes } from './copy-bytes.ts'
+import { malformed } from './validation.ts'
 
 /** What an entry of the log tells the replicas to do. */
 export interface Command {
@@ -26,7 +26,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
   const [session, number, oldest, part, body] = fields
   if (!areNumbers(session, number, oldest)) throw malformed('the numbers of a command')
   if (typeof part !== 'string') throw malformed('a command for no part')
-  return { session, number, oldest, part, body: owned(body) }
+  return { session, number, oldest, part, body: withOwnBytes(body) }
 }
 
 /** For which part it is, without reading the rest of it; undefined for what is no command. */

@@ -1,8 +1,8 @@
-import { Ranges } from '../delivery/ranges.ts'
-import { listOf, malformed, textOf, wholeOf } from './malformed.ts'
+import { RangeSet } from '../delivery/range-set.ts'
+import { integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /** An id's place among those of one source: when it was made, and by counting. */
-export interface Place {
+export interface PagePosition {
   readonly ms: number
   readonly counter: number
   readonly lineage: string
@@ -17,7 +17,7 @@ const PAGE_MS = 2 ** 21
 const LOWEST = -(2 ** 31)
 
 /** Of the page that holds the place. */
-export function pageNameOf({ ms, lineage }: Place): string {
+export function pageNameOf({ ms, lineage }: PagePosition): string {
   return `${Math.floor(ms / PAGE_MS)} ${lineage}`
 }
 
@@ -32,7 +32,7 @@ export class DeliveryPage {
   #latest = 0
   /** Below is forgotten what was recorded and what was not. */
   #floor = LOWEST
-  #ranges = new Ranges()
+  #ranges = new RangeSet()
 
   constructor(name: string, base: number) {
     this.name = name
@@ -48,12 +48,12 @@ export class DeliveryPage {
   }
 
   /** Undefined where nobody knows any more. */
-  has({ counter }: Place): boolean | undefined {
+  has({ counter }: PagePosition): boolean | undefined {
     const number = this.#numberOf(counter)
     return number < this.#floor ? undefined : this.#ranges.has(number)
   }
 
-  add({ counter, ms }: Place): void {
+  add({ counter, ms }: PagePosition): void {
     this.#ranges.add(this.#numberOf(counter))
     if (ms > this.#latest) this.#latest = ms
   }
@@ -75,19 +75,19 @@ export class DeliveryPage {
 
   static fromData(data: unknown): DeliveryPage {
     const [name, base, latest, floor, bounds] = listOf(data, 'a page')
-    const page = new DeliveryPage(textOf(name, 'a page'), wholeOf(base, 'the base'))
-    page.#latest = wholeOf(latest, 'the latest of a page')
-    page.#floor = wholeOf(floor, 'the floor of a page', LOWEST)
+    const page = new DeliveryPage(textOf(name, 'a page'), integerOf(base, 'the base'))
+    page.#latest = integerOf(latest, 'the latest of a page')
+    page.#floor = integerOf(floor, 'the floor of a page', LOWEST)
     page.#ranges = rangesOf(bounds)
     return page
   }
 }
 
-function rangesOf(data: unknown): Ranges {
-  const bounds = listOf(data, 'the ranges').map((bound) => wholeOf(bound, 'a bound', LOWEST))
+function rangesOf(data: unknown): RangeSet {
+  const bounds = listOf(data, 'the ranges').map((bound) => integerOf(bound, 'a bound', LOWEST))
   const rising = bounds.every(
     (bound, i) => i === 0 || (i % 2 === 1 ? bound >= bounds[i - 1]! : bound > bounds[i - 1]! + 1)
   )
   if (bounds.length % 2 !== 0 || !rising) throw malformed('ranges that are none')
-  return new Ranges(bounds)
+  return new RangeSet(bounds)
 }

@@ -1,16 +1,16 @@
-import { DeliveryPage, type Place, pageNameOf } from './delivery-page.ts'
-import { Generations } from './generations.ts'
-import { listOf, textOf, wholeOf } from './malformed.ts'
+import { DeliveryPage, type PagePosition, pageNameOf } from './delivery-page.ts'
+import { GenerationalMap } from './generational-map.ts'
+import type { LruNode } from './lru-list.ts'
 import { NamedTable } from './named-table.ts'
-import type { Used } from './recency.ts'
+import { integerOf, listOf, textOf } from './validation.ts'
 
 /** Ranges of one source; then it forgets its own lowest, and nobody else's. */
-export const MOST_RANGES = 16_384
+export const MAX_RANGES = 16_384
 /** Ids of senders' own, of which no order is known. */
-export const MOST_TEXTS = 2_048
+export const MAX_TEXTS = 2_048
 
 /** What was delivered of one source's messages. */
-export class DeliverySource implements Used<DeliverySource> {
+export class DeliverySource implements LruNode<DeliverySource> {
   readonly name: string
   used = 0
   older: DeliverySource | undefined
@@ -18,7 +18,7 @@ export class DeliverySource implements Used<DeliverySource> {
   /** ms: of the youngest id on a page that was forgotten. What is on no page and not younger is not known. */
   #floor = -1
   readonly #pages = new NamedTable<DeliveryPage>()
-  #texts: Generations | undefined
+  #texts: GenerationalMap | undefined
   #ranges = 0
 
   constructor(name: string) {
@@ -31,21 +31,21 @@ export class DeliverySource implements Used<DeliverySource> {
   }
 
   /** Undefined where nobody knows any more. */
-  has(place: Place): boolean | undefined {
+  has(place: PagePosition): boolean | undefined {
     const page = this.#pages.get(pageNameOf(place))
     if (page !== undefined) return page.has(place)
     return place.ms <= this.#floor ? undefined : false
   }
 
   /** The place must be known not to be in it. */
-  add(place: Place): void {
+  add(place: PagePosition): void {
     const name = pageNameOf(place)
     const page = this.#pages.get(name) ?? new DeliveryPage(name, place.counter)
     const before = page.count
     if (before === 0) this.#pages.set(name, page)
     page.add(place)
     this.#ranges += page.count - before
-    while (this.#ranges > MOST_RANGES) this.#shed(this.#pages.first!)
+    while (this.#ranges > MAX_RANGES) this.#shed(this.#pages.first!)
   }
 
   hasText(id: string): boolean {
@@ -53,7 +53,7 @@ export class DeliverySource implements Used<DeliverySource> {
   }
 
   addText(id: string, index: number): void {
-    this.#texts ??= new Generations(MOST_TEXTS)
+    this.#texts ??= new GenerationalMap(MAX_TEXTS)
     this.#texts.add(id, index)
   }
 
@@ -75,14 +75,14 @@ export class DeliverySource implements Used<DeliverySource> {
   static fromData(data: unknown): DeliverySource {
     const [name, used, floor, pages, texts] = listOf(data, 'a source')
     const source = new DeliverySource(textOf(name, 'a source'))
-    source.used = wholeOf(used, 'the use of a source', 1)
-    source.#floor = wholeOf(floor, 'the floor of a source', -1)
+    source.used = integerOf(used, 'the use of a source', 1)
+    source.#floor = integerOf(floor, 'the floor of a source', -1)
     for (const page of listOf(pages, 'the pages').map(DeliveryPage.fromData)) {
       source.#pages.set(page.name, page)
       source.#ranges += page.count
     }
     if (texts === undefined) return source
-    source.#texts = new Generations(MOST_TEXTS)
+    source.#texts = new GenerationalMap(MAX_TEXTS)
     source.#texts.restore(texts)
     return source
   }

@@ -1,6 +1,6 @@
 import { equal } from './equality.ts'
-import { fieldsOf, listOf, malformed, textOf } from './malformed.ts'
 import type { StateMachine } from './types.ts'
+import { fieldsOf, listOf, malformed, textOf } from './validation.ts'
 
 /**
  * The state machine of a group that is given no other: values by key, all of them in memory.

@@ -1,11 +1,11 @@
-import { listOf, malformed, textOf, wholeOf } from './malformed.ts'
-import type { Used } from './recency.ts'
+import type { LruNode } from './lru-list.ts'
+import { integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /** ms: a day. A lock that should outlive its holder by more than that is no lock but a fact, which a key can state. */
-const MOST_TTL = 86_400_000
+const MAX_TTL = 86_400_000
 
 /** Of one waiter for one lock, whether it holds it or waits for it; `used` is the entry that renewed it last. */
-export class Lease implements Used<Lease> {
+export class Lease implements LruNode<Lease> {
   readonly lock: string
   readonly waiter: string
   /** ms that its waiter may be silent. */
@@ -40,15 +40,15 @@ export class Lease implements Used<Lease> {
   static fromData(data: unknown): Lease {
     const [lock, waiter, ttl, since, holds, renewals, used] = listOf(data, 'a lease')
     const name = textOf(lock, 'a lock')
-    const lease = new Lease(name, textOf(waiter, 'a waiter'), ttl, wholeOf(since, 'a lease', 1), holds === true)
-    lease.renewals = wholeOf(renewals, 'the renewals')
-    lease.used = wholeOf(used, 'the use of a lease', 1)
+    const lease = new Lease(name, textOf(waiter, 'a waiter'), ttl, integerOf(since, 'a lease', 1), holds === true)
+    lease.renewals = integerOf(renewals, 'the renewals')
+    lease.used = integerOf(used, 'the use of a lease', 1)
     return lease
   }
 }
 
 export function ttlOf(ttl: unknown): number {
-  const ms = wholeOf(ttl, 'the ttl', 1)
-  if (ms > MOST_TTL) throw malformed(`a ttl of more than ${MOST_TTL} ms`)
+  const ms = integerOf(ttl, 'the ttl', 1)
+  if (ms > MAX_TTL) throw malformed(`a ttl of more than ${MAX_TTL} ms`)
   return ms
 }

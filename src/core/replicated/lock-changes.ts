@@ -1,6 +1,6 @@
-import { lockOf } from './deliveries.ts'
-import { type Fields, fieldsOf } from './malformed.ts'
+import { lockOf } from './delivery-log.ts'
 import type { Outcome } from './types.ts'
+import { type Fields, fieldsOf } from './validation.ts'
 
 /** The lock that a question to `Locks` is about. Throws `ERR_MALFORMED`. */
 export function lockAsked(question: unknown): unknown {

@@ -1,14 +1,14 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { Lease, ttlOf } from './lease.ts'
-import { type Fields, fieldsOf, listOf, malformed, textOf, wholeOf } from './malformed.ts'
+import { LruList } from './lru-list.ts'
 import { NamedTable } from './named-table.ts'
-import { Recency } from './recency.ts'
-import type { Applying, StateMachine } from './types.ts'
+import type { ApplyContext, StateMachine } from './types.ts'
+import { type Fields, fieldsOf, integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /** Who waits for one lock. */
-const MOST_WAITERS = 1_024
+const MAX_WAITERS = 1_024
 /** Of all locks together. */
-const MOST_LEASES = 65_536
+const MAX_LEASES = 65_536
 
 /** Exists while somebody holds it. */
 interface Lock {
@@ -33,15 +33,15 @@ interface Lock {
  */
 export class Locks implements StateMachine {
   readonly #locks = new NamedTable<Lock>()
-  readonly #leases = new Recency<Lease>()
+  readonly #leases = new LruList<Lease>()
   #count = 0
 
-  apply(command: unknown, { index }: Applying): number | boolean | undefined {
+  apply(command: unknown, { index }: ApplyContext): number | boolean | undefined {
     const fields = fieldsOf(command)
     const { acquire, renew, release, leave, expire, forget } = fields
     if (typeof acquire === 'string') return this.#acquire(acquire, fields, index)
-    if (typeof renew === 'string') return this.#renew(renew, wholeOf(fields['token'], 'the token'), index)
-    if (typeof release === 'string') return this.release(release, wholeOf(fields['token'], 'the token'), index)
+    if (typeof renew === 'string') return this.#renew(renew, integerOf(fields['token'], 'the token'), index)
+    if (typeof release === 'string') return this.release(release, integerOf(fields['token'], 'the token'), index)
     if (typeof leave === 'string') return this.#end(this.#find(leave, textOf(fields['waiter'], 'the waiter')), index)
     if (typeof expire === 'string') return this.#expire(expire, fields, index)
     if (typeof forget === 'string') return this.#forget(forget, fields, index)
@@ -69,10 +69,10 @@ export class Locks implements StateMachine {
   #join(name: string, waiter: string, ttl: unknown, index: number): number | undefined {
     const lock = this.#locks.get(name)
     const lease = new Lease(name, waiter, ttl, index, lock === undefined)
-    if (this.#count >= MOST_LEASES) throw new MeshError('ERR_LIMIT', `there are ${MOST_LEASES} leases of locks`)
+    if (this.#count >= MAX_LEASES) throw new MeshError('ERR_LIMIT', `there are ${MAX_LEASES} leases of locks`)
     if (lock === undefined) this.#locks.set(name, { holder: lease, waiting: [] })
-    else if (lock.waiting.length < MOST_WAITERS) lock.waiting.push(lease)
-    else throw new MeshError('ERR_LIMIT', `${MOST_WAITERS} wait for the lock`)
+    else if (lock.waiting.length < MAX_WAITERS) lock.waiting.push(lease)
+    else throw new MeshError('ERR_LIMIT', `${MAX_WAITERS} wait for the lock`)
     this.#leases.add(lease, index)
     this.#count++
     return lease.holds ? index : undefined
@@ -101,7 +101,7 @@ export class Locks implements StateMachine {
   }
 
   #isAsSeen(lease: Lease | undefined, since: unknown, renewals: unknown): boolean {
-    const seen = [wholeOf(since, 'the lease'), wholeOf(renewals, 'the renewals')]
+    const seen = [integerOf(since, 'the lease'), integerOf(renewals, 'the renewals')]
     return lease?.since === seen[0] && lease?.renewals === seen[1]
   }
 
@@ -144,7 +144,7 @@ export class Locks implements StateMachine {
       return lease && { waiter: lease.waiter, token: lease.since, ttl: lease.ttl }
     }
     if (deadlines === undefined) throw malformed('no question to locks')
-    return this.#deadlines(wholeOf(deadlines, 'the index'))
+    return this.#deadlines(integerOf(deadlines, 'the index'))
   }
 
   #deadlines(after: number): unknown[] {

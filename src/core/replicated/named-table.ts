@@ -1,9 +1,9 @@
 /** Deletions after which the table is made anew, unless more than that is in it. A guess: a copy of so few takes 50 µs. */
-const LEAST = 1_024
+const MIN = 1_024
 
 /**
  * What is open now, by name, in the order in which it was added. A Map that is copied after as many deletions as it is large: one
- * in which names come and go keeps, once it is old, what was ever in it (`NumberedTable` says why).
+ * in which names come and go keeps, once it is old, what was ever in it (`IdTable` says why).
  */
 export class NamedTable<T> {
   #entries = new Map<string, T>()
@@ -29,7 +29,7 @@ export class NamedTable<T> {
 
   delete(name: string): void {
     if (!this.#entries.delete(name)) return
-    if (++this.#deletions <= Math.max(LEAST, this.#entries.size)) return
+    if (++this.#deletions <= Math.max(MIN, this.#entries.size)) return
     this.#entries = new Map(this.#entries)
     this.#deletions = 0
   }

@@ -1,12 +1,12 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { type Command, decodeCommand } from './command.ts'
-import { malformed } from './malformed.ts'
-import { failure, type Kept, keep, recall, success } from './outcome.ts'
+import { failure, restoreOutcome, type StoredOutcome, storeOutcome, success } from './outcome.ts'
 import { Sequences } from './sequences.ts'
-import { SESSION_WINDOW, type Session } from './session.ts'
-import { Sessions } from './sessions.ts'
+import { type ClientSession, SESSION_WINDOW } from './session.ts'
+import { ClientSessions } from './sessions.ts'
 import { framesOf, join, type PartState, statesOf } from './snapshot.ts'
-import type { Applying, Outcome, StateMachine } from './types.ts'
+import type { ApplyContext, Outcome, StateMachine } from './types.ts'
+import { malformed } from './validation.ts'
 
 /** The part that is always there. */
 const SESSIONS = 'sessions'
@@ -25,7 +25,7 @@ export type Applied = Pick<Command, 'part' | 'body'>
  */
 export class ReplicatedState {
   readonly #parts: ReadonlyMap<string, StateMachine>
-  readonly #sessions = new Sessions()
+  readonly #sessions = new ClientSessions()
   #applied: Applied | undefined
 
   /** `ERR_CONFIG` for a part that is named 'sessions'. */
@@ -40,7 +40,7 @@ export class ReplicatedState {
   }
 
   /** The bytes are not needed afterwards. */
-  apply(data: Uint8Array, at: Applying): Outcome {
+  apply(data: Uint8Array, at: ApplyContext): Outcome {
     this.#applied = undefined
     let command: Command
     try {
@@ -98,21 +98,21 @@ export class ReplicatedState {
     for (const [name, state] of parts) this.#parts.get(name)!.restore(state)
   }
 
-  #once(command: Command, at: Applying): Outcome {
+  #once(command: Command, at: ApplyContext): Outcome {
     const session = this.#sessions.use(command.session, at.index)
     if (session === undefined) return EXPIRED
     session.forgetBelow(command.oldest)
     if (command.number < session.oldest) return SETTLED
     if (command.number - session.oldest >= SESSION_WINDOW) return BEYOND
     const kept = session.outcome(command.number)
-    return kept === undefined ? this.#first(session, command, at) : recall(kept)
+    return kept === undefined ? this.#first(session, command, at) : restoreOutcome(kept)
   }
 
-  #first(session: Session, command: Command, at: Applying): Outcome {
+  #first(session: ClientSession, command: Command, at: ApplyContext): Outcome {
     let outcome = this.#perform(command, at)
-    let kept: Kept
+    let kept: StoredOutcome
     try {
-      kept = keep(outcome)
+      kept = storeOutcome(outcome)
     } catch (error) {
       kept = outcome = failure(error)
     }
@@ -120,7 +120,7 @@ export class ReplicatedState {
     return outcome
   }
 
-  #perform(command: Command, at: Applying): Outcome {
+  #perform(command: Command, at: ApplyContext): Outcome {
     const { session, part, body } = command
     this.#applied = command
     try {

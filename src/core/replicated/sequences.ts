@@ -1,6 +1,6 @@
-import { Generations } from './generations.ts'
-import { fieldsOf, listOf, malformed, textOf, wholeOf } from './malformed.ts'
-import type { Applying, StateMachine } from './types.ts'
+import { GenerationalMap } from './generational-map.ts'
+import type { ApplyContext, StateMachine } from './types.ts'
+import { fieldsOf, integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /** Keys used last that are surely remembered; twice as many at most. About 100 bytes each. */
 const REMEMBERED_KEYS = 524_288
@@ -13,7 +13,7 @@ export const REMEMBERED_IDS = 65_536
  * recognises what comes sooner anyway. `data` is not kept: who follows the log reads it there, and knows by its number what it
  * has had; who missed some of it, by the snapshot, of which keys and up to which number.
  *
- * Keys that were not used for long are forgotten, as `Generations` does it. One that is used again must not have a number twice, or its
+ * Keys that were not used for long are forgotten, as `GenerationalMap` does it. One that is used again must not have a number twice, or its
  * readers would take what is new for what they had: so from then on keys that are not known begin behind the highest number that any
  * ever had, and say so by `{ first: number }`.
  *
@@ -21,7 +21,7 @@ export const REMEMBERED_IDS = 65_536
  */
 export class Sequences implements StateMachine {
   readonly #most: number
-  readonly #ids = new Generations(REMEMBERED_IDS)
+  readonly #ids = new GenerationalMap(REMEMBERED_IDS)
   /** What was used since the older ones were last dropped, and before. */
   #younger = new Map<string, Last>()
   #older = new Map<string, Last>()
@@ -35,7 +35,7 @@ export class Sequences implements StateMachine {
     this.#most = most
   }
 
-  apply(command: unknown, { index }: Applying): number | First | Again {
+  apply(command: unknown, { index }: ApplyContext): number | First | Again {
     const { next, id } = fieldsOf(command)
     if (typeof next !== 'string') throw malformed('no command to sequences')
     const name = nameOf(next, textOf(id, 'the id'))
@@ -95,8 +95,8 @@ export class Sequences implements StateMachine {
     const flat = listOf(state, 'the sequences')
     this.#ids.restore(flat[0])
     const [, , floor = 0, older = 0] = listOf(flat[0], 'the ids')
-    this.#floor = this.#highest = wholeOf(floor, 'the floor')
-    let left = wholeOf(older, 'how many keys are older')
+    this.#floor = this.#highest = integerOf(floor, 'the floor')
+    let left = integerOf(older, 'how many keys are older')
     this.#older = new Map()
     this.#younger = new Map()
     for (const { key, number, index } of lastOf(flat)) {
@@ -134,8 +134,8 @@ interface Last {
 export function* lastOf(state: unknown): Generator<Last & { readonly key: string }> {
   const flat = listOf(state, 'the sequences')
   for (let i = 1; i < flat.length; i += 3) {
-    const number = wholeOf(flat[i + 1], 'the last of a key', 1)
-    yield { key: textOf(flat[i], 'a key'), number, index: wholeOf(flat[i + 2], 'its index', 1) }
+    const number = integerOf(flat[i + 1], 'the last of a key', 1)
+    yield { key: textOf(flat[i], 'a key'), number, index: integerOf(flat[i + 2], 'its index', 1) }
   }
 }
 

@@ -1,6 +1,6 @@
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
-import { listOf, malformed, textOf, wholeOf } from './malformed.ts'
-import { owned } from './owned.ts'
+import { withOwnBytes } from './copy-bytes.ts'
+import { integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /**
  * A snapshot's bytes: frames, each a length of 4 bytes (big-endian) and MessagePack. The first says what comes,
@@ -11,7 +11,7 @@ const FORMAT = 1
 const NO_LIST = -1
 
 /** Items of a list in one frame. A guess: half a ms of work where they are small. */
-const MOST_ITEMS = 256
+const MAX_ITEMS = 256
 
 export type PartState = readonly [name: string, state: unknown]
 
@@ -21,8 +21,8 @@ export function* framesOf(states: readonly PartState[]): Generator<Uint8Array, v
   for (const [name, state] of states) {
     if (!Array.isArray(state)) yield frame([name, state], name)
     else
-      for (let from = 0; from < state.length; from += MOST_ITEMS) {
-        yield frame([name, state.slice(from, from + MOST_ITEMS)], name)
+      for (let from = 0; from < state.length; from += MAX_ITEMS) {
+        yield frame([name, state.slice(from, from + MAX_ITEMS)], name)
       }
   }
 }
@@ -47,7 +47,7 @@ export function statesOf(bytes: Uint8Array): PartState[] {
   const states: PartState[] = []
   for (let i = 0; i < names.length; i += 2) {
     const name = textOf(names[i], 'the name of a part')
-    states.push([name, stateOf(frames, name, wholeOf(names[i + 1], 'its items', NO_LIST))])
+    states.push([name, stateOf(frames, name, integerOf(names[i + 1], 'its items', NO_LIST))])
   }
   if (!frames.ended) throw malformed('a snapshot of more than it says')
   return states
@@ -94,7 +94,7 @@ class FrameReader {
     const end = start + new DataView(bytes.buffer, bytes.byteOffset + this.#at, 4).getUint32(0)
     if (end > bytes.length) throw malformed('a snapshot that ends too early')
     this.#at = end
-    return listOf(owned(unpack(bytes.subarray(start, end)), Infinity), 'a frame')
+    return listOf(withOwnBytes(unpack(bytes.subarray(start, end)), Infinity), 'a frame')
   }
 
   /** What the next frame carries, which must be one of the part. */

@@ -1,5 +1,5 @@
 /** The entry of the log that is being applied. */
-export interface Applying {
+export interface ApplyContext {
   /** Rises from command to command, and is the same on every replica. */
   readonly index: number
   readonly term: number
@@ -17,7 +17,7 @@ export interface StateMachine {
    * What it throws is the command's outcome, with the error's code and message; the same on every replica. A command
    * nests at most 124 levels, and shares no memory with the bytes that it came in.
    */
-  apply(command: unknown, at: Applying): unknown
+  apply(command: unknown, at: ApplyContext): unknown
   /** Changes nothing. May throw. */
   query(question: unknown): unknown
   /** Does not change afterwards, whatever is applied then. A list is encoded a few items at a time, everything else at once. */

@@ -1,5 +1,5 @@
-import type { Group, Member } from './group.ts'
-import { TIER_NAMES } from './topology.ts'
+import { TIER_NAMES } from './locality.ts'
+import type { Member, TargetGroup } from './target-group.ts'
 
 export interface CandidateExplanation {
   peer: string
@@ -16,7 +16,7 @@ export interface CandidateExplanation {
   reason: string
 }
 
-export interface Explanation {
+export interface RoutingExplanation {
   chosen: { peer: string; instance: string } | undefined
   /** The group by which the chosen one knows what others of it have handled. */
   coordinated: string | undefined
@@ -26,12 +26,12 @@ export interface Explanation {
 
 /** Why `chosen`, and why not the others. `keyed` says that the key decided, not cost. */
 export function explainChoice(
-  group: Group,
+  group: TargetGroup,
   chosen: Member | undefined,
   now: number,
   penalties: readonly number[],
   keyed: boolean
-): Explanation {
+): RoutingExplanation {
   const candidates = [...group.members()].map((member): CandidateExplanation => {
     const { place, circuit } = member.target
     return {
@@ -53,7 +53,7 @@ export function explainChoice(
   }
 }
 
-function reason(group: Group, member: Member, chosen: Member | undefined, now: number, keyed: boolean): string {
+function reason(group: TargetGroup, member: Member, chosen: Member | undefined, now: number, keyed: boolean): string {
   const { place, circuit } = member.target
   const tier = TIER_NAMES[place.tier]
   if (circuit !== undefined && !circuit.admits(now)) {

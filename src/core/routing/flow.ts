@@ -1,16 +1,16 @@
 import { Throttle, type ThrottleSettings } from '../flow/throttle.ts'
-import { Line, type Waiter } from './line.ts'
 import { OrderMark } from './order-mark.ts'
+import { type Waiter, WaitQueue } from './wait-queue.ts'
 
 /** Types told apart at the members of one name; all others together are one more. A guess, above any agent's handlers. */
-const MOST = 64
+const MAX = 64
 
 /** The calls of one type to the members of a name. Each type has a handler and a queue of its own, so none waits for another. */
 export class Flow {
-  /** Below `MOST`, or that. */
+  /** Below `MAX`, or that. */
   readonly index: number
   /** Whoever takes any member. */
-  readonly line = new Line()
+  readonly line = new WaitQueue()
   #tickets = 0
 
   constructor(index: number) {
@@ -32,7 +32,7 @@ export class TargetFlow {
   readonly throttle: Throttle
   readonly order = new OrderMark()
   /** Whoever takes none but a member there. */
-  readonly line = new Line()
+  readonly line = new WaitQueue()
   /** Those there is room for are about to be called. */
   #calling = false
 
@@ -50,7 +50,7 @@ export class TargetFlow {
     })
   }
 
-  #call(any: Line, now: number): void {
+  #call(any: WaitQueue, now: number): void {
     const own = this.line
     // Each once: whoever finds no room waits again.
     for (let left = own.length + any.length; left > 0 && this.#hasRoom(own.expected(now) + any.expected(now)); left--) {
@@ -88,7 +88,7 @@ export class Flows {
   #find(type: string): Flow {
     const known = this.#flows.get(type)
     if (known !== undefined) return known
-    if (this.#flows.size === MOST) return (this.#rest ??= new Flow(MOST))
+    if (this.#flows.size === MAX) return (this.#rest ??= new Flow(MAX))
     const flow = new Flow(this.#flows.size)
     this.#flows.set(type, flow)
     return flow

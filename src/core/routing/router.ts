@@ -1,14 +1,14 @@
 import type { Random, Sink } from '../machine.ts'
-import { Circuit, type CircuitEvent } from './circuit.ts'
-import { Draws } from './draws.ts'
-import { type Explanation, explainChoice } from './explain.ts'
+import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
+import { explainChoice, type RoutingExplanation } from './explain.ts'
 import type { Defer } from './flow.ts'
-import { admits, flowAt, Group, type Member, type Target } from './group.ts'
-import type { Line, Waiter } from './line.ts'
-import type { Outcome } from './outcome.ts'
+import { type Locality, type Location, tierOf } from './locality.ts'
+import type { CallOutcome } from './outcome.ts'
+import { RandomIntegers } from './random-integers.ts'
+import { choose, fits, only, type RouteConstraints } from './route-constraints.ts'
 import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
-import { type Location, type Place, tierOf } from './topology.ts'
-import { choose, fits, only, type Wish } from './wish.ts'
+import { admits, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
+import type { Waiter, WaitQueue } from './wait-queue.ts'
 
 export interface RouterOptions {
   self: Location
@@ -35,13 +35,13 @@ export class Router {
   readonly settings: RoutingSettings
   readonly #self: Location
   readonly #random: Random
-  readonly #draws: Draws
+  readonly #draws: RandomIntegers
   readonly #events: Sink<CircuitEvent>
   readonly #defer: Defer
-  readonly #places = new Map<string, Place>()
+  readonly #places = new Map<string, Locality>()
   /** Targets on each node that only `add` told of: its place goes with the last of them. */
   readonly #assumed = new Map<string, number>()
-  readonly #groups = new Map<string, Group>()
+  readonly #groups = new Map<string, TargetGroup>()
   /** Targets that have a circuit, the one longest without a failure first. At most `maxCircuits`. */
   readonly troubled = new Set<Target>()
   /** When somebody was last chosen. */
@@ -51,19 +51,19 @@ export class Router {
     this.settings = { ...ROUTING_DEFAULTS, ...options.settings }
     this.#self = options.self
     this.#random = options.random
-    this.#draws = new Draws(options.random)
+    this.#draws = new RandomIntegers(options.random)
     this.#events = options.events
     this.#defer = options.defer
     this.place(options.self)
   }
 
   /** The node at that location, remembered where new. Write `rtt` and `load` on it as they are measured. */
-  place(location: Location): Place {
+  place(location: Location): Locality {
     this.#assumed.delete(location.peer)
     const known = this.#places.get(location.peer)
     if (known !== undefined && known.region === location.region && known.zone === location.zone) return known
     const { peer, region, zone, foreign } = location
-    const place: Place = {
+    const place: Locality = {
       ...{ peer, region, zone, foreign },
       tier: tierOf(this.#self, location),
       rtt: known?.rtt,
@@ -85,7 +85,7 @@ export class Router {
       this.#assumed.set(peer, 0)
     }
     let group = this.#groups.get(name)
-    if (group === undefined) this.#groups.set(name, (group = new Group(name, this.settings, this.#draws)))
+    if (group === undefined) this.#groups.set(name, (group = new TargetGroup(name, this.settings, this.#draws)))
     const targets = this.#assumed.get(peer)
     const known = group.targets.has(peer)
     if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
@@ -121,7 +121,7 @@ export class Router {
     return this.#groups.has(name)
   }
 
-  group(name: string): Group | undefined {
+  group(name: string): TargetGroup | undefined {
     return this.#groups.get(name)
   }
 
@@ -131,21 +131,21 @@ export class Router {
    * `wait` waits for room). A choice counts as a probe of a circuit that is half open. `type`: of a call that `began` and
    * `ended` are told of; undefined where nobody answers, which weighs on nobody.
    */
-  choose(name: string, type: string | undefined, now: number, wish?: Wish): Member | undefined {
+  choose(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): Member | undefined {
     const group = this.#groups.get(name)
     if (group === undefined) return undefined
     this.#now = now
-    const member = choose(group, now, wish, type === undefined ? undefined : group.flows.of(type))
+    const member = choose(group, now, constraints, type === undefined ? undefined : group.flows.of(type))
     member?.target.circuit?.enter(now)
     return member
   }
 
   /** What `choose` would say now, and why. Changes nothing but the dice. */
-  explain(name: string, now: number, wish?: Wish): Explanation {
+  explain(name: string, now: number, constraints?: RouteConstraints): RoutingExplanation {
     const group = this.#groups.get(name)
     if (group === undefined) return { chosen: undefined, coordinated: undefined, candidates: [] }
-    const chosen = choose(group, now, wish, undefined)
-    return explainChoice(group, chosen, now, this.settings.penalties, wish?.key !== undefined)
+    const chosen = choose(group, now, constraints, undefined)
+    return explainChoice(group, chosen, now, this.settings.penalties, constraints?.key !== undefined)
   }
 
   /** A call that will be answered is on its way: until `ended` it weighs on the member. */
@@ -165,7 +165,7 @@ export class Router {
   ended(
     member: Member,
     type: string | undefined,
-    outcome: Outcome,
+    outcome: CallOutcome,
     now: number,
     began?: number,
     cause?: unknown
@@ -175,28 +175,28 @@ export class Router {
     this.report(member, outcome, now, began, cause)
   }
 
-  #released(target: Target, type: string, outcome: Outcome, now: number): void {
+  #released(target: Target, type: string, outcome: CallOutcome, now: number): void {
     const flow = target.group.flows.of(type)
     const there = target.flows[flow.index]
     there?.throttle.ended(now, HOW[outcome])
     there?.call(flow, now, this.#defer)
   }
 
-  #callAll(flows: Iterable<{ readonly line: Line } | undefined>): void {
+  #callAll(flows: Iterable<{ readonly line: WaitQueue } | undefined>): void {
     for (const flow of flows) {
       if (flow !== undefined && flow.line.length > 0) this.#defer(() => flow.line.callAll(this.#now))
     }
   }
 
   /** Whether somebody who fits the wish could be called, but for what is under way there or waits to be. */
-  throttled(name: string, type: string | undefined, now: number, wish?: Wish): boolean {
+  throttled(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): boolean {
     const group = this.#groups.get(name)
-    if (group === undefined || type === undefined || wish?.urgent) return false
+    if (group === undefined || type === undefined || constraints?.urgent) return false
     // Others that may be called are no use to whoever takes one alone: nothing is under way there, so nobody would call.
-    const target = wish && only(group, wish)
+    const target = constraints && only(group, constraints)
     if (target !== undefined) return admits(target, now, undefined)
     for (const member of group.members()) {
-      if (fits(member, wish) && admits(member.target, now, undefined)) return true
+      if (fits(member, constraints) && admits(member.target, now, undefined)) return true
     }
     return false
   }
@@ -205,14 +205,14 @@ export class Router {
    * ms until the first of those who fit the wish may be probed whose circuits keep calls back; 0 while one is being probed. Undefined
    * where no circuit does.
    */
-  coolDown(name: string, now: number, wish?: Wish): number | undefined {
+  coolDown(name: string, now: number, constraints?: RouteConstraints): number | undefined {
     const group = this.#groups.get(name)
     if (group === undefined) return undefined
-    const target = wish && only(group, wish)
+    const target = constraints && only(group, constraints)
     if (target !== undefined) return target.circuit?.rest(now)
     let least: number | undefined
     for (const member of group.members()) {
-      const rest = fits(member, wish) ? member.target.circuit?.rest(now) : undefined
+      const rest = fits(member, constraints) ? member.target.circuit?.rest(now) : undefined
       if (rest !== undefined) least = Math.min(rest, least ?? rest)
     }
     return least
@@ -222,11 +222,17 @@ export class Router {
    * Calls back when there may be room for a call of that type: then somebody is to be chosen again, at once, or soon where whoever
    * waits is `late`: others may take its place then. Undefined where nobody has the name. Whoever gives up leaves.
    */
-  wait(name: string, type: string, wish: Wish | undefined, resume: () => void, late = false): Waiter | undefined {
+  wait(
+    name: string,
+    type: string,
+    constraints: RouteConstraints | undefined,
+    resume: () => void,
+    late = false
+  ): Waiter | undefined {
     const group = this.#groups.get(name)
     if (group === undefined) return undefined
     const flow = group.flows.of(type)
-    const target = wish && only(group, wish)
+    const target = constraints && only(group, constraints)
     return flow.wait(target && flowAt(target, flow, this.settings), resume, late)
   }
 
@@ -236,7 +242,7 @@ export class Router {
   }
 
   /** How a call went that was not counted by `began`. */
-  report(member: Member, outcome: Outcome, now: number, began?: number, cause?: unknown): void {
+  report(member: Member, outcome: CallOutcome, now: number, began?: number, cause?: unknown): void {
     const { target } = member
     if (outcome === 'failure') {
       this.#failed(target, now, began, cause)
@@ -257,7 +263,14 @@ export class Router {
     this.troubled.add(target)
     const { peer } = target.place
     const { settings } = this
-    target.circuit ??= new Circuit(peer, target.agent, settings.circuit, this.#random, this.#events, target.probedAt)
+    target.circuit ??= new CircuitBreaker(
+      peer,
+      target.agent,
+      settings.circuit,
+      this.#random,
+      this.#events,
+      target.probedAt
+    )
     target.circuit.failed(now, began, cause)
   }
 
@@ -283,7 +296,7 @@ export class Router {
   }
 
   /** A node that moved to another zone: its members change tier. */
-  #resettle(from: Place, to: Place): void {
+  #resettle(from: Locality, to: Locality): void {
     for (const group of [...this.#groups.values()]) {
       const target = group.targets.get(from.peer)
       if (target === undefined) continue

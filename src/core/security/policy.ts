@@ -1,4 +1,4 @@
-import { matches } from '../pubsub/pattern.ts'
+import { matches } from '../pubsub/topic-pattern.ts'
 import { type ProtectionOptions, protectionOf } from './protection.ts'
 
 /** What messages of a type, to a target, must have: both are patterns as subscriptions have them, and match all where left out. */

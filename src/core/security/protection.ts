@@ -33,7 +33,7 @@ export function marksOf(protection: number): ProtectionMarks {
   }
 }
 
-export function protectionSaid(marks: ProtectionMarks): number {
+export function declaredProtection(marks: ProtectionMarks): number {
   return protectionOf(optionsFor(marks))
 }
 
@@ -43,6 +43,6 @@ export function optionsFor({ signed, authenticated, encrypted }: ProtectionMarks
 }
 
 /** Formats a bit mask for display. */
-export function describe(protection: number): string {
+export function describeProtection(protection: number): string {
   return Object.keys(marksOf(protection)).join(', ') || 'none'
 }

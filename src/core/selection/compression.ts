@@ -7,20 +7,20 @@ import type { Distance } from './distance.ts'
 const BEST: readonly Compression[] = ['zstd', 'brotli', 'gzip']
 
 /** Bytes below which nothing is compressed, wherever it goes: who writes a message need not ask. */
-export const LEAST_COMPRESSED = 2_048
+export const MIN_COMPRESS_BYTES = 2_048
 
 /**
  * Bytes from which it is worth its time. Near by that is the processor's, which encryption and system calls have to save: text that
  * became a fifth took 1.16 times as long with 16,000 bytes, 0.89 with 64,000 and 0.79 with 256,000 (measured, both ends). The
  * farther, the more the bytes themselves take: guesses, 100 Mbit/s for the farthest.
  */
-export const WORTH: Readonly<Record<Distance, number>> = { near: 65_536, region: 16_384, far: LEAST_COMPRESSED }
+export const WORTH: Readonly<Record<Distance, number>> = { near: 65_536, region: 16_384, far: MIN_COMPRESS_BYTES }
 
 /** Media types that are compressed as they are. */
 const PACKED =
   /^(?:image\/(?!svg|bmp|x-ms-bmp)|audio\/|video\/|font\/woff|application\/(?:zip|gzip|zstd|x-(?:7z|bzip|xz|rar)|vnd\.rar|pdf|java-archive|.*\+zip))/i
 
-export interface CompressionQuestion {
+export interface CompressionInput {
   /** Bytes of the data as written. */
   readonly size: number
   readonly datacontenttype: string | undefined
@@ -31,7 +31,7 @@ export interface CompressionQuestion {
   readonly shrinks: boolean
 }
 
-export function chooseCompression(question: CompressionQuestion): Choice<Compression | 'none'> {
+export function chooseCompression(question: CompressionInput): Choice<Compression | 'none'> {
   const { size, datacontenttype, offered, distance, shrinks } = question
   const none = (reason: string) => ({ chosen: 'none' as const, reason })
   const best = BEST.find((one) => offered.includes(one))
@@ -58,7 +58,7 @@ const GAIN = 0.1
 const LONGEST_PAUSE = 1_024
 
 /** What compressing did for one conversation: where it does nothing it is tried less and less. */
-export class Shrinkage {
+export class CompressionStats {
   #pause = 0
   #left = 0
 

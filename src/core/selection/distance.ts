@@ -1,4 +1,4 @@
-import type { Tier } from '../routing/topology.ts'
+import type { Tier } from '../routing/locality.ts'
 
 /** As the specification's matrix has it: one data centre, one region, anywhere. */
 export type Distance = 'near' | 'region' | 'far'

@@ -18,7 +18,7 @@ export interface Reader {
   readonly runtime: string | undefined
 }
 
-export interface FormatQuestion {
+export interface FormatInput {
   readonly rules: FormatRules
   readonly debug: boolean
   /** The message has a `dataschema`. */
@@ -36,7 +36,7 @@ const COMMON: readonly Format[] = ['messagepack', 'json']
  * The format of a message's data. What its sender or this node's operator says comes before what the peer is: the specification asks
  * for the peer first, and would never get to schemas and debugging, since every peer is of the same runtime or of another.
  */
-export function chooseFormat({ rules, debug, evolving, self, peer }: FormatQuestion): Choice<Format> {
+export function chooseFormat({ rules, debug, evolving, self, peer }: FormatInput): Choice<Format> {
   const known = peer?.formats ?? COMMON
   const usable = (format: Format | undefined): format is Format =>
     format !== undefined && self.formats.includes(format) && known.includes(format)

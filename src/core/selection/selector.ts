@@ -1,4 +1,4 @@
-import { type Estimate, Experience } from './experience.ts'
+import { type Estimate, PathStats } from './path-stats.ts'
 import { type Path, SCENARIOS, type Scenario, scenarioOf, type Traffic, type Transport } from './scenario.ts'
 
 export interface SelectorSettings {
@@ -38,7 +38,7 @@ export interface Selection {
 }
 
 interface Offer {
-  readonly experience: Experience
+  readonly experience: PathStats
   /** In a row: less than `FORGIVEN` answers came between two. */
   failures: number
   /** Since the last failure. */
@@ -78,7 +78,7 @@ export class TransportSelector {
   /** The peer can be reached that way. */
   offer(transport: Transport): void {
     if (!this.#offers.has(transport)) {
-      const experience = new Experience()
+      const experience = new PathStats()
       this.#offers.set(transport, { experience, failures: 0, answers: 0, barredUntil: Number.NEGATIVE_INFINITY })
     }
   }

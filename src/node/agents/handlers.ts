@@ -27,7 +27,7 @@ const KEYS = new Set([
 ])
 
 /** Throws `ERR_CONFIG` naming the key. */
-export function checked(handlers: AgentHandlers): AgentHandlers {
+export function checkHandlers(handlers: AgentHandlers): AgentHandlers {
   if (!isRecord(handlers)) throw invalidDefinition('handlers', 'must be an object')
   const { receive, handle } = handlers
   for (const key of Object.keys(handlers)) if (!KEYS.has(key)) throw invalidDefinition(key, 'is not supported')
@@ -44,7 +44,11 @@ export function checked(handlers: AgentHandlers): AgentHandlers {
   return handlers
 }
 
-export function equip(agent: Agent, receive: AgentHandlers['receive'], handle: AgentHandlers['handle']): void {
+export function installHandlers(
+  agent: Agent,
+  receive: AgentHandlers['receive'],
+  handle: AgentHandlers['handle']
+): void {
   if (isHandler(receive)) agent.receive(...optionsOf<Receiver>(receive))
   else {
     for (const [type, given] of Object.entries(receive ?? {})) agent.receive(type, ...optionsOf<Receiver>(given))

@@ -4,7 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { KeysDriver } from '../../runtime/keys/driver.ts'
 import type { ProvenMessage } from '../../runtime/keys/proof.ts'
 import type { KeyCertificate } from '../../runtime/keys/types.ts'
-import { nobody } from './registry.ts'
+import { noAgentError } from './registry.ts'
 
 /** A local agent's key. It is valid from `from` to `until`, in ms since the Unix epoch. */
 export interface AgentKey {
@@ -77,7 +77,7 @@ export function agentKeys(keys: KeysDriver, hosts: (agent: string) => boolean, r
     revoked: () => keys.revoked().map(({ peer, key, issuer, until }) => ({ peer, key, issuer, until })),
     rotate: (agent) => {
       running()
-      if (!hosts(agent)) throw nobody(agent)
+      if (!hosts(agent)) throw noAgentError(agent)
       return facts(keys.rotate(agent))
     },
     revoke: async (keyOrPeer) => {

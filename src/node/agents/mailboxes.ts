@@ -4,32 +4,32 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { MailboxHost } from '../../agent/mailbox.ts'
 import type { Inbound } from '../../runtime/delivery/inbound.ts'
 import type { SpillFolders } from '../../runtime/storage/spill-folders.ts'
-import { type LossParts, lost } from '../delivery/losses.ts'
+import { type LossComponents, lost } from '../delivery/losses.ts'
 import type { Forwarder } from '../routing/forwarder.ts'
 
-export interface MailboxesParts extends LossParts {
+export interface MailboxesComponents extends LossComponents {
   /** Returns undefined without a `dataDir`. */
   spills: () => SpillFolders | undefined
   forwarder: () => Forwarder
 }
 
 export class Mailboxes {
-  readonly #parts: MailboxesParts
+  readonly #components: MailboxesComponents
 
-  constructor(parts: MailboxesParts) {
-    this.#parts = parts
+  constructor(components: MailboxesComponents) {
+    this.#components = components
   }
 
   /** Counts a request rejected by a full queue. */
   refused(): void {
-    this.#parts.counters.refused++
+    this.#components.counters.refused++
   }
 
   hostFor(agent: string, instance: string): MailboxHost {
-    const { counters, coalescer, spills, forwarder, emit } = this.#parts
+    const { counters, coalescer, spills, forwarder, emit } = this.#components
     return {
       slow: (queued) => emit({ kind: 'slow-consumer', agent, queued }),
-      dropped: (inbound, error) => lost(this.#parts, agent, inbound, error),
+      dropped: (inbound, error) => lost(this.#components, agent, inbound, error),
       overflowed: (strategy, reason, { peer }) => {
         this.#count(strategy)
         coalescer.note(`overflow ${strategy} ${reason} ${peer} ${agent}`, 0, (count) =>
@@ -39,7 +39,7 @@ export class Mailboxes {
       redirect: (inbound, to) => forwarder().redirect(inbound, instance, to),
       openSpill: (type, host) => {
         const folders = spills()
-        if (folders === undefined) throw noDataDir()
+        if (folders === undefined) throw noDataDirError()
         return folders.open<Inbound>(['agent', agent, type ?? ''], host)
       },
       closeSpill: (queue) => spills()?.close(queue),
@@ -51,7 +51,7 @@ export class Mailboxes {
   }
 
   #count(strategy: string): void {
-    const { counters } = this.#parts
+    const { counters } = this.#components
     if (strategy === 'drop-oldest') counters.droppedOldest++
     else if (strategy === 'drop-newest') counters.droppedNewest++
     else if (strategy === 'spill-to-disk') counters.spilled++
@@ -60,6 +60,6 @@ export class Mailboxes {
   }
 }
 
-export function noDataDir(): MeshError {
+export function noDataDirError(): MeshError {
   return new MeshError('ERR_NO_DATA_DIR', `overflow: 'spill-to-disk' needs a dataDir`, { details: { key: 'dataDir' } })
 }

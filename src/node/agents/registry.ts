@@ -9,9 +9,9 @@ import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { affinity, hashText, memberHash } from '../../core/routing/hash.ts'
 import type { Inbound } from '../../runtime/delivery/inbound.ts'
 import type { ServedCall } from '../../runtime/delivery/served-call.ts'
-import type { Gate } from '../authority/gate.ts'
+import type { InboundAuthorizer } from '../authority/inbound-authorizer.ts'
 import type { LoadShedder } from '../load-shedder.ts'
-import type { AgentWork } from '../observability/work.ts'
+import type { AgentStats } from '../observability/agent-metrics.ts'
 
 export interface LocalAgent {
   readonly name: string
@@ -41,7 +41,7 @@ export class AgentRegistry {
   readonly #limit: number
   readonly #shedder: Pick<LoadShedder, 'level' | 'refuses'>
   readonly #lost: (inbound: Inbound, error: MeshError) => void
-  readonly #gate: Pick<Gate, 'refusal' | 'permits'>
+  readonly #gate: Pick<InboundAuthorizer, 'refusal' | 'permits'>
   readonly #offers: SlotOffers | undefined
   #size = 0
   #turn = 0
@@ -52,7 +52,7 @@ export class AgentRegistry {
     limit: number,
     shedder: Pick<LoadShedder, 'level' | 'refuses'> = NEVER_OVERLOADED,
     lost: (inbound: Inbound, error: MeshError) => void = () => {},
-    gate: Pick<Gate, 'refusal' | 'permits'> = OPEN,
+    gate: Pick<InboundAuthorizer, 'refusal' | 'permits'> = OPEN,
     offers?: SlotOffers
   ) {
     this.#offers = offers
@@ -76,7 +76,7 @@ export class AgentRegistry {
   }
 
   /** The metrics shared by the instances of a name, if it has any. */
-  workOf(name: string): AgentWork | undefined {
+  workOf(name: string): AgentStats | undefined {
     return this.#groups.get(name)?.[0]?.agent.inbox.work
   }
 
@@ -115,7 +115,7 @@ export class AgentRegistry {
     const agent = this.#pick(inbound.target, inbound.instance, inbound.message)
     if (agent === undefined) {
       if (this.#offers?.giveBackFromClosed(inbound)) return
-      const gone = nobody(inbound.target)
+      const gone = noAgentError(inbound.target)
       if (inbound.timeout === undefined) this.#lost(inbound, gone)
       inbound.refuse(gone)
       return
@@ -159,7 +159,7 @@ export class AgentRegistry {
   #serve(call: ServedCall): void {
     const agent = this.#pick(call.target, call.instance, call.message)
     if (agent === undefined) {
-      if (!this.#offers?.giveBackFromClosed(call)) call.fail(nobody(call.target))
+      if (!this.#offers?.giveBackFromClosed(call)) call.fail(noAgentError(call.target))
       return
     }
     const error = this.#shedder.level > 0 ? this.#refuses(call) : undefined
@@ -215,7 +215,7 @@ function ownerOf(key: string, group: readonly Entry[]): LocalAgent | undefined {
 }
 
 /** `unbelieved` counts the nodes that announce the agent but are not authorized to host it. */
-export function nobody(name: string, unbelieved = 0): MeshError {
+export function noAgentError(name: string, unbelieved = 0): MeshError {
   const why = unbelieved === 0 ? '' : `; ${unbelieved} node(s) announce it, but no host rule binds the name to them`
   return new MeshError('ERR_NO_RESPONDERS', `no agent named ${name} is known${why}`, { details: { agent: name } })
 }

@@ -2,16 +2,16 @@ import * as v from 'valibot'
 import { LineCounter, parseDocument } from 'yaml'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Rule } from '../../core/authority/types.ts'
-import { type FollowedFile, openFollowed } from '../../runtime/system/followed-file.ts'
-import { rules } from '../config/authority.ts'
-import { keyOf, shown } from '../config/config.ts'
+import { openWatched, type WatchedFile } from '../../runtime/system/watched-file.ts'
+import { rules } from '../config/authorization-config.ts'
+import { keyOf, rejectedValueSuffix } from '../config/config.ts'
 
 /** Characters of a file of rules. A guess: tens of thousands of them. */
-const MOST = 2 ** 22
+const MAX = 2 ** 22
 
 /** The file at `path`. `ERR_CONFIG`: it cannot be read. */
-export function openRules(path: string): Promise<FollowedFile> {
-  return openFollowed(path).catch((error) => Promise.reject(unreadable(path, error)))
+export function openRules(path: string): Promise<WatchedFile> {
+  return openWatched(path).catch((error) => Promise.reject(unreadable(path, error)))
 }
 
 function unreadable(path: string, cause: NodeJS.ErrnoException): MeshError {
@@ -29,7 +29,7 @@ export function rulesIn(text: string, file: string): readonly Rule[] {
     const line = at === undefined ? '' : `, line ${lines.linePos(at).line}`
     return new MeshError('ERR_CONFIG', `${file}${line}: ${what}`, { details: { key: 'authority' } })
   }
-  if (text.length > MOST) throw refuse(`longer than ${MOST} characters`)
+  if (text.length > MAX) throw refuse(`longer than ${MAX} characters`)
   const document = parseDocument(text, { lineCounter: lines })
   const [error] = document.errors
   if (error !== undefined) throw refuse(error.message.split('\n')[0]!.replace(/ at line \d+.*$/, ''), error.pos[0])
@@ -43,7 +43,7 @@ export function rulesIn(text: string, file: string): readonly Rule[] {
   const node = document.getIn(path, true) ?? document.getIn(path.slice(0, -1), true)
   const problem = issue.expected === 'never' ? 'is no key of a rule' : issue.message
   throw refuse(
-    `${keyOf(issue)} ${problem}${shown(issue.input)}`.trim(),
+    `${keyOf(issue)} ${problem}${rejectedValueSuffix(issue.input)}`.trim(),
     (node as { range?: number[] } | undefined)?.range?.[0]
   )
 }
@@ -53,5 +53,5 @@ export function checkRules(given: unknown): readonly Rule[] {
   if (result.success) return result.output
   const [issue] = result.issues
   const key = `rules${keyOf(issue)}`
-  throw new MeshError('ERR_CONFIG', `${key} ${issue.message}${shown(issue.input)}`, { details: { key } })
+  throw new MeshError('ERR_CONFIG', `${key} ${issue.message}${rejectedValueSuffix(issue.input)}`, { details: { key } })
 }

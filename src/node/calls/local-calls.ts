@@ -1,22 +1,22 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import { Roster } from '../../core/delivery/roster.ts'
-import { Alarm } from '../../runtime/delivery/alarm.ts'
-import type { Asker } from '../../runtime/delivery/client-call.ts'
-import { type Composer, Draft } from '../../runtime/delivery/composer.ts'
+import { IntrusiveSet } from '../../core/delivery/intrusive-set.ts'
+import type { Requester } from '../../runtime/delivery/client-call.ts'
 import { LocalCall } from '../../runtime/delivery/local-call.ts'
+import { Draft, type MessageBuilder } from '../../runtime/delivery/message-builder.ts'
 import type { Serve } from '../../runtime/delivery/served-call.ts'
-import { type CallerParts, isUnshared, leave, type Question, streamOf } from './calling.ts'
+import { TimerQueue } from '../../runtime/delivery/timer-queue.ts'
+import { type CallerComponents, isUnshared, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
 /** Calls that no link carries, to agents of this node and to hosts outside the mesh, and their deadlines. */
 export class LocalCalls {
-  readonly #parts: CallerParts
-  readonly #open = new Roster<LocalCall>()
-  readonly #deadlines: Alarm<LocalCall>
+  readonly #components: CallerComponents
+  readonly #open = new IntrusiveSet<LocalCall>()
+  readonly #deadlines: TimerQueue<LocalCall>
 
-  constructor(parts: CallerParts) {
-    this.#parts = parts
+  constructor(components: CallerComponents) {
+    this.#components = components
     const late = (call: LocalCall): void => call.cancel(new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
-    this.#deadlines = new Alarm(parts.clock, late, true)
+    this.#deadlines = new TimerQueue(components.clock, late, true)
   }
 
   stop(): void {
@@ -25,17 +25,18 @@ export class LocalCalls {
   }
 
   /** `peer`: whose `serve` it is. `asker` hears of the one reply; of a stream, the call's `reader` does. */
-  send(peer: string, serve: Serve, question: Question, asker: Asker): LocalCall {
+  send(peer: string, serve: Serve, question: OutgoingRequest, asker: Requester): LocalCall {
     const { template, data, options, deadline, stream } = question
-    const { composer, bus, self, sent } = this.#parts
+    const { messageBuilder, bus, self, sent } = this.#components
     const source = streamOf(data)
     const draft = new Draft(template.attributes)
-    composer.stamp(draft, template.attributes, options.particulars)
-    const message = composer.local(draft, source === undefined ? data : undefined)
+    messageBuilder.stamp(draft, template.attributes, options.overrides)
+    const message = messageBuilder.local(draft, source === undefined ? data : undefined)
     if (!options.internal) sent.asked(draft, peer, undefined)
     const due = deadline ?? Number.POSITIVE_INFINITY
-    const call = new LocalCall(message, self, stream, due, composer, bus, asker, this.#settled)
-    if (source !== undefined) message.carry(isUnshared(source) ? lent(source, call) : copies(source, composer, call))
+    const call = new LocalCall(message, self, stream, due, messageBuilder, bus, asker, this.#settled)
+    if (source !== undefined)
+      message.carry(isUnshared(source) ? lent(source, call) : copies(source, messageBuilder, call))
     call.streamed = source !== undefined
     if (peer === self) call.started = false
     this.#open.add(call)
@@ -59,11 +60,15 @@ function lent(source: AsyncIterable<unknown>, call: LocalCall): AsyncIterable<un
 }
 
 /** What the handler reads. A source that breaks is its owner's affair, as it is over a link: the handler hears only that. */
-async function* copies(source: AsyncIterable<unknown>, composer: Composer, call: LocalCall): AsyncIterable<unknown> {
+async function* copies(
+  source: AsyncIterable<unknown>,
+  messageBuilder: MessageBuilder,
+  call: LocalCall
+): AsyncIterable<unknown> {
   try {
     const items = source[Symbol.asyncIterator]()
     call.onOver = () => leave(items)
-    for await (const item of { [Symbol.asyncIterator]: () => items }) yield composer.copy(item)
+    for await (const item of { [Symbol.asyncIterator]: () => items }) yield messageBuilder.copy(item)
   } catch (error) {
     const reason = new MeshError('ERR_ABORTED', 'the stream of the request broke')
     call.cancel(reason, error)

@@ -1,8 +1,8 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Question } from './calling.ts'
+import type { OutgoingRequest } from './outgoing-request.ts'
 
 /** The error of a request that timed out. `started` is undefined if the worker has reported nothing. */
-export function requestTimedOut({ template, options }: Question, started: boolean | undefined): MeshError {
+export function requestTimedOut({ template, options }: OutgoingRequest, started: boolean | undefined): MeshError {
   const state =
     started === undefined
       ? 'The worker has not confirmed that the handler started.'

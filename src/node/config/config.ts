@@ -13,12 +13,12 @@ import type { RelayConfig } from '../../runtime/libp2p/relay.ts'
 import type { Logger, LogLevel } from '../../runtime/telemetry/log.ts'
 import type { ErlangConfig, ErlangOptions } from '../erlang/config.ts'
 import type { Http2Config, Http2Options } from '../http2/config.ts'
-import { refusedKey } from './keys.ts'
 import type { LimitOptions, Limits } from './limits.ts'
 import type { ObservabilityConfig, ObservabilityOptions } from './observability.ts'
 import { node } from './schema.ts'
 import type { SecurityConfig, SecurityOptions } from './security.ts'
 import { keysAt } from './shape.ts'
+import { refusedKey } from './unknown-keys.ts'
 
 export type { LimitOptions, Limits } from './limits.ts'
 
@@ -253,7 +253,10 @@ function describe(issue: v.BaseIssue<unknown>): ConfigProblem {
     return { key, message: refusedKey(key, keysAt(node, (issue.path ?? []).slice(0, -1))) }
   }
   const subject = key === '' ? 'the configuration' : key
-  return { key, message: `${subject} ${issue.message}${isSecret(key, issue.input) ? '' : shown(issue.input)}` }
+  return {
+    key,
+    message: `${subject} ${issue.message}${isSecret(key, issue.input) ? '' : rejectedValueSuffix(issue.input)}`
+  }
 }
 
 /** Formats an issue's path, such as `limits.messageBytes` or `listen[1]`. The root is `''`. */
@@ -266,7 +269,7 @@ export function keyOf(issue: v.BaseIssue<unknown>): string {
   return key
 }
 
-export function shown(input: unknown): string {
+export function rejectedValueSuffix(input: unknown): string {
   if (input === undefined || typeof input === 'object' || typeof input === 'function') return ''
   const text = typeof input === 'string' ? JSON.stringify(input) : String(input)
   return `, not ${text.length > 80 ? `${text.slice(0, 80)}…` : text}`

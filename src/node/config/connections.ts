@@ -1,6 +1,6 @@
 import type { PeerId } from '@libp2p/interface'
 import * as v from 'valibot'
-import type { ConductLimits } from '../../core/admission/conduct.ts'
+import type { MisbehaviourLimits } from '../../core/admission/misbehaviour-tracker.ts'
 import { ADMISSION_DEFAULTS, type AdmissionLimits, type GateRules } from '../../core/admission/options.ts'
 import { peer } from './peer.ts'
 
@@ -36,7 +36,7 @@ export interface ConnectionOptions {
   refusals?: number | undefined
 }
 
-export type ConnectionConfig = GateRules & AdmissionLimits & Pick<ConductLimits, 'refusals'>
+export type ConnectionConfig = GateRules & AdmissionLimits & Pick<MisbehaviourLimits, 'refusals'>
 
 const PEER_OR_SUBNET = 'must be a PeerId, an IP address or a subnet such as 10.0.0.0/8 or 2001:db8::/32'
 const ip = v.pipe(v.string(), v.ip())

@@ -1,9 +1,9 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import { lockOf } from '../../core/replicated/deliveries.ts'
+import { lockOf } from '../../core/replicated/delivery-log.ts'
 import type { Consistency } from '../../runtime/consensus/client/types.ts'
 import type { CoordinatedStep, Coordinator, DeliveryLock, SharedValue, WaitOptions } from '../../runtime/ports.ts'
-import type { GroupParts } from './group.ts'
-import { acquire, type Holding } from './holding.ts'
+import type { GroupComponents } from './group.ts'
+import { acquire, type LockLease } from './lock-lease.ts'
 
 /**
  * ms after which the lock of a host that is silent goes to the next: less than an attempt takes, so that one of the next
@@ -15,14 +15,14 @@ const WAIT = 5_000
 
 /** The coordinator of agents' deliveries over a group: locks are in its part `locks`, all else in `deliveries`. */
 export class GroupCoordinator implements Coordinator {
-  readonly #parts: Pick<GroupParts, 'client' | 'clock' | 'nonce'>
+  readonly #components: Pick<GroupComponents, 'client' | 'clock' | 'nonce'>
 
-  constructor(parts: Pick<GroupParts, 'client' | 'clock' | 'nonce'>) {
-    this.#parts = parts
+  constructor(components: Pick<GroupComponents, 'client' | 'clock' | 'nonce'>) {
+    this.#components = components
   }
 
   async acquire(delivery: string, { signal, timeout }: WaitOptions & { timeout: number }): Promise<DeliveryLock> {
-    const { client, clock, nonce } = this.#parts
+    const { client, clock, nonce } = this.#components
     const name = lockOf(delivery)
     return new HeldDelivery(
       await inTime(
@@ -43,7 +43,7 @@ export class GroupCoordinator implements Coordinator {
       reads: [...reads],
       changes: changes.map(({ key, value }) => [key, value])
     }
-    await inTime(this.#parts.client.propose('deliveries', { step }, { timeout: WAIT }), 'a step of an agent')
+    await inTime(this.#components.client.propose('deliveries', { step }, { timeout: WAIT }), 'a step of an agent')
     if (delivery !== undefined) held?.recorded()
   }
 
@@ -57,7 +57,10 @@ export class GroupCoordinator implements Coordinator {
   }
 
   #ask(question: object, consistency: Consistency): Promise<unknown> {
-    return inTime(this.#parts.client.read('deliveries', question, consistency, { timeout: WAIT }), 'the shared state')
+    return inTime(
+      this.#components.client.read('deliveries', question, consistency, { timeout: WAIT }),
+      'the shared state'
+    )
   }
 }
 
@@ -67,9 +70,9 @@ function consistencyFor(lock: DeliveryLock | undefined): Consistency {
 }
 
 class HeldDelivery implements DeliveryLock {
-  readonly #holding: Holding
+  readonly #holding: LockLease
 
-  constructor(holding: Holding) {
+  constructor(holding: LockLease) {
     this.#holding = holding
   }
 

@@ -3,7 +3,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { GroupClient } from '../../runtime/consensus/client/group-client.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import { EventHub } from '../events.ts'
-import { acquire, type Holding } from './holding.ts'
+import { acquire, type LockLease } from './lock-lease.ts'
 import { type Wait, waitOf } from './options.ts'
 import type { Election, Leader } from './types.ts'
 
@@ -32,7 +32,7 @@ export class Candidacy implements Election {
   readonly #changes = new EventHub<Leader>()
   readonly #known = Promise.withResolvers<void>()
   readonly #leave: () => void
-  #holding: Holding | undefined
+  #holding: LockLease | undefined
   /** Aborts with the leadership that is held, or the next. */
   #lost = new AbortController()
   #leader: Leader | undefined
@@ -111,7 +111,7 @@ export class Candidacy implements Election {
     }
   }
 
-  #lead(holding: Holding): void {
+  #lead(holding: LockLease): void {
     const { agent, peer } = this.#candidate
     this.#holding = holding
     if (this.#lost.signal.aborted) this.#lost = new AbortController()

@@ -1,15 +1,15 @@
 import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
-import { wrong } from '../../agent/options.ts'
+import { invalidOption } from '../../agent/options.ts'
 import type { WaitOptions } from '../../agent/types.ts'
 import { MACHINE } from '../../core/replicated/replicated-state.ts'
 import type { GroupClient } from '../../runtime/consensus/client/group-client.ts'
 import type { Asked, LocalReplica } from '../../runtime/consensus/client/types.ts'
 import type { Clock } from '../../runtime/ports.ts'
-import { bounded } from '../calls/waiting.ts'
+import { bounded } from '../calls/bounded-wait.ts'
 import { Candidacy, type Candidate } from './election.ts'
-import { acquire, type Holding, lateLock } from './holding.ts'
+import { acquire, type LockLease, lateLock } from './lock-lease.ts'
 import { checkKey, checkName, checkObject, lockOf, membersOf, peerOf, readOf, waitOf, watchOf } from './options.ts'
 import type {
   ConsensusGroup,
@@ -19,16 +19,16 @@ import type {
   KeyValueGroup,
   LockOptions,
   MachineGroup,
-  Proposed,
+  ProposeResult,
   ReadOptions,
   WatchedCommand,
   WatchedValue,
   WatchOptions,
   WatchSnapshot
 } from './types.ts'
-import { shownCommand, shownValue, valuesOf, watch } from './watch.ts'
+import { toWatchedCommand, toWatchedValue, valuesOf, watch } from './watch.ts'
 
-export interface GroupParts {
+export interface GroupComponents {
   readonly name: string
   readonly self: string
   readonly client: GroupClient
@@ -50,13 +50,13 @@ interface Held {
 abstract class Group implements ConsensusGroup {
   readonly name: string
   /** Not public. */
-  readonly parts: GroupParts
+  readonly parts: GroupComponents
   /** To be let go when the node stops. */
   readonly #held = new Set<Held>()
 
-  constructor(parts: GroupParts) {
-    this.name = parts.name
-    this.parts = parts
+  constructor(components: GroupComponents) {
+    this.name = components.name
+    this.parts = components
   }
 
   async lock(name: string, options: LockOptions = {}): Promise<ConsensusLock> {
@@ -73,7 +73,7 @@ abstract class Group implements ConsensusGroup {
     }
   }
 
-  #lock(name: string, holding: Holding): ConsensusLock {
+  #lock(name: string, holding: LockLease): ConsensusLock {
     const all = this.#held
     const held: Held = {
       letGo: (timeout) => {
@@ -105,7 +105,7 @@ abstract class Group implements ConsensusGroup {
     checkName(name)
     const { wait, ttl } = lockOf(options, 'elect')
     if (typeof agent !== 'object' || agent === null || typeof agent.name !== 'string') {
-      throw wrong('agent', 'an agent of this node')
+      throw invalidOption('agent', 'an agent of this node')
     }
     this.parts.allow('lock')
     const { self: peer, client, clock, nonce, onAgentClosed } = this.parts
@@ -177,7 +177,7 @@ abstract class Group implements ConsensusGroup {
       await this.parts.client.transfer(heir, waitOf(options, 'transferLeadership'))
     } catch (error) {
       if (!(error instanceof MeshError) || error.code !== 'ERR_CONFIG' || error.details !== undefined) throw error
-      throw wrong('to', 'another voter than the leader')
+      throw invalidOption('to', 'another voter than the leader')
     }
   }
 
@@ -193,7 +193,7 @@ abstract class Group implements ConsensusGroup {
 }
 
 export class KeyValues extends Group implements KeyValueGroup {
-  async propose(key: string, value: unknown, options: WaitOptions = {}): Promise<Proposed<undefined>> {
+  async propose(key: string, value: unknown, options: WaitOptions = {}): Promise<ProposeResult<undefined>> {
     checkKey(key)
     this.parts.allow('propose')
     const asked = await this.parts.client.propose(MACHINE, { put: key, value }, waitOf(options, 'propose'))
@@ -223,13 +223,13 @@ export class KeyValues extends Group implements KeyValueGroup {
     const { client } = this.parts
     this.parts.allow('read')
     return watch<WatchedValue, ReadonlyMap<string, unknown>>({
-      ...{ client, ...watchOf(options), shown: shownValue, state: valuesOf }
+      ...{ client, ...watchOf(options), shown: toWatchedValue, state: valuesOf }
     })
   }
 }
 
 export class OwnMachine extends Group implements MachineGroup {
-  async propose(command: unknown, options: WaitOptions = {}): Promise<Proposed> {
+  async propose(command: unknown, options: WaitOptions = {}): Promise<ProposeResult> {
     this.parts.allow('propose')
     return proposedOf(await this.parts.client.propose(MACHINE, command, waitOf(options, 'propose')))
   }
@@ -245,11 +245,11 @@ export class OwnMachine extends Group implements MachineGroup {
     const { client } = this.parts
     this.parts.allow('read')
     return watch<WatchedCommand, unknown>({
-      ...{ client, ...watchOf(options), shown: shownCommand, state: (state) => state }
+      ...{ client, ...watchOf(options), shown: toWatchedCommand, state: (state) => state }
     })
   }
 }
 
-function proposedOf({ id, index, term, value }: Asked): Proposed {
+function proposedOf({ id, index, term, value }: Asked): ProposeResult {
   return { id, index, term, result: value }
 }

@@ -1,38 +1,38 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
-import { wrong } from '../../agent/options.ts'
+import { invalidOption } from '../../agent/options.ts'
 import type { GroupFor } from '../../agent/ordering.ts'
 import type { Action } from '../../core/authority/types.ts'
-import { Deliveries } from '../../core/replicated/deliveries.ts'
+import { DeliveryLog } from '../../core/replicated/delivery-log.ts'
 import { isKeyValue } from '../../core/replicated/key-value.ts'
 import { Locks } from '../../core/replicated/locks.ts'
-import { Members } from '../../core/replicated/members.ts'
+import { MemberRegistry } from '../../core/replicated/member-registry.ts'
 import { MACHINE, ReplicatedState } from '../../core/replicated/replicated-state.ts'
 import { Sequences } from '../../core/replicated/sequences.ts'
 import type { StateMachine } from '../../core/replicated/types.ts'
-import { ConsensusDriver, type ConsensusDriverParts } from '../../runtime/consensus/client/driver.ts'
+import { ConsensusDriver, type ConsensusDriverComponents } from '../../runtime/consensus/client/driver.ts'
 import type { GroupClient } from '../../runtime/consensus/client/group-client.ts'
-import { LockKeeper } from '../../runtime/consensus/client/lock-keeper.ts'
-import { Replicas } from '../../runtime/consensus/replicas.ts'
+import { LeaseExpirer } from '../../runtime/consensus/client/lease-expirer.ts'
+import { ReplicaManager } from '../../runtime/consensus/replica-manager.ts'
 import type { Links } from '../../runtime/links/types.ts'
 import type { Membership } from '../../runtime/membership/types.ts'
 import { groupEntry } from '../../runtime/ordering/sequences.ts'
 import type { OrderingGroups } from '../../runtime/ordering/types.ts'
-import type { Clock, Coordinator, Dice, Disk } from '../../runtime/ports.ts'
+import type { Clock, Coordinator, Disk, RandomSource } from '../../runtime/ports.ts'
 import type { Store } from '../../runtime/storage/types.ts'
-import { bounded } from '../calls/waiting.ts'
+import { bounded } from '../calls/bounded-wait.ts'
 import { GroupCoordinator } from './coordinator.ts'
 import type { GroupEvent } from './events.ts'
-import { type GroupParts, KeyValues, OwnMachine } from './group.ts'
+import { type GroupComponents, KeyValues, OwnMachine } from './group.ts'
 import { MemberRecords } from './member-records.ts'
 import { type GroupSettings, settingsOf } from './options.ts'
 import type { ConsensusGroup, ConsensusOptions } from './types.ts'
 
-export interface GroupsParts {
+export interface GroupsComponents {
   readonly self: string
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   readonly links: Links
   readonly membership: Membership
   /** Bytes of a frame that every node takes. */
@@ -42,7 +42,7 @@ export interface GroupsParts {
   readonly marks: Disk | undefined
   /** Whether the host may be a member of a group. */
   admits(peer: string, group: string): boolean
-  refusal: ConsensusDriverParts['refusal']
+  refusal: ConsensusDriverComponents['refusal']
   /** Why this node's own program may not ask that of a group. */
   refusalOfOwn(action: Action, group: string): MeshError | undefined
   emit(event: GroupEvent): void
@@ -62,30 +62,30 @@ interface Opened {
 /** The group that the configuration names. */
 export const CONTROL_PLANE = 'control-plane'
 /** Groups of one node at most: a guess. */
-const MOST_GROUPS = 1_024
+const MAX_GROUPS = 1_024
 /** ms that stopping spends on letting go of locks and of leadership. */
 const LETTING_GO = 500
 
 /** All groups that this node has opened. */
 export class ConsensusGroups implements OrderingGroups {
-  readonly #parts: GroupsParts
-  readonly #replicas: Replicas
+  readonly #components: GroupsComponents
+  readonly #replicas: ReplicaManager
   readonly #driver: ConsensusDriver
   readonly #opened = new Map<string, Opened>()
   readonly #open = new Map<string, KeyValues | OwnMachine>()
   readonly #coordinators = new Map<string, Coordinator>()
-  readonly #keepers: LockKeeper[] = []
+  readonly #keepers: LeaseExpirer[] = []
   readonly #listeners: ((name: string) => void)[] = []
   #records: MemberRecords | undefined
 
-  constructor(parts: GroupsParts) {
-    this.#parts = parts
-    const { self, clock, dice, links, membership, maxFrame, store, marks, emit, admits, refusal } = parts
-    const random = (): number => dice.random()
+  constructor(parts: GroupsComponents) {
+    this.#components = parts
+    const { self, clock, rng, links, membership, maxFrame, store, marks, emit, admits, refusal } = parts
+    const random = (): number => rng.random()
     const isAlive = (peer: string): boolean => membership.member(peer) !== undefined
-    this.#replicas = new Replicas({ self, clock, random, links, store, marks, maxFrame, emit, admits, isAlive })
+    this.#replicas = new ReplicaManager({ self, clock, random, links, store, marks, maxFrame, emit, admits, isAlive })
     const claimants = (group: string): string[] => claimantsOf(group, membership).filter((peer) => admits(peer, group))
-    this.#driver = new ConsensusDriver({ self, clock, dice, links, membership, claimants, refusal })
+    this.#driver = new ConsensusDriver({ self, clock, rng, links, membership, claimants, refusal })
   }
 
   /** The name of the group that gives total order, where there is one: the one given, else the control plane. `ERR_CONFIG`. */
@@ -119,7 +119,7 @@ export class ConsensusGroups implements OrderingGroups {
    * What a call goes to that names that group, or none: then the control plane. `ERR_NO_CONSENSUS` where there is none;
    * `ERR_CONFIG` where it is no group that is open here.
    */
-  named(group: unknown): GroupParts {
+  named(group: unknown): GroupComponents {
     if (group === undefined) {
       const controlPlane = this.#open.get(CONTROL_PLANE)
       if (controlPlane !== undefined) return controlPlane.parts
@@ -128,12 +128,12 @@ export class ConsensusGroups implements OrderingGroups {
     }
     const name = typeof group === 'object' && group !== null && 'name' in group ? group.name : undefined
     const open = typeof name === 'string' ? this.#open.get(name) : undefined
-    if (open === undefined) throw wrong('group', 'a group that node.consensus of this node gave')
+    if (open === undefined) throw invalidOption('group', 'a group that node.consensus of this node gave')
     return open.parts
   }
 
   /** Of that group, or of the control plane: as `named`. */
-  coordinator(group: unknown): { coordinator: Coordinator; parts: GroupParts } {
+  coordinator(group: unknown): { coordinator: Coordinator; parts: GroupComponents } {
     const parts = this.named(group)
     let coordinator = this.#coordinators.get(parts.name)
     if (coordinator === undefined) this.#coordinators.set(parts.name, (coordinator = new GroupCoordinator(parts)))
@@ -144,36 +144,36 @@ export class ConsensusGroups implements OrderingGroups {
     const settings = settingsOf(name, options)
     const known = this.#opened.get(name)
     if (known !== undefined) {
-      const group = await bounded(known.group, this.#parts.clock, options)
+      const group = await bounded(known.group, this.#components.clock, options)
       checkSame(name, known.settings, settings, group.status().voters)
       return group
     }
-    if (this.#opened.size >= MOST_GROUPS) throw new MeshError('ERR_LIMIT', `more than ${MOST_GROUPS} groups`)
+    if (this.#opened.size >= MAX_GROUPS) throw new MeshError('ERR_LIMIT', `more than ${MAX_GROUPS} groups`)
     const group = this.#begin(name, settings)
     this.#opened.set(name, { settings, group })
     // A failure is not remembered.
     group.catch(() => this.#opened.delete(name))
-    return bounded(group, this.#parts.clock, options)
+    return bounded(group, this.#components.clock, options)
   }
 
   async #begin(name: string, { voters, learners, machine }: GroupSettings): Promise<KeyValues | OwnMachine> {
-    const { self, clock, dice } = this.#parts
+    const { self, clock, rng } = this.#components
     const state = stateOf(machine)
     const replica = await this.#replicas.open(name, { voters, learners, state })
     const client = this.#driver.open(name, { voters, learners }, replica)
-    this.#keepers.push(new LockKeeper(replica, clock))
+    this.#keepers.push(new LeaseExpirer(replica, clock))
     this.#tellLeaders(name, replica)
-    const parts: GroupParts = {
+    const parts: GroupComponents = {
       ...{ name, self, client, replica, clock },
       allow: (action) => {
-        const refusal = this.#parts.refusalOfOwn(action, name)
+        const refusal = this.#components.refusalOfOwn(action, name)
         if (refusal !== undefined) throw refusal
       },
-      nonce: () => Buffer.from(dice.bytes(16)).toString('base64url'),
+      nonce: () => Buffer.from(rng.bytes(16)).toString('base64url'),
       onAgentClosed: (agent, closed) => this.#onAgentClosed(agent, closed)
     }
     if (name === CONTROL_PLANE) {
-      const { membership, emit, mayHave } = this.#parts
+      const { membership, emit, mayHave } = this.#components
       this.#records = new MemberRecords({ name, client, replica, clock, membership, emit, mayHave })
     }
     const group = isKeyValue(machine) ? new KeyValues(parts) : new OwnMachine(parts)
@@ -184,30 +184,30 @@ export class ConsensusGroups implements OrderingGroups {
   }
 
   /** Whoever publishes in its order is to know who reads that, and a client whom to ask once all members that it knew are gone. */
-  #announce(group: string, client: GroupClient, replica: GroupParts['replica']): void {
+  #announce(group: string, client: GroupClient, replica: GroupComponents['replica']): void {
     let told: boolean | undefined
     const tell = (): void => {
       if (client.isMember === told) return
       told = client.isMember
-      this.#parts.membership.set(groupEntry(group), told ? { member: true } : {})
+      this.#components.membership.set(groupEntry(group), told ? { member: true } : {})
     }
     replica.onChange(tell)
     tell()
   }
 
-  #tellLeaders(group: string, replica: GroupParts['replica']): void {
+  #tellLeaders(group: string, replica: GroupComponents['replica']): void {
     let told = 0
     replica.onChange(() => {
       const { leader, term } = replica.status()
       if (leader === undefined || term === told) return
       told = term
-      this.#parts.emit({ kind: 'consensus-leader', group, term, leader })
+      this.#components.emit({ kind: 'consensus-leader', group, term, leader })
     })
   }
 
   #onAgentClosed(agent: Agent, closed: () => void): () => void {
-    const { hasAgent, closings } = this.#parts
-    if (!hasAgent(agent)) throw wrong('agent', 'an agent of this node that is not closed')
+    const { hasAgent, closings } = this.#components
+    if (!hasAgent(agent)) throw invalidOption('agent', 'an agent of this node that is not closed')
     const controller = new AbortController()
     const follow = async (): Promise<void> => {
       for await (const _ of closings(agent, controller.signal)) closed()
@@ -220,7 +220,7 @@ export class ConsensusGroups implements OrderingGroups {
   async letGo(): Promise<void> {
     await Promise.all([...this.#open.values()].map((group) => group.letGo(LETTING_GO)))
     const handingOver = Array.from(this.#open.keys(), async (name) => this.#replicas.get(name)?.transfer())
-    await bounded(Promise.allSettled(handingOver), this.#parts.clock, { timeout: LETTING_GO }).catch(() => {})
+    await bounded(Promise.allSettled(handingOver), this.#components.clock, { timeout: LETTING_GO }).catch(() => {})
   }
 
   stop(): void {
@@ -234,7 +234,7 @@ export class ConsensusGroups implements OrderingGroups {
 /** The parts are the same on every member, whether the group is asked for them or not. */
 function stateOf(machine: StateMachine): ReplicatedState {
   const locks = new Locks()
-  const parts = { locks, deliveries: new Deliveries(locks), sequences: new Sequences(), members: new Members() }
+  const parts = { locks, deliveries: new DeliveryLog(locks), sequences: new Sequences(), members: new MemberRegistry() }
   return new ReplicatedState({ [MACHINE]: isKeyValue(machine) ? machine : bindToContext(machine), ...parts })
 }
 

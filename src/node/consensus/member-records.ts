@@ -5,13 +5,13 @@ import type { Applied } from '../../runtime/consensus/types.ts'
 import type { Membership } from '../../runtime/membership/types.ts'
 import type { Timer } from '../../runtime/ports.ts'
 import type { GroupEvent } from './events.ts'
-import type { GroupParts } from './group.ts'
-import { Orphans, type OrphansParts, type Placements } from './orphans.ts'
+import type { GroupComponents } from './group.ts'
+import { PlacementFailover, type PlacementFailoverComponents, type PlacementTable } from './placement-failover.ts'
 
-interface MemberRecordsParts extends Pick<GroupParts, 'name' | 'client' | 'replica' | 'clock'> {
+interface MemberRecordsComponents extends Pick<GroupComponents, 'name' | 'client' | 'replica' | 'clock'> {
   readonly membership: Membership
   emit(event: GroupEvent): void
-  readonly mayHave: OrphansParts['mayHave']
+  readonly mayHave: PlacementFailoverComponents['mayHave']
 }
 
 type Recorded = readonly [peer: string, record: { since: number; info: unknown }]
@@ -27,20 +27,20 @@ const GRACE = 10_000
  * of the group tells what was recorded, by the event `member-recorded`. Agents whose host has left are placed anew.
  */
 export class MemberRecords {
-  readonly #parts: MemberRecordsParts
+  readonly #components: MemberRecordsComponents
   readonly #leave: (() => void)[]
   /** Of those on record: monotonic ms since when they are not known here. */
   readonly #absent = new Map<string, number>()
-  readonly #orphans: Orphans
+  readonly #orphans: PlacementFailover
   #timer: Timer | undefined
   #looking = false
   #stopped = false
 
-  constructor(parts: MemberRecordsParts) {
-    this.#parts = parts
-    const { name: group, membership, replica, clock, mayHave, emit } = parts
+  constructor(components: MemberRecordsComponents) {
+    this.#components = components
+    const { name: group, membership, replica, clock, mayHave, emit } = components
     const lost = (agent: string, peer: string): void => emit({ kind: 'placement-orphaned', group, agent, peer })
-    this.#orphans = new Orphans({ clock, mayHave, lost })
+    this.#orphans = new PlacementFailover({ clock, mayHave, lost })
     this.#leave = [
       replica.onChange(() => this.#changed()),
       replica.follow(replica.applied + 1, (followed) => {
@@ -66,7 +66,7 @@ export class MemberRecords {
   }
 
   get #leads(): boolean {
-    return !this.#stopped && this.#parts.replica.status().role === 'leader'
+    return !this.#stopped && this.#components.replica.status().role === 'leader'
   }
 
   #changed(): void {
@@ -90,25 +90,25 @@ export class MemberRecords {
       if (!(error instanceof MeshError)) throw error
     } finally {
       this.#looking = false
-      if (!this.#stopped) this.#timer = this.#parts.clock.after(LOOK, () => void this.#look())
+      if (!this.#stopped) this.#timer = this.#components.clock.after(LOOK, () => void this.#look())
     }
   }
 
   #propose(command: object): Promise<unknown> {
-    return this.#parts.client.propose('members', command, { timeout: GRACE })
+    return this.#components.client.propose('members', command, { timeout: GRACE })
   }
 
   #orphaned(): object[] {
     if (!this.#leads) return []
-    const { replica } = this.#parts
-    const placements = replica.query('members', { placements: true }) as Placements
+    const { replica } = this.#components
+    const placements = replica.query('members', { placements: true }) as PlacementTable
     const hosts = (replica.query('members', { members: true }) as readonly Recorded[]).map(([peer]) => peer)
     return this.#orphans.look(placements, new Set(hosts))
   }
 
   /** What the record lacks. */
   #missing(): object[] {
-    const { membership, replica, clock } = this.#parts
+    const { membership, replica, clock } = this.#components
     const recorded = new Map(replica.query('members', { members: true }) as readonly Recorded[])
     const known = new Map([membership.self, ...Array.from(membership.members(), ({ record }) => record)].map(named))
     const missing: object[] = []
@@ -133,7 +133,7 @@ export class MemberRecords {
   #tell({ part, body, outcome, index }: Applied): void {
     if (part !== 'members' || !outcome.ok) return
     const { joined, left } = body as { joined?: string; left?: string }
-    const { name: group, emit } = this.#parts
+    const { name: group, emit } = this.#components
     const changed = joined === undefined ? outcome.value === true : outcome.value === index
     const peer = joined ?? left
     if (changed && peer !== undefined) {

@@ -28,7 +28,7 @@ export interface ReadOptions extends WaitOptions {
   consistency?: Consistency | undefined
 }
 
-export interface Proposed<Result = Payload> {
+export interface ProposeResult<Result = Payload> {
   /** Of this command alone: its session and number. */
   readonly id: string
   /** Where it stands in the log; where its answer was lost and it was sent again, perhaps where the repetition stands, which is later. */
@@ -187,7 +187,7 @@ export interface KeyValueGroup extends ConsensusGroup {
    * Sets the key's value, or deletes it where that is undefined. Resolves once a majority has it on disk and it is applied, once,
    * however often it was sent. `ERR_MESSAGE_TOO_LARGE` above 1 MiB, key and all: every member writes it to its log.
    */
-  propose(key: string, value: unknown, options?: WaitOptions): Promise<Proposed<undefined>>
+  propose(key: string, value: unknown, options?: WaitOptions): Promise<ProposeResult<undefined>>
   /** The value, or undefined. */
   read(key: string, options?: ReadOptions): Promise<Payload>
   /** Sets the value where the key's is `expected`, compared as data; undefined stands for no value. Whether it did. */
@@ -202,7 +202,7 @@ export interface KeyValueGroup extends ConsensusGroup {
 /** A group that holds a machine of the user's own. */
 export interface MachineGroup extends ConsensusGroup {
   /** Resolves with what the machine gave; rejects with the code and message of what it threw. Else as `KeyValueGroup.propose`. */
-  propose(command: unknown, options?: WaitOptions): Promise<Proposed>
+  propose(command: unknown, options?: WaitOptions): Promise<ProposeResult>
   /** Asks the machine's `query`. */
   read(question: unknown, options?: ReadOptions): Promise<Payload>
   /** The commands that it took, with what it gave. As `KeyValueGroup.watch`. */

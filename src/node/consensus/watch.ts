@@ -73,11 +73,16 @@ function* itemsOf<Item, State>(
   }
 }
 
-export function shownCommand(index: number, term: number, command: unknown, result: unknown): WatchedCommand {
+export function toWatchedCommand(index: number, term: number, command: unknown, result: unknown): WatchedCommand {
   return { index, term, command, result }
 }
 
-export function shownValue(index: number, term: number, command: unknown, result: unknown): WatchedValue | undefined {
+export function toWatchedValue(
+  index: number,
+  term: number,
+  command: unknown,
+  result: unknown
+): WatchedValue | undefined {
   const { put, delete: removed, compare, value } = command as Record<string, unknown>
   if (typeof put === 'string') return { index, term, key: put, value }
   if (typeof removed === 'string') return { index, term, key: removed, value: undefined }

@@ -3,12 +3,19 @@ import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { SettledReceipt } from '../../agent/receipt.ts'
 import type { Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
-import { Draft } from '../../runtime/delivery/composer.ts'
 import type { Deliver } from '../../runtime/delivery/inbound.ts'
 import { LocalInbound } from '../../runtime/delivery/local-inbound.ts'
 import { LocalWindow } from '../../runtime/delivery/local-window.ts'
-import { bounded } from '../calls/waiting.ts'
-import { checkWithin, goesByDatagram, laneFor, type SendingParts, type SendParticulars, wishFor } from './sending.ts'
+import { Draft } from '../../runtime/delivery/message-builder.ts'
+import { bounded } from '../calls/bounded-wait.ts'
+import {
+  checkWithin,
+  constraintsFor,
+  goesByDatagram,
+  laneFor,
+  type SendingComponents,
+  type SendOverrides
+} from './send-policy.ts'
 
 /** What fills, and takes more once it has drained. */
 interface Drainable {
@@ -17,14 +24,14 @@ interface Drainable {
 
 /** Brings messages to agents at most once: no state is kept, and whatever happens to one later is counted, not told. */
 export class AtMostOnce {
-  readonly #parts: SendingParts
+  readonly #components: SendingComponents
   readonly #timeout: number
   readonly #scratch = new Draft({ source: '-', type: '-' })
   readonly #local: LocalWindow
 
   /** `timeout`: ms that a sender waits for room where it does not say. `localMessages`: under way to agents of this node. */
-  constructor(parts: SendingParts, timeout: number, localMessages: number) {
-    this.#parts = parts
+  constructor(components: SendingComponents, timeout: number, localMessages: number) {
+    this.#components = components
     this.#timeout = timeout
     this.#local = new LocalWindow(localMessages)
   }
@@ -33,74 +40,74 @@ export class AtMostOnce {
    * Resolves when the message was handed to its link and the link takes more, or took nothing more for the time given.
    * Rejects with `ERR_BACKPRESSURE`, and with `ERR_TTL`, only where the message was not handed over.
    */
-  post(template: Template, data: unknown, particulars: SendParticulars | undefined): Promise<Receipt> {
-    return this.#post(template, data, particulars, undefined)
+  post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
+    return this.#post(template, data, overrides, undefined)
   }
 
   #post(
     template: Template,
     data: unknown,
-    particulars: SendParticulars | undefined,
+    overrides: SendOverrides | undefined,
     patience: Patience | undefined
   ): Promise<Receipt> {
-    const { router, links, roads, self, pointToPoint, order, composer, sent, foreign, paths } = this.#parts
-    const wish = wishFor(this.#parts, template.flow, particulars?.wish)
-    const member = router.choose(template.name, undefined, links.turn.monotonic, wish)
+    const { router, links, roads, self, pointToPoint, order, messageBuilder, sent, foreign, paths } = this.#components
+    const constraints = constraintsFor(this.#components, template.flow, overrides?.constraints)
+    const member = router.choose(template.name, undefined, links.turn.monotonic, constraints)
     // What the caller changes while it waits is not sent.
-    const kept = (): unknown => (patience === undefined ? composer.copy(data) : data)
-    if (member === undefined) return this.#postLater(template, kept(), particulars, patience)
+    const kept = (): unknown => (patience === undefined ? messageBuilder.copy(data) : data)
+    if (member === undefined) return this.#postLater(template, kept(), overrides, patience)
     router.unanswered(member)
     const { peer } = member.target.place
     const ordered = template.ordering === 'causal'
     const wait = pointToPoint.paused.waitFor(peer, template.flow) ?? (ordered ? order.room() : undefined)
-    if (wait !== undefined) return this.#postAfter(wait, template, kept(), particulars, patience)
+    if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, patience)
     const draft = this.#scratch
-    composer.stamp(draft, template.attributes, particulars)
+    messageBuilder.stamp(draft, template.attributes, overrides)
     const outside = foreign.at(peer)
     if (outside !== undefined) checkWithin(template, peer)
-    if (peer === self || outside !== undefined) return this.#postHere(outside?.deliver, peer, draft, data, particulars)
-    composer.encode(draft, data)
-    if (goesByDatagram(this.#parts, peer, draft, ordered)) {
+    if (peer === self || outside !== undefined) return this.#postHere(outside?.deliver, peer, draft, data, overrides)
+    messageBuilder.encode(draft, data)
+    if (goesByDatagram(this.#components, peer, draft, ordered)) {
       roads.datagram!.post(peer, draft)
       return Promise.resolve(new SettledReceipt(draft, 'sent', 1, peer, sent, 'datagram'))
     }
     const lane = laneFor(template.lane, draft.data)
-    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.safeguard)
-    composer.fit(draft, link)
+    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
+    messageBuilder.fit(draft, link)
     draft.stamp = ordered ? order.stamp(link) : undefined
     const writable = pointToPoint.send(link, draft)
     if (ordered) order.sent(link)
     const receipt = new SettledReceipt(draft, 'sent', 1, peer, sent, link.transport)
-    return writable ? Promise.resolve(receipt) : this.#postDrained(link, receipt, particulars)
+    return writable ? Promise.resolve(receipt) : this.#postDrained(link, receipt, overrides)
   }
 
   async #postLater(
     template: Template,
     data: unknown,
-    particulars: SendParticulars | undefined,
-    patience = this.#patience(particulars)
+    overrides: SendOverrides | undefined,
+    patience = this.#patience(overrides)
   ): Promise<Receipt> {
-    await this.#parts.resolver.resolve(template.name, undefined, particulars?.wish, particulars)
-    return this.#post(template, data, particulars, patience)
+    await this.#components.resolver.resolve(template.name, undefined, overrides?.constraints, overrides)
+    return this.#post(template, data, overrides, patience)
   }
 
   async #postAfter(
     wait: Promise<void>,
     template: Template,
     data: unknown,
-    particulars: SendParticulars | undefined,
-    patience = this.#patience(particulars)
+    overrides: SendOverrides | undefined,
+    patience = this.#patience(overrides)
   ): Promise<Receipt> {
-    await this.#room(wait, particulars, patience)
-    return this.#post(template, data, particulars, patience)
+    await this.#room(wait, overrides, patience)
+    return this.#post(template, data, overrides, patience)
   }
 
   /**
    * The message was handed over: its sender is only slowed. To tell it `ERR_BACKPRESSURE`, which asks for another try, would
    * have the message sent twice; and whether its link lives is not told to who asked for no acknowledgement.
    */
-  async #postDrained(link: Drainable, receipt: Receipt, particulars: SendParticulars | undefined): Promise<Receipt> {
-    await this.#room(link.drained(), particulars, this.#patience(particulars)).catch((error: MeshError) => {
+  async #postDrained(link: Drainable, receipt: Receipt, overrides: SendOverrides | undefined): Promise<Receipt> {
+    await this.#room(link.drained(), overrides, this.#patience(overrides)).catch((error: MeshError) => {
       if (!HANDED_OVER.has(error.code)) throw error
     })
     return receipt
@@ -108,37 +115,37 @@ export class AtMostOnce {
 
   /** `deliver`: of the host outside the mesh that `peer` is; undefined for this node's own agents. */
   #postHere(
-    deliver: Deliver = this.#parts.deliver,
+    deliver: Deliver = this.#components.deliver,
     peer: string,
     draft: Draft,
     data: unknown,
-    particulars: SendParticulars | undefined
+    overrides: SendOverrides | undefined
   ): Promise<Receipt> {
-    const { composer, bus, self, pointToPoint, sent, lost } = this.#parts
-    const message = composer.local(draft, data)
+    const { messageBuilder, bus, self, pointToPoint, sent, lost } = this.#components
+    const message = messageBuilder.local(draft, data)
     const writable = this.#local.enter()
     const inbound = new LocalInbound(message, peer, 1, undefined, pointToPoint.paused, undefined, this.#local, self)
     // An agent here tells by itself.
     if (peer !== self) inbound.lost = (error) => lost(inbound, error)
     const receipt = new SettledReceipt(draft, 'sent', 1, peer, sent, undefined)
     bus.post(() => deliver(inbound))
-    return writable ? Promise.resolve(receipt) : this.#postDrained(this.#local, receipt, particulars)
+    return writable ? Promise.resolve(receipt) : this.#postDrained(this.#local, receipt, overrides)
   }
 
-  #patience(particulars: SendParticulars | undefined): Patience {
-    const now = this.#parts.clock.monotonic()
-    const ttl = particulars?.ttl ?? Number.POSITIVE_INFINITY
-    return { until: now + (particulars?.timeout ?? this.#timeout), expires: now + ttl }
+  #patience(overrides: SendOverrides | undefined): Patience {
+    const now = this.#components.clock.monotonic()
+    const ttl = overrides?.ttl ?? Number.POSITIVE_INFINITY
+    return { until: now + (overrides?.timeout ?? this.#timeout), expires: now + ttl }
   }
 
   /** Waits for it, as long as its sender would and the message is worth something. */
-  #room(wait: Promise<void>, particulars: SendParticulars | undefined, { until, expires }: Patience): Promise<void> {
+  #room(wait: Promise<void>, overrides: SendOverrides | undefined, { until, expires }: Patience): Promise<void> {
     const late = (): MeshError =>
       expires <= until
         ? new MeshError('ERR_TTL', 'the message outlived its time before its receiver took more')
         : new MeshError('ERR_BACKPRESSURE', 'the receiver took nothing more in time')
-    const timeout = Math.max(0, Math.min(until, expires) - this.#parts.clock.monotonic())
-    return bounded(wait, this.#parts.clock, { timeout, signal: particulars?.signal }, late)
+    const timeout = Math.max(0, Math.min(until, expires) - this.#components.clock.monotonic())
+    return bounded(wait, this.#components.clock, { timeout, signal: overrides?.signal }, late)
   }
 }
 

@@ -3,20 +3,20 @@ import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { GuaranteeDefaults } from '../../agent/guarantee.ts'
 import { type Protect, storedTemplate, type Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
-import type { Claim } from '../../core/delivery/numbering.ts'
-import { RETRY_BASE, RETRY_MOST } from '../../core/delivery/retry.ts'
-import { Draft } from '../../runtime/delivery/composer.ts'
-import type { LetterHead } from '../../runtime/delivery/letter-record.ts'
+import { RETRY_BASE, RETRY_MAX } from '../../core/delivery/retry.ts'
+import type { Claim } from '../../core/delivery/sequence-allocator.ts'
+import type { DeadLetterHeader } from '../../runtime/delivery/dead-letter-record.ts'
+import { Draft } from '../../runtime/delivery/message-builder.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import type { Change, Store } from '../../runtime/storage/types.ts'
 import type { NodeEventBody } from '../events.ts'
-import type { DeadLetter as LostItem } from '../pipeline/port.ts'
-import type { Consignment } from './consignment.ts'
-import { deletionOf, type LetterBox, type Lying } from './letter-box.ts'
-import { attemptKey, restoreSequence } from './shelf.ts'
+import type { LostItem } from '../pipeline/port.ts'
+import { type DeadLetterStore, deletionOf, type StoredDeadLetter } from './dead-letter-store.ts'
+import { attemptKey, restoreSequence } from './outbox-store.ts'
+import type { TrackedSend } from './tracked-send.ts'
 
 /** A message that was accepted and given up. */
-export interface Letter {
+export interface DeadLetter {
   /** Names the letter: the message's id, followed by `#2` and so on where another letter has it. */
   readonly id: string
   /** The agent that it is for, or the stage's where a pipeline gave it up. */
@@ -45,7 +45,7 @@ export interface Letter {
  */
 export interface DeadLetters {
   /** Those that lie here now, oldest first. Rejects with `ERR_STORAGE`. */
-  list(options?: { agent?: string | undefined }): AsyncIterable<Letter>
+  list(options?: { agent?: string | undefined }): AsyncIterable<DeadLetter>
   /**
    * Sends it again, with all its retries and without its old time to live; a receiver recognises what it has handled.
    * Resolves as its `send` would, durable where there is a `dataDir`; with undefined for a pipeline's item, once the
@@ -68,8 +68,8 @@ export interface Undelivered {
   readonly coordinated: string
 }
 
-export interface DeadLettersParts {
-  box: LetterBox
+export interface DeadLettersComponents {
+  box: DeadLetterStore
   clock: Clock
   store: () => Store
   emit: (event: NodeEventBody) => void
@@ -78,8 +78,8 @@ export interface DeadLettersParts {
   /** The draft of a record of the outbox. */
   load: (record: string) => Promise<Draft>
   /** A message that is sent again. */
-  restore: (template: Template, draft: Draft, accepted: number) => Consignment
-  ship: (consignment: Consignment) => Promise<Receipt>
+  restore: (template: Template, draft: Draft, accepted: number) => TrackedSend
+  ship: (trackedSend: TrackedSend) => Promise<Receipt>
   /** Feeds a pipeline. */
   feed: (pipeline: string, item: unknown) => Promise<unknown>
   /** What is sent of an item: encoded as the node writes. Throws `ERR_UNREPRESENTABLE`. */
@@ -87,11 +87,11 @@ export interface DeadLettersParts {
 }
 
 /** `node.deadLetters`, and where letters come from. */
-export class DeadLetterOffice implements DeadLetters {
-  readonly #parts: DeadLettersParts
+export class DeadLetterQueue implements DeadLetters {
+  readonly #components: DeadLettersComponents
 
-  constructor(parts: DeadLettersParts) {
-    this.#parts = parts
+  constructor(components: DeadLettersComponents) {
+    this.#components = components
   }
 
   // ---- coming in ---------------------------------------------------------------------------------------------------
@@ -114,25 +114,25 @@ export class DeadLetterOffice implements DeadLetters {
           this.#unkept(letter, cause)
           return !closed
         }
-        await this.#pause(Math.min(RETRY_MOST, RETRY_BASE * tries))
+        await this.#pause(Math.min(RETRY_MAX, RETRY_BASE * tries))
       }
     }
   }
 
-  async #keep(lost: Undelivered, letter: Pick<Letter, 'agent' | 'code' | 'reason' | 'attempts'>): Promise<void> {
+  async #keep(lost: Undelivered, letter: Pick<DeadLetter, 'agent' | 'code' | 'reason' | 'attempts'>): Promise<void> {
     const { record, claim, claimedAt, coordinated } = lost
-    const draft = lost.draft ?? (await this.#parts.load(record))
+    const draft = lost.draft ?? (await this.#components.load(record))
     const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]
     const peer = claim === undefined ? '' : claimedAt
     const kept = { peer, number: claim?.at ?? 0, ...(coordinated === '' ? {} : { coordinated }) }
-    const head: Omit<LetterHead, 'at'> = { ...letter, ...kept, id: draft.idText }
+    const head: Omit<DeadLetterHeader, 'at'> = { ...letter, ...kept, id: draft.idText }
     // A stored message stays where it is: copying an expired backlog would double it on disk.
-    if (this.#parts.store().version(record) !== 0) head.body = [record, draft.extra?.sequence ?? 0]
+    if (this.#components.store().version(record) !== 0) head.body = [record, draft.extra?.sequence ?? 0]
     await this.#add(head, draft, claim, others)
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#parts.clock.after(ms, resolve))
+    return new Promise((resolve) => void this.#components.clock.after(ms, resolve))
   }
 
   /** The item of a stage with `onError: 'dead-letter'`. Never rejects. */
@@ -141,7 +141,7 @@ export class DeadLetterOffice implements DeadLetters {
     const code = toRemoteShape(error).code
     const letter = { agent, code, reason: reasonOf(error), attempts }
     try {
-      const draft = this.#parts.itemDraft(item)
+      const draft = this.#components.itemDraft(item)
       const id = `${pipeline}/${draft.idText}`
       await this.#add(
         { ...letter, id, peer: '', number: 0, pipeline: [pipeline, stage, sequence] },
@@ -155,12 +155,12 @@ export class DeadLetterOffice implements DeadLetters {
   }
 
   async #add(
-    given: Omit<LetterHead, 'at'>,
+    given: Omit<DeadLetterHeader, 'at'>,
     draft: Draft,
     claim: Claim | undefined,
     others: readonly Change[]
   ): Promise<void> {
-    const { box, clock, emit } = this.#parts
+    const { box, clock, emit } = this.#components
     const { id, gone } = await box.add({ ...given, at: clock.now() }, draft, claim, others)
     const { agent, code, reason: message, attempts } = given
     for (const old of gone) emit({ kind: 'dead-letter-dropped', id: old.id, agent: old.agent, reason: 'full' })
@@ -170,13 +170,13 @@ export class DeadLetterOffice implements DeadLetters {
   /** Its record in the outbox, where it has one, is still there. */
   #unkept({ agent, code, attempts }: { agent: string; code: string; attempts: number }, cause: unknown): void {
     const message = `not kept: ${reasonOf(cause)}`
-    this.#parts.emit({ kind: 'dead-letter', id: '', agent, code, message, attempts, kept: false })
+    this.#components.emit({ kind: 'dead-letter', id: '', agent, code, message, attempts, kept: false })
   }
 
   // ---- for people --------------------------------------------------------------------------------------------------
 
-  async *list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<Letter> {
-    const { box } = this.#parts
+  async *list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
+    const { box } = this.#components
     for (const lying of box.lying(agent)) {
       const letter = await box.read(lying)
       if (letter === undefined) continue
@@ -190,7 +190,7 @@ export class DeadLetterOffice implements DeadLetters {
   }
 
   async replay(id: string): Promise<Receipt | undefined> {
-    const { box } = this.#parts
+    const { box } = this.#components
     const lying = box.take(id)
     try {
       const letter = await box.read(lying)
@@ -202,7 +202,7 @@ export class DeadLetterOffice implements DeadLetters {
       if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })
       return await this.#resend(lying, draft, head.attempts)
     } catch (error) {
-      if (this.#parts.store().version(lying.record) !== 0) box.putBack(lying)
+      if (this.#components.store().version(lying.record) !== 0) box.putBack(lying)
       throw error
     } finally {
       box.letGo(lying)
@@ -211,47 +211,47 @@ export class DeadLetterOffice implements DeadLetters {
 
   /** The letter of a message that its sender named so. */
   named(name: string): Promise<{ id: string; draft: Draft } | undefined> | undefined {
-    const lying = this.#parts.box.named(name)
+    const lying = this.#components.box.named(name)
     return lying && this.#draftOf(lying)
   }
 
   /** Resolves when it is known what becomes of the letter of that name which somebody has taken; undefined where none was. */
   taken(name: string): Promise<void> | undefined {
-    return this.#parts.box.taken(name)
+    return this.#components.box.taken(name)
   }
 
-  async #draftOf(lying: Lying): Promise<{ id: string; draft: Draft } | undefined> {
-    const letter = await this.#parts.box.read(lying)
+  async #draftOf(lying: StoredDeadLetter): Promise<{ id: string; draft: Draft } | undefined> {
+    const letter = await this.#components.box.read(lying)
     return letter && { id: lying.id, draft: Draft.of(letter.message.outgoing()) }
   }
 
   async drop(id: string): Promise<void> {
-    await this.#parts.box.drop(id)
+    await this.#components.box.drop(id)
   }
 
-  async #resend(lying: Lying, draft: Draft, attempts: number): Promise<Receipt> {
-    const { box, clock, limits, store, restore, ship, protect } = this.#parts
+  async #resend(lying: StoredDeadLetter, draft: Draft, attempts: number): Promise<Receipt> {
+    const { box, clock, limits, store, restore, ship, protect } = this.#components
     const template = storedTemplate(draft.attributes, store().durable, limits, protect)
-    const consignment = restore(template, draft, clock.now())
-    consignment.attempts = consignment.spared = attempts
-    consignment.resent = true
-    consignment.claim = consignment.storedClaim = lying.claim
-    consignment.claimedAt = consignment.storedAt = lying.peer
-    consignment.transmitted = lying.claim !== undefined
-    consignment.coordinated = lying.coordinated
-    if (template.durable) consignment.replaces = deletionOf(lying)
+    const trackedSend = restore(template, draft, clock.now())
+    trackedSend.attempts = trackedSend.spared = attempts
+    trackedSend.resent = true
+    trackedSend.claim = trackedSend.storedClaim = lying.claim
+    trackedSend.claimedAt = trackedSend.storedAt = lying.peer
+    trackedSend.transmitted = lying.claim !== undefined
+    trackedSend.coordinated = lying.coordinated
+    if (template.durable) trackedSend.replaces = deletionOf(lying)
     else await store().write(deletionOf(lying))
-    const receipt = ship(consignment)
+    const receipt = ship(trackedSend)
     // It is under way, and known there by its name.
     box.letGo(lying)
     return receipt
   }
 
   /** An item that is lost once more is another letter by then. */
-  async #feed({ record }: Lying, pipeline: string, item: unknown): Promise<undefined> {
-    const forget = () => this.#parts.store().write([{ key: record, value: undefined }])
+  async #feed({ record }: StoredDeadLetter, pipeline: string, item: unknown): Promise<undefined> {
+    const forget = () => this.#components.store().write([{ key: record, value: undefined }])
     try {
-      await this.#parts.feed(pipeline, item)
+      await this.#components.feed(pipeline, item)
     } catch (error) {
       const { code, details } = error as MeshError
       if (code === 'ERR_PIPELINE' && details?.['reason'] === 'dead-lettered') await forget()

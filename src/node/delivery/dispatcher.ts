@@ -1,59 +1,59 @@
 import { type ErrorCode, MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { destinationOf, type Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
-import { Dispatch } from '../../core/delivery/dispatch.ts'
 import { Outbox, type OutboxEffect } from '../../core/delivery/outbox.ts'
-import type { Outcome } from '../../core/routing/outcome.ts'
+import { SendScheduler } from '../../core/delivery/send-scheduler.ts'
+import type { CallOutcome } from '../../core/routing/outcome.ts'
 import { Wakeup } from '../../runtime/wakeup.ts'
 import {
   cancelled,
   codeOf,
-  isAway,
+  deadLetterReason,
   isFinal,
+  isUnavailable,
   isVoided,
   poisoned,
-  stopped,
-  wasUnaccepted,
-  whyGivenUp
+  stoppedError,
+  wasUnaccepted
 } from '../failures.ts'
-import type { Bury } from './at-least-once.ts'
-import { Attempts, type AttemptsOwner, type AttemptsParts } from './attempts.ts'
+import type { DeadLetterSink } from './at-least-once.ts'
+import { AttemptRunner, type AttemptRunnerComponents, type AttemptRunnerOwner } from './attempt-runner.ts'
 import { Collisions, collision } from './collisions.ts'
-import type { Consignment, Consignor } from './consignment.ts'
+import { DeleteBatcher } from './delete-batcher.ts'
+import type { IdempotentSends } from './idempotent-sends.ts'
 import { wasReturned } from './job-pools.ts'
 import { onlyWaited } from './job-state.ts'
-import type { NamedSends } from './named-sends.ts'
 import { OpenSends } from './open-sends.ts'
-import { Packer } from './packer.ts'
-import { Removals } from './removals.ts'
-import { goesElsewhere, type SendParticulars } from './sending.ts'
+import { goesElsewhere, type SendOverrides } from './send-policy.ts'
+import type { TrackedSend, TrackedSendOwner } from './tracked-send.ts'
+import { TrackedSendFactory } from './tracked-send-factory.ts'
 
-export interface DispatcherParts extends AttemptsParts {
+export interface DispatcherComponents extends AttemptRunnerComponents {
   random: () => number
   limits: { outboxMessages: number; durableTtl: number }
-  bury: Bury
+  bury: DeadLetterSink
   /** Sends that their callers named. */
-  names: Pick<NamedSends, 'begin' | 'left' | 'done'>
+  names: Pick<IdempotentSends, 'begin' | 'left' | 'done'>
 }
 
 /** Under way at once. Guesses: four times what keeps a link and a disk busy, and what a small machine can spare. */
 const WINDOW = { messages: 1_024, bytes: 64 * 2 ** 20 }
 
 /**
- * Brings messages to agents that are more than plainly acknowledged: the driver of `Dispatch`, which says who goes next,
+ * Brings messages to agents that are more than plainly acknowledged: the driver of `SendScheduler`, which says who goes next,
  * and of `Outbox`, which says when again. What is durable is on disk before its sender is told; what is numbered
  * leaves under a number that is reserved on disk, and keeps it.
  */
-export class Dispatcher implements Consignor, AttemptsOwner {
-  readonly packer: Packer
-  readonly #parts: DispatcherParts
-  readonly #attempts: Attempts
+export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
+  readonly packer: TrackedSendFactory
+  readonly #components: DispatcherComponents
+  readonly #attempts: AttemptRunner
   readonly #collisions: Collisions
-  readonly #outbox: Outbox<Consignment>
-  readonly #dispatch: Dispatch<Consignment>
-  readonly #all = new OpenSends<Consignment>()
-  readonly #removals: Removals
-  readonly #sink = { push: (effect: OutboxEffect<Consignment>) => this.#perform(effect) }
+  readonly #outbox: Outbox<TrackedSend>
+  readonly #dispatch: SendScheduler<TrackedSend>
+  readonly #all = new OpenSends<TrackedSend>()
+  readonly #removals: DeleteBatcher
+  readonly #sink = { push: (effect: OutboxEffect<TrackedSend>) => this.#perform(effect) }
   readonly #wakeup: Wakeup
   #idle: PromiseWithResolvers<void> | undefined
   /** Outstanding, and those of them that end with this process. */
@@ -62,16 +62,16 @@ export class Dispatcher implements Consignor, AttemptsOwner {
   #pumping = false
   #stopped = false
 
-  constructor(parts: DispatcherParts) {
-    this.#parts = parts
-    this.packer = new Packer(parts, this)
-    this.#attempts = new Attempts(parts, this)
-    this.#collisions = new Collisions(parts)
-    this.#outbox = new Outbox(parts.random)
-    this.#dispatch = new Dispatch(WINDOW, parts.random)
-    this.#removals = new Removals(parts.store, parts.clock)
+  constructor(components: DispatcherComponents) {
+    this.#components = components
+    this.packer = new TrackedSendFactory(components, this)
+    this.#attempts = new AttemptRunner(components, this)
+    this.#collisions = new Collisions(components)
+    this.#outbox = new Outbox(components.random)
+    this.#dispatch = new SendScheduler(WINDOW, components.random)
+    this.#removals = new DeleteBatcher(components.store, components.clock)
     const next = () => Math.min(this.#outbox.wakeAt, this.#dispatch.wakeAt)
-    this.#wakeup = new Wakeup(parts.clock, next, (now) => this.#tick(now))
+    this.#wakeup = new Wakeup(components.clock, next, (now) => this.#tick(now))
   }
 
   get outstanding(): number {
@@ -95,9 +95,9 @@ export class Dispatcher implements Consignor, AttemptsOwner {
     this.#wakeup.stop()
     this.#removals.stop()
     // One error for all: there may be a million.
-    const error = stopped()
-    for (const consignment of this.#all.values()) {
-      if (consignment.state !== 'in-flight') this.#abandon(consignment, error)
+    const error = stoppedError()
+    for (const trackedSend of this.#all.values()) {
+      if (trackedSend.state !== 'in-flight') this.#abandon(trackedSend, error)
     }
   }
 
@@ -109,14 +109,14 @@ export class Dispatcher implements Consignor, AttemptsOwner {
 
   /** Withdraws an agent's unsettled messages with this id. Resolves when their records are deleted. */
   async cancel(source: string, id: string): Promise<boolean> {
-    const { numbers, shelf, store, pointToPoint } = this.#parts
+    const { numbers, outboxStore, store, pointToPoint } = this.#components
     const found = this.#all.find(source, id)
-    const removals = found.flatMap((consignment) => shelf.removal(consignment))
-    for (const consignment of found) {
-      consignment.cancelled = true
-      if (consignment.peer !== '') pointToPoint.cancel(consignment.peer, consignment)
-      this.#abandon(consignment, cancelled(id))
-      numbers.release(consignment)
+    const removals = found.flatMap((trackedSend) => outboxStore.removal(trackedSend))
+    for (const trackedSend of found) {
+      trackedSend.cancelled = true
+      if (trackedSend.peer !== '') pointToPoint.cancel(trackedSend.peer, trackedSend)
+      this.#abandon(trackedSend, cancelled(id))
+      numbers.release(trackedSend)
     }
     if (removals.length > 0) await store().write(removals)
     return found.length > 0
@@ -125,49 +125,49 @@ export class Dispatcher implements Consignor, AttemptsOwner {
   // ---- taking ------------------------------------------------------------------------------------------------------
 
   /** Throws `ERR_NO_DATA_DIR`, `ERR_QUEUE_FULL`. */
-  compose(template: Template, data: unknown, particulars: SendParticulars | undefined): Consignment {
-    const { store, limits } = this.#parts
-    if (this.#stopped) throw stopped()
+  compose(template: Template, data: unknown, overrides: SendOverrides | undefined): TrackedSend {
+    const { store, limits } = this.#components
+    if (this.#stopped) throw stoppedError()
     if (template.durable && !store().durable) {
       throw new MeshError('ERR_NO_DATA_DIR', 'a durable message needs a node with a dataDir')
     }
     if (this.#size >= limits.outboxMessages) {
       throw new MeshError('ERR_QUEUE_FULL', `${this.#size} messages are outstanding (limits.outboxMessages)`)
     }
-    return this.packer.compose(template, data, particulars)
+    return this.packer.compose(template, data, overrides)
   }
 
   /** Takes it: from here on it is delivered, or a dead letter. */
-  ship(consignment: Consignment): Promise<Receipt> {
-    const { receipt } = consignment
+  ship(trackedSend: TrackedSend): Promise<Receipt> {
+    const { receipt } = trackedSend
     if (this.#stopped) {
-      consignment.reject(stopped())
+      trackedSend.reject(stoppedError())
       return receipt
     }
-    if (consignment.template.durable) consignment.record = this.#parts.shelf.key()
-    this.#take(consignment)
+    if (trackedSend.template.durable) trackedSend.record = this.#components.outboxStore.key()
+    this.#take(trackedSend)
     this.#pump()
-    if (consignment.record !== '' && !consignment.writing) this.#attempts.write(consignment)
+    if (trackedSend.record !== '' && !trackedSend.writing) this.#attempts.write(trackedSend)
     return receipt
   }
 
   /** Takes what is on disk already. It is read again when its turn comes. */
-  resume(consignments: Iterable<Consignment>): void {
-    for (const consignment of consignments) {
-      consignment.draft = undefined
-      consignment.stored = consignment.writing = true
-      this.#take(consignment)
+  resume(trackedSends: Iterable<TrackedSend>): void {
+    for (const trackedSend of trackedSends) {
+      trackedSend.draft = undefined
+      trackedSend.stored = trackedSend.writing = true
+      this.#take(trackedSend)
     }
     this.#pump()
   }
 
-  #take(consignment: Consignment): void {
+  #take(trackedSend: TrackedSend): void {
     this.#size++
-    if (!consignment.template.durable) this.#volatile++
-    this.#all.add(consignment)
-    this.#parts.names.begin(consignment)
-    this.#outbox.keep(consignment)
-    this.#dispatch.add(consignment)
+    if (!trackedSend.template.durable) this.#volatile++
+    this.#all.add(trackedSend)
+    this.#components.names.begin(trackedSend)
+    this.#outbox.keep(trackedSend)
+    this.#dispatch.add(trackedSend)
     this.#wakeup.arm()
   }
 
@@ -191,12 +191,12 @@ export class Dispatcher implements Consignor, AttemptsOwner {
     this.#wakeup.arm()
   }
 
-  #perform(effect: OutboxEffect<Consignment>): void {
+  #perform(effect: OutboxEffect<TrackedSend>): void {
     const { parcel } = effect
     switch (effect.kind) {
       case 'transmit':
-        if (this.#stopped) this.#abandon(parcel, stopped())
-        else if (parcel.crashes >= this.#parts.maxCrashes) this.failed(parcel, poisoned(parcel), undefined, true)
+        if (this.#stopped) this.#abandon(parcel, stoppedError())
+        else if (parcel.crashes >= this.#components.maxCrashes) this.failed(parcel, poisoned(parcel), undefined, true)
         else this.#attempts.begin(parcel)
         break
       case 'done':
@@ -208,134 +208,134 @@ export class Dispatcher implements Consignor, AttemptsOwner {
     }
   }
 
-  #done(consignment: Consignment): void {
-    const { store, names } = this.#parts
-    this.#parts.numbers.verify(consignment)
-    this.#parts.numbers.release(consignment)
-    const named = consignment.name === undefined ? undefined : names.done(consignment)
+  #done(trackedSend: TrackedSend): void {
+    const { store, names } = this.#components
+    this.#components.numbers.verify(trackedSend)
+    this.#components.numbers.release(trackedSend)
+    const named = trackedSend.name === undefined ? undefined : names.done(trackedSend)
     // A name alone nobody would bring back.
-    if (consignment.record !== '') this.#removals.add(consignment.record, named)
+    if (trackedSend.record !== '') this.#removals.add(trackedSend.record, named)
     else if (named !== undefined && named.length > 0) void store().write(named).catch(ignored)
-    this.#leave(consignment)
-    consignment.ended(!consignment.template.acknowledged ? 'sent' : consignment.again ? 'duplicate' : 'delivered')
+    this.#leave(trackedSend)
+    trackedSend.ended(!trackedSend.template.acknowledged ? 'sent' : trackedSend.again ? 'duplicate' : 'delivered')
   }
 
   /** What was accepted becomes a letter, and its sender hears of it when that is kept. */
-  #giveUp(consignment: Consignment, code: ErrorCode | undefined, error: unknown): void {
-    const why = whyGivenUp(consignment, code, error)
-    this.#leave(consignment)
+  #giveUp(trackedSend: TrackedSend, code: ErrorCode | undefined, error: unknown): void {
+    const why = deadLetterReason(trackedSend, code, error)
+    this.#leave(trackedSend)
     const final = code ?? codeOf(error)
-    if (!consignment.template.durable && !consignment.resent && wasUnaccepted(final)) {
-      this.#parts.numbers.release(consignment)
-      consignment.reject(why)
+    if (!trackedSend.template.durable && !trackedSend.resent && wasUnaccepted(final)) {
+      this.#components.numbers.release(trackedSend)
+      trackedSend.reject(why)
       return
     }
-    const { names } = this.#parts
+    const { names } = this.#components
     // Its name is its own until it is a letter: whoever sends the same meanwhile hears of its end.
-    names.begin(consignment)
-    void this.#parts.bury(consignment, final, why).then((over) => {
-      names.left(consignment)
-      if (over && consignment.storedClaim !== consignment.claim) this.#parts.numbers.forgetFormer(consignment)
-      consignment.reject(over ? why : stopped())
+    names.begin(trackedSend)
+    void this.#components.bury(trackedSend, final, why).then((over) => {
+      names.left(trackedSend)
+      if (over && trackedSend.storedClaim !== trackedSend.claim) this.#components.numbers.forgetFormer(trackedSend)
+      trackedSend.reject(over ? why : stoppedError())
     })
   }
 
   /** It was never accepted, or another life goes on with it. */
-  #abandon(consignment: Consignment, error: unknown): void {
-    this.#outbox.discard(consignment)
-    this.#leave(consignment)
-    consignment.reject(error)
+  #abandon(trackedSend: TrackedSend, error: unknown): void {
+    this.#outbox.discard(trackedSend)
+    this.#leave(trackedSend)
+    trackedSend.reject(error)
   }
 
-  #leave(consignment: Consignment): void {
-    this.#attempts.forget(consignment)
+  #leave(trackedSend: TrackedSend): void {
+    this.#attempts.forget(trackedSend)
     this.#size--
-    if (!consignment.template.durable) this.#volatile--
-    this.#all.delete(consignment)
-    this.#parts.names.left(consignment)
-    this.#dispatch.ended(consignment)
+    if (!trackedSend.template.durable) this.#volatile--
+    this.#all.delete(trackedSend)
+    this.#components.names.left(trackedSend)
+    this.#dispatch.ended(trackedSend)
     this.#pump()
   }
 
   // ---- how it went -------------------------------------------------------------------------------------------------
 
-  found(consignment: Consignment): void {
-    this.#dispatch.found(consignment)
+  found(trackedSend: TrackedSend): void {
+    this.#dispatch.found(trackedSend)
   }
 
-  refused(consignment: Consignment, error: unknown): void {
-    this.#abandon(consignment, error)
+  refused(trackedSend: TrackedSend, error: unknown): void {
+    this.#abandon(trackedSend, error)
   }
 
-  missed(consignment: Consignment, error: unknown): void {
-    const now = this.#parts.clock.monotonic()
-    const { agent, pin, wish } = consignment
-    consignment.failure = error
-    this.#attempts.forget(consignment)
-    this.#outbox.handle({ kind: 'withdraw', parcel: consignment }, now, this.#sink)
-    if (consignment.stored) consignment.draft = undefined
-    this.#dispatch.park(consignment, destinationOf(agent, pin ?? wish?.peer, wish?.instance), now)
+  missed(trackedSend: TrackedSend, error: unknown): void {
+    const now = this.#components.clock.monotonic()
+    const { agent, pin, constraints } = trackedSend
+    trackedSend.failure = error
+    this.#attempts.forget(trackedSend)
+    this.#outbox.handle({ kind: 'withdraw', parcel: trackedSend }, now, this.#sink)
+    if (trackedSend.stored) trackedSend.draft = undefined
+    this.#dispatch.park(trackedSend, destinationOf(agent, pin ?? constraints?.peer, constraints?.instance), now)
     this.#pump()
   }
 
-  progress(consignment: Consignment, running: boolean): Promise<unknown> | undefined {
-    return this.#attempts.progress(consignment, running)
+  progress(trackedSend: TrackedSend, running: boolean): Promise<unknown> | undefined {
+    return this.#attempts.progress(trackedSend, running)
   }
 
-  recognised(consignment: Consignment): void {
-    this.#collisions.check(consignment, (error) => {
-      consignment.again = error === undefined
-      this.settle(consignment, error, undefined)
+  recognised(trackedSend: TrackedSend): void {
+    this.#collisions.check(trackedSend, (error) => {
+      trackedSend.again = error === undefined
+      this.settle(trackedSend, error, undefined)
     })
   }
 
-  settle(consignment: Consignment, error: unknown, delay: number | undefined, outcome?: Outcome): void {
+  settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void {
     const code = error === undefined ? undefined : codeOf(error)
-    if (consignment.precharged) void this.progress(consignment, false)
-    this.#attempts.settled(consignment, error)
-    const barred = consignment.template.group !== undefined && !this.#placed(consignment, error)
+    if (trackedSend.precharged) void this.progress(trackedSend, false)
+    this.#attempts.settled(trackedSend, error)
+    const barred = trackedSend.template.group !== undefined && !this.#placed(trackedSend, error)
     const collided = code === 'ERR_FENCED' && !wasThrown(error)
-    this.#attempts.ended(consignment, code, error, collided ? 'neutral' : outcome)
-    if (error === undefined) this.#outbox.acknowledge(consignment, this.#sink)
+    this.#attempts.ended(trackedSend, code, error, collided ? 'neutral' : outcome)
+    if (error === undefined) this.#outbox.acknowledge(trackedSend, this.#sink)
     else if (this.#stopped) {
-      if (!consignment.gone) this.#abandon(consignment, stopped())
-    } else if (collided && consignment.state === 'in-flight') {
-      const resend = this.#collisions.resolve(consignment)
-      this.failed(consignment, collision(consignment.peer), 0, !resend, resend)
-    } else this.#retry(consignment, error, delay, barred)
+      if (!trackedSend.gone) this.#abandon(trackedSend, stoppedError())
+    } else if (collided && trackedSend.state === 'in-flight') {
+      const resend = this.#collisions.resolve(trackedSend)
+      this.failed(trackedSend, collision(trackedSend.peer), 0, !resend, resend)
+    } else this.#retry(trackedSend, error, delay, barred)
   }
 
-  #retry(consignment: Consignment, error: unknown, delay: number | undefined, barred: boolean): void {
-    if (wasReturned(error)) this.#attempts.returned(consignment)
-    else if (this.#attempts.isPoison(consignment, error))
-      this.failed(consignment, poisoned(consignment), undefined, true)
-    else if (goesElsewhere(this.#parts, consignment, error, consignment.wanted)) {
-      this.failed(consignment, error, 0, false, true)
-    } else this.failed(consignment, error, delay, barred || isFinal(error))
+  #retry(trackedSend: TrackedSend, error: unknown, delay: number | undefined, barred: boolean): void {
+    if (wasReturned(error)) this.#attempts.returned(trackedSend)
+    else if (this.#attempts.isPoison(trackedSend, error))
+      this.failed(trackedSend, poisoned(trackedSend), undefined, true)
+    else if (goesElsewhere(this.#components, trackedSend, error, trackedSend.wanted)) {
+      this.failed(trackedSend, error, 0, false, true)
+    } else this.failed(trackedSend, error, delay, barred || isFinal(error))
   }
 
   /** Of a message in total order: false where its place came too late, and it can have no other. */
-  #placed(consignment: Consignment, error: unknown): boolean {
-    const { draft } = consignment
-    const { places } = this.#parts
+  #placed(trackedSend: TrackedSend, error: unknown): boolean {
+    const { draft } = trackedSend
+    const { places } = this.#components
     if (draft !== undefined && error === undefined) places.acknowledged(draft)
     if (draft === undefined || error === undefined || !isVoided(error)) return true
-    consignment.voids++
+    trackedSend.voids++
     return places.voided(draft)
   }
 
-  failed(consignment: Consignment, error: unknown, delay: number | undefined, final: boolean, none = false): void {
-    if (consignment.state !== 'in-flight') return
-    const timedOutHere = consignment.peer === this.#parts.self && codeOf(error) === 'ERR_TIMEOUT'
+  failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, none = false): void {
+    if (trackedSend.state !== 'in-flight') return
+    const timedOutHere = trackedSend.peer === this.#components.self && codeOf(error) === 'ERR_TIMEOUT'
     const spared =
-      none || onlyWaited(consignment, error) || (consignment.template.durable && isAway(error) && !timedOutHere)
-    const over = (final && !spared) || (consignment.overdue && codeOf(error) === 'ERR_TTL')
+      none || onlyWaited(trackedSend, error) || (trackedSend.template.durable && isUnavailable(error) && !timedOutHere)
+    const over = (final && !spared) || (trackedSend.overdue && codeOf(error) === 'ERR_TTL')
     this.#outbox.handle(
-      { kind: 'failed', parcel: consignment, error, delay, final: over, spared },
-      this.#parts.clock.monotonic(),
+      { kind: 'failed', parcel: trackedSend, error, delay, final: over, spared },
+      this.#components.clock.monotonic(),
       this.#sink
     )
-    if (consignment.stored && consignment.draft !== undefined && !consignment.gone) this.#attempts.note(consignment)
+    if (trackedSend.stored && trackedSend.draft !== undefined && !trackedSend.gone) this.#attempts.note(trackedSend)
     this.#wakeup.arm()
   }
 

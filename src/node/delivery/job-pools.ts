@@ -3,10 +3,10 @@ import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { MAX_SLOTS, parseSlots, RESERVATION_INSTANCE, type Reservation } from '../../../protocols/jobs/reservation.ts'
 import type { Template } from '../../agent/templates.ts'
 import { Backlog, type BacklogEntry } from '../../core/delivery/backlog.ts'
-import { admits, flowAt, type Member, type Target } from '../../core/routing/group.ts'
 import type { OrderMark } from '../../core/routing/order-mark.ts'
+import { fits, type RouteConstraints } from '../../core/routing/route-constraints.ts'
 import type { Router } from '../../core/routing/router.ts'
-import { fits, type Wish } from '../../core/routing/wish.ts'
+import { admits, flowAt, type Member, type Target } from '../../core/routing/target-group.ts'
 import type { Clock, Timer } from '../../runtime/ports.ts'
 import type { Resolver } from '../routing/resolver.ts'
 
@@ -21,7 +21,7 @@ export interface PooledJob extends BacklogEntry {
   /** When it was first ready to be sent, in monotonic ms. */
   readonly since: number
   /** Restricts the workers that may take it. */
-  readonly wanted: Wish | undefined
+  readonly wanted: RouteConstraints | undefined
   /** Counts from 1. A return is not an attempt. */
   readonly attempts: number
 }
@@ -66,9 +66,9 @@ export class JobPools {
   }
 
   /** Whether a job must wait behind a backlog. A job for one particular worker waits only to keep its order. */
-  mustWait(template: Template, wish: Wish | undefined): boolean {
+  mustWait(template: Template, constraints: RouteConstraints | undefined): boolean {
     if (this.#pools.size === 0 || !this.#pools.has(keyOf(template))) return false
-    return template.ordering === 'causal' || !isPinned(wish)
+    return template.ordering === 'causal' || !isPinned(constraints)
   }
 
   add<J extends PooledJob>(job: J, owner: JobOwner<J>): void {
@@ -321,20 +321,22 @@ function keyOf({ attributes, flow }: Template): string {
   return `${attributes.routing?.pattern}\0${flow}`
 }
 
-function isPinned(wish: Wish | undefined): boolean {
-  return (wish?.key ?? wish?.peer ?? wish?.instance) !== undefined
+function isPinned(constraints: RouteConstraints | undefined): boolean {
+  return (constraints?.key ?? constraints?.peer ?? constraints?.instance) !== undefined
 }
 
 function markOf(router: Router, target: Target, { attributes }: Template): OrderMark {
   return flowAt(target, target.group.flows.of(attributes.type), router.settings).order
 }
 
-function memberFor(target: Target, wish: Wish | undefined): Member | undefined {
-  if (wish?.key !== undefined && wish.peer === undefined && wish.instance === undefined) {
-    const owner = target.group.owner(wish.key)
-    return owner?.target === target && fits(owner, wish) ? owner : undefined
+function memberFor(target: Target, constraints: RouteConstraints | undefined): Member | undefined {
+  if (constraints?.key !== undefined && constraints.peer === undefined && constraints.instance === undefined) {
+    const owner = target.group.owner(constraints.key)
+    return owner?.target === target && fits(owner, constraints) ? owner : undefined
   }
-  return target.members.find((member) => (member.listed || wish?.peer !== undefined) && fits(member, wish))
+  return target.members.find(
+    (member) => (member.listed || constraints?.peer !== undefined) && fits(member, constraints)
+  )
 }
 
 /** Links intern attribute sets by identity, so each template has one reservation template. */

@@ -4,14 +4,19 @@ import type { Inbound } from '../../runtime/delivery/inbound.ts'
 import type { Coalescer } from '../../runtime/telemetry/coalesce.ts'
 import type { NodeEventBody } from '../events.ts'
 
-export interface LossParts {
+export interface LossComponents {
   counters: Counters
   coalescer: Coalescer
   emit: (event: NodeEventBody) => void
 }
 
 /** A message to `agent` that nobody acknowledges came here and was lost. */
-export function lost({ counters, coalescer, emit }: LossParts, agent: string, { peer }: Inbound, error: unknown): void {
+export function lost(
+  { counters, coalescer, emit }: LossComponents,
+  agent: string,
+  { peer }: Inbound,
+  error: unknown
+): void {
   counters.dropped++
   const { code, message } = toRemoteShape(error)
   coalescer.note(`dropped ${code} ${peer} ${agent}`, 0, (count) =>

@@ -1,13 +1,13 @@
-import { type Enlisted, Roster } from '../../core/delivery/roster.ts'
+import { IntrusiveSet, type IntrusiveSetMember } from '../../core/delivery/intrusive-set.ts'
 
-interface OpenSend extends Enlisted {
+interface OpenSend extends IntrusiveSetMember {
   readonly id: string
   readonly template: { readonly attributes: { readonly source: string } }
 }
 
 /** Set of unsettled sends. The index by id is built at the first lookup, because most programs never cancel. */
 export class OpenSends<T extends OpenSend> {
-  readonly #all = new Roster<T>()
+  readonly #all = new IntrusiveSet<T>()
   #byId: Map<string, T[]> | undefined
 
   add(send: T): void {

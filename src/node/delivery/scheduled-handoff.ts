@@ -3,17 +3,17 @@ import { readData } from '../../../protocols/envelope/read-data.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
-import { Draft } from '../../runtime/delivery/composer.ts'
+import { Draft } from '../../runtime/delivery/message-builder.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import type { Store } from '../../runtime/storage/types.ts'
 import type { Limits } from '../config/limits.ts'
 import { codeOf } from '../failures.ts'
-import type { Places } from '../ordering/places.ts'
+import type { SequencerClient } from '../ordering/sequencer-client.ts'
 import type { Resolver } from '../routing/resolver.ts'
 import type { AtMostOnce } from './at-most-once.ts'
-import type { DeadLetterOffice } from './dead-letters.ts'
+import type { DeadLetterQueue } from './dead-letters.ts'
 import type { Dispatcher } from './dispatcher.ts'
-import type { NamedSends } from './named-sends.ts'
+import type { IdempotentSends } from './idempotent-sends.ts'
 import type { ScheduledSend } from './scheduled-send.ts'
 
 export type SchedulerEvent =
@@ -22,7 +22,7 @@ export type SchedulerEvent =
   /** Durable messages are due, but the disk fails. They stay scheduled and are retried every second. */
   | { kind: 'scheduled-stalled'; code: string; message: string }
 
-export interface HandoffParts {
+export interface HandoffComponents {
   clock: Clock
   limits: Limits
   store: () => Store
@@ -30,9 +30,9 @@ export interface HandoffParts {
   resolver: Pick<Resolver, 'members' | 'resolve'>
   atMostOnce: Pick<AtMostOnce, 'post'>
   dispatcher: Pick<Dispatcher, 'packer' | 'ship'>
-  names: Pick<NamedSends, 'send'>
-  places: Pick<Places, 'forAll'>
-  letters: Pick<DeadLetterOffice, 'bury'>
+  names: Pick<IdempotentSends, 'send'>
+  places: Pick<SequencerClient, 'forAll'>
+  letters: Pick<DeadLetterQueue, 'bury'>
 }
 
 export interface HandoffOwner {
@@ -61,13 +61,13 @@ const BACKPRESSURE_TIMEOUT_MS = 60_000
  * explicit id, which makes repeating the handoff after a crash idempotent.
  */
 export class ScheduledHandoff {
-  readonly #parts: HandoffParts
+  readonly #components: HandoffComponents
   readonly #owner: HandoffOwner
   /** The last at-most-once send to each agent. They are posted one by one, so that a burst obeys backpressure. */
   readonly #lastPost = new Map<string, Promise<void>>()
 
-  constructor(parts: HandoffParts, owner: HandoffOwner) {
-    this.#parts = parts
+  constructor(components: HandoffComponents, owner: HandoffOwner) {
+    this.#components = components
     this.#owner = owner
   }
 
@@ -120,7 +120,7 @@ export class ScheduledHandoff {
   /** Removes the record unless the outbox has replaced it, which it has not for copies, duplicates and expired sends. */
   async #finish({ record, outcome }: ScheduledSend, result: Promise<Receipt>): Promise<void> {
     outcome.resolve(result)
-    const store = this.#parts.store()
+    const store = this.#components.store()
     try {
       if (record !== '' && store.version(record) !== 0) await store.write([{ key: record, value: undefined }])
     } catch {
@@ -129,7 +129,7 @@ export class ScheduledHandoff {
   }
 
   #checkTtl({ template, due, toAll }: ScheduledSend, draft: Draft): void {
-    const { clock, limits } = this.#parts
+    const { clock, limits } = this.#components
     // The outbox applies `durableTtl` itself, but a send to all waits here until it has recipients.
     const deadline = draft.extra?.deadline ?? (template.durable && toAll ? due + limits.durableTtl : undefined)
     if (deadline === undefined || clock.now() < deadline) return
@@ -137,7 +137,7 @@ export class ScheduledHandoff {
   }
 
   async #copiesForAll(template: Template, draft: Draft): Promise<Copy[]> {
-    const { resolver, places } = this.#parts
+    const { resolver, places } = this.#components
     const { name } = template
     if (resolver.members(name).length === 0) await resolver.resolve(name, undefined)
     const members = resolver
@@ -170,13 +170,13 @@ export class ScheduledHandoff {
   }
 
   async #ship(send: ScheduledSend, copy: Copy): Promise<Receipt> {
-    const { dispatcher, names, clock } = this.#parts
-    const consignment = dispatcher.packer.restore(copy.template, copy.draft, Math.floor(clock.now()))
+    const { dispatcher, names, clock } = this.#components
+    const trackedSend = dispatcher.packer.restore(copy.template, copy.draft, Math.floor(clock.now()))
     // Like a replayed dead letter, it was accepted earlier and must end delivered or as a dead letter.
-    consignment.resent = true
-    if (send.template.durable && !send.toAll) consignment.replaces = [{ key: send.record, value: undefined }]
+    trackedSend.resent = true
+    if (send.template.durable && !send.toAll) trackedSend.replaces = [{ key: send.record, value: undefined }]
     try {
-      return await (consignment.name === undefined ? dispatcher.ship(consignment) : names.send(consignment))
+      return await (trackedSend.name === undefined ? dispatcher.ship(trackedSend) : names.send(trackedSend))
     } catch (error) {
       if (codeOf(error) === 'ERR_ID_REUSED') await this.#reportLoss(copy, error)
       else if (codeOf(error) === 'ERR_STOPPED' && !send.template.durable) this.#reportDropped(send.template, error)
@@ -185,7 +185,7 @@ export class ScheduledHandoff {
   }
 
   async #post({ template, draft }: Copy): Promise<Receipt> {
-    const { atMostOnce, clock } = this.#parts
+    const { atMostOnce, clock } = this.#components
     const { key, deadline } = draft.extra ?? {}
     const urgent = template.lane === 'control' && template.ordering === 'none'
     try {
@@ -195,7 +195,7 @@ export class ScheduledHandoff {
         parent: draft.trace,
         extra: draft.extra,
         key,
-        wish: { key, peer: template.peer, instance: template.instance, urgent },
+        constraints: { key, peer: template.peer, instance: template.instance, urgent },
         ttl: deadline === undefined ? undefined : deadline - clock.now(),
         timeout: BACKPRESSURE_TIMEOUT_MS,
         signal: undefined
@@ -210,12 +210,12 @@ export class ScheduledHandoff {
   async #reportLoss({ template, draft }: Copy, error: unknown): Promise<void> {
     if (template.delivery === 'at-most-once') return this.#reportDropped(template, error)
     const lost = { template, draft, record: '', attempts: 0, claim: undefined, claimedAt: '', coordinated: '' }
-    await this.#parts.letters.bury(lost, codeOf(error), error)
+    await this.#components.letters.bury(lost, codeOf(error), error)
   }
 
   #reportDropped(template: Template, error: unknown): void {
     const { code, message } = toRemoteShape(error)
-    this.#parts.emit({ kind: 'scheduled-dropped', agent: template.name, count: 1, code, message })
+    this.#components.emit({ kind: 'scheduled-dropped', agent: template.name, count: 1, code, message })
   }
 }
 

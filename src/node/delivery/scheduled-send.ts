@@ -1,8 +1,8 @@
 import type { Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
 import type { TimetableEntry } from '../../core/delivery/timetable.ts'
-import type { Draft } from '../../runtime/delivery/composer.ts'
-import { contentOf, nameOf } from './named-sends.ts'
+import type { Draft } from '../../runtime/delivery/message-builder.ts'
+import { contentOf, nameOf } from './idempotent-sends.ts'
 
 /** When a message is sent, and whether to every instance. */
 export type Schedule = ({ delay: number } | { at: number }) & { toAll: boolean }

@@ -5,17 +5,17 @@ import { type ReceiptLog, StoredReceipt } from '../../agent/receipt.ts'
 import { type Protect, storedTemplate, type Template } from '../../agent/templates.ts'
 import type { Receipt } from '../../agent/types.ts'
 import { type ClockReading, Timetable } from '../../core/delivery/timetable.ts'
-import { type Composer, Draft } from '../../runtime/delivery/composer.ts'
+import { Draft, type MessageBuilder } from '../../runtime/delivery/message-builder.ts'
 import { decodeRecord, encodeRecord } from '../../runtime/delivery/outbox-record.ts'
 import { Wakeup } from '../../runtime/wakeup.ts'
-import { bounded } from '../calls/waiting.ts'
-import { codeOf, stopped } from '../failures.ts'
-import { type HandoffOwner, type HandoffParts, ScheduledHandoff } from './scheduled-handoff.ts'
+import { bounded } from '../calls/bounded-wait.ts'
+import { codeOf, stoppedError } from '../failures.ts'
+import { type HandoffComponents, type HandoffOwner, ScheduledHandoff } from './scheduled-handoff.ts'
 import { parseRecordKey, SCHEDULED_PREFIX, type Schedule, ScheduledSend } from './scheduled-send.ts'
-import type { SendParticulars } from './sending.ts'
+import type { SendOverrides } from './send-policy.ts'
 
-export interface SchedulerParts extends HandoffParts {
-  composer: Composer
+export interface SchedulerComponents extends HandoffComponents {
+  messageBuilder: MessageBuilder
   sent: ReceiptLog
   protect: Protect
 }
@@ -31,7 +31,7 @@ const RETRY_MS = 1_000
  * Sending, cancelling and dropping a message each begin with `claim`, so only one of them happens.
  */
 export class Scheduler implements HandoffOwner {
-  readonly #parts: SchedulerParts
+  readonly #components: SchedulerComponents
   readonly #handoff: ScheduledHandoff
   readonly #timetable = new Timetable<ScheduledSend>()
   /** Pending sends by id. Callers may use one id for several targets. */
@@ -45,12 +45,12 @@ export class Scheduler implements HandoffOwner {
   #pausedUntil = 0
   #state: 'running' | 'draining' | 'stopped' = 'running'
 
-  constructor(parts: SchedulerParts) {
-    this.#parts = parts
-    this.#handoff = new ScheduledHandoff(parts, this)
+  constructor(components: SchedulerComponents) {
+    this.#components = components
+    this.#handoff = new ScheduledHandoff(components, this)
     const next = (): number =>
       this.#releasing ? Number.POSITIVE_INFINITY : Math.max(this.#pausedUntil, this.#timetable.wakeAt(this.#now()))
-    this.#wakeup = new Wakeup(parts.clock, next, () => void this.#release())
+    this.#wakeup = new Wakeup(components.clock, next, () => void this.#release())
   }
 
   get size(): number {
@@ -59,7 +59,7 @@ export class Scheduler implements HandoffOwner {
 
   /** Restores the durable sends of an earlier run. */
   async load(): Promise<void> {
-    const { store, limits, protect, clock } = this.#parts
+    const { store, limits, protect, clock } = this.#components
     const templates = new Map<AttributeSet, Template>()
     const sends: ScheduledSend[] = []
     for await (const [record, value] of store().entries(SCHEDULED_PREFIX)) {
@@ -85,25 +85,20 @@ export class Scheduler implements HandoffOwner {
   }
 
   /** Resolves once the message is accepted: at once, or when it is on disk if it is durable. */
-  schedule(
-    template: Template,
-    data: unknown,
-    particulars: SendParticulars | undefined,
-    when: Schedule
-  ): Promise<Receipt> {
-    const { clock, composer, store, sent } = this.#parts
-    if (this.#state === 'stopped') throw stopped()
+  schedule(template: Template, data: unknown, overrides: SendOverrides | undefined, when: Schedule): Promise<Receipt> {
+    const { clock, messageBuilder, store, sent } = this.#components
+    if (this.#state === 'stopped') throw stoppedError()
     if (template.durable && !store().durable) {
       throw new MeshError('ERR_NO_DATA_DIR', 'A durable message needs a node with a dataDir.')
     }
     const now = this.#now()
     const due = Math.ceil('delay' in when ? now.wall + when.delay : Math.max(now.wall, when.at))
     const draft = new Draft(template.attributes)
-    composer.stamp(draft, template.attributes, particulars)
-    composer.encode(draft, data)
+    messageBuilder.stamp(draft, template.attributes, overrides)
+    messageBuilder.encode(draft, data)
     // The copy is safe from later changes by the caller, and does not pin the encoder's shared buffer for days.
     draft.data = new Uint8Array(draft.data)
-    if (particulars?.ttl !== undefined) draft.extra = { ...draft.extra, deadline: due + particulars.ttl }
+    if (overrides?.ttl !== undefined) draft.extra = { ...draft.extra, deadline: due + overrides.ttl }
 
     const created = new ScheduledSend(template, draft, due, ++this.#sequence, when.toAll)
     if ('delay' in when) {
@@ -113,7 +108,7 @@ export class Scheduler implements HandoffOwner {
     const { written, outcome } = this.#findOriginal(created) ?? this.#accept(created, draft)
     const status = template.durable ? 'stored' : 'scheduled'
     const receipt = (): Receipt => new StoredReceipt(draft, 0, '', sent, outcome.promise, status)
-    return bounded(Promise.resolve(written).then(receipt), clock, particulars)
+    return bounded(Promise.resolve(written).then(receipt), clock, overrides)
   }
 
   /** Withdraws the pending sends with this source and id. After `ERR_STORAGE` they are still scheduled. */
@@ -124,7 +119,7 @@ export class Scheduler implements HandoffOwner {
       .filter((send) => send.template.durable)
       .map((send) => ({ key: send.record, value: undefined }))
     try {
-      if (removals.length > 0) await this.#parts.store().write(removals)
+      if (removals.length > 0) await this.#components.store().write(removals)
     } catch (error) {
       for (const send of sends) await Promise.resolve(send.written).then(() => this.#hold(send), send.outcome.reject)
       throw error
@@ -147,7 +142,7 @@ export class Scheduler implements HandoffOwner {
   stop(): void {
     this.#state = 'stopped'
     this.#wakeup.stop()
-    const error = stopped()
+    const error = stoppedError()
     const lost = new Map<string, number>()
     for (const send of [...this.#pending.values()].flat()) {
       this.claim(send)
@@ -157,7 +152,7 @@ export class Scheduler implements HandoffOwner {
     }
     const message = 'The node stopped before these messages were sent. Use durable: true to keep them across restarts.'
     for (const [agent, count] of lost) {
-      this.#parts.emit({ kind: 'scheduled-dropped', agent, count, code: 'ERR_STOPPED', message })
+      this.#components.emit({ kind: 'scheduled-dropped', agent, count, code: 'ERR_STOPPED', message })
     }
   }
 
@@ -178,10 +173,10 @@ export class Scheduler implements HandoffOwner {
   }
 
   storageFailed(send: ScheduledSend, error: unknown): void {
-    const now = this.#parts.clock.monotonic()
+    const now = this.#components.clock.monotonic()
     if (now >= this.#pausedUntil && this.#state === 'running') {
       const { code, message } = toRemoteShape(error)
-      this.#parts.emit({ kind: 'scheduled-stalled', code, message })
+      this.#components.emit({ kind: 'scheduled-stalled', code, message })
     }
     this.#pausedUntil = now + RETRY_MS
     this.#hold(send)
@@ -202,7 +197,7 @@ export class Scheduler implements HandoffOwner {
   }
 
   #accept(send: ScheduledSend, draft: Draft): ScheduledSend {
-    const { store, limits } = this.#parts
+    const { store, limits } = this.#components
     if (this.#size >= limits.outboxMessages) {
       throw new MeshError('ERR_QUEUE_FULL', `${this.#size} messages are scheduled. Raise limits.outboxMessages.`)
     }
@@ -230,7 +225,7 @@ export class Scheduler implements HandoffOwner {
 
   #hold(send: ScheduledSend): void {
     if (this.#state === 'stopped') {
-      send.outcome.reject(stopped())
+      send.outcome.reject(stoppedError())
       return
     }
     send.pending = true
@@ -251,7 +246,7 @@ export class Scheduler implements HandoffOwner {
   }
 
   async #releaseDue(): Promise<void> {
-    const { clock, store } = this.#parts
+    const { clock, store } = this.#components
     for (const batch of batchesOf(this.#timetable.takeDue(this.#now()))) {
       const sends = batch.filter((send) => this.#mayRelease(send))
       if (sends.length === 0) continue
@@ -273,7 +268,7 @@ export class Scheduler implements HandoffOwner {
   #mayRelease(send: ScheduledSend): boolean {
     if (!send.pending || !send.template.durable) return send.pending
     if (this.#state !== 'running') return false
-    if (this.#parts.clock.monotonic() >= this.#pausedUntil) return true
+    if (this.#components.clock.monotonic() >= this.#pausedUntil) return true
     this.#timetable.add(send)
     return false
   }
@@ -294,18 +289,18 @@ export class Scheduler implements HandoffOwner {
   }
 
   async #read(record: string): Promise<Draft> {
-    const bytes = await this.#parts.store().get(record)
+    const bytes = await this.#components.store().get(record)
     if (bytes === undefined) throw new MeshError('ERR_CORRUPT', `The record ${record} is missing.`)
     return Draft.of(decodeRecord(bytes, this.#decoder).message.outgoing())
   }
 
   #reportUnreadable(record: string, error: unknown): void {
     const { code, message } = toRemoteShape(error)
-    this.#parts.emit({ kind: 'record-unreadable', record, code, message })
+    this.#components.emit({ kind: 'record-unreadable', record, code, message })
   }
 
   #now(): ClockReading {
-    const { clock } = this.#parts
+    const { clock } = this.#components
     return { wall: clock.now(), monotonic: clock.monotonic() }
   }
 }

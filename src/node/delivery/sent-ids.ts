@@ -4,7 +4,7 @@ import type { Clock } from '../../runtime/ports.ts'
 import type { Change, Store } from '../../runtime/storage/types.ts'
 import type { NodeEventBody } from '../events.ts'
 
-export interface SentIdsParts {
+export interface SentIdsComponents {
   store: () => Store
   clock: Clock
   emit: (event: NodeEventBody) => void
@@ -27,7 +27,7 @@ interface Page {
  * filled and 24 to 48 bytes for each other id.
  */
 export class SentIds {
-  readonly #parts: SentIdsParts
+  readonly #components: SentIdsComponents
   readonly #index = new PageIndex()
   /** Full ones, oldest first. */
   readonly #pages: Page[] = []
@@ -39,12 +39,12 @@ export class SentIds {
   /** Records that the open page has on disk, those that cannot be read included. */
   #used = 0
 
-  constructor(parts: SentIdsParts) {
-    this.#parts = parts
+  constructor(components: SentIdsComponents) {
+    this.#components = components
   }
 
   async load(unreadable: (record: string, error: unknown) => void): Promise<void> {
-    for await (const [key, value] of this.#parts.store().entries(PREFIX)) {
+    for await (const [key, value] of this.#components.store().entries(PREFIX)) {
       const [page = '', open] = key.slice(PREFIX.length).split('/')
       const number = parseInt(page, 16)
       this.#number = Math.max(this.#number, number + (open === undefined ? 1 : 0))
@@ -60,7 +60,7 @@ export class SentIds {
     const changes: Change[] = []
     this.#expire(changes)
     if (changes.length > 0)
-      this.#parts
+      this.#components
         .store()
         .write(changes)
         .catch(() => {})
@@ -92,7 +92,7 @@ export class SentIds {
 
   async #look(name: string, pages: readonly number[]): Promise<SentRecord | undefined> {
     for (const page of pages) {
-      const bytes = this.#unsaved.get(page)?.at(-1)?.value ?? (await this.#parts.store().get(pageKey(page)))
+      const bytes = this.#unsaved.get(page)?.at(-1)?.value ?? (await this.#components.store().get(pageKey(page)))
       const record = bytes && decodeSent(bytes).find((one) => one.name === name)
       if (record !== undefined) return this.#young(record)
     }
@@ -100,7 +100,7 @@ export class SentIds {
   }
 
   #young(record: SentRecord): SentRecord | undefined {
-    return record.at + this.#parts.limits.idRetention > this.#parts.clock.now() ? record : undefined
+    return record.at + this.#components.limits.idRetention > this.#components.clock.now() ? record : undefined
   }
 
   #note(record: SentRecord): void {
@@ -118,7 +118,7 @@ export class SentIds {
     changes.push({ key: pageKey(this.#number), value: encodeSent(this.#open) })
     const own = [...changes]
     for (const [page, unsaved] of this.#unsaved) {
-      if (this.#parts.store().version(pageKey(page)) !== 0) this.#unsaved.delete(page)
+      if (this.#components.store().version(pageKey(page)) !== 0) this.#unsaved.delete(page)
       else changes.push(...unsaved)
     }
     this.#unsaved.set(this.#number, own)
@@ -136,7 +136,7 @@ export class SentIds {
 
   /** Whole pages go: what is too old, and what is too much. */
   #expire(changes: Change[]): void {
-    const { clock, limits, emit } = this.#parts
+    const { clock, limits, emit } = this.#components
     const old = clock.now() - limits.idRetention
     for (let page = this.#pages[0]; page !== undefined; page = this.#pages[0]) {
       const crowded = this.size > Math.max(limits.sentIds, PAGE)

@@ -1,28 +1,28 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Claim } from '../../core/delivery/numbering.ts'
+import type { Claim } from '../../core/delivery/sequence-allocator.ts'
 import type { Store } from '../../runtime/storage/types.ts'
-import type { Consignment } from './consignment.ts'
-import type { Numbers, Reservation } from './numbers.ts'
-import type { Shelf } from './shelf.ts'
+import type { OutboxStore } from './outbox-store.ts'
+import type { ProducerSequences, Reservation } from './producer-sequences.ts'
+import type { TrackedSend } from './tracked-send.ts'
 
-export interface WriteAheadParts {
+export interface WriteAheadComponents {
   store: () => Store
-  numbers: Numbers
-  shelf: Shelf
+  numbers: ProducerSequences
+  outboxStore: OutboxStore
 }
 
 /** Whoever decides what comes of a record. */
 export interface WriteAheadOwner {
   /** All that has to be on disk before it leaves is there. */
-  carry(consignment: Consignment): void
-  stored(writing: Writing): void
+  carry(trackedSend: TrackedSend): void
+  stored(writing: PendingWrite): void
   /** `waits`: the attempt at the member that it has waits for it, and ends here where nobody is told. */
-  unstored(writing: Writing, error: unknown): void
+  unstored(writing: PendingWrite, error: unknown): void
 }
 
 /** A record on its way to disk, as it was when it was written. */
-export class Writing {
-  readonly consignment: Consignment
+export class PendingWrite {
+  readonly trackedSend: TrackedSend
   readonly claim: Claim | undefined
   readonly claimedAt: string
   /** Its attempt may begin before it is on disk. */
@@ -30,10 +30,10 @@ export class Writing {
   /** An attempt waits for it. */
   waits = false
 
-  constructor(consignment: Consignment, early: boolean) {
-    this.consignment = consignment
-    this.claim = consignment.claim
-    this.claimedAt = consignment.claimedAt
+  constructor(trackedSend: TrackedSend, early: boolean) {
+    this.trackedSend = trackedSend
+    this.claim = trackedSend.claim
+    this.claimedAt = trackedSend.claimedAt
     this.early = early
   }
 }
@@ -43,7 +43,7 @@ class Group {
   readonly written: Promise<void>
   /** Resolves when its end was told, whichever it was. */
   readonly ended: Promise<void>
-  readonly writings: Writing[] = []
+  readonly writings: PendingWrite[] = []
   readonly reservations: Reservation[] = []
 
   constructor(written: Promise<void>, tell: (group: Group, error?: unknown) => void) {
@@ -66,7 +66,7 @@ class Group {
  * so does every attempt after the first (`ended`): a record on disk must not name a number that was given up.
  */
 export class WriteAhead {
-  readonly #parts: WriteAheadParts
+  readonly #components: WriteAheadComponents
   readonly #owner: WriteAheadOwner
   /** On their way, oldest first. */
   readonly #groups: Group[] = []
@@ -75,27 +75,27 @@ export class WriteAhead {
   /** New messages that wait for the store to look for room on a full disk. */
   #held: Group | undefined
 
-  constructor(parts: WriteAheadParts, owner: WriteAheadOwner) {
-    this.#parts = parts
+  constructor(components: WriteAheadComponents, owner: WriteAheadOwner) {
+    this.#components = components
     this.#owner = owner
   }
 
   /** Puts it on disk as it is now. Its draft must be here. */
-  write(consignment: Consignment): Writing {
-    const held = isIntake(consignment) && (this.#held !== undefined || this.#parts.store().full === true)
-    const writing = new Writing(consignment, !held && !consignment.writing && mayLeaveEarly(consignment))
-    const group = held ? this.#hold(consignment) : this.#put(consignment)
-    consignment.writing = true
-    consignment.writes++
+  write(trackedSend: TrackedSend): PendingWrite {
+    const held = isIntake(trackedSend) && (this.#held !== undefined || this.#components.store().full === true)
+    const writing = new PendingWrite(trackedSend, !held && !trackedSend.writing && mayLeaveEarly(trackedSend))
+    const group = held ? this.#hold(trackedSend) : this.#put(trackedSend)
+    trackedSend.writing = true
+    trackedSend.writes++
     group.writings.push(writing)
     return writing
   }
 
   /** The same, and then the attempt at the member that it has. */
-  send(consignment: Consignment): void {
-    const writing = this.write(consignment)
+  send(trackedSend: TrackedSend): void {
+    const writing = this.write(trackedSend)
     if (this.#waiting === 0 && this.#mayPrecede(writing)) {
-      this.#owner.carry(consignment)
+      this.#owner.carry(trackedSend)
     } else {
       writing.waits = true
       this.#waiting++
@@ -103,16 +103,18 @@ export class WriteAhead {
   }
 
   /** Stores its attempt counts. On a full disk that is done only for a crash that is recorded in advance. */
-  note(consignment: Consignment): Pick<Group, 'ended'> {
-    return this.#parts.store().full && !consignment.precharged ? { ended: Promise.resolve() } : this.#put(consignment)
+  note(trackedSend: TrackedSend): Pick<Group, 'ended'> {
+    return this.#components.store().full && !trackedSend.precharged
+      ? { ended: Promise.resolve() }
+      : this.#put(trackedSend)
   }
 
-  #hold({ bytes }: Consignment): Group {
-    this.#held ??= new Group(this.#parts.store().makeRoom!(bytes), (group, error) => {
+  #hold({ bytes }: TrackedSend): Group {
+    this.#held ??= new Group(this.#components.store().makeRoom!(bytes), (group, error) => {
       this.#held = undefined
       if (error === undefined) {
         for (const writing of group.writings.splice(0)) {
-          const next = writing.consignment.gone ? group : this.#put(writing.consignment)
+          const next = writing.trackedSend.gone ? group : this.#put(writing.trackedSend)
           next.writings.push(writing)
         }
       }
@@ -121,12 +123,12 @@ export class WriteAhead {
     return this.#held
   }
 
-  #put(consignment: Consignment): Group {
-    const { store, numbers, shelf } = this.#parts
-    const changes = shelf.changes(consignment)
-    const { claim, claimedAt } = consignment
+  #put(trackedSend: TrackedSend): Group {
+    const { store, numbers, outboxStore } = this.#components
+    const changes = outboxStore.changes(trackedSend)
+    const { claim, claimedAt } = trackedSend
     const reservation = claim === undefined ? undefined : numbers.reserve(claimedAt, changes)
-    const written = store().write(changes, consignment.stored ? 'drain' : isIntake(consignment) ? 'intake' : 'normal')
+    const written = store().write(changes, trackedSend.stored ? 'drain' : isIntake(trackedSend) ? 'intake' : 'normal')
     let group = this.#groups.at(-1)
     // What shares an fdatasync shares its promise: nothing is made for each message.
     if (group?.written !== written) this.#groups.push((group = new Group(written, this.#tell)))
@@ -139,8 +141,8 @@ export class WriteAhead {
     return (this.#held ?? this.#groups.at(-1))?.ended
   }
 
-  #mayPrecede({ early, claim, claimedAt }: Writing): boolean {
-    return early && claim !== undefined && this.#parts.numbers.for(claimedAt).mayLeave(claim)
+  #mayPrecede({ early, claim, claimedAt }: PendingWrite): boolean {
+    return early && claim !== undefined && this.#components.numbers.for(claimedAt).mayLeave(claim)
   }
 
   readonly #tell = (group: Group, error?: unknown): void => {
@@ -154,7 +156,7 @@ export class WriteAhead {
       else reservation.failed()
     }
     for (const writing of group.writings) {
-      writing.consignment.writes--
+      writing.trackedSend.writes--
       if (error === undefined) this.#owner.stored(writing)
       else this.#owner.unstored(writing, error)
     }
@@ -172,19 +174,19 @@ export class WriteAhead {
     }
   }
 
-  #proceed(writing: Writing, may: boolean): void {
+  #proceed(writing: PendingWrite, may: boolean): void {
     if (!writing.waits) return
     writing.waits = false
     this.#waiting--
-    if (may) this.#owner.carry(writing.consignment)
+    if (may) this.#owner.carry(writing.trackedSend)
   }
 }
 
-function mayLeaveEarly({ template, name, resent }: Consignment): boolean {
+function mayLeaveEarly({ template, name, resent }: TrackedSend): boolean {
   return template.delivery === 'at-least-once' && template.acknowledged && name === undefined && !resent
 }
 
 /** Whether its record adds to the store, as opposed to updating or replacing one. */
-function isIntake({ stored, replaces }: Consignment): boolean {
+function isIntake({ stored, replaces }: TrackedSend): boolean {
   return !stored && replaces === undefined
 }

@@ -4,21 +4,21 @@ import { EPMD_PORT } from '../../../protocols/distributed-erlang/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { agentOf } from '../../agent/source.ts'
 import { Distribution } from '../../runtime/erlang/distribution.ts'
-import { interfaceFor } from '../../runtime/erlang/interface.ts'
-import { Neighbour } from '../../runtime/erlang/neighbour.ts'
+import { ErlangPeer } from '../../runtime/erlang/erlang-peer.ts'
+import { interfaceFor } from '../../runtime/erlang/listen-address.ts'
 import { PortMapper } from '../../runtime/erlang/port-mapper.ts'
 import { Processes } from '../../runtime/erlang/processes.ts'
 import { readCookie } from '../../runtime/erlang/secrets.ts'
-import { Turn } from '../../runtime/links/turn.ts'
-import type { Dice, Timer } from '../../runtime/ports.ts'
+import { FlushScheduler } from '../../runtime/links/flush-scheduler.ts'
+import type { RandomSource, Timer } from '../../runtime/ports.ts'
 import { Coalescer } from '../../runtime/telemetry/coalesce.ts'
-import { Certificates } from '../../runtime/tls/certificates.ts'
+import { TlsCertificates } from '../../runtime/tls/certificates.ts'
 import { CallsInFlight } from '../gateway/calls-in-flight.ts'
-import type { Gateway, Inside } from '../gateway/gateway.ts'
-import { Refusals } from '../gateway/refusals.ts'
+import type { Gateway, GatewayComponents } from '../gateway/gateway.ts'
+import { RefusalReporter } from '../gateway/refusal-reporter.ts'
 import type { ErlangConfig } from './config.ts'
-import { Guest } from './guest.ts'
-import { Presence } from './presence.ts'
+import { ErlangProxy } from './erlang-proxy.ts'
+import { PresenceCache } from './presence-cache.ts'
 
 /** How often to discover local nodes and redial configured peers. */
 const POLL_MS = 2_000
@@ -27,14 +27,14 @@ const VIOLATION_CODES = new Set(['ERR_MALFORMED', 'ERR_PROTOCOL'])
 
 export interface ErlangGatewayOptions {
   config: ErlangConfig
-  dice: Dice
+  rng: RandomSource
   /** Maximum message size. */
   messageBytes: number
 }
 
 interface PeerEntry {
-  readonly neighbour: Neighbour
-  readonly guest: Guest
+  readonly neighbour: ErlangPeer
+  readonly guest: ErlangProxy
 }
 
 export class ErlangGateway implements Gateway {
@@ -45,12 +45,12 @@ export class ErlangGateway implements Gateway {
   readonly #mapper: PortMapper
   #distribution!: Distribution
   #processes!: Processes
-  #presence!: Presence
-  #components!: Inside
-  #turn!: Turn
+  #presence!: PresenceCache
+  #components!: GatewayComponents
+  #turn!: FlushScheduler
   #losses!: Coalescer
-  #refusals!: Refusals
-  #certificates: Certificates | undefined
+  #refusals!: RefusalReporter
+  #certificates: TlsCertificates | undefined
   #timer: Timer | undefined
 
   constructor(options: ErlangGatewayOptions) {
@@ -58,23 +58,23 @@ export class ErlangGateway implements Gateway {
     this.#mapper = new PortMapper(options.config.epmdPort ?? Number(process.env['ERL_EPMD_PORT'] ?? EPMD_PORT))
   }
 
-  async start(components: Inside): Promise<void> {
-    const { config, dice } = this.#options
+  async start(components: GatewayComponents): Promise<void> {
+    const { config, rng } = this.#options
     const { clock } = components
     this.#components = components
-    this.#turn = new Turn(clock)
+    this.#turn = new FlushScheduler(clock)
     this.#losses = new Coalescer(clock)
-    this.#refusals = new Refusals(components, 'erlang')
-    this.#presence = new Presence(components, (agent) => this.#gone(agent))
+    this.#refusals = new RefusalReporter(components, 'erlang')
+    this.#presence = new PresenceCache(components, (agent) => this.#gone(agent))
     if (config.tls) {
-      this.#certificates = new Certificates(config.tls, 'transports.erlang.tls', clock, components.emit)
+      this.#certificates = new TlsCertificates(config.tls, 'transports.erlang.tls', clock, components.emit)
       await this.#certificates.start()
     }
     const listen = await interfaceFor(config.name, config.tls)
     // Outbound connections have the same TLS requirement as inbound ones.
     for (const peer of Object.keys(config.peers)) await interfaceFor(peer, config.tls)
     this.#distribution = new Distribution({
-      ...{ name: config.name, listen, port: config.port ?? 0, mapper: this.#mapper, clock, dice },
+      ...{ name: config.name, listen, port: config.port ?? 0, mapper: this.#mapper, clock, rng },
       cookie: config.cookie ?? (await readCookie(config.cookieFile)),
       tls: this.#certificates,
       gate: components.gate,
@@ -111,8 +111,8 @@ export class ErlangGateway implements Gateway {
     const { config, messageBytes } = this.#options
     const { clock, hosts } = this.#components
     const { agents = [], region, zone } = config.peers[peer] ?? {}
-    const guest = new Guest(this.#components, peer, this.#presence, this.#losses, this.#calls)
-    const neighbour = new Neighbour({
+    const guest = new ErlangProxy(this.#components, peer, this.#presence, this.#losses, this.#calls)
+    const neighbour = new ErlangPeer({
       ...{ peer, region, zone, clock, messageBytes, turn: this.#turn, tickTime: config.tickTime },
       ...{ processes: this.#processes, flags: this.#distribution.identity.flags, residents: guest },
       dial: () => this.#distribution.dial(peer),

@@ -2,20 +2,20 @@
 
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Choice } from '../../core/selection/choice.ts'
-import type { NodeAuthority } from '../authority/authority.ts'
-import { principalOf } from '../authority/gate.ts'
-import type { Atlas } from '../routing/atlas.ts'
+import type { Authorizer } from '../authority/authorizer.ts'
+import { principalOf } from '../authority/inbound-authorizer.ts'
+import type { RouteSync } from '../routing/route-sync.ts'
 
-export interface AuthorityParts {
-  authority: NodeAuthority
-  atlas: Pick<Atlas, 'unbelieved'>
+export interface AuthorityComponents {
+  authority: Authorizer
+  atlas: Pick<RouteSync, 'unbelieved'>
 }
 
 const NO_SOURCE = { chosen: 'unknown', reason: 'it depends on the sender: give the message a source' } as const
 
 /** Only local rules are known, and a remote receiver applies its own. `at` is the receiving node, if any. */
 export function authorityOf(
-  { authority, atlas }: AuthorityParts,
+  { authority, atlas }: AuthorityComponents,
   { source, type = '', security, routing }: Partial<Message>,
   name: string,
   self: string,
@@ -43,7 +43,7 @@ export function authorityOf(
 
 /** Publications are also checked by their sender. `isHeard` is true if other nodes would receive it. */
 export function authorityToPublish(
-  { authority }: Pick<AuthorityParts, 'authority'>,
+  { authority }: Pick<AuthorityComponents, 'authority'>,
   { source, type = '', security }: Partial<Message>,
   topic: string,
   self: string,

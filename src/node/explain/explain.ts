@@ -8,42 +8,42 @@ import { orderingOf } from '../../agent/ordering.ts'
 import { laneOf } from '../../agent/templates.ts'
 import type { Target } from '../../agent/types.ts'
 import type { CandidateExplanation } from '../../core/routing/explain.ts'
-import { protectionSaid } from '../../core/security/protection.ts'
+import { declaredProtection } from '../../core/security/protection.ts'
 import type { Choice } from '../../core/selection/choice.ts'
-import { BULK_BYTES } from '../delivery/sending.ts'
+import { BULK_BYTES } from '../delivery/send-policy.ts'
 import { authorityOf } from './authority.ts'
-import { OUTSIDE } from './outside.ts'
+import { EXTERNAL_CHOICES } from './external.ts'
 import { type Sent, transportOf } from './transport.ts'
-import type { ExplainParts, Explanation } from './types.ts'
+import type { ExplainComponents, Explanation } from './types.ts'
 
 /** `size` is the encoded payload size. `sent` is undefined for a dry run. */
 export function explain(
-  parts: ExplainParts,
+  components: ExplainComponents,
   message: Partial<Message> & { data: unknown },
   target: Target,
   size: number,
   sent?: Sent
 ): Explanation {
-  const { host, router, clock, foreign, policy } = parts
+  const { host, router, clock, foreign, policy } = components
   const { name, peer, instance } = partsOf(target)
   const type = message.type ?? 'phoenix.agent.message.send'
   const { guarantee, routing, qos, security = {} } = message
   const characteristics = characteristicsFor(message, type)
-  const wish =
+  const constraints =
     routing?.key === undefined && peer === undefined && instance === undefined
       ? undefined
       : { key: routing?.key, peer, instance }
-  const { chosen, coordinated, candidates } = router.explain(name, clock.monotonic(), wish)
+  const { chosen, coordinated, candidates } = router.explain(name, clock.monotonic(), constraints)
   const outside = chosen && foreign.at(chosen.peer)
   const traffic = { size, latency: qos?.latency ?? 'interactive', consistency: characteristics.consistency } as const
   const stays = chosen?.peer === host.peer || outside !== undefined
   const lane = laneFor(characteristics, stays ? 0 : size)
-  const ordering = orderingChoice(parts, message, name, type)
+  const ordering = orderingChoice(components, message, name, type)
   const detected = characteristics.delivery === 'exactly-once' || guarantee?.duplicateDetection === true
   const numbered = detected || ordering.chosen === 'total'
-  const safeguarded = (protectionSaid(security) | policy.demands(type, name)) !== 0
+  const safeguarded = (declaredProtection(security) | policy.demands(type, name)) !== 0
   const carried = { traffic, lane: lane.chosen, numbered, safeguarded, sent }
-  const transport = transportOf(parts, sent === undefined ? chosen?.peer : sent.peer || undefined, carried)
+  const transport = transportOf(components, sent === undefined ? chosen?.peer : sent.peer || undefined, carried)
   return {
     sent: undefined,
     pattern: {
@@ -54,12 +54,14 @@ export function explain(
     guarantee: guaranteeOf(characteristics, type, routing?.pattern),
     ordering,
     coordination: coordinationOf(name, characteristics, chosen !== undefined, coordinated),
-    ...(outside === undefined ? writingOf(parts, message, size, chosen?.peer) : OUTSIDE[outside.transport]),
+    ...(outside === undefined
+      ? writingOf(components, message, size, chosen?.peer)
+      : EXTERNAL_CHOICES[outside.transport]),
     lane,
     transport,
     route: routeOf(transport.chosen, chosen, candidates),
-    authority: authorityOf(parts, { ...message, type }, name, host.peer, chosen?.peer),
-    overlay: parts.overlay.explain(),
+    authority: authorityOf(components, { ...message, type }, name, host.peer, chosen?.peer),
+    overlay: components.overlay.explain(),
     member: chosen,
     runnersUp: candidates.filter(
       (candidate) => candidate.peer !== chosen?.peer || candidate.instance !== chosen.instance
@@ -89,7 +91,7 @@ function guaranteeOf({ delivery }: Characteristics, type: string, pattern: Patte
 }
 
 export function orderingChoice(
-  { groupFor }: ExplainParts,
+  { groupFor }: ExplainComponents,
   { guarantee, routing, qos }: Partial<Message>,
   name: string,
   type: string
@@ -160,7 +162,7 @@ export const NO_DATA: Choice<string> = { chosen: 'none', reason: 'the message ha
 
 /** Explains the format and compression for the receiving `peer`, if there is one. */
 function writingOf(
-  { host, composer, links }: ExplainParts,
+  { host, messageBuilder, links }: ExplainComponents,
   message: Partial<Message> & { data: unknown },
   size: number,
   peer: string | undefined
@@ -174,7 +176,7 @@ function writingOf(
     const reason = 'the receiver is on this node and gets a copy'
     return { format: none(reason), compression: none(reason) }
   }
-  const { format, compression } = composer.explain(message, size, peer, links.helloOf(peer))
+  const { format, compression } = messageBuilder.explain(message, size, peer, links.helloOf(peer))
   return { format: formatFor(message.data, size, format), compression }
 }
 

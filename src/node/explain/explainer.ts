@@ -7,26 +7,41 @@ import type { Services } from '../services.ts'
 import { explain } from './explain.ts'
 import { explainPublication } from './publication.ts'
 import { explainPublished, explainSent } from './sent.ts'
-import type { ExplainParts, Explanation } from './types.ts'
+import type { ExplainComponents, Explanation } from './types.ts'
 
 /** Implements `node.explain()`, for both dry runs and recently sent messages. */
 export function explainer(services: Services): Node['explain'] {
-  const { router, host, clock, composer, foreign, links, overlay, paths, roads, sent, authority, atlas } = services
+  const { router, host, clock, messageBuilder, foreign, links, overlay, paths, roads, sent, authority, atlas } =
+    services
   const { pubsub, membership, consensus, policy } = services
-  const parts: ExplainParts = {
-    ...{ router, host, clock, foreign, composer, links, overlay, paths, roads, authority, atlas, pubsub, membership },
+  const components: ExplainComponents = {
+    ...{
+      router,
+      host,
+      clock,
+      foreign,
+      messageBuilder,
+      links,
+      overlay,
+      paths,
+      roads,
+      authority,
+      atlas,
+      pubsub,
+      membership
+    },
     ...{ groupFor: consensus.groupFor, policy }
   }
   return (message: Partial<Message>, to?: Target | { topic: string }): Explanation => {
     const { id, data } = message
     if (to !== undefined || id === undefined) {
-      const size = composer.sizeOf(data)
-      if (isTopic(to)) return explainPublication(parts, { ...message, data }, to.topic, size)
-      return explain(parts, { ...message, data }, to!, size)
+      const size = messageBuilder.sizeOf(data)
+      if (isTopic(to)) return explainPublication(components, { ...message, data }, to.topic, size)
+      return explain(components, { ...message, data }, to!, size)
     }
     const found = message instanceof SettledReceipt ? message : sent.find(id)
-    if (found instanceof SettledReceipt) return explainSent(parts, found)
-    if (found !== undefined) return explainPublished(parts, found)
+    if (found instanceof SettledReceipt) return explainSent(components, found)
+    if (found !== undefined) return explainPublished(components, found)
     throw new MeshError('ERR_NO_SUCH_MESSAGE', `Message ${id} is not among this node's recently sent messages.`, {
       details: { id }
     })

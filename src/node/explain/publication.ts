@@ -2,29 +2,29 @@
 
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Reader, RouteExplanation } from '../../core/pubsub/explain.ts'
-import type { Path } from '../../core/pubsub/route.ts'
+import type { PublishPath } from '../../core/pubsub/route.ts'
 import type { Choice } from '../../core/selection/choice.ts'
 import { groupEntry } from '../../runtime/ordering/sequences.ts'
 import { PUBLISHED_TYPE } from '../publishing.ts'
 import { authorityToPublish } from './authority.ts'
 import { characteristicsFor, formatFor, orderingChoice } from './explain.ts'
 import type { TransportChoice } from './transport.ts'
-import type { ExplainParts, Explanation } from './types.ts'
+import type { ExplainComponents, Explanation } from './types.ts'
 
 /** `size` is the encoded payload size. Throws `ERR_INVALID_TOPIC`. */
 export function explainPublication(
-  parts: ExplainParts,
+  components: ExplainComponents,
   message: Partial<Message> & { data: unknown },
   topic: string,
   size: number
 ): Explanation {
-  const { host, composer, overlay } = parts
+  const { host, messageBuilder, overlay } = components
   const type = message.type ?? PUBLISHED_TYPE
-  const ordering = orderingChoice(parts, { ...message, routing: { ...message.routing, topic } }, topic, type)
-  const unordered = parts.pubsub.explain(topic)
+  const ordering = orderingChoice(components, { ...message, routing: { ...message.routing, topic } }, topic, type)
+  const unordered = components.pubsub.explain(topic)
   const { path, runnersUp, readers } =
-    ordering.chosen === 'total' ? inGroup(parts, unordered, message.guarantee?.group) : unordered
-  const { format, compression } = composer.explainForAll(message, size)
+    ordering.chosen === 'total' ? inGroup(components, unordered, message.guarantee?.group) : unordered
+  const { format, compression } = messageBuilder.explainForAll(message, size)
   const isHeard = readers.some(({ peer }) => peer !== host.peer) || path.chosen === 'gossip'
   return {
     sent: undefined,
@@ -36,9 +36,9 @@ export function explainPublication(
     format: formatFor(message.data, size, format),
     compression,
     lane: { chosen: 'normal', reason: 'all publications share one lane, regardless of priority' },
-    transport: carrierOf(parts, path.chosen, readers),
+    transport: carrierOf(components, path.chosen, readers),
     route: path,
-    authority: authorityToPublish(parts, { ...message, type }, topic, host.peer, isHeard),
+    authority: authorityToPublish(components, { ...message, type }, topic, host.peer, isHeard),
     overlay: overlay.explain(),
     member: undefined,
     runnersUp: [],
@@ -48,7 +48,7 @@ export function explainPublication(
 
 /** Explains a totally ordered route. The unordered route becomes the runner-up. */
 function inGroup(
-  { groupFor, membership }: ExplainParts,
+  { groupFor, membership }: ExplainComponents,
   { path, readers }: RouteExplanation,
   named: string | undefined
 ): RouteExplanation {
@@ -69,14 +69,20 @@ function inGroup(
 }
 
 function guaranteeOf(readers: readonly Reader[]): Choice<string> {
-  const assured = readers.filter(({ delivery }) => delivery === 'at-least-once')
+  const reliable = readers.filter(({ delivery }) => delivery === 'at-least-once')
   const others =
-    assured.length === 0 ? 'no subscriber requests more' : `at-least-once on ${assured.length} node(s) that request it`
+    reliable.length === 0
+      ? 'no subscriber requests more'
+      : `at-least-once on ${reliable.length} node(s) that request it`
   return { chosen: 'at-most-once', reason: `the default for subscriptions; ${others}` }
 }
 
 /** The transport that a publication uses on `path`. */
-export function carrierOf({ host, overlay }: ExplainParts, path: Path, readers: readonly Reader[]): TransportChoice {
+export function carrierOf(
+  { host, overlay }: ExplainComponents,
+  path: PublishPath,
+  readers: readonly Reader[]
+): TransportChoice {
   const only = (chosen: string, reason: string): TransportChoice => ({ chosen, reason, runnersUp: [] })
   if (path === 'local') return only('local', 'it does not leave this node')
   if (path === 'group') return only('raft', 'the group replicates its log to the subscribing nodes')

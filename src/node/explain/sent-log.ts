@@ -1,8 +1,8 @@
 /** A ring buffer of recently sent messages, for `node.explain()` and the send counters. */
 
-import { type ReceiptLog, type SentFacts, SettledReceipt, type Way } from '../../agent/receipt.ts'
-import type { Draft } from '../../runtime/delivery/composer.ts'
-import type { Evidence } from '../../runtime/pubsub/types.ts'
+import { type ReceiptLog, type SendPath, type SentFacts, SettledReceipt } from '../../agent/receipt.ts'
+import type { Draft } from '../../runtime/delivery/message-builder.ts'
+import type { PublishResult } from '../../runtime/pubsub/types.ts'
 
 /** Must be a power of two. */
 const CAPACITY = 1_024
@@ -10,7 +10,7 @@ const CAPACITY = 1_024
 /** A sent publication, without its data. */
 export interface SentPublication extends SentFacts {
   readonly id: string
-  readonly evidence: Evidence
+  readonly evidence: PublishResult
 }
 
 /** Logs each message, request and publication with a single array write. */
@@ -36,12 +36,12 @@ export class SentLog implements ReceiptLog {
   }
 
   /** Logs a request. Its receipt is internal and does not track the outcome. */
-  asked(draft: Draft, peer: string, way: Way): SettledReceipt {
+  asked(draft: Draft, peer: string, way: SendPath): SettledReceipt {
     this.#requests++
     return new SettledReceipt(draft, 'sent', 1, peer, this, way)
   }
 
-  published({ attributes, extra, code, data, size, ms }: Draft, evidence: Evidence): void {
+  published({ attributes, extra, code, data, size, ms }: Draft, evidence: PublishResult): void {
     this.publications++
     this.keep({ id: evidence.id, evidence, attributes, extra, code, bytes: data.length, size, at: ms })
   }

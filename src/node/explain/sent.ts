@@ -8,26 +8,26 @@ import type { Choice } from '../../core/selection/choice.ts'
 import { BYTES, explain, NO_DATA, orderingChoice } from './explain.ts'
 import { carrierOf, explainPublication } from './publication.ts'
 import type { SentPublication } from './sent-log.ts'
-import type { ExplainParts, Explanation } from './types.ts'
+import type { ExplainComponents, Explanation } from './types.ts'
 
 /**
  * Explains a message that was already sent. The facts come from its receipt. The reasons are reconstructed from current
  * state and the transport history, because recording them would slow every send.
  */
-export function explainSent(parts: ExplainParts, receipt: SettledReceipt): Explanation {
+export function explainSent(components: ExplainComponents, receipt: SettledReceipt): Explanation {
   const { id, status, attempts, peer, transport, route, facts } = receipt
   const { attributes, extra, code, size, at } = facts
   const name = attributes.routing?.target ?? ''
-  const wish = peer === '' ? name : { name, peer }
+  const constraints = peer === '' ? name : { name, peer }
   // Local and gateway messages do not use a link format.
-  const outside = parts.foreign.at(peer) !== undefined
-  const written = peer !== parts.host.peer && !outside
+  const outside = components.foreign.at(peer) !== undefined
+  const written = peer !== components.host.peer && !outside
   const said = explicitOptions(attributes, extra?.key)
-  const usual = explain(parts, said, wish, written ? size : 0, { at, peer, transport })
+  const usual = explain(components, said, constraints, written ? size : 0, { at, peer, transport })
   return {
     ...usual,
     sent: { id, status, attempts, at },
-    ordering: outside ? usual.ordering : orderingThen(parts, usual.ordering, said, attributes),
+    ordering: outside ? usual.ordering : orderingThen(components, usual.ordering, said, attributes),
     ...(written && {
       format: formatThen(usual.format, formatOf(code)),
       compression: compressionThen(usual.compression, facts)
@@ -41,21 +41,21 @@ export function explainSent(parts: ExplainParts, receipt: SettledReceipt): Expla
  * Explains a publication that was already sent. It lists the current subscribers, because recording them per
  * publication would cost a copy of the list.
  */
-export function explainPublished(parts: ExplainParts, sent: SentPublication): Explanation {
+export function explainPublished(components: ExplainComponents, sent: SentPublication): Explanation {
   const { id, evidence, attributes, extra, size, at } = sent
   const code = codeBeforeSealing(sent)
   const { topic, path, subscribers, acknowledged } = evidence
   const said = explicitOptions(attributes, extra?.key)
-  const usual = explainPublication(parts, said, topic, size)
+  const usual = explainPublication(components, said, topic, size)
   const many = `${subscribers} ${subscribers === 1 ? 'subscription' : 'subscriptions'}`
   const then = acknowledged ? `${many} acknowledged it` : `${many} known then`
   return {
     ...usual,
     sent: { id, status: acknowledged ? 'delivered' : 'sent', attempts: 1, at },
-    ordering: orderingThen(parts, usual.ordering, said, attributes),
+    ordering: orderingThen(components, usual.ordering, said, attributes),
     format: formatThen(usual.format, formatOf(code)),
     compression: compressionThen(usual.compression, { ...sent, code }),
-    transport: carrierOf(parts, path, usual.publication!.readers),
+    transport: carrierOf(components, path, usual.publication!.readers),
     route: { chosen: path, reason: `${then}; now ${usual.route.chosen}: ${usual.route.reason}` }
   }
 }
@@ -88,13 +88,13 @@ function pastChoice(usual: Choice<string>, chosen: string, otherwise: string): C
 
 /** Keeps the type's default explanation unless the message used a different ordering. */
 function orderingThen(
-  parts: ExplainParts,
+  components: ExplainComponents,
   usual: Choice<string>,
   said: Partial<Message>,
   { type, guarantee, routing }: AttributeSet
 ): Choice<string> {
   if (guarantee?.ordering === undefined || guarantee.ordering === usual.chosen) return usual
-  return orderingChoice(parts, { ...said, guarantee }, routing?.target ?? '', type)
+  return orderingChoice(components, { ...said, guarantee }, routing?.target ?? '', type)
 }
 
 function formatThen(usual: Choice<string>, format: string): Choice<string> {

@@ -4,9 +4,9 @@ import type { Lane } from '../../../protocols/framing/constants.ts'
 import type { Choice } from '../../core/selection/choice.ts'
 import { SMALL, type Traffic } from '../../core/selection/scenario.ts'
 import type { Candidate } from '../../core/selection/selector.ts'
-import type { Roads } from '../../runtime/datagram/types.ts'
+import type { OptionalTransports } from '../../runtime/datagram/types.ts'
 import type { Host } from '../../runtime/ports.ts'
-import type { Paths } from '../../runtime/selection/paths.ts'
+import type { PathMonitor } from '../../runtime/selection/path-monitor.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 
 /** The chosen transport and its alternatives. */
@@ -15,11 +15,11 @@ export interface TransportChoice extends Choice<string> {
   readonly runnersUp: readonly Candidate[]
 }
 
-export interface TransportParts {
+export interface TransportComponents {
   host: Host
   foreign: ForeignTable
-  paths: Paths
-  roads: Roads
+  paths: PathMonitor
+  roads: OptionalTransports
 }
 
 /** The properties of a message that affect its transport. */
@@ -44,17 +44,21 @@ export interface Sent {
 }
 
 /** `peer` is the receiving node, if any. */
-export function transportOf(parts: TransportParts, peer: string | undefined, carried: Carried): TransportChoice {
-  const { host, foreign } = parts
+export function transportOf(
+  components: TransportComponents,
+  peer: string | undefined,
+  carried: Carried
+): TransportChoice {
+  const { host, foreign } = components
   if (peer === undefined) return only('none', 'no receiver is available')
   if (peer === host.peer) return only('local', 'the receiver is on this node')
   const outside = foreign.at(peer)
   if (outside !== undefined) return only(outside.transport, 'the agent is outside the mesh, behind this gateway')
   const { traffic, lane, sent } = carried
   const hasLeft = sent !== undefined && sent.transport !== 'datagram'
-  const stream = hasLeft ? streamThen(parts, peer, lane, sent) : streamNow(parts, peer, lane)
+  const stream = hasLeft ? streamThen(components, peer, lane, sent) : streamNow(components, peer, lane)
   if (traffic.latency !== 'realtime') return stream
-  const why = whyNoDatagram(parts, peer, carried)
+  const why = whyNoDatagram(components, peer, carried)
   if (why !== undefined) return withRunnerUp(stream, 'datagram', why)
   const reason = 'small and real-time: earlier packet loss cannot delay it'
   return {
@@ -64,7 +68,7 @@ export function transportOf(parts: TransportParts, peer: string | undefined, car
   }
 }
 
-function streamNow({ host, paths }: TransportParts, peer: string, lane: Lane): TransportChoice {
+function streamNow({ host, paths }: TransportComponents, peer: string, lane: Lane): TransportChoice {
   const open = host.transportTo(peer)
   const selection = paths.explain(peer, lane)
   if (selection?.transport !== undefined) {
@@ -79,7 +83,12 @@ function streamNow({ host, paths }: TransportParts, peer: string, lane: Lane): T
 const RELAYED = 'the peer cannot be dialled directly: a common peer relays, end-to-end encrypted'
 
 /** Uses the transport selection at the time of sending. */
-function streamThen({ paths }: TransportParts, peer: string, lane: Lane, { at, transport }: Sent): TransportChoice {
+function streamThen(
+  { paths }: TransportComponents,
+  peer: string,
+  lane: Lane,
+  { at, transport }: Sent
+): TransportChoice {
   const selection = paths.explain(peer, lane, at)
   if (selection?.transport === transport) {
     return { chosen: transport, reason: selection.reason, runnersUp: selection.runnersUp }
@@ -90,7 +99,7 @@ function streamThen({ paths }: TransportParts, peer: string, lane: Lane, { at, t
 
 /** Why a real-time message does not use a datagram, or undefined if it does. */
 function whyNoDatagram(
-  { paths, roads }: TransportParts,
+  { paths, roads }: TransportComponents,
   peer: string,
   { traffic, numbered, safeguarded, sent }: Carried
 ): string | undefined {

@@ -4,19 +4,19 @@ import type { GroupFor } from '../../agent/ordering.ts'
 import type { Receipt } from '../../agent/types.ts'
 import type { OverlayType } from '../../core/overlay/options.ts'
 import type { Reader } from '../../core/pubsub/explain.ts'
-import type { Path } from '../../core/pubsub/route.ts'
+import type { PublishPath } from '../../core/pubsub/route.ts'
 import type { CandidateExplanation } from '../../core/routing/explain.ts'
 import type { Router } from '../../core/routing/router.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
 import type { Choice } from '../../core/selection/choice.ts'
-import type { Composer } from '../../runtime/delivery/composer.ts'
-import type { LinkTable } from '../../runtime/links/table.ts'
+import type { MessageBuilder } from '../../runtime/delivery/message-builder.ts'
+import type { LinkTable } from '../../runtime/links/link-table.ts'
 import type { Membership } from '../../runtime/membership/types.ts'
-import type { Overlay } from '../../runtime/overlay/overlay.ts'
+import type { OverlayDriver } from '../../runtime/overlay/overlay.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import type { PubSub } from '../../runtime/pubsub/types.ts'
-import type { AuthorityParts } from './authority.ts'
-import type { TransportChoice, TransportParts } from './transport.ts'
+import type { AuthorityComponents } from './authority.ts'
+import type { TransportChoice, TransportComponents } from './transport.ts'
 
 /** The result of `node.explain()`: each decision about how a message is sent, with its reason. */
 export interface Explanation {
@@ -53,15 +53,15 @@ export interface PublicationExplanation {
   /** One entry per node and delivery guarantee. */
   readonly readers: readonly Reader[]
   /** The alternative routes, and why they were not chosen. */
-  readonly runnersUp: readonly Choice<Path>[]
+  readonly runnersUp: readonly Choice<PublishPath>[]
 }
 
-export interface ExplainParts extends TransportParts, AuthorityParts {
+export interface ExplainComponents extends TransportComponents, AuthorityComponents {
   router: Router
   clock: Clock
-  composer: Composer
+  messageBuilder: MessageBuilder
   links: LinkTable
-  overlay: Pick<Overlay, 'explain' | 'type'>
+  overlay: Pick<OverlayDriver, 'explain' | 'type'>
   groupFor: GroupFor
   policy: Pick<ProtectionPolicy, 'demands'>
   pubsub: Pick<PubSub, 'explain'>

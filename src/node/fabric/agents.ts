@@ -1,63 +1,63 @@
 /** Wires the agent registry, agent keys and agent manager. */
 
+import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import type { ReceiveContext } from '../../agent/context.ts'
-import type { Handling } from '../../agent/handling.ts'
 import { HandlerRecorder } from '../../agent/recorder.ts'
 import type { SlotOffers } from '../../agent/slot-offers.ts'
 import type { Counters } from '../../core/flow/counters.ts'
 import type { Router } from '../../core/routing/router.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
-import type { Alarm } from '../../runtime/delivery/alarm.ts'
-import type { Composer } from '../../runtime/delivery/composer.ts'
+import type { MessageBuilder } from '../../runtime/delivery/message-builder.ts'
+import type { TimerQueue } from '../../runtime/delivery/timer-queue.ts'
 import type { Directory } from '../../runtime/directory/types.ts'
 import { KeysDriver } from '../../runtime/keys/driver.ts'
-import type { LinkTable } from '../../runtime/links/table.ts'
+import type { LinkTable } from '../../runtime/links/link-table.ts'
 import type { MembershipDriver } from '../../runtime/membership/types.ts'
 import type { PubSub } from '../../runtime/pubsub/types.ts'
-import type { Sealing } from '../../runtime/sealed/sealing.ts'
+import type { SealingService } from '../../runtime/sealed/sealing-service.ts'
 import type { Store } from '../../runtime/storage/types.ts'
 import type { Coalescer } from '../../runtime/telemetry/coalesce.ts'
-import { Agents } from '../agents/agents.ts'
+import { AgentManager } from '../agents/agent-manager.ts'
+import { agentNode } from '../agents/agent-node.ts'
 import { Mailboxes } from '../agents/mailboxes.ts'
-import { agentNode } from '../agents/node.ts'
 import { AgentRegistry } from '../agents/registry.ts'
-import type { NodeAuthority } from '../authority/authority.ts'
-import { Gate } from '../authority/gate.ts'
+import type { Authorizer } from '../authority/authorizer.ts'
+import { InboundAuthorizer } from '../authority/inbound-authorizer.ts'
 import type { Caller } from '../calls/caller.ts'
 import type { ConsensusGroups } from '../consensus/groups.ts'
-import type { Delivery } from '../delivery/delivery.ts'
-import { type LossParts, lost } from '../delivery/losses.ts'
+import type { DeliveryService } from '../delivery/delivery-service.ts'
+import { type LossComponents, lost } from '../delivery/losses.ts'
 import type { SentLog } from '../explain/sent-log.ts'
 import type { LoadShedder } from '../load-shedder.ts'
-import type { Work } from '../observability/work.ts'
-import type { Persistence } from '../persistence.ts'
-import { ProtectionGate, protectBy, protectNobody } from '../protection.ts'
-import { Publications } from '../publishing.ts'
-import type { Atlas } from '../routing/atlas.ts'
+import type { AgentMetrics } from '../observability/agent-metrics.ts'
+import type { NodeStorage } from '../persistence.ts'
+import { noProtection, ProtectionGate, protectBy } from '../protection-gate.ts'
+import { PublicationFactory } from '../publishing.ts'
 import type { Forwarder } from '../routing/forwarder.ts'
 import type { Resolver } from '../routing/resolver.ts'
-import type { Readers } from '../sealed/readers.ts'
-import type { Unsealing } from '../sealed/unsealing.ts'
-import { recordedSends } from '../tracing/sends.ts'
-import type { Ground } from './ground.ts'
+import type { RouteSync } from '../routing/route-sync.ts'
+import type { TopicReaders } from '../sealed/topic-readers.ts'
+import type { Unsealer } from '../sealed/unsealer.ts'
+import { tracedSends } from '../tracing/traced-sends.ts'
+import type { NodeContext } from './node-context.ts'
 
-interface RegistryParts extends LossParts {
+interface RegistryComponents extends LossComponents {
   shedder: LoadShedder
   offers: SlotOffers
-  authority: NodeAuthority
+  authority: Authorizer
   policy: ProtectionPolicy
   keys: () => KeysDriver
 }
 
 /** Creates the registry of local agents with its protection and authorization checks. */
-export function createRegistry({ config, world }: Ground, parts: RegistryParts): AgentRegistry {
+export function createRegistry({ config, world }: NodeContext, parts: RegistryComponents): AgentRegistry {
   const { shedder, authority, policy, keys, offers, ...telling } = parts
   const { peer } = world.network.host
   const protection = new ProtectionGate({
     ...{ self: peer, policy, ...telling },
     keyOf: (agent) => keys().own(agent).certificate.id
   })
-  const gate = new Gate(authority, world.clock)
+  const gate = new InboundAuthorizer(authority, world.clock)
   return new AgentRegistry(
     peer,
     config.limits.agents,
@@ -72,21 +72,24 @@ export function createRegistry({ config, world }: Ground, parts: RegistryParts):
   )
 }
 
-interface KeysParts {
+interface KeysComponents {
   links: LinkTable
   membership: MembershipDriver
   registry: AgentRegistry
   store: () => Store
   counters: Counters
   coalescer: Coalescer
-  authority: NodeAuthority
+  authority: Authorizer
 }
 
 /** Creates the service that manages the agents' signing and encryption keys. */
-export function createKeys({ config, world, emit }: Ground, { registry, authority, ...parts }: KeysParts): KeysDriver {
-  const { network, identity: host, clock, dice } = world
+export function createKeys(
+  { config, world, emit }: NodeContext,
+  { registry, authority, ...parts }: KeysComponents
+): KeysDriver {
+  const { network, identity: host, clock, rng } = world
   return new KeysDriver({
-    ...{ ...parts, host, clock, dice, emit, options: config.security },
+    ...{ ...parts, host, clock, rng, emit, options: config.security },
     hosts: (agent) => registry.has(agent),
     isConnected: (peer) => network.host.isConnected(peer),
     mayRevoke: (issuer, peer) => authority.mayRevoke(issuer, peer),
@@ -97,54 +100,54 @@ export function createKeys({ config, world, emit }: Ground, { registry, authorit
   })
 }
 
-interface AgentsParts {
+interface AgentsComponents {
   membership: MembershipDriver
   directory: Directory
   registry: AgentRegistry
-  atlas: Atlas
-  composer: Composer
-  alarm: Alarm<ReceiveContext>
-  handling: Handling
+  atlas: RouteSync
+  messageBuilder: MessageBuilder
+  alarm: TimerQueue<ReceiveContext>
+  handling: ActiveHandlers
   shedder: LoadShedder
   offers: SlotOffers
   resolver: Resolver
   router: Router
-  delivery: Delivery
+  delivery: DeliveryService
   caller: Caller
   pubsub: PubSub
-  sealing: Sealing
-  readers: Readers
-  unsealing: Unsealing
+  sealing: SealingService
+  readers: TopicReaders
+  unsealing: Unsealer
   policy: ProtectionPolicy
   keys: KeysDriver
   counters: Counters
   coalescer: Coalescer
   forwarder: Forwarder
-  persistence: Persistence
+  persistence: NodeStorage
   consensus: ConsensusGroups
-  authority: NodeAuthority
+  authority: Authorizer
   sent: Pick<SentLog, 'transportTo'>
-  work: Work
+  work: AgentMetrics
 }
 
-export function createAgents({ config: { limits }, world, emit }: Ground, parts: AgentsParts): Agents {
-  const { membership, directory, registry, atlas, composer, alarm, handling, shedder } = parts
+export function createAgents({ config: { limits }, world, emit }: NodeContext, parts: AgentsComponents): AgentManager {
+  const { membership, directory, registry, atlas, messageBuilder, alarm, handling, shedder } = parts
   const { resolver, router, delivery, caller, pubsub, counters, coalescer, forwarder, persistence, consensus } = parts
   const { authority, sealing, readers, unsealing, policy, keys, sent, work } = parts
-  const { network, clock, dice, tracer } = world
+  const { network, clock, rng, tracer } = world
   const { peer } = network.host
   const { groupFor } = consensus
   const node = agentNode({
-    ...{ clock, resolver, delivery, caller, pubsub, publications: new Publications(composer, groupFor) },
+    ...{ clock, resolver, delivery, caller, pubsub, publications: new PublicationFactory(messageBuilder, groupFor) },
     ...{ authority, identity: world.identity, self: peer, tracer },
     ...{ policy, sealer: sealing.sealer, unsealing, readers, keyOf: (agent) => keys.own(agent).certificate.id },
     requestTimeout: limits.requestTimeout
   })
-  return new Agents({
-    ...{ self: peer, clock, dice, limits, emit, groupFor, authority, work },
+  return new AgentManager({
+    ...{ self: peer, clock, rng, limits, emit, groupFor, authority, work },
     coordinator: (group) => consensus.coordinator(group),
-    ...{ protect: protectBy(policy), protectGuest: protectNobody(policy) },
-    ...{ membership, directory, registry, router, atlas, composer, alarm, handling, shedder },
+    ...{ protect: protectBy(policy), protectGuest: noProtection(policy) },
+    ...{ membership, directory, registry, router, atlas, messageBuilder, alarm, handling, shedder },
     offers: parts.offers,
     home: () => persistence.state,
     mailboxes: new Mailboxes({
@@ -152,7 +155,7 @@ export function createAgents({ config: { limits }, world, emit }: Ground, parts:
       spills: () => persistence.spills,
       forwarder: () => forwarder
     }),
-    node: tracer === undefined ? node : recordedSends(node, tracer, sent.transportTo),
+    node: tracer === undefined ? node : tracedSends(node, tracer, sent.transportTo),
     recorder: tracer && ((agent) => new HandlerRecorder(tracer, agent))
   })
 }

@@ -1,31 +1,34 @@
 /** Wires consensus groups to links, storage, authorization and agents. */
 
-import type { LinkTable } from '../../runtime/links/table.ts'
+import type { LinkTable } from '../../runtime/links/link-table.ts'
 import type { MembershipDriver } from '../../runtime/membership/types.ts'
-import type { Agents } from '../agents/agents.ts'
+import type { AgentManager } from '../agents/agent-manager.ts'
 import type { AgentRegistry } from '../agents/registry.ts'
-import type { NodeAuthority } from '../authority/authority.ts'
-import { callRefusal } from '../authority/group-calls.ts'
+import type { Authorizer } from '../authority/authorizer.ts'
+import { callRefusal } from '../authority/call-authorization.ts'
 import { ConsensusGroups } from '../consensus/groups.ts'
 import type { AgentChange, EventHub, NodeEvent } from '../events.ts'
-import type { Persistence } from '../persistence.ts'
-import { type Ground, maxFrameOf } from './ground.ts'
+import type { NodeStorage } from '../persistence.ts'
+import { maxFrameOf, type NodeContext } from './node-context.ts'
 
-interface ConsensusParts {
+interface ConsensusComponents {
   links: LinkTable
   membership: MembershipDriver
   registry: AgentRegistry
-  persistence: Persistence
+  persistence: NodeStorage
   events: EventHub<NodeEvent>
-  authority: NodeAuthority
-  agents(): Agents
+  authority: Authorizer
+  agents(): AgentManager
 }
 
-export function createConsensus({ config, world, emit }: Ground, parts: ConsensusParts): ConsensusGroups {
-  const { network, clock, dice } = world
-  const { links, membership, registry, persistence, events, authority, agents } = parts
+export function createConsensus(
+  { config, world, emit }: NodeContext,
+  components: ConsensusComponents
+): ConsensusGroups {
+  const { network, clock, rng } = world
+  const { links, membership, registry, persistence, events, authority, agents } = components
   return new ConsensusGroups({
-    ...{ self: network.host.peer, clock, dice, links, membership, emit },
+    ...{ self: network.host.peer, clock, rng, links, membership, emit },
     maxFrame: maxFrameOf(config),
     admits: (peer, group) => authority.refusalOfHost('vote', peer, group) === undefined,
     refusal: (peer, group, call) => callRefusal(authority, peer, group, call),

@@ -3,30 +3,30 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import { sourceOf } from '../../agent/source.ts'
 import type { Counters } from '../../core/flow/counters.ts'
-import { tierOf } from '../../core/routing/topology.ts'
+import { tierOf } from '../../core/routing/locality.ts'
 import { type Distance, distanceOf } from '../../core/selection/distance.ts'
 import type { CausalDriver } from '../../runtime/causality/driver.ts'
-import { DatagramDriver } from '../../runtime/datagram/datagrams.ts'
-import type { Composer } from '../../runtime/delivery/composer.ts'
+import { DatagramDriver } from '../../runtime/datagram/driver.ts'
+import type { MessageBuilder } from '../../runtime/delivery/message-builder.ts'
 import type { KeysDriver } from '../../runtime/keys/driver.ts'
-import { type LinkEvent, LinkTable } from '../../runtime/links/table.ts'
+import { type LinkEvent, LinkTable } from '../../runtime/links/link-table.ts'
 import type { MembershipDriver } from '../../runtime/membership/types.ts'
-import { Securities } from '../../runtime/secure-channel/securities.ts'
-import { Paths } from '../../runtime/selection/paths.ts'
+import { SecureChannelFactory } from '../../runtime/secure-channel/secure-channel-factory.ts'
+import { PathMonitor } from '../../runtime/selection/path-monitor.ts'
 import type { AgentRegistry } from '../agents/registry.ts'
-import { COMPRESSIONS, type Ground, maxFrameOf } from './ground.ts'
+import { COMPRESSIONS, maxFrameOf, type NodeContext } from './node-context.ts'
 
-interface LinksParts {
+interface LinksComponents {
   counters: Counters
   heard: (peer: string) => void
   keys: () => KeysDriver
   hosts: (agent: string) => boolean
 }
 
-export function createLinks({ config, world, emit }: Ground, parts: LinksParts): LinkTable {
-  const { counters, heard, keys, hosts } = parts
+export function createLinks({ config, world, emit }: NodeContext, components: LinksComponents): LinkTable {
+  const { counters, heard, keys, hosts } = components
   const { limits, formats, compression } = config
-  const { network, clock, dice } = world
+  const { network, clock, rng } = world
   const told = (event: LinkEvent): void => {
     if (event.kind === 'refused') {
       counters.streamsRefused++
@@ -37,7 +37,7 @@ export function createLinks({ config, world, emit }: Ground, parts: LinksParts):
   return new LinkTable({
     host: network.host,
     clock,
-    dice,
+    rng,
     formats,
     compressions: compression ? COMPRESSIONS : [],
     limits: {
@@ -49,8 +49,8 @@ export function createLinks({ config, world, emit }: Ground, parts: LinksParts):
       readTimeout: limits.readTimeout,
       idleTimeout: limits.idleTimeout
     },
-    securities: new Securities({
-      ...{ self: network.host.peer, clock, dice, keys, hosts, sourceOf },
+    secureChannels: new SecureChannelFactory({
+      ...{ self: network.host.peer, clock, rng, keys, hosts, sourceOf },
       ...{ clockSkew: config.security.clockSkew, timeout: limits.handshakeTimeout, mostInflated: maxFrameOf(config) }
     }),
     onEvent: told,
@@ -60,18 +60,21 @@ export function createLinks({ config, world, emit }: Ground, parts: LinksParts):
 
 /** Creates the transport selector for peers that share more than one transport with this node. */
 export function createPaths(
-  { config, world, emit }: Ground,
+  { config, world, emit }: NodeContext,
   links: LinkTable,
   distance: (peer: string) => Distance
-): Paths {
+): PathMonitor {
   const { network, clock } = world
   const { transports } = config
   const own = new Set((['tcp', 'quic'] as const).filter((transport) => transports[transport]))
-  return new Paths({ host: network.host, links, clock, own, distance, changed: emit })
+  return new PathMonitor({ host: network.host, links, clock, own, distance, changed: emit })
 }
 
 /** Returns a function that classifies a peer's distance by region, zone and round-trip time. */
-export function createDistances({ config, world }: Ground, membership: MembershipDriver): (peer: string) => Distance {
+export function createDistances(
+  { config, world }: NodeContext,
+  membership: MembershipDriver
+): (peer: string) => Distance {
   const { region, zone } = config
   const self = { peer: world.network.host.peer, region, zone }
   return (peer) => {
@@ -81,11 +84,11 @@ export function createDistances({ config, world }: Ground, membership: Membershi
   }
 }
 
-interface DatagramsParts {
+interface DatagramsComponents {
   links: LinkTable
   membership: MembershipDriver
   order: CausalDriver
-  composer: Composer
+  messageBuilder: MessageBuilder
   registry: AgentRegistry
   counters: Counters
   late: (peer: string) => void
@@ -93,18 +96,21 @@ interface DatagramsParts {
 }
 
 /** Returns undefined if datagrams are not configured or the platform lacks them. */
-export function createDatagrams({ config, world }: Ground, parts: DatagramsParts): DatagramDriver | undefined {
+export function createDatagrams(
+  { config, world }: NodeContext,
+  components: DatagramsComponents
+): DatagramDriver | undefined {
   const { datagram } = config.transports
-  const { network, clock, dice, datagrams } = world
+  const { network, clock, rng, datagrams } = world
   if (datagram === undefined || datagrams === undefined) return undefined
-  const { registry, counters, late, ...shared } = parts
+  const { registry, counters, late, ...shared } = components
   const tellLate = (peer: string, dropped: boolean): void => {
     counters.datagramsLate++
     if (dropped) late(peer)
   }
   return new DatagramDriver({
     gate: world.network.gate,
-    ...{ ...shared, clock, dice, datagrams, host: network.host, listen: datagram.listen },
+    ...{ ...shared, clock, rng, datagrams, host: network.host, listen: datagram.listen },
     ...{ serve: registry.serve, arrivals: { deliver: registry.deliver, late: tellLate } },
     lost: () => void counters.datagramsLost++,
     refused: () => void counters.datagramsRefused++

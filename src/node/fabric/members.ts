@@ -1,21 +1,21 @@
 /** Wires membership and the overlay. */
 
-import type { LinkTable } from '../../runtime/links/table.ts'
+import type { LinkTable } from '../../runtime/links/link-table.ts'
 import { bootstrapFile } from '../../runtime/membership/bootstrap.ts'
 import { createMembership } from '../../runtime/membership/create.ts'
 import type { MembershipDriver } from '../../runtime/membership/types.ts'
-import { Overlay } from '../../runtime/overlay/overlay.ts'
-import type { Ground } from './ground.ts'
+import { OverlayDriver } from '../../runtime/overlay/overlay.ts'
+import type { NodeContext } from './node-context.ts'
 
 /** Creates the membership service. `name` is this node's display name. */
-export function createView({ config, world, emit }: Ground, links: LinkTable, name: string): MembershipDriver {
+export function createView({ config, world, emit }: NodeContext, links: LinkTable, name: string): MembershipDriver {
   const { limits, bootstrap, bootstrapFile: file, region, zone } = config
-  const { network, clock, dice } = world
+  const { network, clock, rng } = world
   return createMembership({
     host: network.host,
     links,
     clock,
-    dice,
+    rng,
     emit,
     self: { name, region, zone },
     report: (error) => emit({ kind: 'bootstrap-failed', code: error.code, message: error.message }),
@@ -29,12 +29,12 @@ export function createView({ config, world, emit }: Ground, links: LinkTable, na
 }
 
 export function createOverlay(
-  { config, world, emit }: Ground,
+  { config, world, emit }: NodeContext,
   links: LinkTable,
   membership: MembershipDriver
-): Overlay {
-  const { network, clock, dice } = world
+): OverlayDriver {
+  const { network, clock, rng } = world
   const { host, broadcast } = network
   const { overlay: options, limits } = config
-  return new Overlay({ host, broadcast, clock, dice, links, membership, options, fullMesh: limits.fullMesh, emit })
+  return new OverlayDriver({ host, broadcast, clock, rng, links, membership, options, fullMesh: limits.fullMesh, emit })
 }

@@ -6,30 +6,36 @@ import type { Counters } from '../../core/flow/counters.ts'
 import type { Router } from '../../core/routing/router.ts'
 import type { Distance } from '../../core/selection/distance.ts'
 import { CausalDriver } from '../../runtime/causality/driver.ts'
-import { Composer } from '../../runtime/delivery/composer.ts'
 import { Compressor } from '../../runtime/delivery/compressor.ts'
 import { DataFormats } from '../../runtime/delivery/data-formats.ts'
+import { MessageBuilder } from '../../runtime/delivery/message-builder.ts'
 import type { Directory } from '../../runtime/directory/types.ts'
-import type { LinkTable } from '../../runtime/links/table.ts'
+import type { LinkTable } from '../../runtime/links/link-table.ts'
 import type { MembershipDriver } from '../../runtime/membership/types.ts'
-import type { Claims } from '../routing/atlas.ts'
 import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import { Resolver } from '../routing/resolver.ts'
-import { COMPRESSIONS, type Ground } from './ground.ts'
+import type { Claims } from '../routing/route-sync.ts'
+import { COMPRESSIONS, type NodeContext } from './node-context.ts'
 
-export function createComposer(
-  { config, world }: Ground,
+export function createMessageBuilder(
+  { config, world }: NodeContext,
   { turn }: LinkTable,
   distance: (peer: string) => Distance
-): Composer {
+): MessageBuilder {
   const { formats, formatFor: rules, compression, debug, limits } = config
   const compressions = compression ? COMPRESSIONS : []
   const writing = new DataFormats({ formats, compressions, runtime: RUNTIME, rules, debug })
-  return new Composer(new IdSource(world.dice.bytes(8)), turn, writing, new Compressor(distance), limits.messageBytes)
+  return new MessageBuilder(
+    new IdSource(world.rng.bytes(8)),
+    turn,
+    writing,
+    new Compressor(distance),
+    limits.messageBytes
+  )
 }
 
 export function createOrder(
-  { config, world, emit }: Ground,
+  { config, world, emit }: NodeContext,
   links: LinkTable,
   membership: MembershipDriver
 ): CausalDriver {
@@ -39,7 +45,7 @@ export function createOrder(
   return new CausalDriver({ self: network.host.peer, clock, links, membership, limits, emit })
 }
 
-interface ResolverParts {
+interface ResolverComponents {
   router: Router
   membership: MembershipDriver
   directory: Directory
@@ -49,7 +55,7 @@ interface ResolverParts {
   unbelieved: (name: string) => number
 }
 
-export function createResolver({ config, world }: Ground, { counters, ...parts }: ResolverParts): Resolver {
+export function createResolver({ config, world }: NodeContext, { counters, ...parts }: ResolverComponents): Resolver {
   const { network, clock } = world
   const throttled = (): void => {
     counters.throttled++

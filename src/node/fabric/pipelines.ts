@@ -1,40 +1,40 @@
 import type { Router } from '../../core/routing/router.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
-import type { Composer } from '../../runtime/delivery/composer.ts'
-import type { Agents } from '../agents/agents.ts'
+import type { MessageBuilder } from '../../runtime/delivery/message-builder.ts'
+import type { AgentManager } from '../agents/agent-manager.ts'
 import type { Caller } from '../calls/caller.ts'
-import type { Delivery } from '../delivery/delivery.ts'
+import type { DeliveryService } from '../delivery/delivery-service.ts'
 import type { SentLog } from '../explain/sent-log.ts'
 import { pipelineCalls } from '../pipeline/calls.ts'
 import { Pipelines } from '../pipeline/pipelines.ts'
-import { protectBy } from '../protection.ts'
-import { recordedItem } from '../tracing/items.ts'
-import { recordedRequest } from '../tracing/requests.ts'
-import type { Ground } from './ground.ts'
+import { protectBy } from '../protection-gate.ts'
+import { tracedItem } from '../tracing/traced-item.ts'
+import { tracedRequest } from '../tracing/traced-request.ts'
+import type { NodeContext } from './node-context.ts'
 
-interface Parts {
-  composer: Composer
+interface Components {
+  messageBuilder: MessageBuilder
   router: Router
-  agents: Agents
+  agents: AgentManager
   caller: Caller
-  delivery: Delivery
+  delivery: DeliveryService
   policy: ProtectionPolicy
   sent: Pick<SentLog, 'transportTo'>
 }
 
 /** Wires pipelines: stages are called as agents, and failed items become dead letters. */
-export function createPipelines({ config: { limits }, world, emit }: Ground, parts: Parts): Pipelines {
-  const { network, clock, dice, tracer } = world
-  const { composer, router, agents, caller, delivery, policy, sent } = parts
-  const { lineage } = composer
+export function createPipelines({ config: { limits }, world, emit }: NodeContext, components: Components): Pipelines {
+  const { network, clock, rng, tracer } = world
+  const { messageBuilder, router, agents, caller, delivery, policy, sent } = components
+  const { lineage } = messageBuilder
   const request: Caller['request'] = (...given) => caller.request(...given)
   const port = pipelineCalls({
     ...{ self: network.host.peer, lineage, limits, router, agents, protect: protectBy(policy) },
-    caller: { request: tracer ? recordedRequest(request, tracer, sent.transportTo) : request }
+    caller: { request: tracer ? tracedRequest(request, tracer, sent.transportTo) : request }
   })
   return new Pipelines({
-    ...{ port, clock, dice },
-    record: tracer && ((owner, pipeline) => recordedItem(owner, pipeline, tracer)),
+    ...{ port, clock, rng },
+    record: tracer && ((owner, pipeline) => tracedItem(owner, pipeline, tracer)),
     events: (event) => {
       emit(event)
       if (event.kind === 'pipeline-dead-letter') void delivery.letters.buryItem(event)

@@ -1,4 +1,4 @@
-import type { Tally } from '../../core/flow/tally.ts'
+import type { OperationStats } from '../../core/flow/operation-stats.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
 import type { IdempotentReceiver } from '../../runtime/delivery/idempotent-receiver.ts'
 import type { Inbound } from '../../runtime/delivery/inbound.ts'
@@ -8,33 +8,33 @@ import type { OrderingGroups } from '../../runtime/ordering/types.ts'
 import type { Store } from '../../runtime/storage/types.ts'
 import type { AgentRegistry } from '../agents/registry.ts'
 import { Caller } from '../calls/caller.ts'
-import { Delivery, type DeliveryParts } from '../delivery/delivery.ts'
+import { DeliveryService, type DeliveryServiceComponents } from '../delivery/delivery-service.ts'
 import { JobPools } from '../delivery/job-pools.ts'
-import type { SendingParts } from '../delivery/sending.ts'
+import type { SendingComponents } from '../delivery/send-policy.ts'
 import type { SentLog } from '../explain/sent-log.ts'
-import { protectBy } from '../protection.ts'
+import { protectBy } from '../protection-gate.ts'
 import { Forwarder } from '../routing/forwarder.ts'
-import type { Ground } from './ground.ts'
+import type { NodeContext } from './node-context.ts'
 
-interface Parts extends Omit<SendingParts, 'self' | 'clock' | 'bus' | 'deliver' | 'pools' | 'maxCrashes'> {
+interface Components extends Omit<SendingComponents, 'self' | 'clock' | 'bus' | 'deliver' | 'pools' | 'maxCrashes'> {
   requests: RequestResponse
   sent: SentLog
-  asked: Tally
+  asked: OperationStats
   registry: AgentRegistry
   receiver: IdempotentReceiver
   groups: OrderingGroups
   policy: ProtectionPolicy
   store: () => Store
-  feed: DeliveryParts['feed']
+  feed: DeliveryServiceComponents['feed']
 }
 
 /**
  * Wires the services that send messages and requests to local and remote agents. `feed` replays an item into a
  * pipeline.
  */
-export function createSending({ config: { limits }, world, emit }: Ground, parts: Parts) {
-  const { registry, receiver, groups, policy, store, feed, requests, asked, ...shared } = parts
-  const { network, clock, dice, tracer } = world
+export function createSending({ config: { limits }, world, emit }: NodeContext, components: Components) {
+  const { registry, receiver, groups, policy, store, feed, requests, asked, ...shared } = components
+  const { network, clock, rng, tracer } = world
   const protect = protectBy(policy)
   const pools = new JobPools({
     clock,
@@ -58,10 +58,10 @@ export function createSending({ config: { limits }, world, emit }: Ground, parts
   }
   return {
     forwarder: new Forwarder({ ...sending, deliver: registry.accept, protect }),
-    delivery: new Delivery({
+    delivery: new DeliveryService({
       ...{ ...sending, deliver: arrive, limits, emit, store, groups, protect, feed },
-      random: () => dice.random(),
-      nonce: () => Buffer.from(dice.bytes(16)).toString('base64url')
+      random: () => rng.random(),
+      nonce: () => Buffer.from(rng.bytes(16)).toString('base64url')
     }),
     caller,
     pools

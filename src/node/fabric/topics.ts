@@ -4,30 +4,30 @@ import type { Counters } from '../../core/flow/counters.ts'
 import type { Router } from '../../core/routing/router.ts'
 import type { ProtectionPolicy } from '../../core/security/policy.ts'
 import type { CausalDriver } from '../../runtime/causality/driver.ts'
-import type { PublishedMessage } from '../../runtime/delivery/composer.ts'
-import { Gossip } from '../../runtime/gossip/gossip.ts'
+import type { PublishedMessage } from '../../runtime/delivery/message-builder.ts'
+import { GossipDriver } from '../../runtime/gossip/gossip.ts'
 import type { KeysDriver } from '../../runtime/keys/driver.ts'
-import type { LinkTable } from '../../runtime/links/table.ts'
+import type { LinkTable } from '../../runtime/links/link-table.ts'
 import type { MembershipDriver } from '../../runtime/membership/types.ts'
 import type { OrderingGroups } from '../../runtime/ordering/types.ts'
 import type { Broadcast } from '../../runtime/ports.ts'
 import { DEFAULT_LIMITS } from '../../runtime/pubsub/limits.ts'
 import { createPubSub } from '../../runtime/pubsub/pubsub.ts'
 import type { PubSub } from '../../runtime/pubsub/types.ts'
-import { Sealing } from '../../runtime/sealed/sealing.ts'
+import { SealingService } from '../../runtime/sealed/sealing-service.ts'
 import type { SpillFolders } from '../../runtime/storage/spill-folders.ts'
 import type { Store } from '../../runtime/storage/types.ts'
-import { admissionOf } from '../authority/admission.ts'
-import type { NodeAuthority } from '../authority/authority.ts'
+import { topicAuthorizer } from '../authority/authorization.ts'
+import type { Authorizer } from '../authority/authorizer.ts'
 import type { SentLog } from '../explain/sent-log.ts'
-import { protectBy } from '../protection.ts'
+import { protectBy } from '../protection-gate.ts'
 import { numberPublication, publicationCodec } from '../publishing.ts'
-import type { Readers } from '../sealed/readers.ts'
-import type { Unsealing } from '../sealed/unsealing.ts'
+import type { TopicReaders } from '../sealed/topic-readers.ts'
+import type { Unsealer } from '../sealed/unsealer.ts'
 import { subscriptionOverflow } from '../subscription-overflow.ts'
-import type { Ground } from './ground.ts'
+import type { NodeContext } from './node-context.ts'
 
-interface PublishSubscribeParts {
+interface PublishSubscribeComponents {
   broadcast: Broadcast
   links: LinkTable
   membership: MembershipDriver
@@ -38,21 +38,24 @@ interface PublishSubscribeParts {
   atMostOnce: Parameters<typeof subscriptionOverflow>[0]['atMostOnce']
   spills: () => SpillFolders | undefined
   groups: OrderingGroups
-  authority: NodeAuthority
+  authority: Authorizer
   policy: ProtectionPolicy
-  unsealing: () => Unsealing
+  unsealing: () => Unsealer
   sent: SentLog
 }
 
-export function createPublishSubscribe({ config, world, emit }: Ground, parts: PublishSubscribeParts): PubSub {
+export function createPublishSubscribe(
+  { config, world, emit }: NodeContext,
+  parts: PublishSubscribeComponents
+): PubSub {
   const { limits } = config
-  const { network, clock, dice } = world
+  const { network, clock, rng } = world
   const { broadcast, links, membership, order, router, lineage, counters, atMostOnce, spills, groups } = parts
   const { host } = network
   const codec = publicationCodec(limits.messageBytes)
-  const admission = admissionOf(parts.authority, codec, host.peer)
+  const admission = topicAuthorizer(parts.authority, codec, host.peer)
   return createPubSub({
-    ...{ membership, links, broadcast, host, clock, dice, order, emit, report: emit, codec, admission },
+    ...{ membership, links, broadcast, host, clock, rng, order, emit, report: emit, codec, admission },
     prefetchKeys: (publisher, unread) => parts.unsealing().prefetch(publisher, unread),
     ordering: { groups, number: numberPublication, admission },
     published: (message, evidence) => parts.sent.published((message as PublishedMessage).draft, evidence),
@@ -71,19 +74,22 @@ export function createPublishSubscribe({ config, world, emit }: Ground, parts: P
   })
 }
 
-interface SealingParts {
+interface SealingComponents {
   links: LinkTable
   membership: MembershipDriver
   keys: KeysDriver
-  readers: Readers
-  authority: NodeAuthority
+  readers: TopicReaders
+  authority: Authorizer
 }
 
 /** Creates the service that signs and encrypts publications and rumours. */
-export function createSealing({ world }: Ground, { readers, authority, ...parts }: SealingParts): Sealing {
-  const { identity, clock, dice } = world
-  const sealing = new Sealing({
-    ...{ ...parts, clock, dice, root: identity.secret('phoenix group keys 1') },
+export function createSealing(
+  { world }: NodeContext,
+  { readers, authority, ...parts }: SealingComponents
+): SealingService {
+  const { identity, clock, rng } = world
+  const sealing = new SealingService({
+    ...{ ...parts, clock, rng, root: identity.secret('phoenix group keys 1') },
     refusal: (reader, topic) => authority.judgeReader(reader, topic),
     refused: (refusal) => authority.tell(refusal),
     reads: (reader, topic) => readers.reads(reader, topic)
@@ -92,18 +98,21 @@ export function createSealing({ world }: Ground, { readers, authority, ...parts 
   return sealing
 }
 
-interface GossipParts {
+interface GossipComponents {
   broadcast: Broadcast
   links: LinkTable
   membership: MembershipDriver
   counters: Counters
   store: () => Store
-  authority: NodeAuthority
+  authority: Authorizer
 }
 
 /** Must be called after publish-subscribe is created, because they share the broadcast. */
-export function createGossip({ config, world, emit }: Ground, { counters, authority, ...parts }: GossipParts): Gossip {
-  const { network, clock, dice } = world
+export function createGossip(
+  { config, world, emit }: NodeContext,
+  { counters, authority, ...parts }: GossipComponents
+): GossipDriver {
+  const { network, clock, rng } = world
   const { host } = network
   const dropped = (): void => {
     counters.subscriptionsDropped++
@@ -111,5 +120,5 @@ export function createGossip({ config, world, emit }: Ground, { counters, author
   const codec = publicationCodec(config.limits.messageBytes)
   const { clockSkew: skew } = config.security
   const admits = (peer: string, name: string): boolean => authority.refusalOfHost('gossip', peer, name) === undefined
-  return new Gossip({ ...parts, host, clock, dice, emit, dropped, codec, admits, skew })
+  return new GossipDriver({ ...parts, host, clock, rng, emit, dropped, codec, admits, skew })
 }

@@ -1,11 +1,11 @@
 /** The interface between a node and its gateways. */
 
 import type { Agent } from '../../agent/agent.ts'
-import type { ForeignHosts } from '../../runtime/foreign/types.ts'
+import type { ForeignHosts } from '../../runtime/foreign/foreign-types.ts'
 import type { Clock, Gatekeeper } from '../../runtime/ports.ts'
 import type { AgentChange, NodeEventBody } from '../events.ts'
 import type { Metric } from '../observability/metric.ts'
-import type { AgentLocation } from '../routing/atlas.ts'
+import type { AgentLocation } from '../routing/route-sync.ts'
 
 /** The origin of messages that a gateway's proxy agent sends. */
 export interface Origin {
@@ -16,7 +16,7 @@ export interface Origin {
 }
 
 /** The node services that a gateway can use. */
-export interface Inside {
+export interface GatewayComponents {
   /** The node's PeerId and label. */
   readonly peer: string
   readonly name: string
@@ -42,7 +42,7 @@ export interface Gateway {
   /** The listen URL after `start`, if the gateway has one. */
   readonly endpoint?: string | undefined
   /** Resolves once clients can connect. A rejection, such as `ERR_LISTEN`, fails the node's start. */
-  start(inside: Inside): Promise<void>
+  start(inside: GatewayComponents): Promise<void>
   /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
   drain?(): Promise<void>
   /** Finishes in bounded time, and is safe to call in any state. */

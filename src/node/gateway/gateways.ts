@@ -1,4 +1,4 @@
-import type { Dice } from '../../runtime/ports.ts'
+import type { RandomSource } from '../../runtime/ports.ts'
 import type { NodeConfig } from '../config/config.ts'
 import { ErlangGateway } from '../erlang/gateway.ts'
 import { Http2Gateway } from '../http2/gateway.ts'
@@ -8,12 +8,12 @@ import type { Gateway } from './gateway.ts'
 /** Creates the gateways that the configuration enables. */
 export function gatewaysOf(
   { transports: { http2, erlang }, observability, limits }: NodeConfig,
-  dice: Dice
+  rng: RandomSource
 ): Gateway[] {
   const { messageBytes, handshakeTimeout } = limits
   const gateways: Gateway[] = []
-  if (http2 !== undefined) gateways.push(new Http2Gateway({ config: http2, messageBytes, handshakeTimeout, dice }))
-  if (erlang !== undefined) gateways.push(new ErlangGateway({ config: erlang, messageBytes, dice }))
+  if (http2 !== undefined) gateways.push(new Http2Gateway({ config: http2, messageBytes, handshakeTimeout, rng }))
+  if (erlang !== undefined) gateways.push(new ErlangGateway({ config: erlang, messageBytes, rng }))
   const { listen, ...secret } = observability
   if (listen !== undefined) gateways.push(new MetricsGateway({ ...listen, ...secret }))
   return gateways

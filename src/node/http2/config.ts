@@ -1,5 +1,5 @@
 import * as v from 'valibot'
-import { hostAndPort, isLoopback, token } from '../config/door.ts'
+import { hostAndPort, isLoopback, token } from '../config/listener-config.ts'
 
 /** Options under `transports.http2`: the HTTP/2 server, and the remote nodes to call over HTTP/2. */
 export interface Http2Options {

@@ -3,14 +3,14 @@
 import { USER_AGENT } from '../../../protocols/http2/constants.ts'
 import { Http2Peer } from '../../runtime/http2/client/peer.ts'
 import { Http2Server } from '../../runtime/http2/server.ts'
-import type { Dice } from '../../runtime/ports.ts'
-import { Certificates } from '../../runtime/tls/certificates.ts'
+import type { RandomSource } from '../../runtime/ports.ts'
+import { TlsCertificates } from '../../runtime/tls/certificates.ts'
 import type { Credentials } from '../../runtime/tls/credentials.ts'
-import type { Gateway, Inside } from '../gateway/gateway.ts'
-import { Refusals } from '../gateway/refusals.ts'
+import type { Gateway, GatewayComponents } from '../gateway/gateway.ts'
+import { RefusalReporter } from '../gateway/refusal-reporter.ts'
 import type { Http2Config } from './config.ts'
-import { Door } from './door.ts'
-import { Outside } from './outside.ts'
+import { HttpHandler } from './http-handler.ts'
+import { RemoteHostMonitor } from './remote-host-monitor.ts'
 
 /** Time that requests in flight get to finish when the node stops. */
 const STOP_GRACE_MS = 1_000
@@ -22,7 +22,7 @@ export interface Http2GatewayOptions {
   /** Maximum payload size. */
   messageBytes: number
   handshakeTimeout: number
-  dice: Dice
+  rng: RandomSource
 }
 
 type Http2PeerConfig = Http2Config['peers'][string]
@@ -30,10 +30,10 @@ type Http2PeerConfig = Http2Config['peers'][string]
 export class Http2Gateway implements Gateway {
   readonly #options: Http2GatewayOptions
   #server: Http2Server | undefined
-  #handler: Door | undefined
-  #refusals: Refusals | undefined
-  #monitors: readonly Outside[] = []
-  readonly #certificates: Certificates[] = []
+  #handler: HttpHandler | undefined
+  #refusals: RefusalReporter | undefined
+  #monitors: readonly RemoteHostMonitor[] = []
+  readonly #certificates: TlsCertificates[] = []
 
   constructor(options: Http2GatewayOptions) {
     this.#options = options
@@ -43,10 +43,10 @@ export class Http2Gateway implements Gateway {
     return this.#server?.url
   }
 
-  async start(inside: Inside): Promise<void> {
+  async start(inside: GatewayComponents): Promise<void> {
     const { config } = this.#options
     const own = await this.#watchCertificates(inside, 'transports.http2', config)
-    const outside: Outside[] = []
+    const outside: RemoteHostMonitor[] = []
     for (const [origin, options] of Object.entries(config.peers)) {
       // Peers inherit the server's credentials. The revocation list is not inherited if a peer has its own `ca`.
       const { cert, key, ca, crl } = { ...config, ...(options.ca !== undefined && { crl: undefined }), ...options }
@@ -60,37 +60,41 @@ export class Http2Gateway implements Gateway {
     for (const each of outside) each.start()
   }
 
-  async #watchCertificates(inside: Inside, at: string, { cert, key, ca, crl }: Credentials): Promise<Certificates> {
-    const certificates = new Certificates({ cert, key, ca, crl }, at, inside.clock, inside.emit)
+  async #watchCertificates(
+    inside: GatewayComponents,
+    at: string,
+    { cert, key, ca, crl }: Credentials
+  ): Promise<TlsCertificates> {
+    const certificates = new TlsCertificates({ cert, key, ca, crl }, at, inside.clock, inside.emit)
     this.#certificates.push(certificates)
     await certificates.start()
     return certificates
   }
 
   #follow(
-    inside: Inside,
+    inside: GatewayComponents,
     origin: string,
     { agents, region, zone, token }: Http2PeerConfig,
-    certificates: Certificates
-  ): Outside {
-    const { messageBytes: maxBytes, handshakeTimeout, dice } = this.#options
+    certificates: TlsCertificates
+  ): RemoteHostMonitor {
+    const { messageBytes: maxBytes, handshakeTimeout, rng } = this.#options
     const { clock, gate } = inside
     const headers = { 'user-agent': USER_AGENT, ...(token !== undefined && { authorization: `Bearer ${token}` }) }
-    const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, dice)
-    const random = (): number => dice.random()
-    return new Outside({ peer, origin, region, zone, clock, maxBytes, agents, inside, random })
+    const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, rng)
+    const random = (): number => rng.random()
+    return new RemoteHostMonitor({ peer, origin, region, zone, clock, maxBytes, agents, inside, random })
   }
 
   async #serve(
-    inside: Inside,
+    inside: GatewayComponents,
     { host, port }: { host: string; port: number },
-    certificates: Certificates
+    certificates: TlsCertificates
   ): Promise<void> {
     const { config, messageBytes, handshakeTimeout } = this.#options
     const { mutual, tokens } = config
     const open = !mutual && Object.keys(tokens).length === 0
-    const refusals = new Refusals(inside, 'http2')
-    const handler = new Door(inside, refusals, messageBytes)
+    const refusals = new RefusalReporter(inside, 'http2')
+    const handler = new HttpHandler(inside, refusals, messageBytes)
     this.#handler = handler
     this.#refusals = refusals
     const server = new Http2Server(

@@ -1,5 +1,5 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
-import { following } from '../../agent/current.ts'
+import { following } from '../../agent/trace-context.ts'
 
 /** Runs a function in an event's trace context, so that its synchronous sends continue the trace. */
 export function inTrace<T>(event: Message, run: () => T): T {

@@ -11,15 +11,15 @@ import { errorOf } from '../../../protocols/http2/problem.ts'
 import { pathOf } from '../../../protocols/http2/resources.ts'
 import type { Inbound } from '../../runtime/delivery/inbound.ts'
 import type { ServedCall } from '../../runtime/delivery/served-call.ts'
-import type { ForeignHost } from '../../runtime/foreign/types.ts'
+import type { ForeignHost } from '../../runtime/foreign/foreign-types.ts'
 import type { Http2Peer } from '../../runtime/http2/client/peer.ts'
-import type { Response } from '../../runtime/http2/client/response.ts'
+import type { HttpResponse } from '../../runtime/http2/client/response.ts'
 import type { Clock } from '../../runtime/ports.ts'
-import { streamOf } from '../calls/calling.ts'
+import { streamOf } from '../calls/outgoing-request.ts'
 import { FOREIGN_INSTANCE } from '../routing/foreign-hosts.ts'
 import { requestedGuarantee } from './options.ts'
 
-export interface RemoteHostParts {
+export interface RemoteHostComponents {
   peer: Http2Peer
   origin: string
   region: string | undefined
@@ -37,13 +37,13 @@ export class RemoteHost implements ForeignHost {
   readonly peer: string
   readonly region: string | undefined
   readonly zone: string | undefined
-  readonly #parts: RemoteHostParts
+  readonly #components: RemoteHostComponents
 
-  constructor(parts: RemoteHostParts) {
-    this.peer = parts.origin
-    this.region = parts.region
-    this.zone = parts.zone
-    this.#parts = parts
+  constructor(components: RemoteHostComponents) {
+    this.peer = components.origin
+    this.region = components.region
+    this.zone = components.zone
+    this.#components = components
   }
 
   readonly deliver = (inbound: Inbound): void => {
@@ -62,14 +62,14 @@ export class RemoteHost implements ForeignHost {
   async #send({ message, target, timeout = DEFAULT_TIMEOUT_MS }: Inbound): Promise<void> {
     refuseReturn(message, target)
     const { headers, body } = toHttp(triedOnce(message), 'binary')
-    const response = await this.#parts.peer.ask({
+    const response = await this.#components.peer.ask({
       headers: { ...this.#headersOf(message, pathOf('messages', target)), ...headers },
       body,
-      // A lease lasts as long as the connection, which `Outside` probes.
+      // A lease lasts as long as the connection, which `RemoteHostMonitor` probes.
       timeout: message.guarantee?.lease === true ? Number.POSITIVE_INFINITY : timeout
     })
     await this.#checked(response)
-    await response.body(this.#parts.maxBytes)
+    await response.body(this.#components.maxBytes)
   }
 
   async #request(call: ServedCall): Promise<void> {
@@ -77,7 +77,7 @@ export class RemoteHost implements ForeignHost {
     refuseReturn(message, target)
     const { headers, body } = toHttp(addressed(message), 'binary')
     const response = await this.#ask(call, 'requests', headers, body)
-    const { maxBytes, clock } = this.#parts
+    const { maxBytes, clock } = this.#components
     const reply = replyIn(response, await response.body(maxBytes), clock.now())
     call.reply(replyAttributes(reply), reply.data)
   }
@@ -91,7 +91,7 @@ export class RemoteHost implements ForeignHost {
         ? toHttp(addressed(message), 'structured')
         : { headers: { ...toHttp(withoutData(message), 'binary').headers, ...FRAMED }, body: framed(data) }
     const response = await this.#ask(call, 'streams', { ...headers, accept: Media.parts }, body)
-    const reader = readerFor(response.headers['content-type'], this.#parts.maxBytes)
+    const reader = readerFor(response.headers['content-type'], this.#components.maxBytes)
     try {
       await copy(response, reader, call, `${this.peer}/agents/${encodeURIComponent(target)}`)
     } catch (error) {
@@ -105,11 +105,12 @@ export class RemoteHost implements ForeignHost {
     kind: 'requests' | 'streams',
     headers: Record<string, string>,
     body: Parameters<Http2Peer['ask']>[0]['body']
-  ): Promise<Response> {
-    const left = call.deadline === undefined ? undefined : Math.max(0, call.deadline - this.#parts.clock.monotonic())
+  ): Promise<HttpResponse> {
+    const left =
+      call.deadline === undefined ? undefined : Math.max(0, call.deadline - this.#components.clock.monotonic())
     // Rounded up to whole seconds (RFC 7240 §4.3). The caller cancels at the exact deadline.
     const prefer = left === undefined ? {} : { prefer: `wait=${Math.ceil(left / 1_000)}` }
-    const response = await this.#parts.peer.ask({
+    const response = await this.#components.peer.ask({
       headers: { ...this.#headersOf(call.message, pathOf(kind, call.target)), ...prefer, ...headers },
       body,
       timeout: left ?? Number.POSITIVE_INFINITY,
@@ -126,16 +127,16 @@ export class RemoteHost implements ForeignHost {
     return { ':method': 'POST', ':path': path, [Header.id]: message.id, [Header.type]: message.type }
   }
 
-  async #checked(response: Response): Promise<void> {
+  async #checked(response: HttpResponse): Promise<void> {
     if (response.status >= 200 && response.status < 300) return
-    throw errorOf(response.status, await response.body(this.#parts.maxBytes))
+    throw errorOf(response.status, await response.body(this.#components.maxBytes))
   }
 }
 
 const FRAMED = { 'content-type': Media.parts }
 
 /** Forwards response parts with backpressure, or the single reply if the call is not a stream. */
-async function copy(response: Response, reader: PartReader, call: ServedCall, source: string): Promise<void> {
+async function copy(response: HttpResponse, reader: PartReader, call: ServedCall, source: string): Promise<void> {
   const attributes = { source, type: `${call.message.type}.reply` }
   const replies: unknown[] = []
   const take = async (values: readonly unknown[]): Promise<void> => {
@@ -186,7 +187,7 @@ function refuseReturn({ routing }: Message, target: string): void {
 }
 
 /** A response without an event comes from an intermediary such as a proxy. */
-function replyIn({ headers, status }: Response, body: Uint8Array, now: number): Message {
+function replyIn({ headers, status }: HttpResponse, body: Uint8Array, now: number): Message {
   let cause: unknown
   try {
     const [reply] = fromHttp(headers as Record<string, string>, body, now)

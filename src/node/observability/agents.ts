@@ -1,9 +1,9 @@
 /** Per-agent metrics, labelled by agent name. */
 
-import type { Tally } from '../../core/flow/tally.ts'
+import type { OperationStats } from '../../core/flow/operation-stats.ts'
 import type { AgentRegistry, LocalAgent } from '../agents/registry.ts'
+import type { AgentStats } from './agent-metrics.ts'
 import { by, counter, gauge, type Metric, type Sample } from './metric.ts'
-import type { AgentWork } from './work.ts'
 
 /**
  * Only the first names registered get their own series. Each has nine, so 1,000 names already cost about 0.6 MB and 40
@@ -13,7 +13,7 @@ const MAX_LABELLED_AGENTS = 1_000
 
 export function agentMetrics(registry: AgentRegistry): Metric[] {
   const named = [...take(registry.groups(), MAX_LABELLED_AGENTS)]
-  const each = (of: (tally: Tally) => number): Sample[] =>
+  const each = (of: (tally: OperationStats) => number): Sample[] =>
     named.flatMap(([agent, [first]]) => kinds(first!.inbox.work, agent, of))
   return [
     gauge('phoenix_agents', 'Agent instances registered on this node', registry.size),
@@ -52,7 +52,7 @@ function pending(instances: readonly LocalAgent[]): number {
   return instances.reduce((sum, { inbox }) => sum + inbox.pending, 0)
 }
 
-function kinds({ messages, requests }: AgentWork, agent: string, of: (tally: Tally) => number): Sample[] {
+function kinds({ messages, requests }: AgentStats, agent: string, of: (tally: OperationStats) => number): Sample[] {
   return [
     { labels: { agent, kind: 'message' }, value: of(messages) },
     { labels: { agent, kind: 'request' }, value: of(requests) }

@@ -3,9 +3,9 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { readSecret } from '../../runtime/system/secret-file.ts'
 import { type Page, PageServer } from '../../runtime/telemetry/page-server.ts'
-import { isToken, TOKEN } from '../config/door.ts'
-import type { Gateway, Inside } from '../gateway/gateway.ts'
-import { Refusals } from '../gateway/refusals.ts'
+import { isToken, TOKEN } from '../config/listener-config.ts'
+import type { Gateway, GatewayComponents } from '../gateway/gateway.ts'
+import { RefusalReporter } from '../gateway/refusal-reporter.ts'
 
 export interface MetricsGatewayOptions {
   host: string
@@ -27,7 +27,7 @@ export class MetricsGateway implements Gateway {
   readonly #options: MetricsGatewayOptions
   readonly #answers = new Map<string, Answer>()
   #server: PageServer | undefined
-  #refusals: Refusals | undefined
+  #refusals: RefusalReporter | undefined
 
   constructor(options: MetricsGatewayOptions) {
     this.#options = options
@@ -37,12 +37,12 @@ export class MetricsGateway implements Gateway {
     return this.#server?.url
   }
 
-  async start(components: Inside): Promise<void> {
+  async start(components: GatewayComponents): Promise<void> {
     const { host, port } = this.#options
     const token = await this.#token()
     // Imported lazily, so that nodes without this gateway start faster.
     const { expose, typeFor } = await import('./exposition.ts')
-    const refusals = new Refusals(components, 'metrics')
+    const refusals = new RefusalReporter(components, 'metrics')
     const server = new PageServer(
       { gate: components.gate, host, port, path: '/metrics', token },
       {
@@ -72,7 +72,7 @@ export class MetricsGateway implements Gateway {
   }
 
   /** Returns the cached response for a content type, or renders a new one. */
-  #answer({ clock }: Inside, type: string, make: () => Promise<Page>): Promise<Page> {
+  #answer({ clock }: GatewayComponents, type: string, make: () => Promise<Page>): Promise<Page> {
     const began = clock.monotonic()
     const last = this.#answers.get(type)
     if (last !== undefined && began < last.until) return last.page

@@ -1,4 +1,4 @@
-import { BUCKETS, type Durations } from '../../core/flow/durations.ts'
+import { BUCKETS, type DurationHistogram } from '../../core/flow/duration-histogram.ts'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -33,11 +33,15 @@ export function by(label: string, values: ByLabel): Sample[] {
   return Array.from(values, ([name, value]) => ({ labels: { [label]: name }, value }))
 }
 
-export function histogram(name: string, help: string, series: readonly (readonly [Labels, Durations])[]): Metric {
+export function histogram(
+  name: string,
+  help: string,
+  series: readonly (readonly [Labels, DurationHistogram])[]
+): Metric {
   return { name, type: 'histogram', help, values: series.flatMap(([labels, each]) => bucketsOf(name, labels, each)) }
 }
 
-function bucketsOf(name: string, labels: Labels, { buckets, count, sum }: Durations): Sample[] {
+function bucketsOf(name: string, labels: Labels, { buckets, count, sum }: DurationHistogram): Sample[] {
   let below = 0
   const cumulated = buckets.map((inside, at) => {
     below += inside

@@ -2,18 +2,18 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { sourceOf } from '../../agent/source.ts'
 import { type Protect, Templates } from '../../agent/templates.ts'
 import type { Router } from '../../core/routing/router.ts'
-import type { Agents } from '../agents/agents.ts'
+import type { AgentManager } from '../agents/agent-manager.ts'
 import type { Caller } from '../calls/caller.ts'
-import { attempted } from '../calls/calling.ts'
+import { attempted } from '../calls/outgoing-request.ts'
 import type { Limits } from '../config/config.ts'
 import type { PipelinePort } from './port.ts'
 
-export interface PipelineCallsParts {
+export interface PipelineCallsComponents {
   self: string
   lineage: string
   limits: Limits
   router: Pick<Router, 'has'>
-  agents: Pick<Agents, 'register'>
+  agents: Pick<AgentManager, 'register'>
   caller: Pick<Caller, 'request'>
   protect: Protect
 }
@@ -32,7 +32,7 @@ export function pipelineCalls({
   agents,
   caller,
   protect
-}: PipelineCallsParts): PipelinePort {
+}: PipelineCallsComponents): PipelinePort {
   const templates = new Map<string, Templates>()
   const templatesOf = (pipeline: string): Templates => {
     let own = templates.get(pipeline)
@@ -49,8 +49,8 @@ export function pipelineCalls({
     request: (agent, data, { type, routing, trace, attempt = 1, timeout = limits.requestTimeout, signal }) => {
       const { pipeline = '', correlation } = routing
       return caller.request(templatesOf(pipeline).for(agent, { type }), data, {
-        particulars: attempted({ id: undefined, parent: trace, extra: { correlation } }, attempt),
-        wish: undefined,
+        overrides: attempted({ id: undefined, parent: trace, extra: { correlation } }, attempt),
+        constraints: undefined,
         timeout,
         signal,
         idempotent: false

@@ -1,7 +1,7 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 
 /** Where feeders wait for room, first come first served. While anybody waits, there is no room. */
-export class PipelineDoor {
+export class AdmissionQueue {
   readonly #room: () => boolean
   readonly #waiting = new Set<{ enter: () => void; refuse: (error: MeshError) => void }>()
   #closed: MeshError | undefined

@@ -4,9 +4,9 @@ import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors
 import type { PipelineStats } from '../../../protocols/pipeline/messages.ts'
 import { PipelineMachine } from '../../core/pipeline/machine.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan } from '../../core/pipeline/types.ts'
-import type { Clock, Dice, Timer } from '../../runtime/ports.ts'
+import type { Clock, RandomSource, Timer } from '../../runtime/ports.ts'
 import { Cancellation } from '../calls/cancellation.ts'
-import { PipelineDoor } from './door.ts'
+import { AdmissionQueue } from './door.ts'
 import { Latencies } from './latency.ts'
 import type { PipelinePlan } from './options.ts'
 import type { PipelineEvent, PipelinePort } from './port.ts'
@@ -28,7 +28,7 @@ export interface DriverOptions extends PipelinePlan {
   id: string
   port: PipelinePort
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   events: (event: PipelineEvent) => void
   /** Puts an item on record, where somebody traces: in its owner's place. */
   record?: ((owner: ItemOwner, pipeline: string) => ItemOwner) | undefined
@@ -38,7 +38,7 @@ export interface DriverOptions extends PipelinePlan {
 export class PipelineDriver {
   readonly id: string
   readonly highWatermark: number
-  readonly door: PipelineDoor
+  readonly door: AdmissionQueue
   readonly #machine: PipelineMachine
   readonly #port: PipelinePort
   readonly #clock: Clock
@@ -59,16 +59,16 @@ export class PipelineDriver {
   #onReconfigured: (() => void)[] = []
 
   constructor(options: DriverOptions) {
-    const { id, stages, highWatermark, port, clock, dice, events, record } = options
+    const { id, stages, highWatermark, port, clock, rng, events, record } = options
     this.id = id
     this.highWatermark = highWatermark
     this.#port = port
     this.#clock = clock
     this.#events = events
     this.#record = record
-    this.#run = Buffer.from(dice.bytes(8)).toString('hex')
-    this.#machine = new PipelineMachine({ stages, highWatermark, random: () => dice.random() })
-    this.door = new PipelineDoor(() => this.#machine.room > 0)
+    this.#run = Buffer.from(rng.bytes(8)).toString('hex')
+    this.#machine = new PipelineMachine({ stages, highWatermark, random: () => rng.random() })
+    this.door = new AdmissionQueue(() => this.#machine.room > 0)
   }
 
   /** Only while there is room: call it from `door.pass`. */

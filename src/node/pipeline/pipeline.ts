@@ -1,16 +1,16 @@
 import type { Payload } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { PipelineStats } from '../../../protocols/pipeline/messages.ts'
-import { parentOf } from '../../agent/current.ts'
 import { DRAIN_TIMEOUT_MS } from '../../agent/handler-queue.ts'
 import { checkWait } from '../../agent/options.ts'
+import { parentOf } from '../../agent/trace-context.ts'
 import type { Clock } from '../../runtime/ports.ts'
 import { lossError, type PipelineDriver } from './driver.ts'
 import { parseReconfiguration, type StageOptions } from './options.ts'
-import type { DeadLetter } from './port.ts'
+import type { LostItem } from './port.ts'
 import { checkSource, type PipelineSource, processSource } from './process.ts'
 import { type ItemOptions, submit } from './submission.ts'
-import { bounded, type WaitOptions } from './wait.ts'
+import { type WaitOptions, withBoundedSignal } from './wait.ts'
 
 export interface CloseOptions {
   /** Lets what is in flight finish first. Default true. */
@@ -46,27 +46,27 @@ export interface Pipeline extends AsyncDisposable {
   reconfigure(change: WaitOptions & { stages: readonly StageOptions[] }, options?: WaitOptions): Promise<void>
   stats(): PipelineStats
   /** The last 1,000, oldest first. */
-  deadLetters(): DeadLetter[]
+  deadLetters(): LostItem[]
   /** Takes no more items. Safe to call twice. */
   close(options?: CloseOptions): Promise<void>
 }
 
-export interface PipelineParts {
+export interface PipelineComponents {
   driver: PipelineDriver
   overflow: 'buffer' | 'reject'
   clock: Clock
-  letters: readonly DeadLetter[]
+  letters: readonly LostItem[]
   /** Called once, when the pipeline has ended. */
   closed: () => Promise<void>
 }
 
-export function createPipeline({ driver, overflow, clock, letters, closed }: PipelineParts): Pipeline {
+export function createPipeline({ driver, overflow, clock, letters, closed }: PipelineComponents): Pipeline {
   const { id } = driver
   let closing: Promise<void> | undefined
 
   async function send(item: unknown, options: ItemOptions = {}): Promise<Payload> {
     const trace = parentOf(options.trace)
-    const outcome = await bounded(clock, `send to pipeline '${id}'`, options, (signal) =>
+    const outcome = await withBoundedSignal(clock, `send to pipeline '${id}'`, options, (signal) =>
       submit(driver, item, overflow, signal, trace)
     )
     if (outcome.status === 'done') return outcome.result
@@ -79,7 +79,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
   ): Promise<void> {
     const { stages, ...wait } = parseReconfiguration(change)
     if (driver.door.closed !== undefined) throw driver.door.closed
-    await bounded(clock, `reconfiguration of pipeline '${id}'`, { ...wait, ...options }, () =>
+    await withBoundedSignal(clock, `reconfiguration of pipeline '${id}'`, { ...wait, ...options }, () =>
       driver.reconfigure(stages)
     )
   }
@@ -88,7 +88,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
     const error = new MeshError('ERR_STOPPED', `pipeline '${id}' is closed`, { details: { pipeline: id } })
     driver.door.close(error)
     // What does not finish in time is cancelled; that is no failure of `close`.
-    if (drain) await bounded(clock, 'close', { timeout }, () => driver.idle()).catch(() => {})
+    if (drain) await withBoundedSignal(clock, 'close', { timeout }, () => driver.idle()).catch(() => {})
     driver.abort(error)
     await closed()
   }

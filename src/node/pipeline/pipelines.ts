@@ -1,11 +1,11 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { pipelineAgent } from '../../../protocols/pipeline/constants.ts'
-import type { Clock, Dice } from '../../runtime/ports.ts'
+import type { Clock, RandomSource } from '../../runtime/ports.ts'
 import { type DriverOptions, PipelineDriver } from './driver.ts'
 import { createFeed, type PipelineFeed } from './feed.ts'
 import { checkPipelineId, type PipelineOptions, parsePipelineOptions } from './options.ts'
 import { type CloseOptions, createPipeline, type Pipeline } from './pipeline.ts'
-import type { DeadLetter, PipelineEvent, PipelinePort } from './port.ts'
+import type { LostItem, PipelineEvent, PipelinePort } from './port.ts'
 import { pipelineHandlers } from './service.ts'
 import type { WaitOptions } from './wait.ts'
 
@@ -15,7 +15,7 @@ const MAX_LETTERS = 1_000
 export interface PipelinesOptions {
   port: PipelinePort
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   /** Takes what `node.events()` tells. Must not throw. */
   events: (event: PipelineEvent) => void
   record?: DriverOptions['record']
@@ -47,10 +47,10 @@ export class Pipelines {
       })
     }
     this.#local.set(id, undefined)
-    const { port, clock, dice, record } = this.#options
-    const letters: DeadLetter[] = []
+    const { port, clock, rng, record } = this.#options
+    const letters: LostItem[] = []
     const driver = new PipelineDriver({
-      ...{ ...plan, id, port, clock, dice, record },
+      ...{ ...plan, id, port, clock, rng, record },
       events: (event) => this.#tell(event, letters)
     })
     try {
@@ -93,7 +93,7 @@ export class Pipelines {
     await Promise.all([...this.#local.values()].map((pipeline) => pipeline?.close(options)))
   }
 
-  #tell(event: PipelineEvent, letters: DeadLetter[]): void {
+  #tell(event: PipelineEvent, letters: LostItem[]): void {
     if (event.kind === 'pipeline-dead-letter') {
       const { kind: _, ...letter } = event
       letters.push(letter)

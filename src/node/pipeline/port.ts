@@ -32,12 +32,12 @@ export interface PipelinePort {
 
 /** What `node.events()` tells of pipelines. */
 export type PipelineEvent =
-  | ({ kind: 'pipeline-dead-letter' } & DeadLetter)
-  | ({ kind: 'pipeline-skipped' } & Failure)
-  | ({ kind: 'pipeline-stopped'; unfinished: readonly number[] } & Failure)
+  | ({ kind: 'pipeline-dead-letter' } & LostItem)
+  | ({ kind: 'pipeline-skipped' } & StageFailure)
+  | ({ kind: 'pipeline-stopped'; unfinished: readonly number[] } & StageFailure)
   | { kind: 'pipeline-reconfigured'; pipeline: string; stages: readonly string[] }
 
-export interface Failure {
+export interface StageFailure {
   pipeline: string
   stage: string
   /** The item's number; items are counted from 0 as they enter. */
@@ -48,7 +48,7 @@ export interface Failure {
 }
 
 /** An item that a stage with `onError: 'dead-letter'` could not process. */
-export interface DeadLetter extends Failure {
+export interface LostItem extends StageFailure {
   /** The stage's. */
   agent: string
   /** As it entered the pipeline. */

@@ -1,7 +1,7 @@
 import { type RemoteErrorShape, toRemoteShape } from '../../../protocols/errors.ts'
 import { MAX_ERROR_CHARS, PIPELINE_TYPE } from '../../../protocols/pipeline/constants.ts'
 import type { ProcessReply } from '../../../protocols/pipeline/messages.ts'
-import { currentTrace } from '../../agent/current.ts'
+import { currentTrace } from '../../agent/trace-context.ts'
 import type { PipelineDriver } from './driver.ts'
 import type { PipelineHandler } from './port.ts'
 import { type Outcome, submit } from './submission.ts'

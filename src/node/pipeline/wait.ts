@@ -13,7 +13,7 @@ export interface WaitOptions {
  * Runs `wait` under a signal that is aborted with `ERR_ABORTED` when the caller's is, or with `ERR_TIMEOUT` after
  * `timeout` ms, and rejects with that at once.
  */
-export async function bounded<T>(
+export async function withBoundedSignal<T>(
   clock: Clock,
   what: string,
   { signal, timeout }: WaitOptions,

@@ -4,9 +4,9 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Inbox } from '../../agent/inbox.ts'
 import type { GroupClient } from '../../runtime/consensus/client/group-client.ts'
 import type { Clock } from '../../runtime/ports.ts'
-import { MEMBERS, type PlacementRecord, recordOf } from './record.ts'
+import { MEMBERS, type PlacementRecord, recordOf } from './placement-record.ts'
 
-export interface PlacedAgentParts {
+export interface PlacedAgentComponents {
   readonly name: string
   readonly self: string
   readonly client: GroupClient
@@ -46,7 +46,7 @@ const GROUP_TIMEOUT_MS = 5_000
  * step.
  */
 export class PlacedAgent {
-  readonly #parts: PlacedAgentParts
+  readonly #components: PlacedAgentComponents
   readonly #ending = new AbortController()
   readonly #known = Promise.withResolvers<void>()
   /** The newest record seen. */
@@ -56,8 +56,8 @@ export class PlacedAgent {
   /** Ends a pause of `#reconcile`. */
   #wake: (() => void) | undefined
 
-  constructor(parts: PlacedAgentParts) {
-    this.#parts = parts
+  constructor(components: PlacedAgentComponents) {
+    this.#components = components
     this.#known.promise.catch(() => {})
     void this.#follow()
   }
@@ -70,16 +70,16 @@ export class PlacedAgent {
   close(): void {
     this.#ending.abort()
     this.#wake?.()
-    this.#known.reject(new MeshError('ERR_STOPPED', `the agent ${this.#parts.name} is closed`))
+    this.#known.reject(new MeshError('ERR_STOPPED', `the agent ${this.#components.name} is closed`))
     this.#deactivate()
   }
 
   get #closed(): boolean {
-    return this.#ending.signal.aborted || this.#parts.client.closed
+    return this.#ending.signal.aborted || this.#components.client.closed
   }
 
   async #follow(): Promise<void> {
-    const { client, clock, name } = this.#parts
+    const { client, clock, name } = this.#components
     const { signal } = this.#ending
     let known: Uint8Array = new Uint8Array(0)
     while (!this.#closed) {
@@ -106,7 +106,7 @@ export class PlacedAgent {
 
   /** Loops until the local state matches the record. */
   async #reconcile(): Promise<void> {
-    const { self } = this.#parts
+    const { self } = this.#components
     while (!this.#closed) {
       const record = this.#record
       const here = record?.at === self
@@ -129,7 +129,7 @@ export class PlacedAgent {
   }
 
   async #activate(): Promise<void> {
-    const { inbox, up } = this.#parts
+    const { inbox, up } = this.#components
     inbox.resume()
     if (this.#active) return
     const announced = up()
@@ -140,7 +140,7 @@ export class PlacedAgent {
   #deactivate(): void {
     if (!this.#active) return
     this.#active = false
-    const { name, inbox, down } = this.#parts
+    const { name, inbox, down } = this.#components
     down()
     inbox.handBack(
       new MeshError('ERR_NO_RESPONDERS', `Agent "${name}" has moved to another node.`, { details: { agent: name } })
@@ -148,9 +148,9 @@ export class PlacedAgent {
   }
 
   async #handOver(record: PlacementRecord): Promise<void> {
-    const { name, self: from, client, clock, inbox, isUp } = this.#parts
+    const { name, self: from, client, clock, inbox, isUp } = this.#components
     const to = record.to!
-    if (!this.#parts.mayHave(to)) {
+    if (!this.#components.mayHave(to)) {
       await client.propose(MEMBERS, { moving: name, from, to: from }, { timeout: GROUP_TIMEOUT_MS })
       await this.#changedFrom(record)
       return
@@ -170,11 +170,11 @@ export class PlacedAgent {
 
   /** Commits the move only if the old node is gone. */
   async #takeOver(record: PlacementRecord): Promise<void> {
-    const { name, self: to, client, clock } = this.#parts
+    const { name, self: to, client, clock } = this.#components
     const { at: from } = record
     let gone: number | undefined
     while (this.#record === record && !this.#closed) {
-      if (this.#parts.mayHave(from)) gone = undefined
+      if (this.#components.mayHave(from)) gone = undefined
       else gone ??= clock.monotonic()
       if (gone !== undefined && clock.monotonic() - gone >= TAKEOVER_DELAY_MS) {
         await client.propose(MEMBERS, { move: name, from, to }, { timeout: GROUP_TIMEOUT_MS })
@@ -193,7 +193,7 @@ export class PlacedAgent {
   /** Sleeps for `ms`, or until a new record arrives. */
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.#parts.clock.after(ms, resolve)
+      const timer = this.#components.clock.after(ms, resolve)
       this.#wake = () => {
         timer.cancel()
         resolve()

@@ -2,13 +2,13 @@
 
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { checkWait, wrong } from '../../agent/options.ts'
+import { checkWait, invalidOption } from '../../agent/options.ts'
 import type { WaitOptions } from '../../agent/types.ts'
 import type { GroupClient } from '../../runtime/consensus/client/group-client.ts'
 import type { Clock } from '../../runtime/ports.ts'
-import type { GroupParts } from '../consensus/group.ts'
+import type { GroupComponents } from '../consensus/group.ts'
 import { peerOf } from '../consensus/options.ts'
-import { MEMBERS, type PlacementRecord, placedOf, recordOf } from './record.ts'
+import { MEMBERS, type PlacementRecord, placedOf, recordOf } from './placement-record.ts'
 import type { Placed, Placement, PlacementChange, PlacementOptions, RecordedHost } from './types.ts'
 
 /** The defaults documented in `PlacementOptions`. */
@@ -21,20 +21,20 @@ type Records = readonly (readonly [agent: string, record: PlacementRecord])[]
 type Left = WaitOptions & { timeout: number }
 type Peer = Parameters<Placement['place']>[1]
 
-export interface PlacementsParts {
+export interface PlacementsComponents {
   readonly clock: Clock
   /** Looks up a group, by default the control plane. Throws if there is none. */
-  named(group: unknown): GroupParts
+  named(group: unknown): GroupComponents
   /** Whether the peer is known to have registered the agent. `isUp` tells whether it is active there. */
   mayHave(agent: string, peer: string): boolean
   isUp(agent: string, peer: string): boolean
 }
 
 export class Placements implements Placement {
-  readonly #parts: PlacementsParts
+  readonly #components: PlacementsComponents
 
-  constructor(parts: PlacementsParts) {
-    this.#parts = parts
+  constructor(components: PlacementsComponents) {
+    this.#components = components
   }
 
   async place(agent: string, peer: Peer, options: PlacementOptions = {}): Promise<Placed> {
@@ -62,14 +62,14 @@ export class Placements implements Placement {
   }
 
   #countdown(wait: Left): () => Left {
-    const { clock } = this.#parts
+    const { clock } = this.#components
     const end = clock.monotonic() + wait.timeout
     return () => ({ ...wait, timeout: Math.max(0, end - clock.monotonic()) })
   }
 
   /** If the peer has registered the agent, waits until it is routable so that the caller's next send finds it. */
   async #untilRoutable(agent: string, peer: string, left: () => Left): Promise<void> {
-    const { clock, mayHave, isUp } = this.#parts
+    const { clock, mayHave, isUp } = this.#components
     while (mayHave(agent, peer) && !isUp(agent, peer)) {
       const { timeout, signal } = left()
       if (timeout === 0 || signal?.aborted) return
@@ -145,16 +145,17 @@ export class Placements implements Placement {
   }
 
   #resolveOptions(options: PlacementOptions, timeout: number): { client: GroupClient; wait: Left } {
-    if (typeof options !== 'object' || options === null) throw wrong('options', 'an object')
+    if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object')
     const { group, signal, timeout: given = timeout, ...unknown } = options
-    for (const key of Object.keys(unknown)) throw wrong(key, 'omitted: placement has no such option')
+    for (const key of Object.keys(unknown)) throw invalidOption(key, 'omitted: placement has no such option')
     checkWait({ signal, timeout: given })
-    return { client: this.#parts.named(group).client, wait: { signal, timeout: given } }
+    return { client: this.#components.named(group).client, wait: { signal, timeout: given } }
   }
 }
 
 function checkAgent(agent: unknown): void {
-  if (typeof agent !== 'string' || agent === '' || !agent.isWellFormed()) throw wrong('agent', 'the name of an agent')
+  if (typeof agent !== 'string' || agent === '' || !agent.isWellFormed())
+    throw invalidOption('agent', 'the name of an agent')
 }
 
 async function recordIn(client: GroupClient, agent: string, wait: Left): Promise<PlacementRecord | undefined> {

@@ -1,7 +1,7 @@
 import type { Router } from '../../core/routing/router.ts'
-import type { ForeignHost, ForeignHosts } from '../../runtime/foreign/types.ts'
+import type { ForeignHost, ForeignHosts } from '../../runtime/foreign/foreign-types.ts'
 import type { NodeEventBody } from '../events.ts'
-import type { AgentLocation, Claims } from './atlas.ts'
+import type { AgentLocation, Claims } from './route-sync.ts'
 
 /** The one instance that a foreign host is said to have of each agent: which of them answers is its own affair. */
 export const FOREIGN_INSTANCE = 'foreign'

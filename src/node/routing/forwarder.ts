@@ -3,25 +3,25 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { wasThrown } from '../../../protocols/errors.ts'
 import { flowOf } from '../../../protocols/point-to-point/codec.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import type { Diversion } from '../../agent/mailbox-options.ts'
+import type { MailboxRedirect } from '../../agent/mailbox-options.ts'
 import { originOf, sourceOf } from '../../agent/source.ts'
 import type { Protect } from '../../agent/templates.ts'
-import type { Member } from '../../core/routing/group.ts'
 import { outcomeOf } from '../../core/routing/outcome.ts'
+import type { Member } from '../../core/routing/target-group.ts'
 import { optionsFor } from '../../core/security/protection.ts'
-import type { Draft } from '../../runtime/delivery/composer.ts'
-import type { Tracked } from '../../runtime/delivery/conversation.ts'
 import type { Inbound } from '../../runtime/delivery/inbound.ts'
+import type { Tracked } from '../../runtime/delivery/link-state.ts'
 import { LocalInbound } from '../../runtime/delivery/local-inbound.ts'
-import { believe, restate } from '../../runtime/delivery/restate.ts'
-import { laneFor, type SendingParts } from '../delivery/sending.ts'
+import type { Draft } from '../../runtime/delivery/message-builder.ts'
+import { believe, toOutgoing } from '../../runtime/delivery/to-outgoing.ts'
+import { laneFor, type SendingComponents } from '../delivery/send-policy.ts'
 
-export interface ForwarderParts extends SendingParts {
+export interface ForwarderComponents extends SendingComponents {
   readonly protect: Protect
 }
 
 /** Times that a message is sent on at most, so that full agents which point at each other end. A guess. */
-const MOST_HOPS = 8
+const MAX_HOPS = 8
 /** ms of an attempt that says nothing of its time: the specification's. */
 const TIMEOUT = 5_000
 /** Attribute sets remembered; each is one conversation with one agent that redirects. A guess. */
@@ -32,22 +32,22 @@ const KEPT = 1_024
  * told on the first, whose sender tries again.
  */
 export class Forwarder {
-  readonly #parts: ForwarderParts
+  readonly #components: ForwarderComponents
   /** By target, then by the set that came: links name a set by its identity. */
   readonly #sets = new Map<string, Map<AttributeSet, AttributeSet>>()
   #kept = 0
 
-  constructor(parts: ForwarderParts) {
-    this.#parts = parts
+  constructor(components: ForwarderComponents) {
+    this.#components = components
   }
 
   /** `instance`: whose mailbox is full. False where nobody else may have the message, or can take it now. */
-  redirect(inbound: Inbound, instance: string, to: Diversion): boolean {
-    const { router, links, pointToPoint, self } = this.#parts
+  redirect(inbound: Inbound, instance: string, to: MailboxRedirect): boolean {
+    const { router, links, pointToPoint, self } = this.#components
     const message = inbound.message as WireMessage
     const hops = (message.routing?.hops ?? 0) + 1
     // A key belongs to one member, and what is recognised by its place to one host.
-    if (hops > MOST_HOPS || message.routing?.key !== undefined || inbound.place !== undefined) return false
+    if (hops > MAX_HOPS || message.routing?.key !== undefined || inbound.place !== undefined) return false
     if (inbound.instance !== undefined) return false
     const name = to.name ?? inbound.target
     const now = links.turn.monotonic
@@ -55,15 +55,15 @@ export class Forwarder {
     // Where the group is asked, its host chooses the instance, and that may be the full one again.
     const flow = flowOf(name, message.type)
     const paused = pointToPoint.paused.by(flow)
-    const wish = { peer: to.peer, instance: to.instance, avoid: full, full: paused }
-    const member = router.choose(name, inbound.timeout === undefined ? undefined : message.type, now, wish)
+    const constraints = { peer: to.peer, instance: to.instance, avoid: full, full: paused }
+    const member = router.choose(name, inbound.timeout === undefined ? undefined : message.type, now, constraints)
     if (member === undefined) return false
     const { peer } = member.target.place
     if (member === full || paused?.(peer)) {
       router.unanswered(member)
       return false
     }
-    const draft = restate(message)
+    const draft = toOutgoing(message)
     const addressed = to.instance ?? (peer === self ? member.instance : undefined)
     draft.attributes = this.#addressed(message.attributes, name, addressed, peer === self)
     draft.extra = { ...draft.extra, hops }
@@ -71,19 +71,20 @@ export class Forwarder {
   }
 
   #carry(inbound: Inbound, draft: Draft, member: Member): boolean {
-    const { router, links, pointToPoint, composer, self, bus, deliver, foreign, paths, protect } = this.#parts
+    const { router, links, pointToPoint, messageBuilder, self, bus, deliver, foreign, paths, protect } =
+      this.#components
     const { peer } = member.target.place
     const outside = foreign.at(peer)
     const { type, said, security } = inbound.message as WireMessage
     // Whoever sends it on speaks for it with a key of its own.
-    const safeguard = protect(
+    const securitySpec = protect(
       sourceOf(self, inbound.target),
       draft.attributes.routing!.target!,
       type,
       optionsFor(said ?? {})
     )
-    if (outside !== undefined && safeguard !== undefined) return false
-    const tracked = inbound.timeout === undefined ? undefined : new SecondLeg(inbound, member, this.#parts)
+    if (outside !== undefined && securitySpec !== undefined) return false
+    const tracked = inbound.timeout === undefined ? undefined : new SecondLeg(inbound, member, this.#components)
     if (tracked === undefined) router.unanswered(member)
     else router.began(member, inbound.message.type)
     try {
@@ -91,7 +92,7 @@ export class Forwarder {
         // What nobody acknowledges goes on filling its sender's window until there is room for it.
         const window = tracked === undefined ? { leave: () => inbound.done() } : undefined
         const { attempt, peer: from } = inbound
-        const message = composer.copied(draft)
+        const message = messageBuilder.copied(draft)
         if (security !== undefined) believe(message, security)
         const local = new LocalInbound(message, peer, attempt, tracked, pointToPoint.paused, undefined, window, from)
         const take = outside?.deliver ?? deliver
@@ -99,8 +100,8 @@ export class Forwarder {
         return true
       }
       const lane = laneFor('normal', draft.data)
-      const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), safeguard)
-      composer.fit(draft, link)
+      const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), securitySpec)
+      messageBuilder.fit(draft, link)
       if (tracked === undefined) pointToPoint.send(link, draft)
       else pointToPoint.track(link, draft, inbound.attempt, tracked)
     } catch {
@@ -129,7 +130,7 @@ export class Forwarder {
     if (sets === undefined) this.#sets.set(key, (sets = new Map()))
     // Of the causal order it has had its place here: whoever takes it gets it when it comes.
     const guarantee = set.guarantee && { ...set.guarantee, ordering: 'none' as const }
-    const source = stays ? set.source : sourceOf(this.#parts.self, set.routing?.target ?? '', originOf(set.source))
+    const source = stays ? set.source : sourceOf(this.#components.self, set.routing?.target ?? '', originOf(set.source))
     const addressed: AttributeSet = { ...set, source, guarantee, routing: { ...set.routing, target, instance } }
     sets.set(set, addressed)
     return addressed
@@ -141,13 +142,13 @@ class SecondLeg implements Tracked {
   readonly timeout: number
   readonly #inbound: Inbound
   readonly #member: Member
-  readonly #parts: SendingParts
+  readonly #components: SendingComponents
 
-  constructor(inbound: Inbound, member: Member, parts: SendingParts) {
+  constructor(inbound: Inbound, member: Member, components: SendingComponents) {
     this.timeout = inbound.timeout ?? TIMEOUT
     this.#inbound = inbound
     this.#member = member
-    this.#parts = parts
+    this.#components = components
   }
 
   acknowledged(): void {
@@ -165,7 +166,7 @@ class SecondLeg implements Tracked {
   }
 
   #ended(error: unknown): void {
-    const { router, links } = this.#parts
+    const { router, links } = this.#components
     const outcome = outcomeOf((error as { code?: string } | undefined)?.code, wasThrown(error))
     router.ended(this.#member, this.#inbound.message.type, outcome, links.turn.monotonic, undefined, error)
   }

@@ -1,17 +1,17 @@
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
-import type { Member } from '../../core/routing/group.ts'
+import { fits, type RouteConstraints } from '../../core/routing/route-constraints.ts'
 import type { Router } from '../../core/routing/router.ts'
-import { fits, type Wish } from '../../core/routing/wish.ts'
+import type { Member } from '../../core/routing/target-group.ts'
 import { ExpiringCache } from '../../runtime/directory/cache.ts'
 import type { Directory } from '../../runtime/directory/types.ts'
 import type { Membership } from '../../runtime/membership/types.ts'
 import type { Clock, Host } from '../../runtime/ports.ts'
-import { nobody } from '../agents/registry.ts'
-import { type Bounds, bounded } from '../calls/waiting.ts'
-import type { Claims } from './atlas.ts'
+import { noAgentError } from '../agents/registry.ts'
+import { bounded, type WaitBounds } from '../calls/bounded-wait.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
+import type { Claims } from './route-sync.ts'
 
-export interface ResolverParts {
+export interface ResolverComponents {
   clock: Clock
   host: Host
   router: Router
@@ -42,59 +42,69 @@ const ENOUGH = 3
  * of others it may be on its way, and beyond what a view has room for the directory is asked, once at a time for each name.
  */
 export class Resolver {
-  readonly #parts: ResolverParts
+  readonly #components: ResolverComponents
   readonly #asking = new Map<string, Promise<void>>()
   /** What was said of hosts, and is not forgotten yet. */
   readonly #supposed = new Set<{ name: string; peer: string }>()
   readonly #refused = new ExpiringCache<true>(MAX_REFUSED)
 
-  constructor(parts: ResolverParts) {
-    this.#parts = parts
+  constructor(components: ResolverComponents) {
+    this.#components = components
   }
 
   /**
    * Resolves once the router knows somebody, and for a call of that type that there may be room; rejects with
    * `ERR_NO_RESPONDERS` or `ERR_CIRCUIT_OPEN`, and as `bounds` say.
    */
-  resolve(name: string, type: string | undefined, wish?: Wish, bounds?: Bounds): Promise<void> {
-    const { router, clock } = this.#parts
+  resolve(name: string, type: string | undefined, constraints?: RouteConstraints, bounds?: WaitBounds): Promise<void> {
+    const { router, clock } = this.#components
     // Whoever waits for room waits in the order of asking; that a wish's key has one owner only, that owner decides.
-    if (type !== undefined && router.throttled(name, type, clock.monotonic(), wish)) {
-      this.#parts.throttled()
-      return this.#room(name, type, wish, bounds)
+    if (type !== undefined && router.throttled(name, type, clock.monotonic(), constraints)) {
+      this.#components.throttled()
+      return this.#room(name, type, constraints, bounds)
     }
-    return bounded(this.#found(name, wish), clock, bounds)
+    return bounded(this.#found(name, constraints), clock, bounds)
   }
 
   /**
    * The same for a message, which must not lose its place: where it waits for room `found` is called when there is, and has to choose
    * at once. After a promise there might be less again, or another message in its place.
    */
-  find(name: string, type: string, wish: Wish | undefined, found: () => void, failed: (error: unknown) => void): void {
-    const { router, clock } = this.#parts
-    if (router.throttled(name, type, clock.monotonic(), wish)) {
-      this.#parts.throttled()
-      router.wait(name, type, wish, found)
-    } else this.#found(name, wish).then(found, failed)
+  find(
+    name: string,
+    type: string,
+    constraints: RouteConstraints | undefined,
+    found: () => void,
+    failed: (error: unknown) => void
+  ): void {
+    const { router, clock } = this.#components
+    if (router.throttled(name, type, clock.monotonic(), constraints)) {
+      this.#components.throttled()
+      router.wait(name, type, constraints, found)
+    } else this.#found(name, constraints).then(found, failed)
   }
 
-  #found(name: string, wish: Wish | undefined): Promise<void> {
-    const { router, membership, foreign } = this.#parts
-    if (wish?.peer !== undefined && wish.instance === undefined && foreign.at(wish.peer) !== undefined) {
-      return this.#suppose(name, wish.peer)
+  #found(name: string, constraints: RouteConstraints | undefined): Promise<void> {
+    const { router, membership, foreign } = this.#components
+    if (
+      constraints?.peer !== undefined &&
+      constraints.instance === undefined &&
+      foreign.at(constraints.peer) !== undefined
+    ) {
+      return this.#suppose(name, constraints.peer)
     }
     const members = router.group(name)?.members() ?? []
-    const known = [...members].some((member) => fits(member, wish))
-    const otherwise = known ? mayNotBeCalled(name) : nobody(name, this.#parts.unbelieved(name))
+    const known = [...members].some((member) => fits(member, constraints))
+    const otherwise = known ? mayNotBeCalled(name) : noAgentError(name, this.#components.unbelieved(name))
     // The directory knows hosts, not instances; and a key does not leave its owner because that one is in trouble.
-    const settled = wish?.instance !== undefined || (known && wish?.key !== undefined)
+    const settled = constraints?.instance !== undefined || (known && constraints?.key !== undefined)
     if (settled || !membership.partial || (known && !membership.crowded)) return Promise.reject(otherwise)
-    const key = `${wish?.peer ?? ''}/${name}`
+    const key = `${constraints?.peer ?? ''}/${name}`
     let asking = this.#asking.get(key)
     if (asking === undefined) {
       const found = membership.crowded
-        ? this.#ask(name, wish?.peer, otherwise)
-        : this.#hear(name, wish?.peer, otherwise)
+        ? this.#ask(name, constraints?.peer, otherwise)
+        : this.#hear(name, constraints?.peer, otherwise)
       asking = found.finally(() => this.#asking.delete(key))
       this.#asking.set(key, asking)
     }
@@ -103,8 +113,8 @@ export class Resolver {
 
   /** A host outside the mesh announces what it likes, and says itself whom it does not have. */
   #suppose(name: string, peer: string): Promise<void> {
-    const { router, claims } = this.#parts
-    if (!claims.mayHost(name, peer)) return Promise.reject(nobody(name, 1))
+    const { router, claims } = this.#components
+    if (!claims.mayHost(name, peer)) return Promise.reject(noAgentError(name, 1))
     if (router.group(name)?.targets.has(peer)) return Promise.reject(mayNotBeCalled(name))
     router.add(name, peer, SOMEBODY, undefined, false)
     this.#believe(name, peer)
@@ -113,7 +123,7 @@ export class Resolver {
 
   /** For a while. */
   #believe(name: string, peer: string): void {
-    const { router, clock } = this.#parts
+    const { router, clock } = this.#components
     const supposed = { name, peer }
     this.#supposed.add(supposed)
     clock.after(BELIEVED, () => {
@@ -123,17 +133,22 @@ export class Resolver {
 
   /** Other names count than before. */
   review(): void {
-    const { router, claims } = this.#parts
+    const { router, claims } = this.#components
     for (const supposed of this.#supposed) {
       const { name, peer } = supposed
       if (!claims.mayHost(name, peer) && this.#supposed.delete(supposed)) router.remove(name, peer, SOMEBODY)
     }
   }
 
-  #room(name: string, type: string, wish: Wish | undefined, bounds: Bounds | undefined): Promise<void> {
-    const { router, clock } = this.#parts
+  #room(
+    name: string,
+    type: string,
+    constraints: RouteConstraints | undefined,
+    bounds: WaitBounds | undefined
+  ): Promise<void> {
+    const { router, clock } = this.#components
     const { promise, resolve } = Promise.withResolvers<void>()
-    const waiter = router.wait(name, type, wish, resolve, true)
+    const waiter = router.wait(name, type, constraints, resolve, true)
     if (waiter === undefined) resolve()
     return bounded(promise, clock, bounds).catch((error: unknown) => {
       waiter?.leave()
@@ -143,7 +158,7 @@ export class Resolver {
 
   /** Those known now. A host that the directory named has one entry, and chooses its instance itself. */
   members(name: string): { peer: string; instance: string | undefined }[] {
-    return Array.from(this.#parts.router.group(name)?.members() ?? [], ({ target, instance }) => ({
+    return Array.from(this.#components.router.group(name)?.members() ?? [], ({ target, instance }) => ({
       peer: target.place.peer,
       instance: instance === SOMEBODY ? undefined : instance
     }))
@@ -152,7 +167,7 @@ export class Resolver {
   /** A call failed at the member: where it has no such agent, or is not there, the directory was wrong about it. */
   failed({ instance, target }: Member, error: unknown): void {
     if (instance !== SOMEBODY || wasThrown(error) || !isAbsence(error)) return
-    const { router, directory, clock } = this.#parts
+    const { router, directory, clock } = this.#components
     const { agent, place } = target
     router.remove(agent, place.peer, SOMEBODY)
     this.#refused.set(`${place.peer}/${agent}`, true, clock.monotonic() + REFUSED)
@@ -161,7 +176,7 @@ export class Resolver {
 
   /** Settles once the view says that somebody has it. */
   #hear(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
-    const { clock, membership, router, resolveTimeout } = this.#parts
+    const { clock, membership, router, resolveTimeout } = this.#components
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const timer = clock.after(resolveTimeout, () => reject(otherwise))
     const unsubscribe = membership.subscribe(() => {
@@ -176,7 +191,7 @@ export class Resolver {
 
   /** Settles with the first host found; looks for a few more meanwhile. */
   #ask(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
-    const { clock, resolveTimeout } = this.#parts
+    const { clock, resolveTimeout } = this.#components
     const found = Promise.withResolvers<void>()
     const deadline = new AbortController()
     const timer = clock.after(resolveTimeout, () => deadline.abort(otherwise))
@@ -190,7 +205,7 @@ export class Resolver {
   }
 
   async #look(name: string, wanted: string | undefined, signal: AbortSignal, found: () => void): Promise<void> {
-    const { host, directory } = this.#parts
+    const { host, directory } = this.#components
     let count = 0
     for await (const { peer, addresses } of directory.find(name, { signal })) {
       if (peer === host.peer || (wanted !== undefined && peer !== wanted) || !this.#takes(name, peer)) continue
@@ -202,7 +217,7 @@ export class Resolver {
 
   /** False where the host is known to be no use now. */
   #takes(name: string, peer: string): boolean {
-    const { clock, router, claims } = this.#parts
+    const { clock, router, claims } = this.#components
     const now = clock.monotonic()
     if (!claims.mayHost(name, peer)) return false
     if (this.#refused.get(`${peer}/${name}`, now)) return false

@@ -1,5 +1,5 @@
 import { decodeComing, decodeFill, decodeMissing, decodeStatements } from '../../../protocols/causality/codec.ts'
-import { CAUSALITY, DestinationKind, Kind, Way } from '../../../protocols/causality/constants.ts'
+import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../../protocols/causality/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Destination, Mark } from '../../core/causality/destination.ts'
@@ -7,13 +7,13 @@ import { type CausalInput, CausalOrder, type PublicationSource } from '../../cor
 import type { CausalEffect, CausalLimits } from '../../core/causality/types.ts'
 import type { MembershipEvent } from '../../core/membership/types.ts'
 import type { StreamLink } from '../links/link.ts'
-import type { LinkTable } from '../links/table.ts'
+import type { LinkTable } from '../links/link-table.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Clock, Timer } from '../ports.ts'
-import { Frames } from './frames.ts'
-import { HandOut } from './hand-out.ts'
-import type { Ordered } from './ordered.ts'
+import { CausalFrames } from './causal-frames.ts'
+import { OrderedDispatcher } from './ordered-dispatcher.ts'
+import type { OrderedMessage } from './ordered-message.ts'
 
 export type CausalEvent = {
   kind: 'causal-gap'
@@ -24,7 +24,7 @@ export type CausalEvent = {
   reason: 'timeout' | 'full'
 }
 
-export interface CausalDriverParts {
+export interface CausalDriverComponents {
   self: string
   clock: Clock
   links: LinkTable
@@ -47,11 +47,11 @@ export class CausalDriver implements LinkHandler {
   readonly lanes = ['control'] as const
   /** Gaps that were passed over. */
   gaps = 0
-  readonly #parts: CausalDriverParts
-  readonly #order: CausalOrder<Ordered>
-  readonly #frames: Frames
-  readonly #out: HandOut
-  readonly #sink = { push: (effect: CausalEffect<Ordered>) => this.#perform(effect) }
+  readonly #components: CausalDriverComponents
+  readonly #order: CausalOrder<OrderedMessage>
+  readonly #frames: CausalFrames
+  readonly #out: OrderedDispatcher
+  readonly #sink = { push: (effect: CausalEffect<OrderedMessage>) => this.#perform(effect) }
   readonly #gone = new Set<string>()
   /** This node's incarnation when it began to send to each destination. */
   readonly #incarnations = new WeakMap<Destination, number>()
@@ -70,12 +70,12 @@ export class CausalDriver implements LinkHandler {
   /** There is room again for who found `full`. */
   onRoom: () => void = () => {}
 
-  constructor(parts: CausalDriverParts) {
-    this.#parts = parts
-    const { self, clock, links, membership, limits } = parts
-    this.#frames = new Frames(links, clock)
-    this.#out = new HandOut(clock)
-    this.#order = new CausalOrder<Ordered>(
+  constructor(components: CausalDriverComponents) {
+    this.#components = components
+    const { self, clock, links, membership, limits } = components
+    this.#frames = new CausalFrames(links, clock)
+    this.#out = new OrderedDispatcher(clock)
+    this.#order = new CausalOrder<OrderedMessage>(
       {
         self,
         epoch: Math.max(1, Math.floor(clock.now())),
@@ -96,8 +96,8 @@ export class CausalDriver implements LinkHandler {
   }
 
   /** Whether publications of the peer for at-least-once subscriptions wait for their turn. */
-  holdsAssured(peer: string): boolean {
-    return this.#order.arrivals.holds(peer, Way.assured)
+  holdsReliable(peer: string): boolean {
+    return this.#order.arrivals.holds(peer, DeliveryPath.assured)
   }
 
   // ---- sending -----------------------------------------------------------------------------------------------------
@@ -118,7 +118,7 @@ export class CausalDriver implements LinkHandler {
 
   #host(peer: string): Destination {
     const target = this.#order.sending.destination(DestinationKind.host, peer)
-    if (!this.#incarnations.has(target)) this.#incarnations.set(target, this.#parts.membership.self.incarnation)
+    if (!this.#incarnations.has(target)) this.#incarnations.set(target, this.#components.membership.self.incarnation)
     return target
   }
 
@@ -144,7 +144,7 @@ export class CausalDriver implements LinkHandler {
 
   /** What was stamped last has been written. */
   sent(link: StreamLink): void {
-    this.#order.sending.sent(this.#target(link), this.#parts.links.turn.monotonic)
+    this.#order.sending.sent(this.#target(link), this.#components.links.turn.monotonic)
     if (this.#timer === undefined) this.#arm()
   }
 
@@ -158,7 +158,7 @@ export class CausalDriver implements LinkHandler {
     const target = this.#target(link)
     if (mark?.target === target) return mark
     if (mark !== undefined) this.#order.sending.settle(mark, false)
-    const fresh = this.#order.sending.sentUntilSettled(target, this.#parts.links.turn.monotonic)
+    const fresh = this.#order.sending.sentUntilSettled(target, this.#components.links.turn.monotonic)
     if (this.#timer === undefined) this.#arm()
     return fresh
   }
@@ -175,11 +175,11 @@ export class CausalDriver implements LinkHandler {
   }
 
   /** It goes to these hosts: for their at-most-once subscriptions, and for their at-least-once ones. */
-  published(kind: DestinationKind, topic: string, linked: readonly string[], assured: readonly string[]): void {
+  published(kind: DestinationKind, topic: string, linked: readonly string[], reliable: readonly string[]): void {
     const { sending } = this.#order
     const host = (peer: string): Destination => this.#host(peer)
-    const now = this.#parts.links.turn.monotonic
-    sending.published(sending.destination(kind, topic), linked.map(host), assured.map(host), now)
+    const now = this.#components.links.turn.monotonic
+    sending.published(sending.destination(kind, topic), linked.map(host), reliable.map(host), now)
     if (this.#timer === undefined) this.#arm()
   }
 
@@ -191,24 +191,29 @@ export class CausalDriver implements LinkHandler {
   // ---- receiving ---------------------------------------------------------------------------------------------------
 
   /** A message came with a stamp: it is handed out now or later. */
-  arrive(stamp: IncomingStamp, { peer, heardAt }: StreamLink, message: Ordered, bytes: number): void {
+  arrive(stamp: IncomingStamp, { peer, heardAt }: StreamLink, message: OrderedMessage, bytes: number): void {
     this.#admitted(this.#order.arrive(stamp, peer, message, bytes, heardAt, this.#sink), message, heardAt)
   }
 
   /** A message came by datagram: it is handed out now, or is late. */
-  arriveBeside(stamp: IncomingStamp, peer: string, message: Ordered): void {
-    if (this.#order.arrivals.beside(stamp, peer, this.#parts.links.turn.monotonic)) {
+  arriveBeside(stamp: IncomingStamp, peer: string, message: OrderedMessage): void {
+    if (this.#order.arrivals.beside(stamp, peer, this.#components.links.turn.monotonic)) {
       this.#out.hand(message, undefined, true)
     } else this.#out.late(message)
     if (this.#timer === undefined) this.#arm()
   }
 
-  arrivePublication(stamp: IncomingStamp, publication: PublicationSource, message: Ordered, bytes: number): void {
-    const now = this.#parts.links.turn.monotonic
+  arrivePublication(
+    stamp: IncomingStamp,
+    publication: PublicationSource,
+    message: OrderedMessage,
+    bytes: number
+  ): void {
+    const now = this.#components.links.turn.monotonic
     this.#admitted(this.#order.arrivePublication(stamp, publication, message, bytes, now, this.#sink), message, now)
   }
 
-  #admitted(goes: boolean, message: Ordered, now: number): void {
+  #admitted(goes: boolean, message: OrderedMessage, now: number): void {
     if (goes) {
       this.#out.hand(message, undefined, true)
       if (this.#order.arrivals.stirred) this.#order.release(now, this.#sink)
@@ -236,7 +241,7 @@ export class CausalDriver implements LinkHandler {
   #missing(peer: string, body: Uint8Array): void {
     const missing = decodeMissing(body)
     const target = this.#order.sending.host(peer)
-    const { incarnation } = this.#parts.membership.self
+    const { incarnation } = this.#components.membership.self
     if (target !== undefined && (this.#incarnations.get(target) ?? incarnation) !== incarnation) {
       this.#incarnations.set(target, incarnation)
       this.severed(peer)
@@ -258,12 +263,12 @@ export class CausalDriver implements LinkHandler {
 
   #handle(input: CausalInput): void {
     if (this.#stopped) return
-    this.#order.handle(input, this.#parts.clock.monotonic(), this.#sink)
+    this.#order.handle(input, this.#components.clock.monotonic(), this.#sink)
     if (this.#sought) this.#roomy()
     if (this.#timer === undefined) this.#arm()
   }
 
-  #perform(effect: CausalEffect<Ordered>): void {
+  #perform(effect: CausalEffect<OrderedMessage>): void {
     switch (effect.kind) {
       case 'hand':
         this.#out.hand(effect.item, effect.waited, false)
@@ -277,7 +282,7 @@ export class CausalDriver implements LinkHandler {
       case 'gap': {
         const { producer, number, reason } = effect
         this.gaps++
-        this.#parts.emit({ kind: 'causal-gap', producer, number, reason })
+        this.#components.emit({ kind: 'causal-gap', producer, number, reason })
         break
       }
       default:
@@ -287,7 +292,7 @@ export class CausalDriver implements LinkHandler {
 
   #arm(): void {
     if (!this.#order.active || this.#stopped) return
-    this.#timer = this.#parts.clock.after(TICK, () => {
+    this.#timer = this.#components.clock.after(TICK, () => {
       this.#timer = undefined
       this.#handle({ kind: 'tick' })
     })

@@ -1,16 +1,16 @@
 import { sizeOf } from '../../core/consensus/log.ts'
 import type { Entry, Snapshot } from '../../core/consensus/types.ts'
 import type { Clock } from '../ports.ts'
+import { AppliedHistory } from './applied-history.ts'
 import { AppliedWaiters } from './applied-waiters.ts'
-import { Followers } from './followers.ts'
-import { History } from './history.ts'
-import type { Proposals } from './proposals.ts'
+import { LogWatchers } from './log-watchers.ts'
+import type { LeaderProposals } from './proposals.ts'
 import type { Applied, Replicated } from './types.ts'
 
-export interface ApplierParts {
+export interface ApplierComponents {
   readonly clock: Clock
   readonly state: Replicated
-  readonly proposals: Proposals
+  readonly proposals: LeaderProposals
   /** Index of the snapshot that the state machine begins with. */
   readonly index: number
   /** The latest snapshot that the state machine has or had. */
@@ -19,20 +19,20 @@ export interface ApplierParts {
 
 /** The state machine, and all who wait for what is applied to it. */
 export class Applier {
-  readonly history: History
+  readonly history: AppliedHistory
   readonly waiters: AppliedWaiters
-  readonly followers: Followers
+  readonly followers: LogWatchers
   /** What the state machine has. */
   index: number
-  readonly #parts: ApplierParts
+  readonly #components: ApplierComponents
 
-  constructor(parts: ApplierParts) {
-    const { clock, index, latest } = parts
-    this.#parts = parts
+  constructor(components: ApplierComponents) {
+    const { clock, index, latest } = components
+    this.#components = components
     this.index = index
-    this.history = new History(index + 1)
+    this.history = new AppliedHistory(index + 1)
     this.waiters = new AppliedWaiters(clock)
-    this.followers = new Followers({ clock, history: this.history, snapshot: latest })
+    this.followers = new LogWatchers({ clock, history: this.history, snapshot: latest })
   }
 
   /** All of a batch; on disk already. */
@@ -42,12 +42,12 @@ export class Applier {
       this.history.add(sizeOf(entry), entry.kind === 'command' ? this.#command(entry, entry.data) : undefined)
       this.index = entry.index
     }
-    this.#parts.proposals.settle()
+    this.#components.proposals.settle()
     this.#advanced()
   }
 
   #command({ index, term }: Entry, data: Uint8Array): Applied | undefined {
-    const { state, proposals } = this.#parts
+    const { state, proposals } = this.#components
     const outcome = state.apply(data, { index, term })
     proposals.applied(index, term, outcome)
     const { applied } = state
@@ -56,7 +56,7 @@ export class Applier {
 
   /** A leader's snapshot has taken the place of all. Throws `ERR_CORRUPT`. */
   restore({ index, data }: Snapshot): void {
-    this.#parts.state.restore(data)
+    this.#components.state.restore(data)
     this.history.restart(index + 1)
     this.index = index
   }

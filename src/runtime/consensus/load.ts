@@ -18,7 +18,7 @@ import {
 import { latestRestore } from './restore-marker.ts'
 
 /** What a replica begins with. */
-export interface Loaded {
+export interface LoadedReplica {
   readonly store: RaftStore
   readonly hardState: HardState
   readonly snapshot: Snapshot
@@ -37,13 +37,13 @@ export interface Loaded {
  *
  * After a restore or repair the replica does not vote, so missing records are tolerated and the intact prefix is kept.
  */
-export async function load(
+export async function loadReplica(
   store: Store,
   group: string,
   self: string,
   first: Configuration,
   marks?: Disk | undefined
-): Promise<Loaded> {
+): Promise<LoadedReplica> {
   const keys = new Keys(group)
   const generation = new Generation(store, marks, group, keys.generation)
   const found = await inspect(store, group, marks)
@@ -87,7 +87,7 @@ const NO_RECOVERY: RecoveryRecord = {
   former: []
 }
 
-/** Reads a group without changing the store. Rejects with `ERR_CORRUPT` as `load` does. */
+/** Reads a group without changing the store. Rejects with `ERR_CORRUPT` as `loadReplica` does. */
 export async function inspect(store: Store, group: string, marks: Disk | undefined): Promise<Inspection> {
   const keys = new Keys(group)
   const value = await store.get(keys.recovery)

@@ -1,6 +1,6 @@
 import type { Disk } from '../ports.ts'
 import { readCheckedFile, writeCheckedFile } from '../storage/checked-file.ts'
-import { storageError } from '../storage/failure.ts'
+import { storageError } from '../storage/errors.ts'
 
 /** Reads a mark: a small text file kept outside the store. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
 export async function readMark(marks: Disk, name: string): Promise<string | undefined> {

@@ -1,6 +1,6 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_GROUP_BYTES, MAX_MEMBERS, MAX_PEER_BYTES } from '../../../protocols/raft/constants.ts'
-import type { Target } from '../../core/consensus/configuration.ts'
+import type { TargetConfiguration } from '../../core/consensus/configuration.ts'
 
 /** What the wire and the disk can carry. Throws `ERR_CONFIG`. */
 export function checkGroup(group: string): void {
@@ -9,7 +9,7 @@ export function checkGroup(group: string): void {
 }
 
 /** Throws `ERR_CONFIG`. */
-export function checkMembers({ voters, learners }: Target): void {
+export function checkMembers({ voters, learners }: TargetConfiguration): void {
   const everybody = [...voters, ...learners]
   if (voters.length === 0 || voters.length > MAX_MEMBERS || learners.length > MAX_MEMBERS)
     throw configError('voters', `a group has 1 to ${MAX_MEMBERS} voters and at most as many learners`)

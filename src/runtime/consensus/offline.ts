@@ -1,5 +1,5 @@
-import { claimFolder } from '../storage/claim.ts'
 import { FileDisk } from '../storage/file-disk.ts'
+import { lockFolder } from '../storage/folder-lock.ts'
 import { openStore } from '../storage/store.ts'
 import { planRecovery, type RecoveryPlan } from './recovery-plan.ts'
 
@@ -10,7 +10,7 @@ export async function withRecoveryPlan(
   self: string,
   use: (plan: RecoveryPlan) => Promise<void>
 ): Promise<void> {
-  await using _lock = await claimFolder(dataDir)
+  await using _lock = await lockFolder(dataDir)
   const folder = new FileDisk(dataDir)
   const store = await openStore(folder.folder('store'))
   try {

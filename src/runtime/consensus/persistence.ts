@@ -9,7 +9,7 @@ interface Pending {
   made: boolean
 }
 
-export interface PersistenceParts {
+export interface RaftPersistenceComponents {
   readonly store: RaftStore
   send(message: Message): void
   /** The snapshot of a leader is on disk. */
@@ -20,15 +20,15 @@ export interface PersistenceParts {
 }
 
 /** What the machine has put down to be written, and what may leave only then, in order. */
-export class Persistence {
-  readonly #parts: PersistenceParts
+export class RaftPersistence {
+  readonly #components: RaftPersistenceComponents
   #pending: Pending[] = []
   #over = false
   /** A commit index that the disk has not been given yet. */
   #unsaved: HardState | undefined
 
-  constructor(parts: PersistenceParts) {
-    this.#parts = parts
+  constructor(components: RaftPersistenceComponents) {
+    this.#components = components
   }
 
   /**
@@ -48,14 +48,14 @@ export class Persistence {
     }
     const hardState = write.hardState ?? this.#unsaved
     this.#unsaved = undefined
-    this.#parts.store.write({ ...write, hardState }).then(
+    this.#components.store.write({ ...write, hardState }).then(
       () => {
         pending.made = true
         this.#settle()
       },
       // Nobody knows what the disk has now: not tried again, nor left out as though it had not been asked for.
       (error) => {
-        if (!this.#over) this.#parts.failed(error)
+        if (!this.#over) this.#components.failed(error)
       }
     )
   }
@@ -69,8 +69,8 @@ export class Persistence {
     const hardState = this.#unsaved
     if (this.#over || hardState === undefined) return
     this.#unsaved = undefined
-    this.#parts.store.write({ hardState, snapshot: undefined, entries: [] }).catch((error) => {
-      if (!this.#over) this.#parts.failed(error)
+    this.#components.store.write({ hardState, snapshot: undefined, entries: [] }).catch((error) => {
+      if (!this.#over) this.#components.failed(error)
     })
   }
 
@@ -82,10 +82,10 @@ export class Persistence {
   #settle(): void {
     while (!this.#over && this.#pending[0]?.made) {
       const { number, messages, snapshot } = this.#pending.shift()!
-      if (snapshot !== undefined) this.#parts.installed(snapshot)
+      if (snapshot !== undefined) this.#components.installed(snapshot)
       if (this.#over) return
-      for (const message of messages) this.#parts.send(message)
-      if (number !== undefined) this.#parts.persisted(number)
+      for (const message of messages) this.#components.send(message)
+      if (number !== undefined) this.#components.persisted(number)
     }
   }
 }

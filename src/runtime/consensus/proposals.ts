@@ -10,7 +10,7 @@ interface Proposal extends PromiseWithResolvers<Committed> {
  * A leader's proposals, from when they are made until they are applied. The machine bounds nothing of what is not
  * committed: that is done here.
  */
-export class Proposals {
+export class LeaderProposals {
   readonly #most: number
   readonly #mostBytes: number
   /** Made in this turn. */

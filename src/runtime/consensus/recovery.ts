@@ -1,10 +1,10 @@
 import { isMember } from '../../core/consensus/configuration.ts'
 import { type RecoveryEffect, RecoveryGuard } from '../../core/consensus/recovery-guard.ts'
 import type { Configuration, Message } from '../../core/consensus/types.ts'
-import type { Engine, EngineParts } from './engine.ts'
+import type { RaftDriver, RaftDriverComponents } from './raft-driver.ts'
 import type { RecoveryPhase, RecoveryStatus } from './types.ts'
 
-export interface RecoveryParts extends EngineParts {
+export interface RecoveryComponents extends RaftDriverComponents {
   /** The voters that the program opened the group with. */
   readonly founders: readonly string[]
   isAlive(peer: string): boolean
@@ -24,22 +24,22 @@ export const RECOVERY_MESSAGES: Readonly<Record<RecoveryPhase, string>> = {
 
 /** Driver of `RecoveryGuard`: stores its state, keeps Raft from campaigning, starts epochs and reports events. */
 export class Recovery {
-  readonly #parts: RecoveryParts
-  readonly #engine: Engine
+  readonly #components: RecoveryComponents
+  readonly #engine: RaftDriver
   readonly #guard: RecoveryGuard
   #status: RecoveryStatus | undefined
   #startingEpoch = false
   #startedEpoch = false
   #reportedConflict = false
 
-  constructor(parts: RecoveryParts, engine: Engine) {
-    this.#parts = parts
+  constructor(components: RecoveryComponents, engine: RaftDriver) {
+    this.#components = components
     this.#engine = engine
     this.#guard = new RecoveryGuard({
       raft: engine.view,
-      state: parts.loaded.recovery,
-      founders: parts.founders,
-      isAlive: parts.isAlive,
+      state: components.loaded.recovery,
+      founders: components.founders,
+      isAlive: components.isAlive,
       sink: { push: (effect) => this.#perform(effect) }
     })
   }
@@ -55,7 +55,7 @@ export class Recovery {
 
   /** Completes a recovery that the operator requested while the node was stopped. Call it before any other method. */
   async start(): Promise<void> {
-    const { self, loaded } = this.#parts
+    const { self, loaded } = this.#components
     const { request, restoreId } = loaded.recovery
     if (request === restoreId) await this.#startEpoch({ voters: [self], outgoing: [], learners: [] })
     else this.#refresh()
@@ -95,7 +95,7 @@ export class Recovery {
   #perform(effect: RecoveryEffect): void {
     switch (effect.kind) {
       case 'send':
-        this.#parts.send(effect.message)
+        this.#components.send(effect.message)
         break
       case 'save':
         if (this.#startingEpoch) break
@@ -130,7 +130,7 @@ export class Recovery {
   }
 
   #save(): Promise<void> {
-    const { store, recovery } = this.#parts.loaded
+    const { store, recovery } = this.#components.loaded
     return store.saveRecovery({ ...this.#guard.state, restoreId: recovery.restoreId, request: undefined })
   }
 
@@ -154,7 +154,7 @@ export class Recovery {
   }
 
   #report(phase: RecoveryPhase, peer?: string): void {
-    const { group, self, report } = this.#parts
+    const { group, self, report } = this.#components
     if (!isMember(this.#engine.view.configuration, self)) return
     report({ kind: 'consensus-recovery', group, phase, message: RECOVERY_MESSAGES[phase], ...(peer && { peer }) })
   }

@@ -1,17 +1,17 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import { isJoint, type Target } from '../../core/consensus/configuration.ts'
+import { isJoint, type TargetConfiguration } from '../../core/consensus/configuration.ts'
 import type { Configuration, Message, SnapshotMeta } from '../../core/consensus/types.ts'
-import { Acquaintances } from './acquaintances.ts'
 import type { WaitUntilApplied } from './applied-waiters.ts'
 import { CatchUp } from './catch-up.ts'
-import { heirOf } from './changes.ts'
-import { Engine } from './engine.ts'
+import { successorOf } from './cluster-changes.ts'
 import { refusalOf } from './errors.ts'
 import { checkMembers } from './members.ts'
-import { Recovery, type RecoveryParts } from './recovery.ts'
+import { PeerFilter } from './peer-filter.ts'
+import { RaftDriver } from './raft-driver.ts'
+import { Recovery, type RecoveryComponents } from './recovery.ts'
 import type { Committed, Followed, RecoveryStatus, ReplicaStatus } from './types.ts'
 
-export interface ReplicaParts extends RecoveryParts {
+export interface ReplicaComponents extends RecoveryComponents {
   /** Bytes of a command at most. */
   readonly maxCommand: number
 }
@@ -22,19 +22,19 @@ const ELECTION_TICKS = 10
 /** This node's part of one Raft group. */
 export class Replica {
   readonly group: string
-  readonly #parts: ReplicaParts
-  readonly #engine: Engine
-  readonly #acquaintances: Acquaintances
+  readonly #components: ReplicaComponents
+  readonly #engine: RaftDriver
+  readonly #peerFilter: PeerFilter
   readonly #recovery: Recovery
   #reconfiguring = false
 
   /** Throws `ERR_CORRUPT` where the state machine cannot be restored. */
-  constructor(parts: ReplicaParts) {
-    this.group = parts.group
-    this.#parts = parts
-    this.#engine = new Engine(parts)
-    this.#acquaintances = new Acquaintances(parts.founders, (peer) => this.#engine.knows(peer), parts.self)
-    this.#recovery = new Recovery(parts, this.#engine)
+  constructor(components: ReplicaComponents) {
+    this.group = components.group
+    this.#components = components
+    this.#engine = new RaftDriver(components)
+    this.#peerFilter = new PeerFilter(components.founders, (peer) => this.#engine.knows(peer), components.self)
+    this.#recovery = new Recovery(components, this.#engine)
   }
 
   /** Applies the entries known to be committed and completes a requested recovery. Call it before ticks and messages. */
@@ -54,7 +54,7 @@ export class Replica {
   propose(command: Uint8Array): Promise<Committed> {
     if (this.#engine.ended !== undefined) return Promise.reject(this.#engine.ended)
     if (this.#engine.role !== 'leader') return Promise.reject(this.#engine.notLeader())
-    const { maxCommand } = this.#parts
+    const { maxCommand } = this.#components
     if (command.byteLength > maxCommand) {
       const text = `a command of ${command.byteLength} bytes, of ${maxCommand} at most`
       return Promise.reject(new MeshError('ERR_MESSAGE_TOO_LARGE', text))
@@ -85,7 +85,7 @@ export class Replica {
   /** Of what is applied here. */
   query(part: string, question: unknown): unknown {
     this.#engine.checkAlive()
-    return this.#parts.state.query(part, question)
+    return this.#components.state.query(part, question)
   }
 
   /**
@@ -94,7 +94,7 @@ export class Replica {
    * of the others, do not answer, `ERR_TIMEOUT` where one does not keep up: then the voters are as before; `ERR_PROPOSAL_LOST` where
    * leadership ends before.
    */
-  async reconfigure(target: Target): Promise<void> {
+  async reconfigure(target: TargetConfiguration): Promise<void> {
     this.#engine.checkAlive()
     checkMembers(target)
     if (this.#reconfiguring) throw refusalOf('changing', this.group, this.#engine.leader)
@@ -109,19 +109,19 @@ export class Replica {
     }
   }
 
-  #reconfigure(target: Target): Promise<void> {
+  #reconfigure(target: TargetConfiguration): Promise<void> {
     this.#engine.ask({ kind: 'reconfigure', target })
     return this.#engine.changes.reconfigure(target)
   }
 
   /** Who is to vote has the log before its vote counts (thesis 4.2.1). */
-  async #prepare({ voters, learners }: Configuration, target: Target): Promise<void> {
+  async #prepare({ voters, learners }: Configuration, target: TargetConfiguration): Promise<void> {
     const strangers = target.voters.filter((peer) => !voters.includes(peer) && !learners.includes(peer))
     const learning = { voters, learners: [...learners, ...strangers] }
     checkMembers(learning)
     if (strangers.length > 0) await this.#reconfigure(learning)
     const { status, changes } = this.#engine
-    const patience = this.#parts.options.raft.electionTicks ?? ELECTION_TICKS
+    const patience = this.#components.options.raft.electionTicks ?? ELECTION_TICKS
     try {
       await changes.caughtUp(new CatchUp(this.group, status, target.voters, patience), status)
     } catch (error) {
@@ -137,11 +137,11 @@ export class Replica {
    */
   async transfer(to?: string | undefined): Promise<void> {
     this.#engine.checkAlive()
-    const heir = to ?? heirOf(this.#engine.status)
+    const heir = to ?? successorOf(this.#engine.status)
     if (heir === undefined)
       throw refusalOf(this.#engine.role === 'leader' ? 'invalid' : 'not-leader', this.group, this.#engine.leader)
     this.#engine.ask({ kind: 'transfer', to: heir })
-    return this.#engine.changes.transfer((this.#parts.options.raft.electionTicks ?? ELECTION_TICKS) + 1)
+    return this.#engine.changes.transfer((this.#components.options.raft.electionTicks ?? ELECTION_TICKS) + 1)
   }
 
   /** Takes one of what is applied, and compacts the log. `ERR_STORAGE`, `ERR_LIMIT` where it is too large. */
@@ -196,7 +196,7 @@ export class Replica {
 
   /** A stranger's message is as good as lost. */
   receive(message: Message): void {
-    const known = this.#acquaintances.has(message.from)
+    const known = this.#peerFilter.has(message.from)
     if (this.#recovery.admit(message, known)) this.#engine.input({ kind: 'receive', message })
   }
 
@@ -207,12 +207,12 @@ export class Replica {
 
   /** Somebody who should know says that these are the members. */
   vouchFor(peers: readonly string[]): void {
-    this.#acquaintances.vouchFor(peers)
+    this.#peerFilter.vouchFor(peers)
   }
 
   /** Calls back when a stranger speaks as a member would. Returns how to end it. */
   onStranger(listener: () => void): () => void {
-    return this.#acquaintances.onStranger(listener)
+    return this.#peerFilter.onStranger(listener)
   }
 
   /** So much time has passed. */
@@ -231,6 +231,6 @@ export class Replica {
   }
 }
 
-function sameVoters({ voters }: Configuration, target: Target): boolean {
+function sameVoters({ voters }: Configuration, target: TargetConfiguration): boolean {
   return voters.length === target.voters.length && voters.every((peer) => target.voters.includes(peer))
 }

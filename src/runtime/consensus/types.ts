@@ -3,7 +3,7 @@ import type { Status } from '../../core/consensus/raft.ts'
 import type { Role } from '../../core/consensus/types.ts'
 
 /** Where in the log a command stands. */
-export interface Applying {
+export interface ApplyContext {
   readonly index: number
   readonly term: number
 }
@@ -17,7 +17,7 @@ export interface Replicated {
   /** The command that the last `apply` was the first to apply; undefined where it changed nothing: a repeat, say. */
   readonly applied: { readonly part: string; readonly body: unknown } | undefined
   /** A malformed command is an outcome, never a throw. */
-  apply(data: Uint8Array, at: Applying): Outcome
+  apply(data: Uint8Array, at: ApplyContext): Outcome
   query(part: string, question: unknown): unknown
   /** What is held now, in pieces that are made while they are asked for, whatever is applied meanwhile. `restore` takes them joined. */
   capture(): Iterable<Uint8Array>
@@ -28,12 +28,12 @@ export interface Replicated {
 }
 
 /** What was proposed and is committed and applied. */
-export interface Committed extends Applying {
+export interface Committed extends ApplyContext {
   readonly outcome: Outcome
 }
 
 /** A command that was applied here for the first time. */
-export interface Applied extends Applying {
+export interface Applied extends ApplyContext {
   readonly part: string
   readonly body: unknown
   readonly outcome: Outcome

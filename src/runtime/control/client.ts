@@ -2,7 +2,7 @@
 
 import { createConnection, type Socket } from 'node:net'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
-import { LineReader } from './lines.ts'
+import { LineReader } from './line-reader.ts'
 import { checkOwner } from './ownership.ts'
 import { controlPath } from './path.ts'
 import { type ErrorShape, MAX_LINE, type Request, type Response } from './types.ts'

@@ -2,7 +2,7 @@
 
 import { createServer, type Socket } from 'node:net'
 import { claim } from './claim.ts'
-import { Conversation } from './conversation.ts'
+import { ControlConnection } from './control-connection.ts'
 import { controlPath } from './path.ts'
 import type { Operations } from './types.ts'
 
@@ -28,7 +28,7 @@ export async function serveControl(
   const server = createServer((socket) => {
     sockets.add(socket)
     socket.once('close', () => sockets.delete(socket))
-    new Conversation(socket, operations).start()
+    new ControlConnection(socket, operations).start()
   })
   await claim(server, path)
   const close = async () => {

@@ -6,20 +6,20 @@ import { DataCode, type Outgoing } from '../../../protocols/envelope/outgoing.ts
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeNumber } from '../../../protocols/point-to-point/codec.ts'
-import { SeenNumbers } from '../../core/datagram/seen-numbers.ts'
+import { PacketWindow } from '../../core/datagram/packet-window.ts'
 import type { CausalDriver } from '../causality/driver.ts'
-import type { Composer, Draft } from '../delivery/composer.ts'
+import type { Draft, MessageBuilder } from '../delivery/message-builder.ts'
 import type { StreamLink } from '../links/link.ts'
-import { ArrivedMessage } from './arrived.ts'
-import { Calls, type CallsParts } from './calls.ts'
-import { Deliveries, type DeliveriesParts } from './deliveries.ts'
-import { Parcel } from './parcel.ts'
-import { Path } from './path.ts'
-import type { PathOwner, PathParts } from './path-owner.ts'
-import type { Way } from './way.ts'
+import type { AssociationPort } from './association-port.ts'
+import { DatagramCalls, type DatagramCallsComponents } from './datagram-calls.ts'
+import { DatagramDeliveries, type DatagramDeliveriesComponents } from './datagram-deliveries.ts'
+import { DatagramInbound } from './inbound.ts'
+import { PacketContents } from './packet-contents.ts'
+import { DatagramPath } from './path.ts'
+import type { PathComponents, PathOwner } from './path-owner.ts'
 
-export interface AssociationParts extends PathParts, CallsParts, DeliveriesParts {
-  composer: Composer
+export interface AssociationComponents extends PathComponents, DatagramCallsComponents, DatagramDeliveriesComponents {
+  messageBuilder: MessageBuilder
   order: Pick<CausalDriver, 'arriveBeside'>
   /** A message that nobody repeats was lost on its way. */
   lost: () => void
@@ -36,31 +36,31 @@ const PREFIX = 1 + 2 * MAX_VARINT
  * What two nodes say to each other by datagram, or over the link on which they agreed about them where none gets through. It
  * lives as long as that link: so what waits ends when the peer is gone, and both ends forget together.
  */
-export class Association implements PathOwner, Way {
-  readonly path: Path
+export class Association implements PathOwner, AssociationPort {
+  readonly path: DatagramPath
   readonly link: StreamLink
-  readonly calls: Calls
-  readonly deliveries: Deliveries
-  readonly #parts: AssociationParts
+  readonly calls: DatagramCalls
+  readonly deliveries: DatagramDeliveries
+  readonly #components: AssociationComponents
   readonly #encoder = new HeaderEncoder('datagrams')
   readonly #decoder: HeaderDecoder
   readonly #cursor = new Cursor()
   /** Sets that are under way alone. */
   readonly #defining = new Set<AttributeSet>()
   /** Numbers of requests and acknowledged messages that have come. */
-  readonly #had = new SeenNumbers()
+  readonly #had = new PacketWindow()
   #next = 0
   /** The datagram of the last message in causal order that was handed out. */
   #newest = -1
 
-  constructor(parts: AssociationParts, link: StreamLink) {
-    this.#parts = parts
+  constructor(components: AssociationComponents, link: StreamLink) {
+    this.#components = components
     this.link = link
     this.#decoder = new HeaderDecoder(undefined, 0, undefined, true, link.peer)
-    this.path = new Path(parts, this)
-    const entropy = parts.random() * 2 ** 32
-    this.calls = new Calls(parts, this, entropy)
-    this.deliveries = new Deliveries(parts, this, entropy)
+    this.path = new DatagramPath(components, this)
+    const entropy = components.random() * 2 ** 32
+    this.calls = new DatagramCalls(components, this, entropy)
+    this.deliveries = new DatagramDeliveries(components, this, entropy)
   }
 
   get peer(): string {
@@ -77,8 +77,8 @@ export class Association implements PathOwner, Way {
       this.path.try()
       return false
     }
-    const { composer } = this.#parts
-    composer.fit(message, this.link)
+    const { messageBuilder } = this.#components
+    messageBuilder.fit(message, this.link)
     if (this.path.takes(this.#encoder.measure(message) + PREFIX)) return !this.#lags
     if (this.#encoder.defined) this.#define(message)
     return false
@@ -119,7 +119,7 @@ export class Association implements PathOwner, Way {
     second: number | undefined,
     message: Outgoing,
     certain = true
-  ): Parcel {
+  ): PacketContents {
     const encoder = this.#encoder
     const content = Buffer.allocUnsafe(encoder.measure(message) + PREFIX)
     content[0] = kind
@@ -128,7 +128,7 @@ export class Association implements PathOwner, Way {
     if (second !== undefined) at = writeVarint(content, at, second)
     const written = content.subarray(0, encoder.write(content, at, message))
     const defines = encoder.defined ? message.attributes : undefined
-    return new Parcel(written, certain, defines, second === undefined ? undefined : number)
+    return new PacketContents(written, certain, defines, second === undefined ? undefined : number)
   }
 
   // ---- Way ---------------------------------------------------------------------------------------------------------
@@ -137,47 +137,47 @@ export class Association implements PathOwner, Way {
     return this.#next++
   }
 
-  compose(kind: number, number: number, second: number | undefined, message: Outgoing): Parcel {
+  compose(kind: number, number: number, second: number | undefined, message: Outgoing): PacketContents {
     return this.#parcel(kind, number, second, message)
   }
 
-  answer(kind: number, number: number, attributes: AttributeSet, data: unknown): Parcel {
-    return this.#parcel(kind, number, undefined, this.#parts.composer.compose(attributes, data, this.link))
+  answer(kind: number, number: number, attributes: AttributeSet, data: unknown): PacketContents {
+    return this.#parcel(kind, number, undefined, this.#components.messageBuilder.compose(attributes, data, this.link))
   }
 
-  send(parcel: Parcel): void {
+  send(parcel: PacketContents): void {
     this.path.send(parcel)
   }
 
-  say(parcel: Parcel): void {
+  say(parcel: PacketContents): void {
     if (this.path.takes(parcel.content.length)) this.path.send(parcel)
-    else this.#parts.carry(parcel.content)
+    else this.#components.carry(parcel.content)
   }
 
-  tell(parcel: Parcel): void {
+  tell(parcel: PacketContents): void {
     if (this.path.takes(parcel.content.length)) this.path.send(parcel)
     else this.astray(parcel)
   }
 
   // ---- PathOwner ---------------------------------------------------------------------------------------------------
 
-  arrived({ defines }: Parcel): void {
+  arrived({ defines }: PacketContents): void {
     if (defines === undefined) return
     this.#encoder.confirm(defines)
     this.#defining.delete(defines)
   }
 
   lost(): void {
-    this.#parts.lost()
+    this.#components.lost()
   }
 
-  astray({ content, mark, defines }: Parcel): void {
+  astray({ content, mark, defines }: PacketContents): void {
     if (content[0] === Content.define) {
       this.#defining.delete(defines!)
       return
     }
     try {
-      this.#parts.carry(content)
+      this.#components.carry(content)
       if (mark === undefined) return
       this.calls.changedOver(mark)
       this.deliveries.changedOver(mark)
@@ -253,16 +253,16 @@ export class Association implements PathOwner, Way {
   #message(bytes: Uint8Array, from: number, datagram: number): void {
     const message = this.#decoder.read(bytes, from)
     void message.data
-    this.#hand(new ArrivedMessage(this.#parts.arrivals, this.peer, message), datagram)
+    this.#hand(new DatagramInbound(this.#components.arrivals, this.peer, message), datagram)
   }
 
   /** The message that was read last. In causal order what comes behind a later one is late; without an order nothing is. */
-  #hand(arrived: ArrivedMessage, datagram: number): void {
+  #hand(arrived: DatagramInbound, datagram: number): void {
     if (!this.#decoder.stamped) arrived.hand()
     else if (datagram < this.#newest) arrived.late()
     else {
       this.#newest = datagram
-      this.#parts.order.arriveBeside(this.#decoder.stamp, this.peer, arrived)
+      this.#components.order.arriveBeside(this.#decoder.stamp, this.peer, arrived)
     }
   }
 

@@ -1,8 +1,8 @@
 import type { Random } from '../../core/machine.ts'
 import type { Clock, DatagramSocket } from '../ports.ts'
-import type { Parcel } from './parcel.ts'
+import type { PacketContents } from './packet-contents.ts'
 
-export interface PathParts {
+export interface PathComponents {
   clock: Clock
   random: Random
   socket: Pick<DatagramSocket, 'send' | 'largest'>
@@ -13,9 +13,9 @@ export interface PathOwner {
   /** `bytes` from `at` on are the content of a datagram. Throws where it makes no sense. */
   content(bytes: Uint8Array, at: number, number: number): void
   /** The peer has it. */
-  arrived(parcel: Parcel): void
+  arrived(parcel: PacketContents): void
   /** It was not certain to arrive, and did not. */
-  lost(parcel: Parcel): void
+  lost(parcel: PacketContents): void
   /** It must arrive, and no datagram takes it now. */
-  astray(parcel: Parcel): void
+  astray(parcel: PacketContents): void
 }

@@ -10,48 +10,48 @@ import {
 import type { Endpoint } from '../../../protocols/datagram/messages.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
-import { Congestion } from '../../core/datagram/congestion.ts'
-import { type Fate, LossDetection, type Sent } from '../../core/datagram/loss-detection.ts'
+import { AckTracker } from '../../core/datagram/ack-tracker.ts'
+import { CongestionController } from '../../core/datagram/congestion.ts'
+import { LossDetection, type PacketOutcome, type SentPacket } from '../../core/datagram/loss-detection.ts'
+import { PathHealth } from '../../core/datagram/path-health.ts'
 import { PathMtu } from '../../core/datagram/path-mtu.ts'
-import { Reception } from '../../core/datagram/reception.ts'
-import { Standing } from '../../core/datagram/standing.ts'
-import { Whereabouts } from '../../core/datagram/whereabouts.ts'
+import { PathValidator } from '../../core/datagram/path-validator.ts'
 import { Wakeup } from '../wakeup.ts'
-import { type Parcel, PROBE, parcelOf, SIZE_PROBE } from './parcel.ts'
-import type { PathOwner, PathParts } from './path-owner.ts'
-import type { Keys } from './seal.ts'
+import type { Keys } from './packet-cipher.ts'
+import { contentsOf, type PacketContents, PROBE, SIZE_PROBE } from './packet-contents.ts'
+import type { PathComponents, PathOwner } from './path-owner.ts'
 
 /** Datagrams are put together here. */
 const scratch = Buffer.allocUnsafeSlow(MAX_BYTES)
 
 /** Datagrams to and from one peer: the driver of the machines that say how many, how large, which are lost, and whether at all. */
-export class Path implements Fate<Parcel> {
+export class DatagramPath implements PacketOutcome<PacketContents> {
   /** Set once keys are agreed. Numbers go on under new ones. */
   keys: Keys | undefined
-  readonly #parts: PathParts
+  readonly #components: PathComponents
   readonly #owner: PathOwner
-  readonly #loss = new LossDetection<Parcel>(this)
-  readonly #congestion = new Congestion()
+  readonly #loss = new LossDetection<PacketContents>(this)
+  readonly #congestion = new CongestionController()
   readonly #mtu: PathMtu
-  readonly #standing: Standing
-  readonly #reception = new Reception()
-  readonly #whereabouts: Whereabouts
+  readonly #standing: PathHealth
+  readonly #reception = new AckTracker()
+  readonly #whereabouts: PathValidator
   readonly #cursor = new Cursor()
   /** What must arrive, in the order of sending. Invariant: the first has not, but for what arrived since anything was sent. */
-  readonly #awaited: Parcel[] = []
+  readonly #awaited: PacketContents[] = []
   #number = 0
   #now = 0
   readonly #wakeup: Wakeup
   #useless = false
 
-  constructor(parts: PathParts, owner: PathOwner) {
-    this.#parts = parts
+  constructor(components: PathComponents, owner: PathOwner) {
+    this.#components = components
     this.#owner = owner
-    this.#mtu = new PathMtu(parts.socket.largest)
-    this.#standing = new Standing(parts.random)
-    this.#whereabouts = new Whereabouts(parts.random)
+    this.#mtu = new PathMtu(components.socket.largest)
+    this.#standing = new PathHealth(components.random)
+    this.#whereabouts = new PathValidator(components.random)
     this.#wakeup = new Wakeup(
-      parts.clock,
+      components.clock,
       () => Math.min(this.#loss.due, this.#reception.due),
       (now) => this.#tick(now)
     )
@@ -84,7 +84,7 @@ export class Path implements Fate<Parcel> {
   }
 
   /** The oldest that must arrive and is not known to have. */
-  get oldest(): Parcel | undefined {
+  get oldest(): PacketContents | undefined {
     this.#tidy()
     return this.#awaited[0]
   }
@@ -94,12 +94,12 @@ export class Path implements Fate<Parcel> {
   }
 
   /** `takes` has said yes. */
-  send(parcel: Parcel): void {
+  send(parcel: PacketContents): void {
     if (parcel.certain) {
       this.#tidy()
       this.#awaited.push(parcel)
     }
-    this.#now = this.#parts.clock.monotonic()
+    this.#now = this.#components.clock.monotonic()
     this.#transmit(parcel)
     this.#wakeup.arm()
   }
@@ -107,7 +107,7 @@ export class Path implements Fate<Parcel> {
   /** Finds out whether datagrams get through, where it is time to. */
   try(): void {
     if (this.keys === undefined || this.#whereabouts.endpoints.length === 0) return
-    this.#now = this.#parts.clock.monotonic()
+    this.#now = this.#components.clock.monotonic()
     if (!this.#standing.tries(this.#now)) return
     this.#forget()
     this.#probe(PROBE, BASE_BYTES)
@@ -123,7 +123,7 @@ export class Path implements Fate<Parcel> {
 
   /** What was sealed with our keys, and is fresh. Throws `ERR_MALFORMED`, `ERR_PROTOCOL`. */
   arrive(number: number, plaintext: Uint8Array, from: Endpoint): void {
-    const now = this.#parts.clock.monotonic()
+    const now = this.#components.clock.monotonic()
     this.#now = now
     const cursor = this.#cursor.open(plaintext)
     const told = cursor.byte() !== 0 && this.#loss.acknowledged(readAcknowledgement(cursor), now)
@@ -151,20 +151,20 @@ export class Path implements Fate<Parcel> {
 
   /** The peer is where we have sent that, if we have. */
   responded(token: number): void {
-    if (this.#whereabouts.repeated(token) && !this.#useless) this.#standing.proved(this.#parts.clock.monotonic())
+    if (this.#whereabouts.repeated(token) && !this.#useless) this.#standing.proved(this.#components.clock.monotonic())
   }
 
   /** Nobody misses it where it is lost: what comes next from the peer, if only since this was not acknowledged, asks again. */
   #aside(kind: number, token: number, to?: readonly Endpoint[]): void {
     if (!this.#loss.takes(this.#number)) return
-    const parcel = parcelOf(kind, encodeNumber(token))
+    const parcel = contentsOf(kind, encodeNumber(token))
     parcel.settled = true
     this.#transmit(parcel, to)
   }
 
   // ---- Fate --------------------------------------------------------------------------------------------------------
 
-  arrived({ at, bytes }: Sent<Parcel>, parcel: Parcel): void {
+  arrived({ at, bytes }: SentPacket<PacketContents>, parcel: PacketContents): void {
     this.#mtu.arrived(bytes)
     this.#standing.arrived()
     const { latest, least } = this.#loss.roundTrip
@@ -174,7 +174,7 @@ export class Path implements Fate<Parcel> {
     this.#owner.arrived(parcel)
   }
 
-  lost({ at, bytes, number }: Sent<Parcel>, parcel: Parcel): void {
+  lost({ at, bytes, number }: SentPacket<PacketContents>, parcel: PacketContents): void {
     this.#mtu.lost(bytes)
     if (parcel === SIZE_PROBE) return
     this.#congestion.lost(at, this.#now)
@@ -183,12 +183,12 @@ export class Path implements Fate<Parcel> {
     if (parcel.certain && !parcel.settled && parcel.number === number && !this.#useless) this.#repeat(parcel)
   }
 
-  #repeat(parcel: Parcel): void {
+  #repeat(parcel: PacketContents): void {
     if (this.takes(parcel.content.length)) this.#transmit(parcel)
     else this.#astray(parcel)
   }
 
-  #astray(parcel: Parcel): void {
+  #astray(parcel: PacketContents): void {
     parcel.settled = true
     this.#owner.astray(parcel)
   }
@@ -237,7 +237,7 @@ export class Path implements Fate<Parcel> {
     for (const parcel of this.#loss.forget()) this.#missed(parcel)
   }
 
-  #missed(parcel: Parcel): void {
+  #missed(parcel: PacketContents): void {
     if (!parcel.certain && !parcel.settled && parcel !== PROBE && parcel !== SIZE_PROBE) this.#owner.lost(parcel)
   }
 
@@ -254,7 +254,7 @@ export class Path implements Fate<Parcel> {
 
   // ---- datagrams ---------------------------------------------------------------------------------------------------
 
-  #transmit(parcel: Parcel, to?: readonly Endpoint[]): void {
+  #transmit(parcel: PacketContents, to?: readonly Endpoint[]): void {
     const at = this.#compose()
     scratch.set(parcel.content, at)
     parcel.number = this.#number
@@ -264,14 +264,14 @@ export class Path implements Fate<Parcel> {
   }
 
   /** `size`: bytes of the whole datagram at least. */
-  #probe(parcel: Parcel, size: number): void {
+  #probe(parcel: PacketContents, size: number): void {
     const at = this.#compose()
     const end = Math.max(at + 1, size - HEADER_BYTES - TAG_BYTES)
     scratch.fill(0, at, end)
     this.#follow(parcel, this.#seal(end))
   }
 
-  #follow(parcel: Parcel, bytes: number): void {
+  #follow(parcel: PacketContents, bytes: number): void {
     this.#loss.sent(this.#number - 1, bytes, parcel, this.#now)
   }
 
@@ -286,12 +286,12 @@ export class Path implements Fate<Parcel> {
   #seal(end: number, to: readonly Endpoint[] = this.#whereabouts.endpoints): number {
     const { session, outbound } = this.keys!
     const datagram = outbound.seal(session, this.#number++, scratch.subarray(0, end))
-    for (const endpoint of to) this.#parts.socket.send(datagram, endpoint)
+    for (const endpoint of to) this.#components.socket.send(datagram, endpoint)
     return datagram.length
   }
 }
 
 /** Not every path takes it. */
-function isLarge({ content }: Parcel): boolean {
+function isLarge({ content }: PacketContents): boolean {
   return content.length + OVERHEAD > BASE_BYTES
 }

@@ -1,9 +1,9 @@
 import { KEY_LIFE, KEY_OVERLAP } from '../../../protocols/datagram/constants.ts'
 import type { Answer, Offer } from '../../../protocols/datagram/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Clock, Dice, Timer } from '../ports.ts'
+import type { Clock, RandomSource, Timer } from '../ports.ts'
 import type { Association } from './association.ts'
-import { agree, type KeyPair, type Keys, keyPairOf } from './seal.ts'
+import { agree, type KeyPair, type Keys, keyPairOf } from './packet-cipher.ts'
 
 /** Keys under the session by which the peer names them. */
 export interface Session {
@@ -21,7 +21,7 @@ interface Offered extends KeyPair {
  */
 export class Sessions {
   readonly #clock: Clock
-  readonly #dice: Dice
+  readonly #rng: RandomSource
   readonly #sessions = new Map<number, Session>()
   /** Offers that were not answered. */
   readonly #offered = new Map<Association, Offered>()
@@ -31,9 +31,9 @@ export class Sessions {
   readonly #renewals = new Map<Association, Timer>()
   #age = 0
 
-  constructor(clock: Clock, dice: Dice) {
+  constructor(clock: Clock, rng: RandomSource) {
     this.#clock = clock
-    this.#dice = dice
+    this.#rng = rng
   }
 
   get(session: number): Session | undefined {
@@ -41,7 +41,7 @@ export class Sessions {
   }
 
   offer(association: Association): Offer {
-    const offered = { session: this.#fresh(), ...keyPairOf(this.#dice.bytes(32)) }
+    const offered = { session: this.#fresh(), ...keyPairOf(this.#rng.bytes(32)) }
     this.#offered.set(association, offered)
     return { session: offered.session, key: offered.publicKey }
   }
@@ -55,7 +55,7 @@ export class Sessions {
       // Whoever offers again has used those since, even where nothing gets through: else they would pile up.
       this.#forget(association, last.age)
     }
-    const pair = keyPairOf(this.#dice.bytes(32))
+    const pair = keyPairOf(this.#rng.bytes(32))
     const [inbound, outbound] = agree(pair, key, false)
     const session = this.#fresh()
     const keys = { session: theirs, age: this.#age++, outbound, inbound }
@@ -102,7 +102,7 @@ export class Sessions {
 
   #fresh(): number {
     for (;;) {
-      const session = Buffer.from(this.#dice.bytes(4)).readUInt32BE()
+      const session = Buffer.from(this.#rng.bytes(4)).readUInt32BE()
       if (!this.#sessions.has(session)) return session
     }
   }

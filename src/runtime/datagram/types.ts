@@ -1,6 +1,6 @@
-import type { Asker, ClientCall } from '../delivery/client-call.ts'
-import type { Draft } from '../delivery/composer.ts'
-import type { Tracked } from '../delivery/conversation.ts'
+import type { ClientCall, Requester } from '../delivery/client-call.ts'
+import type { Tracked } from '../delivery/link-state.ts'
+import type { Draft } from '../delivery/message-builder.ts'
 import type { ConnectionTransport } from '../ports.ts'
 
 /** What has to arrive, if not by datagram. */
@@ -10,7 +10,7 @@ export interface Urgent {
 }
 
 /** The way for small messages that are worth most now. */
-export interface DatagramRoad {
+export interface DatagramTransport {
   /**
    * Whether this message goes to the peer by datagram: it asks for that (`qos.latency` is `'realtime'`), datagrams get through, it fits
    * into one, and the path has room. Whoever is told no sends it over a stream; datagrams to that peer are begun, or tried
@@ -24,10 +24,10 @@ export interface DatagramRoad {
   /** Exactly one callback of `entry` is called, unless this throws: once the handler has returned, or the attempt has failed. */
   track(peer: string, message: Draft, attempt: number, entry: Tracked & Urgent): void
   /** `asker` hears of the one reply. The handler runs once, whatever is lost. `deadline`: monotonic ms, undefined: none. */
-  request(peer: string, message: Draft, asker: Asker, deadline: number | undefined, record: Urgent): ClientCall
+  request(peer: string, message: Draft, asker: Requester, deadline: number | undefined, record: Urgent): ClientCall
 }
 
 /** The ways beside the links. What is not there was not configured. */
-export interface Roads {
-  readonly datagram: DatagramRoad | undefined
+export interface OptionalTransports {
+  readonly datagram: DatagramTransport | undefined
 }

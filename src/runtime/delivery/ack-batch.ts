@@ -1,19 +1,19 @@
 import { encodeAck } from '../../../protocols/point-to-point/codec.ts'
 import { Kind, MAX_RANGES } from '../../../protocols/point-to-point/constants.ts'
+import type { Flushable, FlushScheduler } from '../links/flush-scheduler.ts'
 import type { StreamLink } from '../links/link.ts'
-import type { Flushable, Turn } from '../links/turn.ts'
 
 /** Acknowledgements of one kind (`ack`, `again`) on one stream, merged into ranges until the code that is running is through. */
 export class AckBatch implements Flushable {
   readonly #link: StreamLink
-  readonly #turn: Turn
+  readonly #turn: FlushScheduler
   readonly #kind: number
   #ranges: number[] = []
   #rising = true
   #scheduled = false
   #flushedIn = -1
 
-  constructor(link: StreamLink, turn: Turn, kind: number = Kind.ack) {
+  constructor(link: StreamLink, turn: FlushScheduler, kind: number = Kind.ack) {
     this.#link = link
     this.#turn = turn
     this.#kind = kind

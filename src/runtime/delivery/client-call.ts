@@ -2,28 +2,28 @@ import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { rootTrace } from '../../../protocols/envelope/message-trace.ts'
 import { readData } from '../../../protocols/envelope/read-data.ts'
 import type { Answered, WireMessage } from '../../../protocols/envelope/wire-message.ts'
-import type { Due } from '../../core/delivery/deadlines.ts'
-import type { Numbered } from '../../core/delivery/numbered.ts'
+import type { Due } from '../../core/delivery/deadline-heap.ts'
+import type { HasId } from '../../core/delivery/id-table.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { Clock } from '../ports.ts'
-import type { Draft } from './composer.ts'
+import type { Draft } from './message-builder.ts'
 import type { PartReader } from './part-reader.ts'
 import type { PartWindow } from './part-window.ts'
 
 /** Who asked: hears of one reply, or of one failure. Not called where a stream was asked for. */
-export interface Asker {
+export interface Requester {
   replied(message: WireMessage): void
   failed(error: unknown): void
 }
 
 /** Who keeps the calls of its way. */
-export interface CallKeeper {
+export interface CallOwner {
   /** The caller waits no longer; the remote handler's signal is aborted. */
   cancel(call: ClientCall, reason: unknown): void
 }
 
 /** A request sent and not yet answered. Itself what its reply refers to. */
-export class ClientCall implements Due, Numbered, Answered {
+export class ClientCall implements Due, HasId, Answered {
   readonly number: number
   readonly link: StreamLink
   at: number
@@ -35,12 +35,12 @@ export class ClientCall implements Due, Numbered, Answered {
   reader: PartReader | undefined
   /** Where the request's data is a stream: what of it may be sent. */
   window: PartWindow | undefined
-  readonly #keeper: CallKeeper
-  readonly #asker: Asker
+  readonly #keeper: CallOwner
+  readonly #asker: Requester
   readonly #draft: Draft
   #id: string | undefined
 
-  constructor(keeper: CallKeeper, link: StreamLink, number: number, draft: Draft, at: number, asker: Asker) {
+  constructor(keeper: CallOwner, link: StreamLink, number: number, draft: Draft, at: number, asker: Requester) {
     this.#keeper = keeper
     this.link = link
     this.number = number

@@ -4,14 +4,14 @@ import type { Compression } from '../../../protocols/envelope/message.ts'
 import { CompressionCode, type Outgoing } from '../../../protocols/envelope/outgoing.ts'
 import { isCompressed } from '../../../protocols/envelope/read-data.ts'
 import type { Choice } from '../../core/selection/choice.ts'
-import { chooseCompression, Shrinkage, WORTH } from '../../core/selection/compression.ts'
+import { CompressionStats, chooseCompression, WORTH } from '../../core/selection/compression.ts'
 import type { Distance } from '../../core/selection/distance.ts'
 import type { Writing } from './data-formats.ts'
 
 /** Compresses data where that is worth it, and learns from each conversation whether it is. */
 export class Compressor {
   readonly #distance: (peer: string) => Distance
-  readonly #learned = new WeakMap<AttributeSet, Shrinkage>()
+  readonly #learned = new WeakMap<AttributeSet, CompressionStats>()
 
   constructor(distance: (peer: string) => Distance) {
     this.#distance = distance
@@ -51,7 +51,7 @@ export class Compressor {
     let how = chosen
     let smaller = compress(data, how)
     if (smaller === undefined && compressions.includes('gzip')) smaller = compress(data, (how = 'gzip'))
-    if (learned === undefined) this.#learned.set(attributes, (learned = new Shrinkage()))
+    if (learned === undefined) this.#learned.set(attributes, (learned = new CompressionStats()))
     if (!learned.tried(data.length, smaller?.length ?? data.length)) return
     message.data = smaller!
     message.code |= CompressionCode[how]

@@ -1,12 +1,12 @@
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { Deliveries, type Delivery } from '../../core/delivery/deliveries.ts'
+import { type DedupEntry, DedupWindow } from '../../core/delivery/dedup-window.ts'
 import type { Change, Store } from '../storage/types.ts'
 
 /** The first number of both parts. */
 const FORMAT = 1
 /** Ranges of the young part: with more, the older half of them joins the old one. A guess: twice what 256 in flight leave open. */
-const MOST_YOUNG = 256
+const MAX_YOUNG = 256
 
 /**
  * What is stored of one host's deliveries, so that what a write costs does not grow with what its sender leaves unsettled: a
@@ -28,16 +28,16 @@ export class DeliveryRecord {
   /** The old part on disk is another than memory holds it to be. */
   #stale = false
 
-  constructor(peer: string, store: Store, mostYoung = MOST_YOUNG) {
+  constructor(peer: string, store: Store, mostYoung = MAX_YOUNG) {
     this.#mostYoung = mostYoung
     this.key = `inbox/${peer}`
     this.#store = store
   }
 
   /** `entropy`: any integer, which no peer knows. `ERR_STORAGE`, `ERR_CORRUPT`. */
-  async load<T extends Delivery>(entropy: number): Promise<Deliveries<T>> {
+  async load<T extends DedupEntry>(entropy: number): Promise<DedupWindow<T>> {
     const young = await this.#store.get(this.key)
-    if (young === undefined) return new Deliveries(entropy)
+    if (young === undefined) return new DedupWindow(entropy)
     const [epoch, floor, split, ...bounds] = numbersOf(young, 4)
     if (split! > 1) {
       const old = await this.#store.get(this.#oldKey)
@@ -47,11 +47,11 @@ export class DeliveryRecord {
     }
     this.#epoch = epoch!
     this.#split = split!
-    return new Deliveries(entropy, epoch, floor, bounds)
+    return new DedupWindow(entropy, epoch, floor, bounds)
   }
 
   /** What is to be written once these are done. */
-  changes({ epoch, floor, bounds }: Deliveries<Delivery>, done: readonly Delivery[]): Change[] {
+  changes({ epoch, floor, bounds }: DedupWindow<DedupEntry>, done: readonly DedupEntry[]): Change[] {
     let split = epoch !== this.#epoch || floor >= this.#split ? 1 : this.#split
     let at = bounds.length
     while (at > 0 && bounds[at - 2]! >= split) at -= 2

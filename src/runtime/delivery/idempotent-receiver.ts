@@ -1,5 +1,5 @@
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { Flushable, Turn } from '../links/turn.ts'
+import type { Flushable, FlushScheduler } from '../links/flush-scheduler.ts'
 import type { Clock, Timer } from '../ports.ts'
 import type { Change, Store } from '../storage/types.ts'
 import { isRetryableWrite, WRITE_RETRY_MS } from '../storage/write-retry.ts'
@@ -11,7 +11,7 @@ import { Producer, type ProducerHost } from './producer.ts'
  * Hosts whose deliveries are kept in memory; of the others they are read when one of them sends again. A guess: it is the
  * view's default size, and an ordinary one takes some 500 bytes.
  */
-const MOST_PRODUCERS = 1_024
+const MAX_PRODUCERS = 1_024
 
 /** Large enough not to fit into the last few free bytes of a full disk. */
 const DISK_CHECK: readonly Change[] = [{ key: 'meta/write-check', value: new Uint8Array(512) }]
@@ -23,12 +23,12 @@ export interface WriteFailedEvent {
   message: string
 }
 
-export interface IdempotentReceiverParts {
+export interface IdempotentReceiverComponents {
   clock: Pick<Clock, 'after'>
   emit: (event: WriteFailedEvent) => void
   /** The node's; asked for when the first message comes, at the earliest. */
   store: () => Store
-  turn: Pick<Turn, 'schedule' | 'number'>
+  turn: Pick<FlushScheduler, 'schedule' | 'number'>
   /** Takes what is to be handled. */
   deliver: Deliver
   /** Any integer, which no peer knows. */
@@ -56,7 +56,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   readonly #unrecorded = new Set<Producer>()
   #retryTimer: Timer | undefined
   readonly #store: () => Store
-  readonly #turn: Pick<Turn, 'schedule' | 'number'>
+  readonly #turn: Pick<FlushScheduler, 'schedule' | 'number'>
   readonly #mostProducers: number
   readonly #producers = new Map<string, Producer>()
   #gathering: Producer[] = []
@@ -65,7 +65,15 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   #writes = 0
   #quiet: PromiseWithResolvers<void> | undefined
 
-  constructor({ store, clock, emit, turn, deliver, entropy, mostProducers = MOST_PRODUCERS }: IdempotentReceiverParts) {
+  constructor({
+    store,
+    clock,
+    emit,
+    turn,
+    deliver,
+    entropy,
+    mostProducers = MAX_PRODUCERS
+  }: IdempotentReceiverComponents) {
     this.#store = store
     this.#clock = clock
     this.#emit = emit

@@ -1,5 +1,5 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
-import type { Place } from '../../../protocols/point-to-point/codec.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../storage/types.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
@@ -23,7 +23,7 @@ export interface Inbound {
   readonly target: string
   readonly instance: string | undefined
   /** What it is recognised by when it comes twice; undefined where nobody asked for that. */
-  readonly place: Place | undefined
+  readonly place: ProducerSequence | undefined
   /** 1 for the first transmission. */
   readonly attempt: number
   /** The host it came from, as text. */

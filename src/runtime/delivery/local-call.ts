@@ -1,11 +1,11 @@
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
-import type { Due } from '../../core/delivery/deadlines.ts'
-import type { Enlisted } from '../../core/delivery/roster.ts'
-import type { Asker } from './client-call.ts'
-import { type Composer, Draft } from './composer.ts'
+import type { Due } from '../../core/delivery/deadline-heap.ts'
+import type { IntrusiveSetMember } from '../../core/delivery/intrusive-set.ts'
+import type { Requester } from './client-call.ts'
 import type { LocalBus } from './local-bus.ts'
+import { Draft, type MessageBuilder } from './message-builder.ts'
 import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import type { ServedCall } from './served-call.ts'
@@ -14,7 +14,7 @@ import type { ServedCall } from './served-call.ts'
 const PART_BYTES = 1024
 
 /** A request between agents of one node: both ends of the call in one object. */
-export class LocalCall implements ServedCall, Due, Enlisted {
+export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   readonly message: WireMessage
   readonly peer: string
   readonly stream: boolean
@@ -31,9 +31,9 @@ export class LocalCall implements ServedCall, Due, Enlisted {
   onOver: (() => void) | undefined
   /** The client's end, where it asked for a stream. */
   readonly reader: PartReader | undefined
-  readonly #composer: Composer
+  readonly #messageBuilder: MessageBuilder
   readonly #bus: LocalBus
-  readonly #asker: Asker
+  readonly #asker: Requester
   readonly #settled: (call: LocalCall) => void
   /** Of its stream, where it has one. */
   readonly #window: PartWindow | undefined
@@ -45,16 +45,16 @@ export class LocalCall implements ServedCall, Due, Enlisted {
     self: string,
     stream: boolean,
     at: number,
-    composer: Composer,
+    messageBuilder: MessageBuilder,
     bus: LocalBus,
-    asker: Asker,
+    asker: Requester,
     settled: (call: LocalCall) => void
   ) {
     this.message = message
     this.peer = self
     this.stream = stream
     this.at = at
-    this.#composer = composer
+    this.#messageBuilder = messageBuilder
     this.#bus = bus
     this.#asker = asker
     this.#settled = settled
@@ -165,10 +165,10 @@ export class LocalCall implements ServedCall, Due, Enlisted {
 
   #message(attributes: AttributeSet, data: unknown): WireMessage {
     // Who answers from outside the mesh has no lineage of its own.
-    const set = attributes.lineage === undefined ? { ...attributes, lineage: this.#composer.lineage } : attributes
+    const set = attributes.lineage === undefined ? { ...attributes, lineage: this.#messageBuilder.lineage } : attributes
     const draft = new Draft(set)
-    this.#composer.stamp(draft, set)
-    return this.#composer.local(draft, data).answers(this.message)
+    this.#messageBuilder.stamp(draft, set)
+    return this.#messageBuilder.local(draft, data).answers(this.message)
   }
 
   #finish(): void {

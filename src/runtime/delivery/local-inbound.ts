@@ -1,9 +1,9 @@
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../../protocols/errors.ts'
-import { flowOf, type Place } from '../../../protocols/point-to-point/codec.ts'
+import { flowOf, type ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
-import type { Tracked } from './conversation.ts'
 import type { Inbound, Lease } from './inbound.ts'
+import type { Tracked } from './link-state.ts'
 import type { PausedFlows } from './paused-flows.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
@@ -21,7 +21,7 @@ export class LocalInbound implements Inbound, Lease {
   readonly bytes = 256
   readonly orphaned = false
   /** What it is recognised by when it comes twice. */
-  readonly place: Place | undefined
+  readonly place: ProducerSequence | undefined
   /** Told why a message was refused of which nobody else hears. */
   lost: ((error: unknown) => void) | undefined
   readonly #tracked: Tracked | undefined
@@ -35,7 +35,7 @@ export class LocalInbound implements Inbound, Lease {
     attempt: number,
     tracked: Tracked | undefined,
     paused: PausedFlows,
-    place?: Place,
+    place?: ProducerSequence,
     window?: Window,
     from = self
   ) {

@@ -1,6 +1,6 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
-import type { Place } from '../../../protocols/point-to-point/codec.ts'
-import type { Delivery } from '../../core/delivery/deliveries.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import type { DedupEntry } from '../../core/delivery/dedup-window.ts'
 import type { Change } from '../storage/types.ts'
 import type { CommitRetry, Inbound, Lease } from './inbound.ts'
 import type { PausedSenders } from './paused-senders.ts'
@@ -19,8 +19,8 @@ export interface DeliveryRecorder {
  * The first copy of a message that is recognised when it comes twice, and whatever other copies came meanwhile: they end
  * as it does. Invariant: it is settled once, by the first of `done`, `again`, `commit` and `refuse`.
  */
-export class NumberedInbound implements Inbound, Delivery {
-  readonly place: Place
+export class NumberedInbound implements Inbound, DedupEntry {
+  readonly place: ProducerSequence
   readonly #first: Inbound
   readonly #recorder: DeliveryRecorder
   /** Each fills its own sender's window until it is answered, which bounds them. */
@@ -28,7 +28,7 @@ export class NumberedInbound implements Inbound, Delivery {
   #settled = false
   #recognised = false
 
-  constructor(first: Inbound, place: Place, recorder: DeliveryRecorder) {
+  constructor(first: Inbound, place: ProducerSequence, recorder: DeliveryRecorder) {
     this.#first = first
     this.place = place
     this.#recorder = recorder

@@ -2,10 +2,10 @@ import { encodeBehind, type StandaloneDecoder } from '../../../protocols/envelop
 import { Cursor, MAX_VARINT, writeText, writeVarint } from '../../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Draft } from './composer.ts'
+import type { Draft } from './message-builder.ts'
 
 /** What is noted of a stored message beside itself. */
-export interface Progress {
+export interface SendProgress {
   /** Wall-clock ms at which it was accepted. */
   accepted: number
   attempts: number
@@ -19,7 +19,7 @@ export interface Progress {
   coordinated: string
 }
 
-export interface StoredMessage extends Progress {
+export interface StoredMessage extends SendProgress {
   message: WireMessage
 }
 
@@ -35,7 +35,7 @@ let head = Buffer.allocUnsafeSlow(1_024)
  * out; version 2 has group-length group before it.
  */
 export function encodeRecord(
-  { accepted, attempts, spared, peer = '', number, content, coordinated }: Progress,
+  { accepted, attempts, spared, peer = '', number, content, coordinated }: SendProgress,
   draft: Draft
 ): Uint8Array {
   const bound = 1 + 7 * MAX_VARINT + (peer.length + coordinated.length) * 3 + content.length

@@ -2,7 +2,7 @@ import { flowOf } from '../../../protocols/point-to-point/codec.ts'
 import { attemptAll } from '../attempt-all.ts'
 
 /** Flows that one peer may have paused: past it a pause is ignored, and the peer's credit is what holds its senders. */
-const MOST_PAUSED = 16_384
+const MAX_PAUSED = 16_384
 
 /** Whoever asked for the pause: a link, or a queue of this node. */
 type Holder = object
@@ -27,7 +27,7 @@ export class PausedFlows {
     if (flows === undefined) this.#paused.set(peer, (flows = new Map()))
     const known = flows.get(flow)
     if (known !== undefined) known.add(holder)
-    else if (flows.size < MOST_PAUSED) flows.set(flow, new Set([holder]))
+    else if (flows.size < MAX_PAUSED) flows.set(flow, new Set([holder]))
   }
 
   resume(peer: string, flow: string, holder: Holder): void {

@@ -11,27 +11,27 @@ import {
   decodeNumber,
   encodeNumber,
   MAX_PLACE_BYTES,
-  type Place,
-  readPlace,
-  writePlace
+  type ProducerSequence,
+  readProducerSequence,
+  writeProducerSequence
 } from '../../../protocols/point-to-point/codec.ts'
 import { Kind, PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import type { CausalDriver } from '../causality/driver.ts'
+import type { FlushScheduler } from '../links/flush-scheduler.ts'
 import type { StreamLink } from '../links/link.ts'
-import type { Turn } from '../links/turn.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Clock } from '../ports.ts'
-import { Conversation, type Sent, type Tracked } from './conversation.ts'
+import { AckDeadlines } from './ack-deadlines.ts'
 import type { Deliver } from './inbound.ts'
+import { LinkState, type Sent, type Tracked } from './link-state.ts'
 import { PausedFlows } from './paused-flows.ts'
-import { type Onward, RemoteInbound } from './remote-inbound.ts'
-import { SignsOfLife } from './signs-of-life.ts'
+import { type Forwarding, RemoteInbound } from './remote-inbound.ts'
 
 const MAX_CANCELLED = 16_384
 
 export interface PointToPointOptions {
   clock: Clock
-  turn: Turn
+  turn: FlushScheduler
   deliver: Deliver
   /** Takes what is to be recognised when it comes twice. */
   recognise: Deliver
@@ -55,16 +55,16 @@ export class PointToPoint implements LinkHandler {
   /** What we were asked to hold back. */
   readonly paused = new PausedFlows()
   readonly #options: PointToPointOptions
-  readonly #onward: Onward
-  readonly #onwardNumbered: Onward
-  readonly #life: SignsOfLife
+  readonly #onward: Forwarding
+  readonly #onwardNumbered: Forwarding
+  readonly #life: AckDeadlines
   /** Links that somebody waits for. */
   readonly #awaited = new Map<StreamLink, PromiseWithResolvers<void>>()
   readonly #cursor = new Cursor()
 
   constructor(options: PointToPointOptions) {
     this.#options = options
-    this.#life = new SignsOfLife(options.clock)
+    this.#life = new AckDeadlines(options.clock)
     const { deliver, recognise, late } = options
     this.#onward = { deliver, late }
     this.#onwardNumbered = { deliver: recognise, late }
@@ -90,13 +90,13 @@ export class PointToPoint implements LinkHandler {
   }
 
   /** The same for a message that has to be recognised when it comes twice: by its place. */
-  trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: Place, entry: Tracked): void {
+  trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: ProducerSequence, entry: Tracked): void {
     const conversation = this.#conversation(link)
     if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT + MAX_PLACE_BYTES
     let at = link.begin(Kind.numbered | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
-    at = writePlace(link.buffer, at, place)
+    at = writeProducerSequence(link.buffer, at, place)
     link.end(link.encoder.write(link.buffer, at, message), true)
     this.#follow(link, conversation, entry)
   }
@@ -105,7 +105,7 @@ export class PointToPoint implements LinkHandler {
   cancel(peer: string, entry: Tracked): void {
     for (const link of this.#life.links) {
       if (link.peer !== peer) continue
-      for (const [sequence, sent] of (link.state as Conversation).sent) {
+      for (const [sequence, sent] of (link.state as LinkState).sent) {
         if (sent.entry !== entry) continue
         this.ready(link).then(
           () => this.#tell(link, Kind.cancel, sequence),
@@ -122,7 +122,7 @@ export class PointToPoint implements LinkHandler {
     if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 
-  #follow(link: StreamLink, conversation: Conversation, entry: Tracked): void {
+  #follow(link: StreamLink, conversation: LinkState, entry: Tracked): void {
     // Writing may have found out that the stream is gone, and then nobody would settle the entry.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
     conversation.sent.push({ entry, at: this.#options.turn.monotonic })
@@ -207,7 +207,7 @@ export class PointToPoint implements LinkHandler {
     this.#life.delete(link)
     this.paused.forget(link.peer, link)
     if (link.order !== undefined) this.#options.order.severed(link.peer)
-    const conversation = link.state as Conversation | undefined
+    const conversation = link.state as LinkState | undefined
     // Of a link that carried both kinds the tracked ones are tried again, so they are not counted among the lost.
     const lost = link.unsent - (conversation?.sent.size ?? 0)
     if (lost > 0) this.#options.dropped(link.peer, lost, error)
@@ -224,7 +224,7 @@ export class PointToPoint implements LinkHandler {
   }
 
   busy(link: Link): boolean {
-    const conversation = (link as StreamLink).state as Conversation | undefined
+    const conversation = (link as StreamLink).state as LinkState | undefined
     return conversation !== undefined && (conversation.sent.size > 0 || conversation.open > 0)
   }
 
@@ -248,7 +248,7 @@ export class PointToPoint implements LinkHandler {
   }
 
   /** The message that the link's decoder read last: it goes on, or waits for what it follows. */
-  #arrived(link: StreamLink, inbound: RemoteInbound, onward: Onward): void {
+  #arrived(link: StreamLink, inbound: RemoteInbound, onward: Forwarding): void {
     const { decoder } = link
     if (!decoder.stamped) onward.deliver(inbound)
     else {
@@ -261,7 +261,7 @@ export class PointToPoint implements LinkHandler {
     const conversation = this.#conversation(link)
     const cursor = this.#cursor.open(body)
     const attempt = cursor.varint()
-    const place = readPlace(cursor)
+    const place = readProducerSequence(cursor)
     const message: WireMessage = link.decoder.read(body, cursor.position)
     void message.data
     const sequence = this.#opened(conversation, message)
@@ -269,13 +269,13 @@ export class PointToPoint implements LinkHandler {
     this.#arrived(link, inbound, this.#onwardNumbered)
   }
 
-  #opened(conversation: Conversation, message: WireMessage): number {
+  #opened(conversation: LinkState, message: WireMessage): number {
     conversation.open++
     this.#life.holds(conversation, message.attributes.guarantee?.timeout)
     return conversation.received++
   }
 
-  #cancelled(conversation: Conversation, sequence: number): void {
+  #cancelled(conversation: LinkState, sequence: number): void {
     if (sequence >= conversation.received) throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
     if (conversation.open === 0) return
     const cancelled = (conversation.cancelled ??= new Set())
@@ -290,12 +290,12 @@ export class PointToPoint implements LinkHandler {
     decodeAck(body, sent.next, (first, last) => sent.settleAll(first, last, how))
   }
 
-  #conversation(link: StreamLink): Conversation {
+  #conversation(link: StreamLink): LinkState {
     if (link.state === undefined) {
-      link.state = new Conversation(link, this.#options.turn)
+      link.state = new LinkState(link, this.#options.turn)
       this.#life.add(link)
     }
-    return link.state as Conversation
+    return link.state as LinkState
   }
 }
 

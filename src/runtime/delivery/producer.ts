@@ -1,5 +1,5 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Deliveries } from '../../core/delivery/deliveries.ts'
+import type { DedupWindow } from '../../core/delivery/dedup-window.ts'
 import type { Change, Store } from '../storage/types.ts'
 import { isRetryableWrite } from '../storage/write-retry.ts'
 import { DeliveryRecord } from './delivery-record.ts'
@@ -34,7 +34,7 @@ export class Producer implements DeliveryRecorder {
   readonly peer: string
   readonly #record: DeliveryRecord
   readonly #host: ProducerHost
-  #deliveries: Deliveries<NumberedInbound> | undefined
+  #deliveries: DedupWindow<NumberedInbound> | undefined
   #waiting: Inbound[] = []
   #gathered: NumberedInbound[] = []
   /** Deliveries not settled yet, those of former epochs included. */
@@ -69,14 +69,14 @@ export class Producer implements DeliveryRecorder {
   }
 
   /** New messages are refused while the disk refuses writes, because their outcome could not be recorded. */
-  async #judgeWaiting(deliveries: Deliveries<NumberedInbound>): Promise<void> {
+  async #judgeWaiting(deliveries: DedupWindow<NumberedInbound>): Promise<void> {
     const failure = this.#host.failing ? await this.#host.checkDisk() : undefined
     for (const inbound of this.#waiting.splice(0)) this.#judge(deliveries, inbound, failure)
   }
 
   async #load(): Promise<void> {
     const { store, entropy } = this.#host
-    let deliveries: Deliveries<NumberedInbound>
+    let deliveries: DedupWindow<NumberedInbound>
     try {
       deliveries = await this.#record.load(entropy)
     } catch (error) {
@@ -90,7 +90,7 @@ export class Producer implements DeliveryRecorder {
     await this.#judgeWaiting(deliveries)
   }
 
-  #judge(deliveries: Deliveries<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
+  #judge(deliveries: DedupWindow<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
     const place = inbound.place!
     switch (deliveries.begin(place)) {
       case 'new': {

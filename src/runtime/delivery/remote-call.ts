@@ -8,16 +8,16 @@ import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { encodeFail } from '../../../protocols/request-response/codec.ts'
 import { Kind } from '../../../protocols/request-response/constants.ts'
-import type { Due } from '../../core/delivery/deadlines.ts'
-import type { Numbered } from '../../core/delivery/numbered.ts'
+import type { Due } from '../../core/delivery/deadline-heap.ts'
+import type { HasId } from '../../core/delivery/id-table.ts'
 import type { StreamLink } from '../links/link.ts'
-import type { Composer } from './composer.ts'
+import type { MessageBuilder } from './message-builder.ts'
 import type { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import type { ServedCall } from './served-call.ts'
 
 /** A request that came over a link, until it is answered. */
-export class RemoteCall implements ServedCall, Due, Numbered {
+export class RemoteCall implements ServedCall, Due, HasId {
   readonly number: number
   readonly link: StreamLink
   readonly message: WireMessage
@@ -29,7 +29,7 @@ export class RemoteCall implements ServedCall, Due, Numbered {
   slot = -1
   over = false
   onCancel: (() => void) | undefined
-  readonly #composer: Composer
+  readonly #messageBuilder: MessageBuilder
   readonly #settled: (call: RemoteCall) => void
   #abort: AbortController | undefined
   #reason: unknown
@@ -45,7 +45,7 @@ export class RemoteCall implements ServedCall, Due, Numbered {
     stream: boolean,
     at: number,
     bytes: number,
-    composer: Composer,
+    messageBuilder: MessageBuilder,
     settled: (call: RemoteCall) => void
   ) {
     this.link = link
@@ -54,7 +54,7 @@ export class RemoteCall implements ServedCall, Due, Numbered {
     this.stream = stream
     this.at = at
     this.bytes = bytes
-    this.#composer = composer
+    this.#messageBuilder = messageBuilder
     this.#settled = settled
   }
 
@@ -118,13 +118,13 @@ export class RemoteCall implements ServedCall, Due, Numbered {
 
   reply(attributes: AttributeSet, data: unknown): void {
     if (this.over) return
-    writeMessage(this.link, Kind.reply, this.number, this.#composer.compose(attributes, data, this.link))
+    writeMessage(this.link, Kind.reply, this.number, this.#messageBuilder.compose(attributes, data, this.link))
     this.finish()
   }
 
   part(attributes: AttributeSet, data: unknown): void {
     if (this.over) return
-    const message = this.#composer.compose(attributes, data, this.link)
+    const message = this.#messageBuilder.compose(attributes, data, this.link)
     this.window.spend(writeMessage(this.link, Kind.part, this.number, message))
   }
 

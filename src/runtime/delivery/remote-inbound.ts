@@ -1,34 +1,40 @@
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
-import { encodeFlow, encodeNak, encodeNumber, flowOf, type Place } from '../../../protocols/point-to-point/codec.ts'
+import {
+  encodeFlow,
+  encodeNak,
+  encodeNumber,
+  flowOf,
+  type ProducerSequence
+} from '../../../protocols/point-to-point/codec.ts'
 import { Kind, MAX_FLOW_BYTES } from '../../../protocols/point-to-point/constants.ts'
 import { urgencyOf } from '../../../protocols/point-to-point/messages.ts'
-import type { Ordered } from '../causality/ordered.ts'
+import type { OrderedMessage } from '../causality/ordered-message.ts'
 import type { StreamLink } from '../links/link.ts'
-import type { Conversation } from './conversation.ts'
 import type { Inbound, Lease } from './inbound.ts'
+import type { LinkState } from './link-state.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** Where a message goes that has a place in the causal order. */
-export interface Onward {
+export interface Forwarding {
   deliver(inbound: Inbound): void
   /** Nobody acknowledges it, and what follows it was handed out already. */
   late(peer: string): void
 }
 
 /** A message that came over a link. */
-export class RemoteInbound implements Inbound, Ordered, Lease {
+export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   readonly message: WireMessage
   readonly attempt: number
   readonly bytes: number
   readonly suspect: boolean
-  readonly place: Place | undefined
+  readonly place: ProducerSequence | undefined
   /** Set where it has to wait for its turn. */
-  onward: Onward | undefined
+  onward: Forwarding | undefined
   readonly #link: StreamLink
   /** Undefined for a message that nobody acknowledges. */
-  readonly #conversation: Conversation | undefined
+  readonly #conversation: LinkState | undefined
   readonly #sequence: number
   #holdsCredit = true
   #settled = false
@@ -36,12 +42,12 @@ export class RemoteInbound implements Inbound, Ordered, Lease {
 
   constructor(
     link: StreamLink,
-    conversation: Conversation | undefined,
+    conversation: LinkState | undefined,
     message: WireMessage,
     sequence: number,
     attempt: number,
     bytes: number,
-    place?: Place
+    place?: ProducerSequence
   ) {
     this.#link = link
     this.#conversation = conversation

@@ -6,18 +6,18 @@ import { supportsJobs } from '../../../protocols/jobs/reservation.ts'
 import { decodeNumber, encodeNumber } from '../../../protocols/point-to-point/codec.ts'
 import { decodeFail, decodeMore, encodeMore } from '../../../protocols/request-response/codec.ts'
 import { Kind, MAX_CALLS, PROTOCOL, RequestFlag } from '../../../protocols/request-response/constants.ts'
-import { NumberedTable } from '../../core/delivery/numbered.ts'
+import { IdTable } from '../../core/delivery/id-table.ts'
 import type { Random } from '../../core/machine.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Clock } from '../ports.ts'
-import { Alarm } from './alarm.ts'
-import { type Asker, ClientCall, timeLeft } from './client-call.ts'
-import type { Composer, Draft } from './composer.ts'
+import { ClientCall, type Requester, timeLeft } from './client-call.ts'
+import type { Draft, MessageBuilder } from './message-builder.ts'
 import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import { RemoteCall, room, writeMessage } from './remote-call.ts'
 import type { Serve } from './served-call.ts'
+import { TimerQueue } from './timer-queue.ts'
 
 /** Calls that are answered faster than this mostly cost no progress report. */
 const REPORT_DELAY_MS = 25
@@ -25,9 +25,9 @@ const REPORT_DELAY_MS = 25
 interface Calls {
   next: number
   /** Sent from here and not answered. */
-  client: NumberedTable<ClientCall>
+  client: IdTable<ClientCall>
   /** Came from there and not answered. */
-  server: NumberedTable<RemoteCall>
+  server: IdTable<RemoteCall>
   /** A report on the open calls is scheduled. */
   reporting: boolean
 }
@@ -49,21 +49,21 @@ export class RequestResponse implements LinkHandler {
   readonly counted = new Set<number>([Kind.request, Kind.reply, Kind.part])
   readonly #clock: Clock
   readonly #random: Random
-  readonly #composer: Composer
+  readonly #messageBuilder: MessageBuilder
   readonly #serve: Serve
-  readonly #alarm: Alarm<ClientCall | RemoteCall>
+  readonly #alarm: TimerQueue<ClientCall | RemoteCall>
   readonly #cursor = new Cursor()
 
-  constructor(clock: Clock, random: Random, composer: Composer, serve: Serve) {
+  constructor(clock: Clock, random: Random, messageBuilder: MessageBuilder, serve: Serve) {
     this.#clock = clock
     this.#random = random
-    this.#composer = composer
+    this.#messageBuilder = messageBuilder
     this.#serve = serve
-    this.#alarm = new Alarm(clock, (call) => this.#late(call), true)
+    this.#alarm = new TimerQueue(clock, (call) => this.#late(call), true)
   }
 
   /** `asker` hears of the one reply; of a stream, the call's `reader` does. */
-  request(link: StreamLink, message: Draft, asker: Asker, options: RequestOptions): ClientCall {
+  request(link: StreamLink, message: Draft, asker: Requester, options: RequestOptions): ClientCall {
     const calls = this.#callsOf(link)
     const { deadline } = options
     const bound = link.encoder.measure(message) + 3 * MAX_VARINT
@@ -192,7 +192,7 @@ export class RequestResponse implements LinkHandler {
       (flags & RequestFlag.stream) !== 0,
       due,
       body.length,
-      this.#composer,
+      this.#messageBuilder,
       this.#served
     )
     if ((flags & RequestFlag.streamed) !== 0) {
@@ -269,7 +269,7 @@ export class RequestResponse implements LinkHandler {
 
   #noCalls(): Calls {
     const entropy = this.#random() * 2 ** 32
-    return { next: 0, reporting: false, client: new NumberedTable(entropy), server: new NumberedTable(entropy) }
+    return { next: 0, reporting: false, client: new IdTable(entropy), server: new IdTable(entropy) }
   }
 
   #reader(link: StreamLink, call: number, cancel: () => void): PartReader {

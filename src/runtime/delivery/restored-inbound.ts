@@ -1,5 +1,5 @@
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
-import type { Place } from '../../../protocols/point-to-point/codec.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Inbound, Lease } from './inbound.ts'
 
 /**
@@ -27,7 +27,7 @@ export class RestoredInbound implements Inbound {
   get instance(): string | undefined {
     return this.message.attributes.routing?.instance
   }
-  get place(): Place | undefined {
+  get place(): ProducerSequence | undefined {
     return this.#first?.place
   }
   get attempt(): number {

@@ -8,7 +8,7 @@ import type { DirectoryInit, DirectoryOptions, ProviderTable } from './types.ts'
 const LOOK = 60_000
 
 /** Does what the schedule says: puts our record, then announces names. */
-export class Announcer {
+export class DirectoryAnnouncer {
   readonly #peer: string
   readonly #routing: ProviderTable
   readonly #clock: Clock

@@ -2,8 +2,8 @@ import { HOST_PREFIX, PROVIDER_LIFETIME } from '../../../protocols/directory/con
 import { newestHostRecord, readHostRecord } from '../../../protocols/directory/host-record.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { WaitOptions } from '../ports.ts'
-import { Announcer } from './announcer.ts'
-import { Finder } from './finder.ts'
+import { DirectoryAnnouncer } from './announcer.ts'
+import { ProviderLookup } from './provider-lookup.ts'
 import type { Directory, DirectoryInit, DirectoryOptions, Location } from './types.ts'
 
 const defaultDirectoryOptions: DirectoryOptions = {
@@ -29,8 +29,8 @@ const defaultDirectoryOptions: DirectoryOptions = {
 export function createDirectory(init: DirectoryInit): Directory {
   const { host, routing, clock } = init
   const options: DirectoryOptions = { ...defaultDirectoryOptions, ...init.options }
-  const announcer = new Announcer(init, options)
-  const finder = new Finder(init, options)
+  const announcer = new DirectoryAnnouncer(init, options)
+  const finder = new ProviderLookup(init, options)
   routing.validate(HOST_PREFIX, async (key, blob) => {
     try {
       await readHostRecord(key, blob, clock.now(), (...signed) => host.verify(...signed))
@@ -51,7 +51,7 @@ export function createDirectory(init: DirectoryInit): Directory {
   }
 }
 
-function provided(announcer: Announcer, name: string, { signal }: WaitOptions = {}): Promise<void> {
+function provided(announcer: DirectoryAnnouncer, name: string, { signal }: WaitOptions = {}): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted === true) return reject(abortedBy(signal, name))
     const onAbort = () => reject(abortedBy(signal!, name))

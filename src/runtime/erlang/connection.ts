@@ -12,17 +12,17 @@ import { VERSION } from '../../../protocols/envelope/erlang-term/constants.ts'
 import { malformed, TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { Fragments } from '../../core/erlang/fragments.ts'
-import type { Flushable, Turn } from '../links/turn.ts'
+import { FragmentAssembler } from '../../core/erlang/fragment-assembler.ts'
+import type { Flushable, FlushScheduler } from '../links/flush-scheduler.ts'
 import type { Clock, Timer } from '../ports.ts'
 
-export interface ConnectionOptions {
+export interface ErlangConnectionOptions {
   socket: Duplex
   peer: Identity
   /** This node's capability flags. */
   flags: bigint
   clock: Clock
-  turn: Turn
+  turn: FlushScheduler
   /** Silence in ms after which the peer counts as down (OTP's `net_ticktime`). */
   tickTime: number
   /** Size limit for one message, and for all incomplete fragmented messages together. */
@@ -40,16 +40,16 @@ const CLOSE_TIMEOUT_MS = 1_000
 /** Allowance for the header and control message, on top of the message size limit. */
 const CONTROL_BYTES = 2 ** 16
 
-export class Connection implements Flushable {
+export class ErlangConnection implements Flushable {
   readonly peer: Identity
   /** Capabilities that both sides support. */
   readonly flags: bigint
   readonly out = new TermOutput(undefined, 0, writeMarked)
   readonly #signals: SignalWriter
-  readonly #options: ConnectionOptions
+  readonly #options: ErlangConnectionOptions
   readonly #frames: FrameSplitter
   readonly #atoms = new AtomCache()
-  readonly #fragments: Fragments<readonly string[]>
+  readonly #fragments: FragmentAssembler<readonly string[]>
   readonly #input = new TermInput()
   #scheduled = false
   #lastFlush = -1
@@ -65,14 +65,14 @@ export class Connection implements Flushable {
   #lastProgressAt: number
   #closed = false
 
-  constructor(options: ConnectionOptions) {
+  constructor(options: ErlangConnectionOptions) {
     const { socket, peer, flags, clock, messageBytes } = options
     this.#options = options
     this.peer = peer
     this.flags = flags & peer.flags
     this.#signals = new SignalWriter(this.out, this.flags)
     this.#frames = new FrameSplitter(4, messageBytes + CONTROL_BYTES)
-    this.#fragments = new Fragments(messageBytes + CONTROL_BYTES)
+    this.#fragments = new FragmentAssembler(messageBytes + CONTROL_BYTES)
     this.#lastReadAt = this.#lastProgressAt = clock.monotonic()
     this.out.begin()
     socket.on('drain', () => this.#drain())

@@ -9,12 +9,12 @@ import type { Identity } from '../../../protocols/distributed-erlang/messages.ts
 import { MeshError } from '../../../protocols/errors.ts'
 import { Handshake } from '../../core/erlang/handshake.ts'
 import { gatedConnect } from '../gated-connect.ts'
-import { BackOff } from '../links/back-off.ts'
-import type { Clock, Dice, Gatekeeper } from '../ports.ts'
-import type { Certificates } from '../tls/certificates.ts'
-import { greet } from './greeting.ts'
+import { DialBackoff } from '../links/dial-backoff.ts'
+import type { Clock, Gatekeeper, RandomSource } from '../ports.ts'
+import type { TlsCertificates } from '../tls/certificates.ts'
+import { performHandshake } from './handshake.ts'
 import type { PortMapper } from './port-mapper.ts'
-import { secureServer, secureSocket, speaksFor } from './secure.ts'
+import { secureServer, secureSocket, speaksFor } from './tls.ts'
 
 /** Four times the per-address connection limit, so that one silent address cannot take every handshake slot. */
 const MAX_HANDSHAKES = 1_024
@@ -32,11 +32,11 @@ export interface DistributionOptions {
   /** 0 picks a free port. */
   port: number
   /** Must be started. Undefined means plain TCP, as is Erlang's default. */
-  tls: Certificates | undefined
+  tls: TlsCertificates | undefined
   gate: Gatekeeper | undefined
   mapper: PortMapper
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   /** Receives an authenticated socket, which replaces any earlier connection to that node. */
   adopt: (socket: Socket, peer: Identity, rest: Buffer) => void
   connected: (node: string) => boolean
@@ -46,7 +46,7 @@ export interface DistributionOptions {
 
 export class Distribution {
   readonly #options: DistributionOptions
-  readonly #backOff: BackOff
+  readonly #backOff: DialBackoff
   readonly #dialling = new Map<string, Promise<void>>()
   readonly #handshaking = new Set<Socket>()
   #server: Server | undefined
@@ -56,7 +56,7 @@ export class Distribution {
 
   constructor(options: DistributionOptions) {
     this.#options = options
-    this.#backOff = new BackOff(options.clock, options.dice)
+    this.#backOff = new DialBackoff(options.clock, options.rng)
   }
 
   get identity(): Identity {
@@ -114,17 +114,17 @@ export class Distribution {
   }
 
   async #handshake(socket: Socket, dialled: string | undefined): Promise<void> {
-    const { dice, cookie, connected, adopt } = this.#options
+    const { rng, cookie, connected, adopt } = this.#options
     this.#handshaking.add(socket)
     try {
       const handshake = new Handshake({
         self: this.identity,
         dialled,
-        challenge: Buffer.from(dice.bytes(4)).readUInt32BE(),
+        challenge: Buffer.from(rng.bytes(4)).readUInt32BE(),
         digest: (challenge) => createHash('md5').update(`${cookie}${challenge}`).digest(),
         acquaintance: (node) => ({ connected: connected(node), dialling: this.#dialling.has(node) })
       })
-      const { peer, rest } = await greet(socket.setNoDelay(), handshake)
+      const { peer, rest } = await performHandshake(socket.setNoDelay(), handshake)
       const isOther = dialled === undefined && !speaksFor(socket, peer.node)
       if (this.#stopped || isOther) socket.destroy()
       if (isOther) throw new MeshError('ERR_UNTRUSTED', `${peer.node} showed a certificate for another host`)

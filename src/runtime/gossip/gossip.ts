@@ -7,17 +7,17 @@ import type { RumourMessage, SealedPacket } from '../../../protocols/gossip/mess
 import { readRumours } from '../../../protocols/gossip/packet.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
 import { type GossipEffect, type GossipInput, GossipMachine } from '../../core/gossip/machine.ts'
-import { matches } from '../../core/pubsub/pattern.ts'
-import { channelsOf } from '../channels.ts'
+import { matches } from '../../core/pubsub/topic-pattern.ts'
+import { channelsOf } from '../broadcast-channels.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Broadcast, Timer, Verdict } from '../ports.ts'
 import type { RefusalReason } from '../pubsub/stats.ts'
 import { Coalescer } from '../telemetry/coalesce.ts'
-import { Arrivals } from './arrivals.ts'
-import type { Heard, Listener } from './listener.ts'
+import type { ReceivedRumour, RumourListener } from './listener.ts'
 import { Listeners } from './listeners.ts'
 import { Maps, mapName } from './maps.ts'
-import { Outbox } from './outbox.ts'
+import { RumourOutbox } from './outbox.ts'
+import { RumourValidator } from './rumour-validator.ts'
 import { COUNTED, sendAll } from './sender.ts'
 import type { GossipComponents } from './types.ts'
 
@@ -33,7 +33,7 @@ const CLOCK_SKEW_MS = 60_000
  * const rumours = gossip.listen('config.*', limits)
  * await gossip.spread('config.changed', bytes, 30_000, 3)
  */
-export class Gossip implements LinkHandler {
+export class GossipDriver implements LinkHandler {
   readonly protocol = GOSSIP
   readonly lanes = ['bulk'] as const
   readonly counted = COUNTED
@@ -41,8 +41,8 @@ export class Gossip implements LinkHandler {
   readonly #c: GossipComponents
   readonly #broadcast: Broadcast
   readonly #machine: GossipMachine
-  readonly #outbox: Outbox
-  readonly #arrivals: Arrivals
+  readonly #outbox: RumourOutbox
+  readonly #arrivals: RumourValidator
   readonly #listeners: Listeners
   readonly #coalescer: Coalescer
   #joined = false
@@ -50,15 +50,15 @@ export class Gossip implements LinkHandler {
   #round: { timer: Timer; due: number } | undefined
 
   constructor(components: GossipComponents) {
-    const { host, links, clock, dice, codec, emit, dropped = () => {}, options = {}, skew = CLOCK_SKEW_MS } = components
+    const { host, links, clock, rng, codec, emit, dropped = () => {}, options = {}, skew = CLOCK_SKEW_MS } = components
     this.#c = components
     this.#coalescer = new Coalescer(clock)
-    this.#machine = new GossipMachine(options, () => dice.random())
+    this.#machine = new GossipMachine(options, () => rng.random())
     this.#listeners = new Listeners({ codec, coalescer: this.#coalescer, emit, dropped })
     const refused = (peer: string, reason: RefusalReason): void => this.#refused(peer, reason)
-    this.#arrivals = new Arrivals({ host, clock, skew, refused, heard: (packet) => this.#machine.heard(packet) })
-    this.#outbox = new Outbox({
-      ...{ host, clock, dice },
+    this.#arrivals = new RumourValidator({ host, clock, skew, refused, heard: (packet) => this.#machine.heard(packet) })
+    this.#outbox = new RumourOutbox({
+      ...{ host, clock, rng },
       living: (life) => ({
         bytes: this.#machine.bytesOf(host.peer, life),
         oldest: this.#machine.oldestOf(host.peer, life)
@@ -91,7 +91,7 @@ export class Gossip implements LinkHandler {
   }
 
   /** The listener first receives the stored, unexpired rumours. */
-  listen(pattern: string, limits: QueueLimits, signal?: AbortSignal): Listener {
+  listen(pattern: string, limits: QueueLimits, signal?: AbortSignal): RumourListener {
     const living = [...this.#machine.living(this.#c.clock.monotonic())]
     const listener = this.#listeners.add(pattern, limits, this.#storedRumours(pattern, living), signal)
     if (this.#stopped) listener.close()
@@ -190,7 +190,7 @@ export class Gossip implements LinkHandler {
   *#storedRumours(
     pattern: string,
     living: readonly { packet: SealedPacket; hops: number; until: number }[]
-  ): Generator<Heard> {
+  ): Generator<ReceivedRumour> {
     for (const { packet, hops, until } of living) {
       if (until <= this.#c.clock.monotonic()) continue
       for (const heard of this.#rumoursOf(packet, hops)) {
@@ -199,9 +199,9 @@ export class Gossip implements LinkHandler {
     }
   }
 
-  #rumoursOf(packet: SealedPacket, hops: number): Heard[] {
+  #rumoursOf(packet: SealedPacket, hops: number): ReceivedRumour[] {
     const { origin } = packet
-    const rumours: Heard[] = []
+    const rumours: ReceivedRumour[] = []
     try {
       readRumours(packet, (topic, bytes) => {
         if (this.#admits(origin, nameOf(topic))) rumours.push({ topic, bytes, hops, origin })

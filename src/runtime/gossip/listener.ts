@@ -1,48 +1,53 @@
 /** The async iterator behind `gossip.listen()`. */
 
 import type { Message } from '../../../protocols/envelope/message.ts'
-import { BoundedQueue } from '../../core/flow/queue.ts'
+import { BoundedQueue } from '../../core/flow/bounded-queue.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
 import type { MessageCodec } from '../pubsub/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { GossipEvent, Rumour } from './types.ts'
 
 /** An undecoded rumour. Its bytes are shared and immutable. */
-export interface Heard {
+export interface ReceivedRumour {
   readonly topic: string
   readonly bytes: Uint8Array
   readonly hops: number
   readonly origin: string
 }
 
-export interface ListenerComponents {
+export interface RumourListenerComponents {
   codec: Pick<MessageCodec, 'decode'>
   coalescer: Coalescer
   emit(event: GossipEvent): void
   dropped(): void
-  left(listener: Listener): void
+  left(listener: RumourListener): void
 }
 
 /**
  * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. Invariant: reads
  * are pending only while nothing is available.
  */
-export class Listener implements AsyncIterableIterator<Rumour> {
+export class RumourListener implements AsyncIterableIterator<Rumour> {
   readonly pattern: string
-  readonly #before: Iterator<Heard>
-  readonly #queue: BoundedQueue<Heard>
+  readonly #before: Iterator<ReceivedRumour>
+  readonly #queue: BoundedQueue<ReceivedRumour>
   readonly #readers: ((result: IteratorResult<Rumour>) => void)[] = []
-  readonly #components: ListenerComponents
+  readonly #components: RumourListenerComponents
   #closed = false
 
-  constructor(pattern: string, limits: QueueLimits, before: Iterator<Heard>, components: ListenerComponents) {
+  constructor(
+    pattern: string,
+    limits: QueueLimits,
+    before: Iterator<ReceivedRumour>,
+    components: RumourListenerComponents
+  ) {
     this.pattern = pattern
     this.#before = before
     this.#components = components
     this.#queue = new BoundedQueue(limits, 'drop-oldest', (_rumour, bytes) => this.#drop(bytes))
   }
 
-  offer(heard: Heard): void {
+  offer(heard: ReceivedRumour): void {
     const rumour = this.#readers.length > 0 ? this.#read(heard) : undefined
     if (rumour !== undefined) this.#readers.shift()!({ done: false, value: rumour })
     else if (this.#readers.length === 0) this.#queue.push(heard, heard.bytes.length)
@@ -83,7 +88,7 @@ export class Listener implements AsyncIterableIterator<Rumour> {
   }
 
   /** Decodes a private copy. Returns undefined if it is malformed or claims a different topic or origin. */
-  #read({ topic, bytes, hops, origin }: Heard): Rumour | undefined {
+  #read({ topic, bytes, hops, origin }: ReceivedRumour): Rumour | undefined {
     let message: Message
     try {
       message = this.#components.codec.decode(bytes, origin)

@@ -1,14 +1,14 @@
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
-import { PatternTrie } from '../../core/pubsub/trie.ts'
-import type { Heard, ListenerComponents } from './listener.ts'
-import { Listener } from './listener.ts'
+import { PatternTrie } from '../../core/pubsub/pattern-trie.ts'
+import type { ReceivedRumour, RumourListenerComponents } from './listener.ts'
+import { RumourListener } from './listener.ts'
 
 /** The node's rumour listeners, indexed by topic pattern. */
 export class Listeners {
-  readonly #components: Omit<ListenerComponents, 'left'>
-  readonly #patterns = new PatternTrie<Set<Listener>>()
+  readonly #components: Omit<RumourListenerComponents, 'left'>
+  readonly #patterns = new PatternTrie<Set<RumourListener>>()
 
-  constructor(components: Omit<ListenerComponents, 'left'>) {
+  constructor(components: Omit<RumourListenerComponents, 'left'>) {
     this.#components = components
   }
 
@@ -16,22 +16,22 @@ export class Listeners {
     return this.#patterns.size
   }
 
-  add(pattern: string, limits: QueueLimits, before: Iterator<Heard>, signal?: AbortSignal): Listener {
+  add(pattern: string, limits: QueueLimits, before: Iterator<ReceivedRumour>, signal?: AbortSignal): RumourListener {
     const listeners = this.#patterns.get(pattern) ?? new Set()
     const abort = (): void => listener.close()
-    const left = (listener: Listener): void => {
+    const left = (listener: RumourListener): void => {
       signal?.removeEventListener('abort', abort)
       listeners.delete(listener)
       if (listeners.size === 0 && this.#patterns.get(pattern) === listeners) this.#patterns.delete(pattern)
     }
-    const listener = new Listener(pattern, limits, before, { ...this.#components, left })
+    const listener = new RumourListener(pattern, limits, before, { ...this.#components, left })
     this.#patterns.set(pattern, listeners.add(listener))
     if (signal?.aborted) listener.close()
     signal?.addEventListener('abort', abort, { once: true })
     return listener
   }
 
-  offer(rumour: Heard): void {
+  offer(rumour: ReceivedRumour): void {
     for (const listeners of this.#patterns.match(rumour.topic, [])) {
       for (const listener of listeners) listener.offer(rumour)
     }

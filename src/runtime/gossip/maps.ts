@@ -6,15 +6,15 @@ import { decodeChanges, encodeChanges } from '../../../protocols/gossip/map-code
 import type { MapChange, MapMessage } from '../../../protocols/gossip/messages.ts'
 import type { Link } from '../links/types.ts'
 import type { Timer } from '../ports.ts'
-import type { Heard } from './listener.ts'
-import { drawLife } from './outbox.ts'
+import type { ReceivedRumour } from './listener.ts'
+import { randomIncarnation } from './outbox.ts'
 import { checkReadable } from './readable.ts'
 import { sendAll } from './sender.ts'
 import { SharedMap } from './shared-map.ts'
 import type { GossipComponents } from './types.ts'
 
 export interface MapsComponents
-  extends Pick<GossipComponents, 'host' | 'links' | 'membership' | 'clock' | 'dice' | 'store' | 'options' | 'admits'> {
+  extends Pick<GossipComponents, 'host' | 'links' | 'membership' | 'clock' | 'rng' | 'store' | 'options' | 'admits'> {
   /** Broadcasts changes as a rumour. */
   spread(map: string, changes: Uint8Array, ttl: number, fanout: number): Promise<void>
   refused(peer: string): void
@@ -66,14 +66,14 @@ export class Maps {
         details: { key: 'durable' }
       })
     }
-    const { host, store, clock, dice } = this.#c
+    const { host, store, clock, rng } = this.#c
     if (durable && !store().durable)
       throw new MeshError('ERR_NO_DATA_DIR', `Map "${id}" is durable, so the node needs a dataDir.`)
     if (this.#open.size >= MAX_MAPS)
       throw new MeshError('ERR_LIMIT', `A node can have at most ${MAX_MAPS} open maps. Close one first.`)
     const map = new SharedMap(id, {
-      newWriter: () => `${host.peer}/${drawLife(dice)}`,
-      ...{ now: () => clock.now(), random: () => dice.random(), store: durable ? store() : undefined },
+      newWriter: () => `${host.peer}/${randomIncarnation(rng)}`,
+      ...{ now: () => clock.now(), random: () => rng.random(), store: durable ? store() : undefined },
       changed: (map) => this.#change(map),
       closed: (map) => this.#close(map)
     })
@@ -87,7 +87,7 @@ export class Maps {
   }
 
   /** Applies changes from a rumour. It may contain only its origin's own writes. */
-  hear(id: string, { origin, hops, bytes }: Heard): void {
+  hear(id: string, { origin, hops, bytes }: ReceivedRumour): void {
     const map = this.#open.get(id)
     if (map === undefined || hops === 0) return
     try {
@@ -204,8 +204,8 @@ export class Maps {
 
   #compare(): void {
     if (this.#round !== undefined) return
-    const { clock, dice, options } = this.#c
-    const interval = (options?.interval ?? 1_000) * (1 - 0.2 * dice.random())
+    const { clock, rng, options } = this.#c
+    const interval = (options?.interval ?? 1_000) * (1 - 0.2 * rng.random())
     this.#round = clock.after(interval, () => {
       this.#round = undefined
       if (this.#open.size === 0) return
@@ -216,11 +216,11 @@ export class Maps {
 
   /** Prefers connected replicas. Occasionally it allows any, because the replicas may not form a connected graph. */
   #partners(map: SharedMap): string[] {
-    const { host, dice } = this.#c
+    const { host, rng } = this.#c
     const holders = this.#holders(map)
     const near = holders.filter((peer) => host.isConnected(peer))
     if (near.length === holders.length) return near
-    return near.length === 0 || dice.random() < DIAL_PROBABILITY ? holders : near
+    return near.length === 0 || rng.random() < DIAL_PROBABILITY ? holders : near
   }
 
   #send(effects: ReturnType<SharedMap['handle']>, reply?: Link): void {

@@ -4,17 +4,17 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { LIVES, MAX_BATCH_BYTES } from '../../../protocols/gossip/constants.ts'
 import type { SealedPacket } from '../../../protocols/gossip/messages.ts'
 import { BatchWriter, packetToSign, sealPacket, signatureInput } from '../../../protocols/gossip/packet.ts'
-import type { Clock, Dice, Host } from '../ports.ts'
+import type { Clock, Host, RandomSource } from '../ports.ts'
 
 /** Limit on this node's queued and unexpired rumours, since every node stores them. */
 const MAX_OWN_BYTES = 16 * 2 ** 20
 /** The most that a topic and its length prefixes add to a batch. */
 const FRAMING_BYTES = 1_024
 
-export interface OutboxComponents {
+export interface RumourOutboxComponents {
   host: Pick<Host, 'peer' | 'sign'>
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   /** The size and lowest number of this incarnation's unexpired packets. */
   living(life: number): { bytes: number; oldest: number | undefined }
   /** Broadcasts a signed packet. */
@@ -22,8 +22,8 @@ export interface OutboxComponents {
 }
 
 /** Returns a random ID that distinguishes an incarnation or map writer from the node's others. */
-export function drawLife(dice: Dice): number {
-  return dice.bytes(6).reduce((life, byte) => life * 256 + byte, 0) % LIVES
+export function randomIncarnation(rng: RandomSource): number {
+  return rng.bytes(6).reduce((life, byte) => life * 256 + byte, 0) % LIVES
 }
 
 /** Rumours that will share a packet. */
@@ -40,8 +40,8 @@ interface Draft {
  * Rumours added in one turn, or while a packet is being signed, share a packet. Packets are signed one at a time,
  * because each names the oldest unexpired one.
  */
-export class Outbox {
-  readonly #c: OutboxComponents
+export class RumourOutbox {
+  readonly #c: RumourOutboxComponents
   readonly #drafts: Draft[] = []
   /** Generated on first use. */
   #incarnation: number | undefined
@@ -50,13 +50,13 @@ export class Outbox {
   #waiting = 0
   #flushing: Promise<void> | undefined
 
-  constructor(components: OutboxComponents) {
+  constructor(components: RumourOutboxComponents) {
     this.#c = components
   }
 
   /** The incarnation ID used in packets. */
   get life(): number {
-    this.#incarnation ??= drawLife(this.#c.dice)
+    this.#incarnation ??= randomIncarnation(this.#c.rng)
     return this.#incarnation
   }
 

@@ -3,12 +3,12 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_KEYS, MAX_MAP_BYTES, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
 import type { Cell, Dot, MapChange, MapMessage } from '../../../protocols/gossip/messages.ts'
+import { MapReplica, type ReplicaEffect, type ReplicaInput } from '../../core/gossip/map-replica.ts'
 import { ObservedRemoveMap } from '../../core/gossip/observed-remove-map.ts'
-import { Replica, type ReplicaEffect, type ReplicaInput } from '../../core/gossip/replica.ts'
 import type { Random } from '../../core/machine.ts'
 import type { Store } from '../storage/types.ts'
 import { MapStore } from './map-store.ts'
-import { type View, Watch } from './watch.ts'
+import { MapWatcher, type View } from './map-watcher.ts'
 
 export interface SharedMapComponents {
   /** Returns an unused writer ID of the form `<peer ID>/<random number>`. */
@@ -38,9 +38,9 @@ export class SharedMap {
   onHeard: (peer: string, caughtUp: boolean) => void = () => {}
   readonly durable: boolean
   readonly #c: SharedMapComponents
-  readonly #replica: Replica
+  readonly #replica: MapReplica
   readonly #store: MapStore | undefined
-  readonly #watches = new Set<Pick<Watch<unknown>, 'push' | 'close'>>()
+  readonly #watches = new Set<Pick<MapWatcher<unknown>, 'push' | 'close'>>()
   /** The current writer ID and the number of writes made with it. */
   #writer: string
   #written = 0
@@ -57,7 +57,7 @@ export class SharedMap {
       if (cell !== before) for (const watch of this.#watches) watch.push(key, cell)
       components.changed(this)
     })
-    this.#replica = new Replica(id, this.state, components.random)
+    this.#replica = new MapReplica(id, this.state, components.random)
     this.durable = components.store !== undefined
     if (components.store !== undefined) this.#store = new MapStore(components.store, id, this.state)
   }
@@ -129,9 +129,9 @@ export class SharedMap {
     return effects
   }
 
-  watch<T>(view: View<T>, signal?: AbortSignal): Watch<T> {
+  watch<T>(view: View<T>, signal?: AbortSignal): MapWatcher<T> {
     const abort = (): void => watch.close()
-    const watch = new Watch(view, () => {
+    const watch = new MapWatcher(view, () => {
       this.#watches.delete(watch)
       signal?.removeEventListener('abort', abort)
     })

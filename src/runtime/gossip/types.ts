@@ -4,7 +4,7 @@ import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { GossipOptions } from '../../core/gossip/options.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
-import type { Broadcast, Clock, Dice, Host } from '../ports.ts'
+import type { Broadcast, Clock, Host, RandomSource } from '../ports.ts'
 import type { MessageCodec, PubSubEvent } from '../pubsub/types.ts'
 import type { Store } from '../storage/types.ts'
 
@@ -14,7 +14,7 @@ export interface GossipComponents {
   broadcast: Broadcast
   membership: Membership
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   codec: Pick<MessageCodec, 'decode'>
   store(): Store
   emit(event: GossipEvent): void

@@ -2,31 +2,31 @@
 
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import { MeshError } from '../../../protocols/errors.ts'
-import { joinCrumbs } from '../../../protocols/framing/frame-reader.ts'
-import type { Enlisted } from '../../core/delivery/roster.ts'
-import { Inflow } from './inflow.ts'
+import { coalesceChunks } from '../../../protocols/framing/frame-reader.ts'
+import type { IntrusiveSetMember } from '../../core/delivery/intrusive-set.ts'
+import { BodyReader } from './body-reader.ts'
+import type { InboundSession } from './inbound-session.ts'
 import { own, receive, resume, type StreamOwner } from './owned-stream.ts'
-import type { Visitor } from './visitor.ts'
 
 export type ResponseHeaders = Readonly<Record<string, string>>
 
 /** The server facilities that an exchange uses. */
-export interface ExchangeHost {
+export interface HttpExchangeHost {
   /** Monotonic time of the next timeout sweep. Used as a cheap timestamp that never causes an early timeout. */
   readonly next: number
   /** Accounts for buffered body bytes. Returns false if the server is over its budget. */
   hold(bytes: number): boolean
   release(bytes: number): void
-  ended(exchange: Exchange): void
+  ended(exchange: HttpExchange): void
 }
 
 /**
  * Responds at most once, with `answer` or with `open`, `write` and `end`. The server resets the stream of a client that
  * stalls; see `waitingSince`.
  */
-export class Exchange implements Enlisted, StreamOwner {
+export class HttpExchange implements IntrusiveSetMember, StreamOwner {
   readonly headers: IncomingHttpHeaders
-  readonly visitor: Visitor
+  readonly visitor: InboundSession
   /** Called if the stream closes before the response has ended. */
   onGone: (() => void) | undefined
   /** Called when the stream has closed: the whole response was written, or the client is gone. */
@@ -36,7 +36,7 @@ export class Exchange implements Enlisted, StreamOwner {
   place = -1
   isReset = false
   readonly #stream: ServerHttp2Stream
-  readonly #host: ExchangeHost
+  readonly #host: HttpExchangeHost
   #held = 0
   #ended = false
   /** The whole request has arrived. */
@@ -47,9 +47,14 @@ export class Exchange implements Enlisted, StreamOwner {
   #maxBytes = 0
   #reader: PromiseWithResolvers<Uint8Array> | undefined
   /** Set by `chunks()`. */
-  #inflow: Inflow | undefined
+  #inflow: BodyReader | undefined
 
-  constructor(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, visitor: Visitor, host: ExchangeHost) {
+  constructor(
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+    visitor: InboundSession,
+    host: HttpExchangeHost
+  ) {
     this.#stream = stream
     this.headers = headers
     this.visitor = visitor
@@ -87,7 +92,7 @@ export class Exchange implements Enlisted, StreamOwner {
     const room = this.#host.hold(chunk.length)
     if (room && this.#held <= this.#maxBytes) {
       chunks.push(chunk)
-      joinCrumbs(chunks)
+      coalesceChunks(chunks)
       return true
     }
     this.#chunks = undefined
@@ -112,7 +117,7 @@ export class Exchange implements Enlisted, StreamOwner {
 
   /** Streams the body. Throws `ERR_ABORTED` if it is truncated. */
   chunks(): AsyncIterable<Uint8Array> {
-    this.#inflow = new Inflow({
+    this.#inflow = new BodyReader({
       brokenOff,
       resume: () => resume(this.#stream),
       waits: (waiting) => {

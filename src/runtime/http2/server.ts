@@ -14,18 +14,18 @@ import type { AddressInfo, Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_FRAME_BYTES, MAX_HEADER_BYTES, PROTOCOLS } from '../../../protocols/http2/constants.ts'
-import { Roster } from '../../core/delivery/roster.ts'
+import { IntrusiveSet } from '../../core/delivery/intrusive-set.ts'
+import { PeriodicCheck } from '../periodic-check.ts'
 import type { Clock, Gatekeeper } from '../ports.ts'
-import { Rounds } from '../rounds.ts'
-import type { Certificates } from '../tls/certificates.ts'
+import type { TlsCertificates } from '../tls/certificates.ts'
 import { refusalOf } from '../tls/refusal.ts'
-import { Callers, type CallersOptions } from './callers.ts'
-import { Exchange, type ExchangeHost } from './exchange.ts'
-import { Visitor } from './visitor.ts'
+import { Authenticator, type AuthenticatorOptions } from './authenticator.ts'
+import { HttpExchange, type HttpExchangeHost } from './exchange.ts'
+import { InboundSession } from './inbound-session.ts'
 
-export interface Http2ServerOptions extends CallersOptions {
+export interface Http2ServerOptions extends AuthenticatorOptions {
   /** The server certificate and trusted authorities. Must be started. */
-  certificates: Certificates
+  certificates: TlsCertificates
   gate: Gatekeeper | undefined
   host: string
   /** 0 picks a free port. */
@@ -45,7 +45,7 @@ export interface Http2ServerOptions extends CallersOptions {
 
 export interface Http2ServerEvents {
   /** Handles a request, and must respond to it. */
-  asked(exchange: Exchange): void
+  asked(exchange: HttpExchange): void
   /** Called when a client's stream or session is closed for a violation. */
   refused(address: string, error: MeshError): void
 }
@@ -58,25 +58,25 @@ const RESETS = { streamResetBurst: 200, streamResetRate: 50 }
 const SWEEP_MS = 1_000
 
 /** A misbehaving client loses only its own streams or session, and its memory use is bounded. */
-export class Http2Server implements ExchangeHost {
+export class Http2Server implements HttpExchangeHost {
   readonly #options: Http2ServerOptions
   readonly #events: Http2ServerEvents
   readonly #clock: Clock
-  readonly #authenticator: Callers
-  readonly #sessions = new Map<ServerHttp2Session, Visitor>()
-  readonly #exchanges = new Roster<Exchange>()
+  readonly #authenticator: Authenticator
+  readonly #sessions = new Map<ServerHttp2Session, InboundSession>()
+  readonly #exchanges = new IntrusiveSet<HttpExchange>()
   /** Includes sockets that have not completed the handshake. */
   readonly #sockets = new Set<Socket>()
   #server: Http2SecureServer | undefined
-  readonly #rounds: Rounds
+  readonly #rounds: PeriodicCheck
   #held = 0
 
   constructor(options: Http2ServerOptions, events: Http2ServerEvents, clock: Clock) {
     this.#options = options
     this.#events = events
     this.#clock = clock
-    this.#authenticator = new Callers(options)
-    this.#rounds = new Rounds(clock, SWEEP_MS, (now) => this.#sweep(now))
+    this.#authenticator = new Authenticator(options)
+    this.#rounds = new PeriodicCheck(clock, SWEEP_MS, (now) => this.#sweep(now))
   }
 
   get next(): number {
@@ -150,7 +150,7 @@ export class Http2Server implements ExchangeHost {
   }
 
   #onSession(session: ServerHttp2Session, socket: TLSSocket): void {
-    const visitor = new Visitor(session, socket, this.#authenticator, this.next)
+    const visitor = new InboundSession(session, socket, this.#authenticator, this.next)
     if (!this.#options.certificates.admit(socket)) {
       visitor.cutOff()
       return
@@ -168,7 +168,7 @@ export class Http2Server implements ExchangeHost {
       stream.on('error', () => {}).close()
       return
     }
-    const exchange = new Exchange(stream, headers, visitor, this)
+    const exchange = new HttpExchange(stream, headers, visitor, this)
     visitor.open++
     this.#exchanges.add(exchange)
     this.#events.asked(exchange)
@@ -183,7 +183,7 @@ export class Http2Server implements ExchangeHost {
     this.#held -= bytes
   }
 
-  ended(exchange: Exchange): void {
+  ended(exchange: HttpExchange): void {
     const { visitor } = exchange
     this.#exchanges.delete(exchange)
     visitor.open--
@@ -212,7 +212,7 @@ export class Http2Server implements ExchangeHost {
     }
   }
 
-  #cutOff(visitor: Visitor): void {
+  #cutOff(visitor: InboundSession): void {
     this.#events.refused(visitor.address, this.#slow())
     visitor.cutOff()
   }

@@ -1,8 +1,8 @@
-import type { KeyPair } from './pair.ts'
-import type { KeptKey } from './vault.ts'
+import type { KeyPair } from './key-pair.ts'
+import type { StoredKey } from './vault.ts'
 
 /** The secret is Latin-1, which takes less memory than a typed array. */
-type DormantKey = Omit<KeptKey, 'secret'> & { readonly secret: string }
+type DormantKey = Omit<StoredKey, 'secret'> & { readonly secret: string }
 
 /**
  * Compact storage for the keys of closed agents. A key must stay until it expires, because its agent may return and
@@ -38,7 +38,7 @@ export class DormantKeys {
   }
 
   /** Removes and returns all keys of an agent. */
-  take(agent: string): KeptKey[] {
+  take(agent: string): StoredKey[] {
     const ids = this.#idsByAgent.get(agent) ?? []
     this.#idsByAgent.delete(agent)
     return ids.map((id) => {

@@ -2,27 +2,27 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../../protocols/keys/constants.ts'
 import type { Revocation, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import type { Counters } from '../../core/flow/counters.ts'
-import type { RotationOptions } from '../../core/keys/ring.ts'
+import type { RotationOptions } from '../../core/keys/key-ring.ts'
 import type { MembershipEvent } from '../../core/membership/types.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
-import type { Clock, Dice, Timer } from '../ports.ts'
+import type { Clock, RandomSource, Timer } from '../ports.ts'
 import type { Store } from '../storage/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import { untrusted } from './certificate.ts'
-import { Certificates } from './certificates.ts'
+import { CertificateResolver } from './certificate-resolver.ts'
 import type { KeyEvent } from './events.ts'
 import { KeysExchange } from './exchange.ts'
 import { type HostKey, isHost } from './host-key.ts'
 import { OwnKeys } from './own-keys.ts'
 import { type ProvenMessage, verifyProof } from './proof.ts'
-import { Revocations } from './revocations.ts'
+import { RevocationStore } from './revocations.ts'
 import type { FindOptions, KeyCertificate, Keys, OwnKey } from './types.ts'
 
-export interface KeysParts {
+export interface KeysComponents {
   readonly host: HostKey
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   readonly links: Links
   readonly membership: Membership
   readonly store: () => Store
@@ -49,23 +49,23 @@ const HOST_REVOKED = 3 * 365 * 86_400_000
 
 /** Keys of agents: our own, those of the others, and what was revoked of either. */
 export class KeysDriver implements Keys {
-  readonly #parts: KeysParts
+  readonly #components: KeysComponents
   readonly #self: string
   readonly #own: OwnKeys
-  readonly #others: Certificates
-  readonly #revocations: Revocations
+  readonly #others: CertificateResolver
+  readonly #revocations: RevocationStore
   readonly #exchange: KeysExchange
   readonly #leave: () => void
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(parts: KeysParts) {
-    const { host, clock, links, membership, store, hosts, emit } = parts
-    const { clockSkew } = parts.options
-    this.#parts = parts
+  constructor(components: KeysComponents) {
+    const { host, clock, links, membership, store, hosts, emit } = components
+    const { clockSkew } = components.options
+    this.#components = components
     this.#self = membership.self.peer
-    this.#own = new OwnKeys({ ...parts, peer: this.#self, announce: (agent, blob) => this.#announce(agent, blob) })
-    this.#revocations = new Revocations({
+    this.#own = new OwnKeys({ ...components, peer: this.#self, announce: (agent, blob) => this.#announce(agent, blob) })
+    this.#revocations = new RevocationStore({
       ...{ host, clock, store },
       mayRevoke: this.#mayRevoke,
       isMember: (peer) => membership.member(peer) !== undefined,
@@ -84,12 +84,12 @@ export class KeysDriver implements Keys {
         if (Math.abs(offset) > clockSkew) emit({ kind: 'clock-skew', peer, offset })
       }
     })
-    this.#others = new Certificates({
-      ...{ clock, clockSkew, membership, emit, counters: parts.counters, coalescer: parts.coalescer },
+    this.#others = new CertificateResolver({
+      ...{ clock, clockSkew, membership, emit, counters: components.counters, coalescer: components.coalescer },
       isRevoked: (peer, key) => this.#revocations.has(peer, key),
       ask: (peer, agent, key) => this.#exchange.ask(peer, agent, key),
       doubtful: (peer) => {
-        if (parts.isConnected(peer)) this.#exchange.compare(peer)
+        if (components.isConnected(peer)) this.#exchange.compare(peer)
       }
     })
     this.#leave = membership.subscribe((event) => this.#told(event))
@@ -114,7 +114,7 @@ export class KeysDriver implements Keys {
   connected(peer: string): boolean {
     if (this.#revocations.size === 0) return true
     if (this.#revocations.has(peer)) {
-      this.#parts.hangUp(peer)
+      this.#components.hangUp(peer)
       return false
     }
     this.#exchange.compare(peer)
@@ -200,7 +200,7 @@ export class KeysDriver implements Keys {
     if (!this.#mayRevoke(this.#self, peer)) {
       throw new MeshError('ERR_FORBIDDEN', `this node may not revoke keys of ${peer}`, { details: { peer } })
     }
-    const { clock, options } = this.#parts
+    const { clock, options } = this.#components
     const at = Math.floor(clock.now())
     const until = certificate === undefined ? at + HOST_REVOKED : certificate.until + options.clockSkew
     const revocation = { issuer: this.#self, peer, key: certificate?.id, at, until }
@@ -209,12 +209,12 @@ export class KeysDriver implements Keys {
   }
 
   readonly #mayRevoke = (issuer: string, peer: string): boolean =>
-    issuer === peer || this.#parts.mayRevoke(issuer, peer)
+    issuer === peer || this.#components.mayRevoke(issuer, peer)
 
   // ---- what the mesh knows -----------------------------------------------------------------------------------------
 
   #announce(agent: string, blob: Uint8Array | undefined): void {
-    const { membership } = this.#parts
+    const { membership } = this.#components
     if (blob === undefined) membership.delete(ENTRY_PREFIX + agent)
     else membership.set(ENTRY_PREFIX + agent, blob)
   }
@@ -228,8 +228,8 @@ export class KeysDriver implements Keys {
     this.#others.forget(peer, key)
     const own = key === undefined || peer !== this.#self ? undefined : this.#own.byId(key)
     if (own !== undefined) this.#own.replace(own)
-    if (key === undefined && peer !== this.#self) this.#parts.hangUp(peer)
-    this.#parts.emit({ kind: 'key-revoked', peer, key, issuer })
+    if (key === undefined && peer !== this.#self) this.#components.hangUp(peer)
+    this.#components.emit({ kind: 'key-revoked', peer, key, issuer })
     this.#compareLater()
   }
 
@@ -239,19 +239,19 @@ export class KeysDriver implements Keys {
   }
 
   #neighbours(): string[] {
-    const { membership, isConnected } = this.#parts
+    const { membership, isConnected } = this.#components
     return Array.from(membership.members(), ({ record }) => record.peer).filter(isConnected)
   }
 
   /** What was lost on its way is found so, whoever lost it. */
   #compareLater(): void {
     if (this.#timer !== undefined || this.#stopped || this.#revocations.size === 0) return
-    const { clock, dice } = this.#parts
+    const { clock, rng } = this.#components
     this.#timer = clock.after(COMPARE_INTERVAL, () => {
       this.#timer = undefined
       this.#revocations.expire()
       const neighbours = this.#neighbours()
-      if (neighbours.length > 0) this.#exchange.compare(neighbours[Math.floor(dice.random() * neighbours.length)]!)
+      if (neighbours.length > 0) this.#exchange.compare(neighbours[Math.floor(rng.random() * neighbours.length)]!)
       this.#compareLater()
     })
   }

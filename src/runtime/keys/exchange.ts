@@ -6,7 +6,7 @@ import { type ClockReading, clockOffset } from '../../core/keys/clock-offset.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { Clock, Timer } from '../ports.ts'
 
-export interface ExchangeParts {
+export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
   /** The certificate of an agent that is here, once its keys will outlive the process. */
@@ -29,14 +29,14 @@ const TIMEOUT = 5_000
 /** ms between two comparisons with one peer, and two lists for one that says to know others each time. A guess. */
 const INTERVAL = 1_000
 /** Certificates that one peer may ask for at a time; the rest is its own to ask again. A guess. */
-const MOST_ANSWERED = 256
+const MAX_ANSWERED = 256
 
 /** The driver of `protocols/keys`: what hosts ask each other about keys. */
 export class KeysExchange implements LinkHandler {
   readonly protocol = KEYS
   readonly lanes = ['control'] as const
   readonly upkeep = true
-  readonly #parts: ExchangeParts
+  readonly #components: ExchangeComponents
   readonly #asked = new Map<number, Asked>()
   /** Our last comparison with each peer: wall-clock ms that it said, and monotonic ms. */
   readonly #compared = new Map<string, { asked: number; since: number }>()
@@ -45,9 +45,9 @@ export class KeysExchange implements LinkHandler {
   readonly #answering = new Map<string, number>()
   #ask = 0
 
-  constructor(parts: ExchangeParts) {
-    this.#parts = parts
-    parts.links.register(this)
+  constructor(components: ExchangeComponents) {
+    this.#components = components
+    components.links.register(this)
   }
 
   /** The certificate of an agent on a host, as that says; undefined where it has no such agent. `ERR_PEER_UNREACHABLE`, `ERR_TIMEOUT`. */
@@ -56,14 +56,14 @@ export class KeysExchange implements LinkHandler {
     const ask = ++this.#ask
     const late = (): void =>
       this.#fail(ask, new MeshError('ERR_TIMEOUT', `no certificate from ${peer} within ${TIMEOUT} ms`))
-    this.#asked.set(ask, { peer, resolve, reject, timer: this.#parts.clock.after(TIMEOUT, late) })
+    this.#asked.set(ask, { peer, resolve, reject, timer: this.#components.clock.after(TIMEOUT, late) })
     if (!this.#send(peer, { kind: 'ask', ask, agent, key })) this.#fail(ask, unreachable(peer))
     return promise
   }
 
   /** Finds out whether the peer knows the same revocations, and what time it has. */
   compare(peer: string): void {
-    const { clock, revocations } = this.#parts
+    const { clock, revocations } = this.#components
     const since = clock.monotonic()
     if (since - (this.#compared.get(peer)?.since ?? Number.NEGATIVE_INFINITY) < INTERVAL) return
     const asked = Math.floor(clock.now())
@@ -101,8 +101,8 @@ export class KeysExchange implements LinkHandler {
         break
       }
       case 'compare': {
-        const { fingerprint } = this.#parts.revocations()
-        const time = Math.floor(this.#parts.clock.now())
+        const { fingerprint } = this.#components.revocations()
+        const time = Math.floor(this.#components.clock.now())
         say(link, { kind: 'compared', asked: message.time, time, fingerprint })
         this.#compareWith(peer, message.fingerprint)
         break
@@ -112,7 +112,7 @@ export class KeysExchange implements LinkHandler {
         this.#compareWith(peer, message.fingerprint)
         break
       case 'revocations':
-        this.#parts.revoked(message.blobs, peer)
+        this.#components.revoked(message.blobs, peer)
         break
     }
   }
@@ -128,10 +128,10 @@ export class KeysExchange implements LinkHandler {
 
   async #answer(link: Link, { ask, agent, key }: Ask): Promise<void> {
     const answering = this.#answering.get(link.peer) ?? 0
-    if (answering >= MOST_ANSWERED) return
+    if (answering >= MAX_ANSWERED) return
     this.#answering.set(link.peer, answering + 1)
     try {
-      const blob = await this.#parts.certificate(agent, key)
+      const blob = await this.#components.certificate(agent, key)
       say(link, { kind: 'certificate', ask, blob })
     } finally {
       const left = this.#answering.get(link.peer)! - 1
@@ -141,8 +141,8 @@ export class KeysExchange implements LinkHandler {
   }
 
   #compareWith(peer: string, theirs: number): void {
-    const { fingerprint, blobs } = this.#parts.revocations()
-    const now = this.#parts.clock.monotonic()
+    const { fingerprint, blobs } = this.#components.revocations()
+    const now = this.#components.clock.monotonic()
     if (theirs === fingerprint || now - (this.#listed.get(peer) ?? Number.NEGATIVE_INFINITY) < INTERVAL) return
     this.#listed.set(peer, now)
     this.tell(peer, blobs)
@@ -152,7 +152,7 @@ export class KeysExchange implements LinkHandler {
     const compared = this.#compared.get(peer)
     if (compared?.asked !== asked) return
     compared.asked = Number.NaN
-    const { clock, measured } = this.#parts
+    const { clock, measured } = this.#components
     const reading: ClockReading = {
       asked,
       theirs,
@@ -164,7 +164,7 @@ export class KeysExchange implements LinkHandler {
 
   #send(peer: string, message: KeysMessage): boolean {
     try {
-      return say(this.#parts.links.to(peer, KEYS, 'control'), message)
+      return say(this.#components.links.to(peer, KEYS, 'control'), message)
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
       return false

@@ -1,17 +1,17 @@
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
-import { KeyRing, leadOf, type RotationOptions, type Term, termFrom } from '../../core/keys/ring.ts'
-import type { Clock, Dice, Timer } from '../ports.ts'
+import { KeyRing, leadOf, type RotationOptions, type Validity, validityFrom } from '../../core/keys/key-ring.ts'
+import type { Clock, RandomSource, Timer } from '../ports.ts'
 import type { Store } from '../storage/types.ts'
 import { DormantKeys } from './dormant-keys.ts'
 import type { HostKey } from './host-key.ts'
-import { createPair, type KeyPair, SECRET_BYTES } from './pair.ts'
+import { createPair, type KeyPair, SECRET_BYTES } from './key-pair.ts'
 import { KeyVault } from './vault.ts'
 
-export interface OwnKeysParts {
+export interface OwnKeysComponents {
   readonly peer: string
   readonly host: HostKey
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   readonly store: () => Store
   readonly options: RotationOptions & { readonly algorithm: SigningAlgorithm; readonly clockSkew: number }
   /** Whether the agent is here: the keys of others are not renewed. */
@@ -28,7 +28,7 @@ interface Held {
 
 /** The keys of this node's agents: made on first use, renewed in time, kept until they are over. */
 export class OwnKeys {
-  readonly #parts: OwnKeysParts
+  readonly #components: OwnKeysComponents
   readonly #vault: KeyVault
   readonly #held = new Map<string, Held>()
   readonly #byId = new Map<string, KeyPair>()
@@ -38,14 +38,14 @@ export class OwnKeys {
   #timer: Timer | undefined
   #stopped = false
 
-  constructor(parts: OwnKeysParts) {
-    this.#parts = parts
-    this.#vault = new KeyVault(parts.host, parts.dice, parts.store)
+  constructor(components: OwnKeysComponents) {
+    this.#components = components
+    this.#vault = new KeyVault(components.host, components.rng, components.store)
   }
 
   /** Reads what a former life of the node has kept. */
   async open(): Promise<void> {
-    const now = this.#parts.clock.now()
+    const now = this.#components.clock.now()
     const over: string[] = []
     for await (const { agent, algorithm, secret, from, use, renewal, until } of this.#vault.kept()) {
       const pair = this.#pair({ agent, algorithm }, secret, { from, use, renewal, until })
@@ -62,10 +62,14 @@ export class OwnKeys {
   }
 
   current(agent: string): KeyPair {
-    const now = this.#parts.clock.now()
+    const now = this.#components.clock.now()
     const held = this.#activate(agent)
     const pair = held?.ring.current(now)
-    if (pair === undefined || now >= pair.renewal || pair.certificate.algorithm !== this.#parts.options.algorithm) {
+    if (
+      pair === undefined ||
+      now >= pair.renewal ||
+      pair.certificate.algorithm !== this.#components.options.algorithm
+    ) {
       return this.#make(agent, now)
     }
     if (held!.announced === undefined) this.#announce(agent, held!)
@@ -76,30 +80,30 @@ export class OwnKeys {
     const closed = this.#dormant.agentOf(id)
     if (closed !== undefined) this.#activate(closed)
     const pair = this.#byId.get(id)
-    return pair === undefined || this.#isOver(pair, this.#parts.clock.now()) ? undefined : pair
+    return pair === undefined || this.#isOver(pair, this.#components.clock.now()) ? undefined : pair
   }
 
   good(): KeyPair[] {
     for (const agent of this.#dormant.agents()) this.#activate(agent)
-    const now = this.#parts.clock.now()
+    const now = this.#components.clock.now()
     return [...this.#byId.values()].filter((pair) => !this.#isOver(pair, now))
   }
 
   inUse(agent: string): KeyPair | undefined {
-    return this.#activate(agent)?.ring.current(this.#parts.clock.now())
+    return this.#activate(agent)?.ring.current(this.#components.clock.now())
   }
 
   /** Makes a successor, which is used as soon as others can know it: the key before it stays good for its time. */
   rotate(agent: string): KeyPair {
-    const now = this.#parts.clock.now()
-    return this.#make(agent, now, now + (this.#activate(agent) !== undefined ? leadOf(this.#parts.options) : 0))
+    const now = this.#components.clock.now()
+    return this.#make(agent, now, now + (this.#activate(agent) !== undefined ? leadOf(this.#components.options) : 0))
   }
 
   /** Drops a key that is good no more; its agent has another at once. */
   replace(pair: KeyPair): void {
     const { agent } = pair.certificate
     this.#remove(pair)
-    if (this.#parts.hosts(agent)) this.current(agent)
+    if (this.#components.hosts(agent)) this.current(agent)
   }
 
   #remove(pair: KeyPair): void {
@@ -119,9 +123,9 @@ export class OwnKeys {
   }
 
   #make(agent: string, now: number, use = now): KeyPair {
-    const { dice, options } = this.#parts
+    const { rng, options } = this.#components
     const { algorithm } = options
-    const pair = this.#pair({ agent, algorithm }, dice.bytes(2 * SECRET_BYTES), termFrom(now, use, options))
+    const pair = this.#pair({ agent, algorithm }, rng.bytes(2 * SECRET_BYTES), validityFrom(now, use, options))
     const held = this.#hold(agent, pair)
     const kept = this.#vault.keep(pair.certificate.id, { agent, algorithm, ...pair })
     // The results are discarded, since each would otherwise hold all earlier ones.
@@ -131,8 +135,8 @@ export class OwnKeys {
     return pair
   }
 
-  #pair(holder: { agent: string; algorithm: SigningAlgorithm }, secret: Uint8Array, term: Term): KeyPair {
-    const { host, peer } = this.#parts
+  #pair(holder: { agent: string; algorithm: SigningAlgorithm }, secret: Uint8Array, term: Validity): KeyPair {
+    const { host, peer } = this.#components
     return createPair(host, { peer, ...holder }, secret, term)
   }
 
@@ -164,18 +168,18 @@ export class OwnKeys {
     const { newest } = held.ring
     if (held.announced === newest) return
     held.announced = newest
-    this.#parts.announce(agent, newest?.certificate.blob)
+    this.#components.announce(agent, newest?.certificate.blob)
   }
 
-  #isOver({ until }: Term, now: number): boolean {
-    return now >= until + this.#parts.options.clockSkew
+  #isOver({ until }: Validity, now: number): boolean {
+    return now >= until + this.#components.options.clockSkew
   }
 
   // ---- renewal -----------------------------------------------------------------------------------------------------
 
   #tendLater(): void {
     if (this.#timer !== undefined || this.#stopped || (this.#held.size === 0 && this.#dormant.empty)) return
-    const { clock, options } = this.#parts
+    const { clock, options } = this.#components
     this.#timer = clock.after(leadOf(options) / 2, () => {
       this.#timer = undefined
       this.#tend()
@@ -184,7 +188,7 @@ export class OwnKeys {
   }
 
   #tend(): void {
-    const { clock, options, hosts } = this.#parts
+    const { clock, options, hosts } = this.#components
     const now = clock.now()
     for (const agent of this.#dormant.agentsWith((key) => hosts(key.agent) || this.#isOver(key, now))) {
       this.#activate(agent)
@@ -196,7 +200,7 @@ export class OwnKeys {
         if (use !== undefined) this.#make(agent, now, use)
       } else if (held.announced !== undefined) {
         held.announced = undefined
-        this.#parts.announce(agent, undefined)
+        this.#components.announce(agent, undefined)
       } else if (!held.ring.empty) {
         this.#deactivate(agent, held)
       }

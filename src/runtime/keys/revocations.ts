@@ -1,13 +1,13 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Revocation } from '../../../protocols/keys/messages.ts'
 import { readRevocation, signRevocation } from '../../../protocols/keys/signed.ts'
-import { Allowance } from '../../core/admission/allowance.ts'
+import { PeerQuota } from '../../core/admission/peer-quota.ts'
 import { RevocationList, type SignedRevocation } from '../../core/keys/revocations.ts'
 import type { Clock } from '../ports.ts'
 import type { Change, Store } from '../storage/types.ts'
 import { type HostKey, isSignedBy } from './host-key.ts'
 
-export interface RevocationsParts {
+export interface RevocationStoreComponents {
   readonly host: HostKey
   readonly clock: Clock
   readonly store: () => Store
@@ -29,14 +29,14 @@ const OF_STRANGERS = 'keys/revoked-themselves/'
 const TOLD = { burst: 1_024, perSecond: 4 } as const
 
 /** What was revoked, as this node has checked it: on disk, so that a restart lets nothing in again. */
-export class Revocations {
-  readonly #parts: RevocationsParts
+export class RevocationStore {
+  readonly #components: RevocationStoreComponents
   readonly #list = new RevocationList()
-  readonly #told: Allowance
+  readonly #told: PeerQuota
 
-  constructor(parts: RevocationsParts) {
-    this.#parts = parts
-    this.#told = new Allowance(TOLD, parts.clock.monotonic())
+  constructor(components: RevocationStoreComponents) {
+    this.#components = components
+    this.#told = new PeerQuota(TOLD, components.clock.monotonic())
   }
 
   get size(): number {
@@ -61,7 +61,7 @@ export class Revocations {
 
   async open(): Promise<void> {
     for (const prefix of [PREFIX, OF_STRANGERS]) {
-      for await (const [, blob] of this.#parts.store().entries(prefix)) {
+      for await (const [, blob] of this.#components.store().entries(prefix)) {
         this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === OF_STRANGERS }, () => {})
       }
     }
@@ -70,7 +70,7 @@ export class Revocations {
 
   /** Resolves with what is to be told to others, once it is on disk. */
   async issue(revocation: Revocation): Promise<Uint8Array> {
-    const blob = signRevocation(revocation, this.#parts.host.sign)
+    const blob = signRevocation(revocation, this.#components.host.sign)
     await this.#add({ ...revocation, blob, isStranger: false })
     return blob
   }
@@ -80,7 +80,7 @@ export class Revocations {
    * sign: who passes that on did not check it.
    */
   take(blobs: readonly Uint8Array[], from: string): Uint8Array[] {
-    const { clock, isMember, mayRevoke } = this.#parts
+    const { clock, isMember, mayRevoke } = this.#components
     const now = clock.now()
     return blobs.filter((blob) => {
       const { said, signer, input, signature } = readRevocation(blob)
@@ -96,7 +96,7 @@ export class Revocations {
   }
 
   expire(): void {
-    this.#write(this.#list.expire(this.#parts.clock.now()).map((over) => ({ key: keyOf(over), value: undefined })))
+    this.#write(this.#list.expire(this.#components.clock.now()).map((over) => ({ key: keyOf(over), value: undefined })))
   }
 
   /** Resolves once it is on disk; undefined where it is not taken. */
@@ -104,12 +104,12 @@ export class Revocations {
     const changes: Change[] = [{ key: keyOf(revocation), value: revocation.blob }]
     const drop = (dropped: SignedRevocation): void => void changes.unshift({ key: keyOf(dropped), value: undefined })
     if (!this.#list.add(revocation, drop)) return undefined
-    this.#parts.applied(revocation)
-    return this.#parts.store().write(changes)
+    this.#components.applied(revocation)
+    return this.#components.store().write(changes)
   }
 
   #write(changes: Change[]): void {
-    if (changes.length > 0) this.#parts.store().writeLater(changes)
+    if (changes.length > 0) this.#components.store().writeLater(changes)
   }
 }
 

@@ -1,13 +1,13 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
-import type { Term } from '../../core/keys/ring.ts'
-import type { Dice } from '../ports.ts'
+import type { Validity } from '../../core/keys/key-ring.ts'
+import type { RandomSource } from '../ports.ts'
 import type { Change, Store } from '../storage/types.ts'
 import type { HostKey } from './host-key.ts'
 
 /** What is kept of a pair of keys: the rest follows from it. */
-export interface KeptKey extends Term {
+export interface StoredKey extends Validity {
   readonly agent: string
   readonly algorithm: SigningAlgorithm
   readonly secret: Uint8Array
@@ -23,18 +23,18 @@ const TAG_BYTES = 16
  * only with the identity's file, and its passphrase where it has one.
  */
 export class KeyVault {
-  readonly #dice: Dice
+  readonly #rng: RandomSource
   readonly #store: () => Store
   readonly #key: Uint8Array
 
-  constructor(host: HostKey, dice: Dice, store: () => Store) {
-    this.#dice = dice
+  constructor(host: HostKey, rng: RandomSource, store: () => Store) {
+    this.#rng = rng
     this.#store = store
     this.#key = host.secret('phoenix agents keys at rest 1')
   }
 
   /** Resolves once it is on disk. `ERR_STORAGE`. */
-  keep(id: string, { agent, algorithm, secret, from, use, renewal, until }: KeptKey): Promise<void> {
+  keep(id: string, { agent, algorithm, secret, from, use, renewal, until }: StoredKey): Promise<void> {
     const plain = pack([agent, algorithm, secret, from, use, renewal, until])
     return this.#store().write([{ key: PREFIX + id, value: this.#seal(id, plain) }])
   }
@@ -46,7 +46,7 @@ export class KeyVault {
   }
 
   /** Those that can be read: of another identity's store none can. */
-  async *kept(): AsyncGenerator<KeptKey> {
+  async *kept(): AsyncGenerator<StoredKey> {
     for await (const [key, value] of this.#store().entries(PREFIX)) {
       const plain = this.#open(key.slice(PREFIX.length), value)
       if (plain === undefined) continue
@@ -64,7 +64,7 @@ export class KeyVault {
   }
 
   #seal(id: string, plain: Uint8Array): Uint8Array {
-    const nonce = this.#dice.bytes(NONCE_BYTES)
+    const nonce = this.#rng.bytes(NONCE_BYTES)
     const cipher = createCipheriv(CIPHER, this.#key, nonce).setAAD(Buffer.from(id))
     return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()])
   }

@@ -5,7 +5,7 @@ import type { Libp2p } from '@libp2p/interface'
 import { MeshError } from '../../../protocols/errors.ts'
 import { idOf } from '../../../protocols/plumtree/codec.ts'
 import type { Broadcast, Verdict } from '../ports.ts'
-import { textOf } from './failure.ts'
+import { textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
 import { scores } from './scores.ts'
 

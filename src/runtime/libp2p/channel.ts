@@ -1,7 +1,7 @@
 import type { Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Channel, ConnectionTransport } from '../ports.ts'
-import { thriftyWindow } from './thrifty-window.ts'
+import { batchWindowUpdates } from './window-updates.ts'
 
 const ignore = (): void => {}
 
@@ -44,7 +44,7 @@ export class StreamChannel implements Channel {
     roundTrip: () => number | undefined
   ) {
     this.#stream = stream
-    thriftyWindow(stream, roundTrip)
+    batchWindowUpdates(stream, roundTrip)
     this.#closeTimeout = closeTimeout
     this.peer = peer
     this.transport = transport

@@ -6,7 +6,7 @@ import * as raw from 'multiformats/codecs/raw'
 import { sha256 } from 'multiformats/hashes/sha2'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { ContentRouting, WaitOptions } from '../ports.ts'
-import { aborted, textOf } from './failure.ts'
+import { aborted, textOf } from './errors.ts'
 import type { HostLimits } from './limits.ts'
 
 export class KademliaRouting implements ContentRouting {

@@ -3,7 +3,7 @@ import { peerIdFromString } from '@libp2p/peer-id'
 import { multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { ConnectionTransport, OpenOptions, WaitOptions } from '../ports.ts'
-import { unreachable, untilAborted } from './failure.ts'
+import { unreachable, untilAborted } from './errors.ts'
 import type { HostLimits } from './limits.ts'
 import { bestOf, transportOf } from './transports.ts'
 

@@ -6,9 +6,9 @@ import type { Uint8ArrayList } from 'uint8arraylist'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { GOSSIP_LIMITS } from '../../../protocols/publish-subscribe/constants.ts'
-import { Repetition } from '../../core/admission/repetition.ts'
+import { RebroadcastLimiter } from '../../core/admission/rebroadcast-limiter.ts'
 import { systemClock } from '../system/clock.ts'
-import { thriftyWindow } from './thrifty-window.ts'
+import { batchWindowUpdates } from './window-updates.ts'
 
 /** Private members of gossipsub. */
 interface Reader {
@@ -58,12 +58,12 @@ export function weightOf(rpc: Uint8Array): number {
  * Returns a function to call for each valid message.
  */
 export function guardGossip(gossip: GossipSub, gate: Expelling): () => void {
-  const repetition = new Repetition(GOSSIP_LIMITS, systemClock.monotonic())
+  const repetition = new RebroadcastLimiter(GOSSIP_LIMITS, systemClock.monotonic())
   const reader = gossip as unknown as Reader
   const create = reader.createInboundStream.bind(gossip)
   const read = reader.pipePeerReadStream.bind(gossip)
   reader.createInboundStream = (peer, stream) => {
-    thriftyWindow(stream, () => undefined)
+    batchWindowUpdates(stream, () => undefined)
     create(peer, stream)
   }
   reader.pipePeerReadStream = (peerId, rpcs) => {

@@ -16,11 +16,11 @@ import { StreamChannel } from './channel.ts'
 import type { DetourConnector } from './detour.ts'
 import { DetourSearch } from './detour-search.ts'
 import { Dialer, isPeer, parsePeer } from './dialer.ts'
-import { streamRefused, textOf, unreachable, untilAborted } from './failure.ts'
+import { streamRefused, textOf, unreachable, untilAborted } from './errors.ts'
 import type { Identity } from './identity.ts'
 import type { HostLimits } from './limits.ts'
-import { stopWholly } from './stopping.ts'
-import { Offers, roundTripOf, transportOf } from './transports.ts'
+import { stopLibp2p } from './shutdown.ts'
+import { PeerTransports, roundTripOf, transportOf } from './transports.ts'
 
 /** Addresses accepted per call of `learn`. A peer with more is misconfigured or hostile. */
 const MAX_LEARNED = 16
@@ -51,7 +51,7 @@ export class Libp2pHost implements Host {
   readonly #handled = new Set<string>()
   /** Cache for `transportTo`, which runs per message. Invalidated when the peer's connections change. */
   readonly #transports = new Map<string, ConnectionTransport>()
-  readonly #offers: Offers
+  readonly #offers: PeerTransports
   /** Mirrors libp2p's list to avoid converting every PeerId to a string on each call. */
   readonly #connected = new Set<string>()
   #starting: Promise<void> | undefined
@@ -64,7 +64,7 @@ export class Libp2pHost implements Host {
     this.#identity = identity
     this.#limits = limits
     this.#dialer = new Dialer(libp2p, limits)
-    this.#offers = new Offers(libp2p)
+    this.#offers = new PeerTransports(libp2p)
     this.peer = identity.peer
     libp2p.addEventListener('peer:connect', (event) => {
       const peer = event.detail.toString()
@@ -269,7 +269,7 @@ export class Libp2pHost implements Host {
     // libp2p ignores `stop` while it is starting, so wait for the start first.
     const down = (async () => {
       await this.#starting?.catch(() => {})
-      await stopWholly(this.#libp2p)
+      await stopLibp2p(this.#libp2p)
     })().catch(() => {})
     await Promise.race([down, late])
     clearTimeout(timer)

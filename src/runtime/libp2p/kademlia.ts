@@ -2,9 +2,9 @@
 
 import { type KadDHTComponents, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
 import { KAD_PROTOCOL, PROVIDER_LIFETIME } from '../../../protocols/directory/constants.ts'
-import { recentInfos } from './recent-infos.ts'
-import { guardTable, type TableRefused } from './table-guard.ts'
-import { Questions, sparingDials, sparingPings, withoutClosestPeers, withoutKeeping } from './table-thrift.ts'
+import { type DhtRefused, limitDhtRequests } from './dht-limiter.ts'
+import { ActiveQueries, limitDials, limitPings, withoutClosestPeers, withoutKeeping } from './dht-tuning.ts'
+import { cachePeerInfo } from './peer-info-cache.ts'
 
 /**
  * Replication factor, as in BitTorrent (BEP 5). libp2p's default of 20 costs about 40 dials per agent registration. If
@@ -16,7 +16,7 @@ const CLOSEST = 8
  * Queries on a private network hang without `clientMode: false` and a mapper that keeps private addresses. The first
  * self-query runs early, so that a new node can provide records within about 0.2 s.
  */
-export function kademlia(refused: TableRefused) {
+export function kademlia(refused: DhtRefused) {
   const create = kadDHT({
     protocol: KAD_PROTOCOL,
     clientMode: false,
@@ -29,13 +29,13 @@ export function kademlia(refused: TableRefused) {
     reprovide: { validity: PROVIDER_LIFETIME, interval: PROVIDER_LIFETIME / 12, threshold: 0 }
   })
   return (components: KadDHTComponents) => {
-    const questions = new Questions()
+    const questions = new ActiveQueries()
     const table = create(
       replaced(components, {
-        registrar: guardTable(components.registrar, refused),
-        ping: sparingPings(components),
-        connectionManager: sparingDials(components, questions),
-        peerStore: recentInfos(withoutKeeping(components))
+        registrar: limitDhtRequests(components.registrar, refused),
+        ping: limitPings(components),
+        connectionManager: limitDials(components, questions),
+        peerStore: cachePeerInfo(withoutKeeping(components))
       })
     )
     return questions.countedOf(withoutClosestPeers(table))

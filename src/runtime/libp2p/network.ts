@@ -12,26 +12,26 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Network } from '../ports.ts'
 import { systemClock } from '../system/clock.ts'
 import { unpooled } from '../unpooled.ts'
+import { withAddressTimeout } from './address-timeout.ts'
 import { GossipBroadcast, gossip } from './broadcast.ts'
+import { coalescingTcp } from './coalescing-tcp.ts'
 import { KademliaRouting } from './content-routing.ts'
 import { type DetourComponents, DetourConnector } from './detour.ts'
-import { Gate, type GateOptions } from './gate/gate.ts'
-import { gatheringTcp } from './gathering-tcp.ts'
+import { fastNoise } from './fast-noise.ts'
+import { ConnectionGate, type ConnectionGateOptions } from './gate/connection-gate.ts'
 import { guardGossip } from './gossip-guard.ts'
 import { Libp2pHost } from './host.ts'
 import type { Identity } from './identity.ts'
 import { kademlia } from './kademlia.ts'
 import { defaultHostLimits, type HostLimits } from './limits.ts'
 import { Nat } from './nat/nat.ts'
+import { withNullLogger } from './null-logger.ts'
 import { OwnAddresses } from './own-addresses.ts'
 import { protectorOf } from './private-network.ts'
 import { quicTransport } from './quic/transport.ts'
 import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
 import { onIgnored } from './scores.ts'
-import { quietly } from './silence.ts'
-import { boundSilence } from './silent-addresses.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
-import { swiftNoise } from './swift-noise.ts'
 import { rankOf, transportOf } from './transports.ts'
 
 export interface NetworkOptions {
@@ -49,7 +49,7 @@ export interface NetworkOptions {
   /** The pre-shared key of a private network, or the path of its file. */
   privateNetwork?: string | undefined
   /** Default: admit any peer, subject to per-peer and per-subnet limits. */
-  gate?: GateOptions
+  gate?: ConnectionGateOptions
   limits?: Partial<HostLimits>
 }
 
@@ -77,23 +77,27 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const own = new OwnAddresses()
   const relay = options.relay ?? defaultRelay
   const nat = new Nat()
-  const gate = new Gate(options.gate)
+  const gate = new ConnectionGate(options.gate)
   const connectionProtector = options.privateNetwork && (await protectorOf(options.privateNetwork))
   const libp2p = await createLibp2p({
     start: false,
-    ...quietly(),
+    ...withNullLogger(),
     privateKey: options.identity.privateKey,
     addresses: { listen: [...options.listen, ...relayListen(limits)], announceFilter: own.filter },
     transports: [
       ...(options.tcp === false
         ? []
         : [
-            gatheringTcp({ shared: options.nat === true, attend: (server) => gate.attend(server), lookup: gate.lookup })
+            coalescingTcp({
+              shared: options.nat === true,
+              attend: (server) => gate.attend(server),
+              lookup: gate.lookup
+            })
           ]),
       ...(options.quic === true ? [quicTransport(limits, gate.lookup)] : []),
       relayTransport(limits, options.listen.length === 0 || options.nat === true)
-    ].map(boundSilence(limits.addressDialTimeout)),
-    connectionEncrypters: [swiftNoise()],
+    ].map(withAddressTimeout(limits.addressDialTimeout)),
+    connectionEncrypters: [fastNoise()],
     streamMuxers: [multiplexer(limits)],
     connectionGater: { ...relayGater(relay), ...gate.gater },
     ...(connectionProtector && { connectionProtector }),

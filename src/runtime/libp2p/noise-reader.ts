@@ -1,5 +1,5 @@
 import { Uint8ArrayList } from 'uint8arraylist'
-import { release } from '../release.ts'
+import { releaseBuffer } from '../release-buffer.ts'
 
 type Bytes = Uint8Array | Uint8ArrayList
 
@@ -71,7 +71,7 @@ export class NoiseReader {
 
 function* yieldThenRelease(messages: readonly Bytes[], spent: readonly Uint8Array[]): Generator<Bytes, void> {
   yield* messages
-  spent.forEach(release)
+  spent.forEach(releaseBuffer)
 }
 
 function lengthAt(bytes: Uint8Array, at: number): number {

@@ -40,7 +40,7 @@ export function roundTripOf(connection: Connection): number | undefined {
 }
 
 /** Synchronous cache of each peer's transports. The peer store is async, and this is read per message. */
-export class Offers {
+export class PeerTransports {
   readonly #offers = new Map<string, readonly ConnectionTransport[]>()
 
   constructor(libp2p: Libp2p) {

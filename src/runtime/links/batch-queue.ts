@@ -1,4 +1,4 @@
-import { PORTION_BYTES } from './bulk-pace.ts'
+import { PORTION_BYTES } from './bulk-pacer.ts'
 
 /** Of a large frame so much leaves at once: one more write costs 20 µs at each end, a longer slice only delays the other lanes. */
 const SLICE_BYTES = PORTION_BYTES

@@ -1,7 +1,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { StreamLink } from './link.ts'
 
-export interface Deadlines {
+export interface LinkDeadlines {
   /** ms for the first frame of a new stream, or for the stream itself to open. */
   handshakeTimeout: number
   /** ms that a frame may stay unfinished. */
@@ -14,7 +14,7 @@ export interface Deadlines {
 export function breach(
   link: StreamLink,
   now: number,
-  { readTimeout, handshakeTimeout }: Deadlines
+  { readTimeout, handshakeTimeout }: LinkDeadlines
 ): MeshError | undefined {
   const { security } = link
   // Whoever has taken it back, the peer has done nothing wrong.

@@ -1,15 +1,15 @@
 import type { StreamLink } from './link.ts'
-import { Unread, type UnreadLimits } from './unread.ts'
+import { SlowReaderGuard, type SlowReaderLimits } from './slow-reader-guard.ts'
 
 /** Links that peers opened, by peer. Invariant: no peer has more of them than `streamsPerPeer`. */
-export class Inbound {
+export class InboundLinks {
   readonly #most: number
-  readonly #unread: Unread
+  readonly #unread: SlowReaderGuard
   readonly #links = new Map<string, Set<StreamLink>>()
 
-  constructor(limits: UnreadLimits & { streamsPerPeer: number }) {
+  constructor(limits: SlowReaderLimits & { streamsPerPeer: number }) {
     this.#most = limits.streamsPerPeer
-    this.#unread = new Unread(limits)
+    this.#unread = new SlowReaderGuard(limits)
   }
 
   /** Whether the peer may open another. */

@@ -11,16 +11,16 @@ import {
   type Hello
 } from '../../../protocols/framing/messages.ts'
 import type { Channel, ConnectionTransport } from '../ports.ts'
-import { Echoes } from './echoes.ts'
-import { Receiver, type ReceiverOwner } from './receiver.ts'
-import { Sender } from './sender.ts'
+import { PendingPings } from './pending-pings.ts'
+import { LinkReceiver, type LinkReceiverOwner } from './receiver.ts'
+import { LinkSender } from './sender.ts'
 import type { SenderOwner } from './sender-port.ts'
 import type { Link, LinkHandler, LinkSecurity } from './types.ts'
 
-export type LinkLimits = SenderOwner['limits'] & ReceiverOwner['limits']
+export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits']
 
 /** What a link tells the table of links that made it. */
-export interface LinkOwner extends SenderOwner, ReceiverOwner {
+export interface LinkOwner extends SenderOwner, LinkReceiverOwner {
   readonly hello: Hello
   readonly limits: LinkLimits
   greeted(link: StreamLink, hello: Hello): void
@@ -58,9 +58,9 @@ export class StreamLink implements Link {
   carrier: ConnectionTransport | undefined
 
   readonly #owner: LinkOwner
-  readonly #sender: Sender
-  readonly #receiver: Receiver
-  readonly #echoes = new Echoes()
+  readonly #sender: LinkSender
+  readonly #receiver: LinkReceiver
+  readonly #echoes = new PendingPings()
   #channel: Channel | undefined
 
   constructor(
@@ -82,8 +82,8 @@ export class StreamLink implements Link {
     this.lane = lane
     this.direction = direction
     this.transport = transport
-    this.#sender = new Sender(owner, this)
-    this.#receiver = new Receiver(owner, this, handler, (kind, body) => this.#control(kind, body))
+    this.#sender = new LinkSender(owner, this)
+    this.#receiver = new LinkReceiver(owner, this, handler, (kind, body) => this.#control(kind, body))
     this.#sender.sendUrgent(Kind.hello, encodeHello(owner.hello))
   }
 

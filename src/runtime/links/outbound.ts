@@ -1,7 +1,7 @@
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import type { ConnectionTransport } from '../ports.ts'
 import type { StreamLink } from './link.ts'
-import type { Safeguard } from './types.ts'
+import type { ChannelSecuritySpec } from './types.ts'
 
 /** Links by peer, then protocol, then lane: looked up for each message. */
 class OutboundLinks {
@@ -45,7 +45,7 @@ class OutboundLinks {
 }
 
 /** All outbound links: those that nothing was asked of, and apart from them those of each transport and each safeguard. */
-export class Outbound {
+export class OutboundLinkTable {
   readonly #usual = new OutboundLinks()
   readonly #chosen = new Map<string, OutboundLinks>()
 
@@ -54,17 +54,17 @@ export class Outbound {
     protocol: string,
     lane: Lane,
     transport: ConnectionTransport | undefined,
-    safeguard: Safeguard | undefined
+    securitySpec: ChannelSecuritySpec | undefined
   ): StreamLink | undefined {
-    return this.#among(transport, safeguard)?.get(peer, protocol, lane)
+    return this.#among(transport, securitySpec)?.get(peer, protocol, lane)
   }
 
   set(link: StreamLink): void {
     const { transport, security } = link
-    let links = this.#among(transport, security?.safeguard)
+    let links = this.#among(transport, security?.securitySpec)
     if (links === undefined) {
       links = new OutboundLinks()
-      this.#chosen.set(keyOf(transport, security?.safeguard), links)
+      this.#chosen.set(keyOf(transport, security?.securitySpec), links)
     }
     links.set(link)
   }
@@ -72,9 +72,9 @@ export class Outbound {
   /** Leaves one alone that has taken its place. */
   delete(link: StreamLink): void {
     const { transport, security } = link
-    const links = this.#among(transport, security?.safeguard)
+    const links = this.#among(transport, security?.securitySpec)
     links?.delete(link)
-    if (links !== this.#usual && links?.empty) this.#chosen.delete(keyOf(transport, security?.safeguard))
+    if (links !== this.#usual && links?.empty) this.#chosen.delete(keyOf(transport, security?.securitySpec))
   }
 
   *to(peer: string): Iterable<StreamLink> {
@@ -87,13 +87,16 @@ export class Outbound {
     for (const links of this.#chosen.values()) yield* links
   }
 
-  #among(transport: ConnectionTransport | undefined, safeguard: Safeguard | undefined): OutboundLinks | undefined {
-    if (transport === undefined && safeguard === undefined) return this.#usual
-    return this.#chosen.get(keyOf(transport, safeguard))
+  #among(
+    transport: ConnectionTransport | undefined,
+    securitySpec: ChannelSecuritySpec | undefined
+  ): OutboundLinks | undefined {
+    if (transport === undefined && securitySpec === undefined) return this.#usual
+    return this.#chosen.get(keyOf(transport, securitySpec))
   }
 }
 
-function keyOf(transport: ConnectionTransport | undefined, safeguard: Safeguard | undefined): string {
-  if (safeguard === undefined) return transport ?? ''
-  return transport === undefined ? safeguard.id : `${safeguard.id}\0${transport}`
+function keyOf(transport: ConnectionTransport | undefined, securitySpec: ChannelSecuritySpec | undefined): string {
+  if (securitySpec === undefined) return transport ?? ''
+  return transport === undefined ? securitySpec.id : `${securitySpec.id}\0${transport}`
 }

@@ -3,12 +3,12 @@ import { COUNTED, FIRST_PROTOCOL_KIND, Kind } from '../../../protocols/framing/c
 import { FrameReader, type OnFrame } from '../../../protocols/framing/frame-reader.ts'
 import type { Credit } from '../../../protocols/framing/messages.ts'
 import type { Clock } from '../ports.ts'
-import { release } from '../release.ts'
+import { releaseBuffer } from '../release-buffer.ts'
 import { ReceiveCredit } from './credit.ts'
 import type { Link, LinkHandler } from './types.ts'
 
 /** What receiving needs of the table of links. */
-export interface ReceiverOwner {
+export interface LinkReceiverOwner {
   readonly clock: Clock
   readonly limits: {
     /** What this end is ready to take: the hello of each of its streams. */
@@ -30,20 +30,20 @@ export interface ReceiverLink extends Link {
  * The receiving half of a link: bytes become frames, for the protocol or for the link itself. Each has to cost what its kind costs:
  * credit, or part of what the peer may send without.
  */
-export class Receiver {
+export class LinkReceiver {
   readonly credit: ReceiveCredit
   /** Monotonic ms of the last bytes. */
   heardAt: number
   /** Monotonic ms since when an unfinished frame is held; -1: none. */
   unfinishedSince = -1
-  readonly #owner: ReceiverOwner
+  readonly #owner: LinkReceiverOwner
   readonly #link: ReceiverLink
   readonly #handler: LinkHandler
   readonly #control: OnFrame
   readonly #reader: FrameReader
 
   /** `control` is given the frames that links say to each other; what it throws costs the peer the stream. */
-  constructor(owner: ReceiverOwner, link: ReceiverLink, handler: LinkHandler, control: OnFrame) {
+  constructor(owner: LinkReceiverOwner, link: ReceiverLink, handler: LinkHandler, control: OnFrame) {
     const { window, maxFrame } = owner.limits
     this.#owner = owner
     this.#link = link
@@ -51,7 +51,7 @@ export class Receiver {
     this.#control = control
     this.heardAt = owner.clock.monotonic()
     this.credit = new ReceiveCredit(window, maxFrame)
-    this.#reader = new FrameReader(maxFrame, (kind, body) => this.#frame(kind, body), release)
+    this.#reader = new FrameReader(maxFrame, (kind, body) => this.#frame(kind, body), releaseBuffer)
   }
 
   push(chunk: Uint8Array): void {

@@ -1,12 +1,12 @@
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import type { Clock } from '../ports.ts'
-import type { Turn } from './turn.ts'
+import type { FlushScheduler } from './flush-scheduler.ts'
 import type { LinkSecurity } from './types.ts'
 
 /** What sending needs of the table of links. */
 export interface SenderOwner {
   readonly clock: Clock
-  readonly turn: Turn
+  readonly turn: FlushScheduler
   readonly limits: {
     /** Bytes that may wait in one link for credit or for the socket. */
     readonly queueBytes: number

@@ -3,9 +3,9 @@ import { BATCH_BYTES, BATCH_FRAMES, COUNTED } from '../../../protocols/framing/c
 import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import type { Credit, Hello } from '../../../protocols/framing/messages.ts'
 import type { Channel } from '../ports.ts'
+import type { Flushable } from './flush-scheduler.ts'
 import type { SenderLink, SenderOwner } from './sender-port.ts'
 import { Transmitter } from './transmitter.ts'
-import type { Flushable } from './turn.ts'
 
 const NO_OVERHEAD = { batch: 0, message: 0 }
 /** Room for a batch and the frame that fills it. */
@@ -19,7 +19,7 @@ const MAX_URGENT = 1 << 20
  * The sending half of a link: frames become batches, which leave when one is full, at the end of the turn, or at once.
  * What is sent before there is a channel waits here, bounded.
  */
-export class Sender implements Flushable {
+export class LinkSender implements Flushable {
   readonly #owner: SenderOwner
   readonly #link: SenderLink
   readonly #writer: FrameWriter

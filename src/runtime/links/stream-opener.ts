@@ -1,15 +1,15 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { SECURE } from '../../../protocols/secure-channel/constants.ts'
-import type { Clock, Dice, Host } from '../ports.ts'
-import { BackOff } from './back-off.ts'
-import { Berths } from './berths.ts'
-import type { LeavingLinks } from './leaving.ts'
+import type { Clock, Host, RandomSource } from '../ports.ts'
+import { DialBackoff } from './dial-backoff.ts'
+import type { DrainingLinks } from './draining-links.ts'
 import type { StreamLink } from './link.ts'
+import { LinkLimiter } from './link-limiter.ts'
 
 export interface StreamOpenerOptions {
   readonly host: Host
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   readonly limits: {
     /** ms for a stream to open. */
     readonly handshakeTimeout: number
@@ -24,17 +24,17 @@ export interface StreamOpenerOptions {
  */
 export class StreamOpener {
   readonly #options: StreamOpenerOptions
-  readonly #leaving: LeavingLinks
-  readonly #backOff: BackOff
+  readonly #leaving: DrainingLinks
+  readonly #backOff: DialBackoff
   /** Half of what the peer takes of streams is for what hosts say to each other. */
-  readonly #secured: Berths
+  readonly #secured: LinkLimiter
 
-  constructor(options: StreamOpenerOptions, leaving: LeavingLinks) {
-    const { clock, dice, limits } = options
+  constructor(options: StreamOpenerOptions, leaving: DrainingLinks) {
+    const { clock, rng, limits } = options
     this.#options = options
     this.#leaving = leaving
-    this.#backOff = new BackOff(clock, dice)
-    this.#secured = new Berths(clock, Math.ceil(limits.streamsPerPeer / 2))
+    this.#backOff = new DialBackoff(clock, rng)
+    this.#secured = new LinkLimiter(clock, Math.ceil(limits.streamsPerPeer / 2))
   }
 
   /** Attaches a channel to the link, or aborts the link with the reason why there is none. */

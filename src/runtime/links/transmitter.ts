@@ -2,7 +2,7 @@ import { FrameWriter } from '../../../protocols/framing/frame-writer.ts'
 import type { Credit } from '../../../protocols/framing/messages.ts'
 import type { Channel } from '../ports.ts'
 import { BatchQueue } from './batch-queue.ts'
-import { BulkPace } from './bulk-pace.ts'
+import { BulkPacer } from './bulk-pacer.ts'
 import { SendCredit } from './credit.ts'
 import type { SenderLink, SenderOwner } from './sender-port.ts'
 
@@ -20,7 +20,7 @@ export class Transmitter {
   /** Where the batches are written. */
   readonly #writer: FrameWriter
   readonly #afterwards: () => void
-  readonly #pace: BulkPace | undefined
+  readonly #pace: BulkPacer | undefined
   /** Slabs whose bytes the channel has, and may still read while it is blocked. */
   readonly #spent: Uint8Array[] = []
   #channel: Channel | undefined
@@ -34,7 +34,7 @@ export class Transmitter {
     this.#writer = writer
     this.#afterwards = afterwards
     this.activeAt = owner.clock.monotonic()
-    this.#pace = link.lane === 'bulk' ? new BulkPace(owner.clock, () => this.pump()) : undefined
+    this.#pace = link.lane === 'bulk' ? new BulkPacer(owner.clock, () => this.pump()) : undefined
   }
 
   /** Whether something waits already, so that nothing sealed now could leave. */

@@ -39,7 +39,7 @@ export interface Link {
 }
 
 /** What protects the messages of one agent to another. */
-export interface Safeguard {
+export interface ChannelSecuritySpec {
   /** `Protection` of `protocols/secure-channel`. */
   readonly protection: number
   readonly from: string
@@ -49,15 +49,15 @@ export interface Safeguard {
 }
 
 /** Makes links secure between agents. */
-export interface LinkSecurities {
-  /** `safeguard`: of a link that is opened here; whoever answers protects it in the same way. */
-  link(safeguard?: Safeguard): LinkSecurity
+export interface LinkSecurityFactory {
+  /** `securitySpec`: of a link that is opened here; whoever answers protects it in the same way. */
+  link(securitySpec?: ChannelSecuritySpec): LinkSecurity
 }
 
 /** What a link has where it carries what one agent says to another, and what protects that. */
 export interface LinkSecurity {
   /** Undefined where the peer opened it. */
-  readonly safeguard: Safeguard | undefined
+  readonly securitySpec: ChannelSecuritySpec | undefined
   readonly encoder: HeaderEncoder
   readonly decoder: HeaderDecoder
   /** Bytes that it adds to each batch, and to a batch for each message. */
@@ -100,7 +100,13 @@ export interface Links {
   register(handler: LinkHandler): void
   /**
    * The outbound link, opened on first use: frames sent meanwhile wait in its bounded queue. Each `transport` that is asked for
-   * has a link of its own beside the one without, and keeps an order of its own; so has each `safeguard`.
+   * has a link of its own beside the one without, and keeps an order of its own; so has each `securitySpec`.
    */
-  to(peer: string, protocol: string, lane: Lane, transport?: ConnectionTransport, safeguard?: Safeguard): Link
+  to(
+    peer: string,
+    protocol: string,
+    lane: Lane,
+    transport?: ConnectionTransport,
+    securitySpec?: ChannelSecuritySpec
+  ): Link
 }

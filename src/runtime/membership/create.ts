@@ -1,4 +1,4 @@
-import { Driver } from './driver.ts'
+import { SwimDriver } from './driver.ts'
 import type { MembershipDriver, MembershipInit } from './types.ts'
 
 /**
@@ -14,5 +14,5 @@ import type { MembershipDriver, MembershipInit } from './types.ts'
  * await membership.announced(membership.set('agent/worker/1', {}))
  */
 export function createMembership(init: MembershipInit): MembershipDriver {
-  return new Driver(init)
+  return new SwimDriver(init)
 }

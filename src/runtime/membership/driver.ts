@@ -2,14 +2,14 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { SignedRecord } from '../../../protocols/overlay/messages.ts'
 import { pack, unpack } from '../../../protocols/overlay/pack.ts'
 import type { MembershipEffect, MembershipInput } from '../../core/membership/effects.ts'
+import { estimateSize } from '../../core/membership/encoded-size.ts'
 import { MembershipMachine } from '../../core/membership/machine.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from '../../core/membership/options.ts'
 import type { Member, MemberRecord, MembershipEvent } from '../../core/membership/types.ts'
-import { weigh } from '../../core/membership/weight.ts'
 import type { Timer, WaitOptions } from '../ports.ts'
 import type { BootstrapSource } from './bootstrap.ts'
 import { OverlayLinks } from './overlay-links.ts'
-import { Signer } from './signer.ts'
+import { RecordSigner } from './record-signer.ts'
 import type { MembershipDriver, MembershipInit } from './types.ts'
 import { Waiters } from './waiters.ts'
 
@@ -17,7 +17,7 @@ const RECORD_LIFETIME_MS = 3_600_000
 const LEAVE_TIMEOUT_MS = 500
 
 /** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
-export class Driver implements MembershipDriver {
+export class SwimDriver implements MembershipDriver {
   onDisplaced: () => void = () => {}
   readonly #init: MembershipInit
   readonly #machine: MembershipMachine
@@ -25,7 +25,7 @@ export class Driver implements MembershipDriver {
   readonly #waiters = new Waiters()
   readonly #listeners = new Set<(event: MembershipEvent) => void>()
   readonly #bootstrap: BootstrapSource
-  readonly #signer: Signer
+  readonly #signer: RecordSigner
   readonly #options: MembershipOptions
   readonly #leaveTimeout: number
   #running = false
@@ -40,15 +40,15 @@ export class Driver implements MembershipDriver {
   #ticker: Timer | undefined
 
   constructor(init: MembershipInit) {
-    const { host, self, clock, dice, options = {} } = init
+    const { host, self, clock, rng, options = {} } = init
     const { bootstrap = [], recordLifetime = RECORD_LIFETIME_MS, leaveTimeout = LEAVE_TIMEOUT_MS, ...rest } = options
     this.#init = init
     this.#options = withDefaults(rest)
     this.#leaveTimeout = leaveTimeout
     this.#bootstrap = typeof bootstrap === 'function' ? bootstrap : async () => bootstrap
-    this.#signer = new Signer(host, clock, recordLifetime, (signed) => this.#handle({ kind: 'record', signed }))
+    this.#signer = new RecordSigner(host, clock, recordLifetime, (signed) => this.#handle({ kind: 'record', signed }))
     const record = { peer: host.peer, ...self, addresses: [], incarnation: Math.floor(clock.now()), expires: 0 }
-    this.#machine = new MembershipMachine(record, rest, () => dice.random())
+    this.#machine = new MembershipMachine(record, rest, () => rng.random())
     this.#links = new OverlayLinks(init, this.#machine, this.#options.maxMembers, {
       isRunning: () => this.#running,
       heard: (peer) => this.heard(peer),
@@ -288,7 +288,7 @@ function isAddress(target: string): boolean {
 /** Copies a value through MessagePack, so that it equals what peers decode and the caller cannot mutate it. */
 function isolate(key: string, value: unknown): unknown {
   if (value === undefined) return undefined
-  weigh(value)
+  estimateSize(value)
   try {
     return unpack(pack(value))
   } catch (cause) {

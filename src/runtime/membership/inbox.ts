@@ -4,7 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { INTRODUCED, KIND } from '../../../protocols/overlay/constants.ts'
 import type { Delta, OverlayMessage } from '../../../protocols/overlay/messages.ts'
 import { type Verify, verifySignedRecord } from '../../../protocols/overlay/record.ts'
-import { Allowance } from '../../core/admission/allowance.ts'
+import { PeerQuota } from '../../core/admission/peer-quota.ts'
 import type { MembershipMachine } from '../../core/membership/machine.ts'
 import type { Link } from '../links/types.ts'
 import type { Clock } from '../ports.ts'
@@ -22,14 +22,14 @@ interface Waiting {
  * Preserves each peer's message order. Verification is asynchronous, so messages queue behind a delta. Only probes,
  * which need no ordering, bypass the queue.
  */
-export class Inbox {
+export class MembershipInbox {
   readonly #machine: MembershipMachine
   readonly #verify: Verify
   readonly #take: (from: string, message: OverlayMessage) => void
   readonly #queues = new Map<string, { waiting: Waiting[]; bytes: number }>()
 
   readonly #clock: Clock
-  readonly #introduced: Allowance
+  readonly #introduced: PeerQuota
 
   /** `members` is the view's capacity. */
   constructor(
@@ -42,7 +42,7 @@ export class Inbox {
     this.#machine = machine
     this.#clock = clock
     const burst = INTRODUCED * members
-    this.#introduced = new Allowance({ burst, perSecond: burst / 60 }, clock.monotonic())
+    this.#introduced = new PeerQuota({ burst, perSecond: burst / 60 }, clock.monotonic())
     this.#verify = verify
     this.#take = take
   }

@@ -7,7 +7,7 @@ import type { OverlayMessage } from '../../../protocols/overlay/messages.ts'
 import type { MembershipMachine } from '../../core/membership/machine.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Host } from '../ports.ts'
-import { COUNTED_KINDS, Inbox, isCounted } from './inbox.ts'
+import { COUNTED_KINDS, isCounted, MembershipInbox } from './inbox.ts'
 import type { MembershipInit } from './types.ts'
 
 export interface OverlayListener {
@@ -27,7 +27,7 @@ export class OverlayLinks implements LinkHandler {
   readonly #host: Host
   readonly #links: MembershipInit['links']
   readonly #listener: OverlayListener
-  readonly #inbox: Inbox
+  readonly #inbox: MembershipInbox
   /** Connected peers that do not support the protocol. */
   readonly #foreign = new Set<string>()
   /** The open links that each peer has sent on. */
@@ -43,7 +43,7 @@ export class OverlayLinks implements LinkHandler {
     this.#host = host
     this.#links = links
     this.#listener = listener
-    this.#inbox = new Inbox(
+    this.#inbox = new MembershipInbox(
       machine,
       clock,
       members,

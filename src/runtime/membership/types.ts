@@ -3,7 +3,7 @@ import type { SignedRecord } from '../../../protocols/overlay/messages.ts'
 import type { MembershipOptions } from '../../core/membership/options.ts'
 import type { Member, MemberRecord, MembershipEvent } from '../../core/membership/types.ts'
 import type { Links } from '../links/types.ts'
-import type { Clock, Dice, Host } from '../ports.ts'
+import type { Clock, Host, RandomSource } from '../ports.ts'
 import type { BootstrapSource } from './bootstrap.ts'
 
 /** The membership view as higher layers use it. */
@@ -55,7 +55,7 @@ export interface MembershipInit {
   host: Host
   links: Links
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   self: { name: string; region: string | undefined; zone: string | undefined }
   options?: MembershipDriverOptions
   /** Receives an `ERR_BOOTSTRAP` for each failed attempt, which is retried. Must not throw. */

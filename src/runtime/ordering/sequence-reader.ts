@@ -37,7 +37,7 @@ export function markOf({ sequence, index, publication }: Sequenced): SequenceMar
   return { sequence, index, checksum: crc32(publication.bytes) }
 }
 
-export interface ReaderParts {
+export interface ReaderComponents {
   /** If the log contradicts this mark, the reader calls `diverged` and `begins` again from the start. */
   readonly mark?: SequenceMark | undefined
   diverged?(): void
@@ -69,21 +69,21 @@ const AGAIN = 500
 export class SequenceReader {
   /** Resolves once nothing that is published later is missed, or reading has ended. Never rejects. */
   readonly ready: Promise<void>
-  readonly #parts: ReaderParts
+  readonly #components: ReaderComponents
   readonly #stopped = new AbortController()
   readonly #ready = Promise.withResolvers<void>()
   #room: PromiseWithResolvers<void> | undefined
   #pause: { timer: Timer; over: () => void } | undefined
 
-  constructor(parts: ReaderParts) {
-    this.#parts = parts
+  constructor(components: ReaderComponents) {
+    this.#components = components
     this.ready = this.#ready.promise
     void this.#run()
   }
 
   /** There may be room. */
   pump(): void {
-    if (this.#room === undefined || !this.#parts.open()) return
+    if (this.#room === undefined || !this.#components.open()) return
     this.#room.resolve()
     this.#room = undefined
   }
@@ -97,13 +97,13 @@ export class SequenceReader {
   }
 
   get #over(): boolean {
-    return this.#stopped.signal.aborted || this.#parts.client.closed
+    return this.#stopped.signal.aborted || this.#components.client.closed
   }
 
   async #run(): Promise<void> {
-    let { mark } = this.#parts
+    let { mark } = this.#components
     let cursor = await this.#begin()
-    if (cursor !== undefined && !this.#over) this.#parts.begins(cursor.next)
+    if (cursor !== undefined && !this.#over) this.#components.begins(cursor.next)
     this.#ready.resolve()
     while (cursor !== undefined && !this.#over) {
       try {
@@ -111,7 +111,7 @@ export class SequenceReader {
         if (mark !== undefined) cursor = await this.#verify(cursor, mark)
         mark = undefined
         if (this.#over) return
-        const { client } = this.#parts
+        const { client } = this.#components
         const { next, value } = await client.follow('sequences', cursor.next, { signal: this.#stopped.signal })
         await this.#take(cursor, next, value)
       } catch {
@@ -123,7 +123,7 @@ export class SequenceReader {
 
   /** Returns the cursor to continue with. Rejects if the group cannot be read. */
   async #verify(cursor: SequenceCursor, mark: SequenceMark): Promise<SequenceCursor> {
-    const { client, diverged, begins } = this.#parts
+    const { client, diverged, begins } = this.#components
     while (!this.#over) {
       const { next, value } = await client.follow('sequences', mark.index, { signal: this.#stopped.signal })
       if (next <= mark.index) continue
@@ -137,7 +137,7 @@ export class SequenceReader {
 
   /** Where it begins: behind all that was said before, as far as anybody in reach can tell. */
   async #begin(): Promise<SequenceCursor | undefined> {
-    const { client, from, awaited } = this.#parts
+    const { client, from, awaited } = this.#components
     if (from !== undefined) return new SequenceCursor(from, from > 1)
     if (client.next !== undefined) return new SequenceCursor(client.next, true)
     const { signal } = this.#stopped
@@ -153,14 +153,14 @@ export class SequenceReader {
 
   /** What some replica has, or what this node has heard of. */
   async #lastSeen(signal: AbortSignal): Promise<number | undefined> {
-    const { client } = this.#parts
+    const { client } = this.#components
     const read = client.read('sequences', { last: '' }, 'eventual', { signal, timeout: PATIENCE })
     // Of a group of which nothing was ever heard it is not known where it ends.
     return (await known(read.then(() => client.seen))) ?? (client.seen > 0 ? client.seen : undefined)
   }
 
   async #take(cursor: SequenceCursor, next: number, [snapshot, ...entries]: FollowValue): Promise<void> {
-    const { passed, missing } = this.#parts
+    const { passed, missing } = this.#components
     if (snapshot !== null) for (const one of cursor.skip(snapshot[0], lastOf(snapshot[1]))) missing(one, snapshot[0])
     for (const [index, , record] of entries) {
       await this.#opened()
@@ -180,13 +180,13 @@ export class SequenceReader {
     if (typeof sequence !== 'string' || typeof number !== 'number' || !isPublication(sequence)) return
     const passed = cursor.pass(sequence, number, index, first !== undefined)
     if (passed === false) return
-    if (passed.missing !== undefined) this.#parts.missing(passed.missing, index)
+    if (passed.missing !== undefined) this.#components.missing(passed.missing, index)
     const publication = publicationOf(data)
-    if (publication !== undefined) this.#parts.hand({ sequence, number, index, publication })
+    if (publication !== undefined) this.#components.hand({ sequence, number, index, publication })
   }
 
   async #opened(): Promise<void> {
-    while (!this.#parts.open() && !this.#over) {
+    while (!this.#components.open() && !this.#over) {
       this.#room ??= Promise.withResolvers()
       await this.#room.promise
     }
@@ -195,7 +195,7 @@ export class SequenceReader {
   #again(): Promise<void> {
     if (this.#over) return Promise.resolve()
     const { promise, resolve: over } = Promise.withResolvers<void>()
-    this.#pause = { timer: this.#parts.clock.after(AGAIN, over), over }
+    this.#pause = { timer: this.#components.clock.after(AGAIN, over), over }
     return promise
   }
 }

@@ -1,7 +1,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
-import type { Place } from '../../../protocols/point-to-point/codec.ts'
-import type { Placed } from '../../core/ordering/hold-back.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import type { SequencedItem } from '../../core/ordering/hold-back.ts'
 import type { CommitRetry, Inbound, Lease } from '../delivery/inbound.ts'
 import type { PausedSenders } from '../delivery/paused-senders.ts'
 import type { Change } from '../storage/types.ts'
@@ -13,7 +13,7 @@ type Ended = (inbound: SequencedInbound, over: boolean) => void
 const FINAL = new Set(['ERR_TERMINATED', 'ERR_NO_HANDLER', 'ERR_TTL', 'ERR_FORBIDDEN', 'ERR_UNTRUSTED'])
 
 /** A message in total order, which tells when the next may follow. */
-export class SequencedInbound implements Inbound, Placed {
+export class SequencedInbound implements Inbound, SequencedItem {
   readonly sequence: string
   readonly number: number
   readonly settled: number
@@ -21,7 +21,7 @@ export class SequencedInbound implements Inbound, Placed {
   readonly #ended: Ended
   #over = false
 
-  constructor(inner: Inbound, { sequence, number, settled }: Placed, ended: Ended) {
+  constructor(inner: Inbound, { sequence, number, settled }: SequencedItem, ended: Ended) {
     this.#inner = inner
     this.sequence = sequence
     this.number = number
@@ -38,7 +38,7 @@ export class SequencedInbound implements Inbound, Placed {
   get instance(): string | undefined {
     return this.#inner.instance
   }
-  get place(): Place | undefined {
+  get place(): ProducerSequence | undefined {
     return this.#inner.place
   }
   get attempt(): number {

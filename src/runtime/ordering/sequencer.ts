@@ -5,7 +5,7 @@ import type { Deliver, Inbound } from '../delivery/inbound.ts'
 import type { Clock } from '../ports.ts'
 import { Wakeup } from '../wakeup.ts'
 import { SequencedInbound } from './sequenced-inbound.ts'
-import { lineOf, partsOfLine } from './sequences.ts'
+import { parseQueueKey, queueKeyOf } from './sequences.ts'
 
 export interface SequencerEvent {
   kind: 'sequence-voided'
@@ -19,7 +19,7 @@ export interface SequencerEvent {
   to: number
 }
 
-export interface SequencerParts {
+export interface SequencerComponents {
   readonly clock: Clock
   readonly gapTimeout: number
   /** Takes what is to be handled. */
@@ -34,17 +34,17 @@ const SEQUENCES = 16_384
 
 /** Hands what has a place in total order to its agent when its turn comes: the driver of `HoldBack`. */
 export class Sequencer {
-  readonly #parts: SequencerParts
+  readonly #components: SequencerComponents
   readonly #machine: HoldBack<SequencedInbound>
   readonly #sink = { push: (effect: HoldBackEffect<SequencedInbound>) => this.#perform(effect) }
   readonly #wakeup: Wakeup
   #stopped: MeshError | undefined
 
-  constructor(parts: SequencerParts) {
-    this.#parts = parts
-    this.#machine = new HoldBack({ gapTimeout: parts.gapTimeout, waiting: WAITING, sequences: SEQUENCES })
+  constructor(components: SequencerComponents) {
+    this.#components = components
+    this.#machine = new HoldBack({ gapTimeout: components.gapTimeout, waiting: WAITING, sequences: SEQUENCES })
     const tick = (now: number) => this.#machine.tick(now, this.#sink)
-    this.#wakeup = new Wakeup(parts.clock, () => this.#machine.wakeAt, tick)
+    this.#wakeup = new Wakeup(components.clock, () => this.#machine.wakeAt, tick)
   }
 
   /** Messages that wait for their turn. */
@@ -54,14 +54,14 @@ export class Sequencer {
 
   readonly deliver = (inbound: Inbound): void => {
     const { extra, attributes } = inbound.message as WireMessage
-    if (extra?.sequence === undefined) this.#parts.deliver(inbound)
+    if (extra?.sequence === undefined) this.#components.deliver(inbound)
     else if (this.#stopped !== undefined) inbound.refuse(this.#stopped)
     else {
       const { sequence: number, settled = 0 } = extra
-      const sequence = lineOf(attributes, extra)
+      const sequence = queueKeyOf(attributes, extra)
       const placed = new SequencedInbound(inbound, { sequence, number, settled }, this.#ended)
       const before = this.#machine.waiting
-      this.#machine.arrive(placed, this.#parts.clock.monotonic(), this.#sink)
+      this.#machine.arrive(placed, this.#components.clock.monotonic(), this.#sink)
       if (this.#machine.waiting > before) placed.hold()
       this.#wakeup.arm()
     }
@@ -75,20 +75,25 @@ export class Sequencer {
 
   readonly #ended = (inbound: SequencedInbound, over: boolean): void => {
     if (this.#stopped !== undefined) return
-    this.#machine.ended(inbound, over, this.#parts.clock.monotonic(), this.#sink)
+    this.#machine.ended(inbound, over, this.#components.clock.monotonic(), this.#sink)
     this.#wakeup.arm()
   }
 
   #perform(effect: HoldBackEffect<SequencedInbound>): void {
     switch (effect.kind) {
       case 'deliver':
-        this.#parts.deliver(effect.item)
+        this.#components.deliver(effect.item)
         break
       case 'refuse':
         effect.item.refuse(effect.reason === 'void' ? voided(effect.item) : full())
         break
       case 'void':
-        this.#parts.emit({ kind: 'sequence-voided', ...partsOfLine(effect.sequence), from: effect.from, to: effect.to })
+        this.#components.emit({
+          kind: 'sequence-voided',
+          ...parseQueueKey(effect.sequence),
+          from: effect.from,
+          to: effect.to
+        })
         break
     }
   }

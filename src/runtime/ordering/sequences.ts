@@ -32,12 +32,12 @@ export function messageSequence({ routing }: AttributeSet, { key, series }: Extr
 }
 
 /** What is held back together at a receiver: each member of a name has its own place in what goes to all. */
-export function lineOf({ guarantee, routing }: AttributeSet, { key, series }: Extra): string {
+export function queueKeyOf({ guarantee, routing }: AttributeSet, { key, series }: Extra): string {
   const { target = '', peer = '', instance = '' } = routing ?? {}
   return JSON.stringify([guarantee?.group ?? '', target, key ?? '', peer, instance, series])
 }
 
-export function partsOfLine(line: string): { group: string; agent: string; key: string } {
+export function parseQueueKey(line: string): { group: string; agent: string; key: string } {
   const [group, agent, key] = JSON.parse(line) as [string, string, string]
   return { group, agent, key }
 }

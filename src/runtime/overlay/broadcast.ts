@@ -1,5 +1,5 @@
 import { idOf } from '../../../protocols/plumtree/codec.ts'
-import { Generations } from '../../core/overlay/plumtree/generations.ts'
+import { GenerationalCache } from '../../core/overlay/plumtree/generational-cache.ts'
 import type { Broadcast, Clock, Verdict } from '../ports.ts'
 
 /** For which a payload that came one way is known when it comes the other: ms, and how many. Guesses. */
@@ -7,7 +7,7 @@ const MEMORY = 30_000
 const KEPT_IDS = 65_536
 
 /** What carries broadcasts now. */
-export interface Media {
+export interface BroadcastBackends {
   readonly gossipsub: boolean
   readonly plumtree: boolean
 }
@@ -23,8 +23,8 @@ export class OverlayBroadcast implements Broadcast {
   readonly #clock: Clock
   readonly #joined = new Set<string>()
   /** What was made of each payload, for when it comes the other way too. */
-  readonly #heard = new Generations<Verdict | Promise<Verdict>>(MEMORY, KEPT_IDS)
-  #media: Media = { gossipsub: true, plumtree: true }
+  readonly #heard = new GenerationalCache<Verdict | Promise<Verdict>>(MEMORY, KEPT_IDS)
+  #media: BroadcastBackends = { gossipsub: true, plumtree: true }
   /** Gossipsub is listened to: longer than it is spoken on. */
   #listening = true
 
@@ -38,7 +38,7 @@ export class OverlayBroadcast implements Broadcast {
   }
 
   /** `listening`: whether anybody may still publish on gossipsub. */
-  use(media: Media, listening: boolean): void {
+  use(media: BroadcastBackends, listening: boolean): void {
     this.#media = media
     if (listening === this.#listening) return
     this.#listening = listening

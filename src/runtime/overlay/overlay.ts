@@ -10,11 +10,11 @@ import { attachToTree } from '../../core/overlay/tree.ts'
 import type { Choice } from '../../core/selection/choice.ts'
 import type { Timer } from '../ports.ts'
 import { OverlayBroadcast } from './broadcast.ts'
-import { overlayOf, toTopology } from './census.ts'
-import { Neighbours } from './neighbours.ts'
+import { ConnectionPruner } from './connection-pruner.ts'
+import { overlayOf, toTopology } from './member-overlay.ts'
+import { NeighbourManager } from './neighbour-manager.ts'
 import { PlumtreeBroadcast } from './plumtree.ts'
-import { Surplus } from './surplus.ts'
-import type { OverlayParts } from './types.ts'
+import type { OverlayComponents } from './types.ts'
 
 /** ms for which a change of overlays may take everybody: meanwhile broadcasts go both ways. A guess: twice what 'auto' waits for, and spreading. */
 const SETTLE = 10_000
@@ -22,12 +22,12 @@ const SETTLE = 10_000
 const MAX_GONE = 1_024
 
 /** Which connections a node keeps, and how broadcasts spread over them. */
-export class Overlay {
+export class OverlayDriver {
   readonly broadcast: OverlayBroadcast
-  readonly #parts: OverlayParts
+  readonly #components: OverlayComponents
   readonly #plumtree: PlumtreeBroadcast
-  readonly #neighbours: Neighbours
-  readonly #surplus: Surplus
+  readonly #neighbours: NeighbourManager
+  readonly #surplus: ConnectionPruner
   readonly #gone = new Set<string>()
   /** Peer and overlay of which `overlay-mixed` was said. */
   readonly #mixed = new Set<string>()
@@ -43,21 +43,21 @@ export class Overlay {
   #leave: () => void = () => {}
   #timer: Timer | undefined
 
-  constructor(parts: OverlayParts) {
-    const { host, links, membership, clock, broadcast, options, fullMesh } = parts
-    this.#parts = parts
+  constructor(components: OverlayComponents) {
+    const { host, links, membership, clock, broadcast, options, fullMesh } = components
+    this.#components = components
     this.#options = options
     this.#choice = new OverlayChoice(fullMesh)
     this.#plumtree = new PlumtreeBroadcast({ links, clock })
     this.broadcast = new OverlayBroadcast(broadcast, this.#plumtree, clock)
-    this.#neighbours = new Neighbours({
+    this.#neighbours = new NeighbourManager({
       ...{ host, links, clock },
       addressesOf: (peer) => membership.member(peer)?.record.addresses,
       up: (peer) => this.#plumtree.neighbourUp(peer, this.#fanout),
       down: (peer) => this.#plumtree.neighbourDown(peer),
       parting: (peer, parting) => membership.parting(peer, parting)
     })
-    this.#surplus = new Surplus({ host, links, membership, clock, neighbours: this.#neighbours })
+    this.#surplus = new ConnectionPruner({ host, links, membership, clock, neighbours: this.#neighbours })
   }
 
   get type(): OverlayType {
@@ -65,7 +65,7 @@ export class Overlay {
   }
 
   explain(): Choice<OverlayType> {
-    const { membership } = this.#parts
+    const { membership } = this.#components
     if (this.#options === 'auto') {
       return this.#choice.explain(membership.crowded ? Number.POSITIVE_INFINITY : 1 + [...membership.members()].length)
     }
@@ -74,12 +74,12 @@ export class Overlay {
 
   /** Whom broadcasts go through; everybody connected in a full mesh. */
   get neighbours(): string[] {
-    return this.type === 'full-mesh' ? this.#parts.host.connected() : this.#neighbours.peers
+    return this.type === 'full-mesh' ? this.#components.host.connected() : this.#neighbours.peers
   }
 
   /** Before the membership does: from the first connection on it is known who is to have one. */
   start(): void {
-    this.#leave = this.#parts.membership.subscribe((event) => this.#told(event))
+    this.#leave = this.#components.membership.subscribe((event) => this.#told(event))
     this.#tick()
     this.#begun = true
   }
@@ -94,7 +94,7 @@ export class Overlay {
 
   /** Another overlay from now on. Connections that are in use stay; nothing under way is lost. */
   use(options: 'auto' | OverlayOptions): void {
-    if (this.#options !== 'auto' && options === 'auto') this.#choice = new OverlayChoice(this.#parts.fullMesh)
+    if (this.#options !== 'auto' && options === 'auto') this.#choice = new OverlayChoice(this.#components.fullMesh)
     this.#options = options
     this.#review()
   }
@@ -109,7 +109,7 @@ export class Overlay {
   }
 
   #tick(): void {
-    this.#timer = this.#parts.clock.after(TICK, () => this.#tick())
+    this.#timer = this.#components.clock.after(TICK, () => this.#tick())
     this.#review()
     if (!this.#neighbours.active) return
     this.#neighbours.handle({ kind: 'members', members: this.#members() })
@@ -120,14 +120,14 @@ export class Overlay {
 
   /** Through whoever is connected. */
   #join(): void {
-    const { host, dice } = this.#parts
+    const { host, rng } = this.#components
     const connected = host.connected()
-    const contact = connected[Math.floor(dice.random() * connected.length)]
+    const contact = connected[Math.floor(rng.random() * connected.length)]
     if (contact !== undefined) this.#neighbours.handle({ kind: 'join', contact })
   }
 
   #members(): TopologyMember[] {
-    const { membership } = this.#parts
+    const { membership } = this.#components
     const { peer, incarnation } = membership.self
     return [{ peer, incarnation, server: this.#serves }, ...Array.from(membership.members(), toTopology)]
   }
@@ -140,7 +140,7 @@ export class Overlay {
   #reviewSoon(): void {
     if (this.#reviewing) return
     this.#reviewing = true
-    this.#parts.clock.endOfTurn(() => {
+    this.#components.clock.endOfTurn(() => {
       this.#reviewing = false
       if (this.#timer !== undefined) this.#review()
     })
@@ -148,7 +148,7 @@ export class Overlay {
 
   /** What the overlay is to be now, what is told of it, and which way broadcasts go. */
   #review(): void {
-    const { membership, clock, emit } = this.#parts
+    const { membership, clock, emit } = this.#components
     const now = clock.monotonic()
     const size = { nodes: 1, full: 0, sparse: 0 }
     const others = new Map<string, OverlayType>()
@@ -176,7 +176,7 @@ export class Overlay {
   }
 
   #change(options: OverlayOptions, now: number): void {
-    const { membership, emit } = this.#parts
+    const { membership, emit } = this.#components
     const before = this.type
     this.#present = options
     // What a node begins with is no change: the others have it already.
@@ -188,12 +188,12 @@ export class Overlay {
   }
 
   #topology(options: OverlayOptions): Topology | undefined {
-    const { host, dice } = this.#parts
+    const { host, rng } = this.#components
     switch (options.type) {
       case 'full-mesh':
         return undefined
       case 'hyparview':
-        return new HyParView(host.peer, options, () => dice.random())
+        return new HyParView(host.peer, options, () => rng.random())
       case 'tree':
         return new Attachments(attachToTree(host.peer, options))
       case 'client-server':
@@ -209,7 +209,7 @@ export class Overlay {
     const text = `${type} ${server}`
     if (silent || text === this.#announced) return
     this.#announced = text
-    this.#parts.membership.set(OVERLAY_KEY, server ? { type, server } : { type })
+    this.#components.membership.set(OVERLAY_KEY, server ? { type, server } : { type })
   }
 
   /**

@@ -17,14 +17,14 @@ import {
   PLUMTREE
 } from '../../../protocols/plumtree/constants.ts'
 import type { Announcement } from '../../../protocols/plumtree/messages.ts'
-import { Allowance } from '../../core/admission/allowance.ts'
+import { PeerQuota } from '../../core/admission/peer-quota.ts'
 import type { PlumtreeOptions } from '../../core/overlay/plumtree/options.ts'
 import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from '../../core/overlay/plumtree/plumtree.ts'
 import type { Lane, Link, LinkHandler, Links } from '../links/types.ts'
 import type { Broadcast, Clock } from '../ports.ts'
 import { Wakeup } from '../wakeup.ts'
 
-export interface PlumtreeParts {
+export interface PlumtreeComponents {
   links: Links
   clock: Clock
   options?: Partial<PlumtreeOptions>
@@ -42,17 +42,17 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   readonly #tree: Plumtree<Uint8Array>
   readonly #joined = new Set<string>()
   readonly #neighbours = new Set<string>()
-  readonly #announced: Allowance
-  readonly #asked: Allowance
+  readonly #announced: PeerQuota
+  readonly #asked: PeerQuota
   readonly #wakeup: Wakeup
   #stopped = false
 
-  constructor({ links, clock, options }: PlumtreeParts) {
+  constructor({ links, clock, options }: PlumtreeComponents) {
     this.#links = links
     this.#clock = clock
     this.#tree = new Plumtree(options)
-    this.#announced = new Allowance(ANNOUNCED, clock.monotonic())
-    this.#asked = new Allowance(ASKED, clock.monotonic())
+    this.#announced = new PeerQuota(ANNOUNCED, clock.monotonic())
+    this.#asked = new PeerQuota(ASKED, clock.monotonic())
     const wake = (): void => this.#handle({ kind: 'wake' })
     this.#wakeup = new Wakeup(clock, () => this.#tree.due, wake)
     links.register(this)

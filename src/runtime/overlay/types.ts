@@ -1,7 +1,7 @@
 import type { OverlayOptions, OverlayType } from '../../core/overlay/options.ts'
-import type { LinkTable } from '../links/table.ts'
+import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/types.ts'
-import type { Broadcast, Clock, Dice, Host } from '../ports.ts'
+import type { Broadcast, Clock, Host, RandomSource } from '../ports.ts'
 
 export type OverlayEvent =
   /** The node keeps its connections by another overlay from now on. */
@@ -12,14 +12,14 @@ export type OverlayEvent =
    */
   | { kind: 'overlay-mixed'; peer: string; overlay: OverlayType; own: OverlayType }
 
-export interface OverlayParts {
+export interface OverlayComponents {
   host: Host
   /** Gossipsub. */
   broadcast: Broadcast
   links: LinkTable
   membership: MembershipDriver
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   /** `'auto'`: by the size of the mesh. */
   options: 'auto' | OverlayOptions
   /** Nodes up to which `'auto'` connects each with each. */

@@ -1,9 +1,9 @@
 /** Matches acknowledgement frames to the requests that await them. */
 
-import { type Numbered, NumberedTable } from '../../core/delivery/numbered.ts'
+import { type HasId, IdTable } from '../../core/delivery/id-table.ts'
 import type { Clock, Timer } from '../ports.ts'
 
-interface Awaited extends Numbered {
+interface Awaited extends HasId {
   /** The peers that have not answered. */
   readonly peers: Set<string>
   readonly heard: (peer: string, subscribers: number, left: number) => void
@@ -14,7 +14,7 @@ interface Awaited extends Numbered {
 export class Acknowledgements {
   readonly #clock: Clock
   // Tokens are generated locally, so the table needs no secret hash seed.
-  readonly #awaited = new NumberedTable<Awaited>(0)
+  readonly #awaited = new IdTable<Awaited>(0)
   #serial = 0
 
   constructor(clock: Clock) {

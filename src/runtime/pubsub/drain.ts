@@ -4,28 +4,28 @@ import { encodeSync } from '../../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
 import type { Clock } from '../ports.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
-import type { AssuredPublisher } from './assured-publisher.ts'
+import type { BroadcastPublisher } from './broadcast-publisher.ts'
 import type { InterestView } from './interest.ts'
 import type { PubSubLimits } from './limits.ts'
-import type { Logs } from './log/logs.ts'
+import type { LogManager } from './log/log-manager.ts'
 import type { OrderedPublisher } from './ordered/ordered-publisher.ts'
-import type { Outbound } from './outbound.ts'
 import type { Publisher } from './publisher.ts'
+import type { PublisherLinks } from './publisher-links.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
 import type { QueueMembers } from './queue-members.ts'
-import type { WidePublisher } from './wide.ts'
+import type { ReliablePublisher } from './reliable-publisher.ts'
 
 export interface DrainComponents {
   readonly clock: Clock
   readonly limits: PubSubLimits
   readonly view: InterestView
-  readonly outbound: Outbound
+  readonly outbound: PublisherLinks
   readonly acknowledgements: Acknowledgements
   readonly publisher: Publisher
   readonly ordered: OrderedPublisher | undefined
-  readonly wide: WidePublisher
-  readonly assuring: AssuredPublisher
-  readonly logs: Logs
+  readonly wide: BroadcastPublisher
+  readonly assuring: ReliablePublisher
+  readonly logs: LogManager
   readonly queues: QueueDispatcher
   readonly queueMembers: QueueMembers
   readonly stopped: AbortSignal

@@ -10,8 +10,8 @@ import {
   readQueueInterest
 } from '../../core/pubsub/interest.ts'
 import type { Membership } from '../membership/types.ts'
-import type { Admission } from './admission.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
 
 export const SUBSCRIPTION_PREFIX = 'subscription/'
 export const CHANNELS_KEY = 'subscription-channels'
@@ -21,14 +21,14 @@ export const QUEUES_KEY = 'queue-groups'
 export class InterestView {
   /** At-most-once subscriptions. */
   readonly table: InterestTable
-  /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetAssured`. */
-  readonly assured: InterestTable
+  /** At-least-once subscriptions. Those of a possibly partitioned peer stay until `forgetReliable`. */
+  readonly reliable: InterestTable
   readonly #membership: Membership
   readonly #queues: Pick<QueueDispatcher, 'set' | 'down'>
-  readonly #admission: Pick<Admission, 'reads'>
+  readonly #admission: Pick<TopicAuthorizer, 'reads'>
   readonly #unsubscribe: () => void
   readonly #peers = new Set<string>()
-  /** The incarnation of each peer in `assured`. */
+  /** The incarnation of each peer in `reliable`. */
   readonly #incarnations = new Map<string, number>()
   #partial: boolean
   onChange: () => void = () => {}
@@ -50,13 +50,13 @@ export class InterestView {
   constructor(
     membership: Membership,
     patternsPerPeer: number,
-    admission: Pick<Admission, 'reads' | 'onChange'>,
+    admission: Pick<TopicAuthorizer, 'reads' | 'onChange'>,
     queues: Pick<QueueDispatcher, 'set' | 'down'>
   ) {
     this.#queues = queues
     this.#admission = admission
     this.table = new InterestTable(patternsPerPeer)
-    this.assured = new InterestTable(patternsPerPeer)
+    this.reliable = new InterestTable(patternsPerPeer)
     this.#membership = membership
     this.#partial = membership.partial
     this.#unsubscribe = membership.subscribe((event) => {
@@ -119,11 +119,11 @@ export class InterestView {
     this.table.removePeer(peer)
     if (this.#incarnations.get(peer) === incarnation) this.onBack(peer)
     else {
-      this.forgetAssured(peer)
+      this.forgetReliable(peer)
       this.onBorn(peer)
     }
     this.#incarnations.set(peer, incarnation)
-    this.assured.generation++
+    this.reliable.generation++
     this.#peers.add(peer)
     for (const entry of member.entries.values()) this.#entry(peer, entry.key, entry.value)
     this.onUp(peer, incarnation)
@@ -134,21 +134,21 @@ export class InterestView {
     this.#peers.delete(peer)
     this.#queues.down(peer, reason !== 'left')
     this.table.removePeer(peer)
-    this.assured.generation++
+    this.reliable.generation++
     this.onDown(peer)
-    if ((reason === 'dead' || reason === 'evicted') && this.assured.has(peer)) this.onAway(peer)
-    else this.forgetAssured(peer)
+    if ((reason === 'dead' || reason === 'evicted') && this.reliable.has(peer)) this.onAway(peer)
+    else this.forgetReliable(peer)
   }
 
   /** The live peers with an at-least-once subscription to the topic. */
-  assuredOf(topic: string): PeerInterest[] {
-    return this.assured.match(topic).filter(({ peer }) => this.#peers.has(peer))
+  reliableOf(topic: string): PeerInterest[] {
+    return this.reliable.match(topic).filter(({ peer }) => this.#peers.has(peer))
   }
 
   /** Drops the peer's at-least-once subscriptions after it restarts or its retention expires. */
-  forgetAssured(peer: string): void {
+  forgetReliable(peer: string): void {
     this.#incarnations.delete(peer)
-    this.assured.removePeer(peer)
+    this.reliable.removePeer(peer)
     this.onUnwanted(peer)
   }
 
@@ -167,12 +167,12 @@ export class InterestView {
   }
 
   #want(peer: string, key: string, entry: InterestEntry | undefined): void {
-    const wanted = this.assured.has(peer)
-    const assured = entry?.delivery === 'at-least-once'
-    const taken = this.table.set(peer, key, assured ? undefined : entry)
-    if (!this.assured.set(peer, key, assured ? entry : undefined) || !taken) this.onTooMany(peer)
-    if (assured && this.assured.has(peer)) this.onWanted(peer, numberOf(key), !wanted)
-    else if (wanted && !this.assured.has(peer)) this.onUnwanted(peer)
+    const wanted = this.reliable.has(peer)
+    const reliable = entry?.delivery === 'at-least-once'
+    const taken = this.table.set(peer, key, reliable ? undefined : entry)
+    if (!this.reliable.set(peer, key, reliable ? entry : undefined) || !taken) this.onTooMany(peer)
+    if (reliable && this.reliable.has(peer)) this.onWanted(peer, numberOf(key), !wanted)
+    else if (wanted && !this.reliable.has(peer)) this.onUnwanted(peer)
   }
 
   stop(): void {

@@ -5,7 +5,7 @@ import { MAX_PEER_BYTES } from '../../../protocols/publish-subscribe/constants.t
 import { queueLimitsOf } from '../../core/flow/queue-options.ts'
 import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from '../../core/flow/watermarks.ts'
 import { MESSAGE_OPTIONS } from '../delivery/message-options.ts'
-import type { LogPlace, SubscribeOptions } from './types.ts'
+import type { LogOffset, SubscribeOptions } from './types.ts'
 
 const SUBSCRIBE_KEYS = new Set([
   ...['filter', 'delivery', 'overflow', 'highWatermark', 'lowWatermark', 'maxQueue', 'redirect'],
@@ -113,7 +113,7 @@ function checkFrom(from: SubscribeOptions['from']): void {
 }
 
 function isOffset(place: unknown): boolean {
-  const { publisher, epoch, sequence } = Object(place) as Partial<LogPlace>
+  const { publisher, epoch, sequence } = Object(place) as Partial<LogOffset>
   return isPeer(publisher) && Number.isSafeInteger(epoch) && Number.isSafeInteger(sequence) && sequence! >= 0
 }
 

@@ -11,22 +11,22 @@ import type { Route } from '../../core/pubsub/route.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { Clock } from '../ports.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
-import type { AssuredPublisher } from './assured-publisher.ts'
-import type { AssuredSubscription } from './assured-subscription.ts'
-import { DirectPublisher } from './direct.ts'
+import type { BroadcastPublisher } from './broadcast-publisher.ts'
+import type { BroadcastWindow } from './broadcast-window.ts'
+import { DirectPublisher } from './direct-publisher.ts'
 import type { InterestView } from './interest.ts'
 import type { PubSubLimits } from './limits.ts'
-import type { LocalSubscriptions } from './local.ts'
-import type { Logs } from './log/logs.ts'
-import type { Outbound } from './outbound.ts'
+import type { LocalSubscriptions } from './local-subscriptions.ts'
+import type { LogManager } from './log/log-manager.ts'
+import { PublishBuffer } from './publish-buffer.ts'
+import type { PublisherLinks } from './publisher-links.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
-import type { Routes } from './routes.ts'
+import type { ReliablePublisher } from './reliable-publisher.ts'
+import type { ReliableSubscription } from './reliable-subscription.ts'
 import type { PubSubStats } from './stats.ts'
 import type { LocalSubscription } from './subscription.ts'
-import type { Evidence, MessageCodec, PublishOptions } from './types.ts'
-import { WaitingRoom } from './waiting.ts'
-import type { WidePublisher } from './wide.ts'
-import type { Window } from './window.ts'
+import type { TopicRoutes } from './topic-routes.ts'
+import type { MessageCodec, PublishOptions, PublishResult } from './types.ts'
 
 export interface PublisherComponents {
   self: string
@@ -36,15 +36,15 @@ export interface PublisherComponents {
   limits: PubSubLimits
   stats: PubSubStats
   view: InterestView
-  routes: Routes
+  routes: TopicRoutes
   local: LocalSubscriptions<LocalSubscription>
-  assuredLocal: LocalSubscriptions<AssuredSubscription>
-  assured: AssuredPublisher
-  outbound: Outbound
+  reliableLocal: LocalSubscriptions<ReliableSubscription>
+  reliable: ReliablePublisher
+  outbound: PublisherLinks
   acknowledgements: Acknowledgements
-  window: Window
-  wide: WidePublisher
-  logs: Logs
+  window: BroadcastWindow
+  wide: BroadcastPublisher
+  logs: LogManager
   queues: QueueDispatcher
 }
 
@@ -58,7 +58,7 @@ export interface Publication {
 
 /** The result of dispatching a publication. */
 export interface Handed {
-  path: Evidence['path']
+  path: PublishResult['path']
   /** The number of local subscriptions reached. */
   local: number
   /** The number of known remote subscriptions. */
@@ -72,7 +72,7 @@ export interface Handed {
 /** Acknowledgement tokens for at-most-once and at-least-once receivers. */
 export interface Tokens {
   once: number
-  assured: number
+  reliable: number
 }
 
 /** Estimated memory overhead of a buffered publication. */
@@ -81,22 +81,22 @@ const WAITING_OVERHEAD = 128
 /** Encodes each message once for all local and remote receivers, and sends batches at the end of the turn. */
 export class Publisher {
   readonly #c: PublisherComponents
-  readonly #buffer: WaitingRoom
+  readonly #buffer: PublishBuffer
   readonly #direct: DirectPublisher
   readonly #fenced = new Set<string>()
   #scheduled = false
 
   constructor(components: PublisherComponents) {
     this.#c = components
-    this.#buffer = new WaitingRoom(components.limits.waitingBytes)
+    this.#buffer = new PublishBuffer(components.limits.waitingBytes)
     this.#direct = new DirectPublisher(components.outbound, components.stats)
     const pump = () => this.pump()
     components.outbound.onWritable = () => {
-      components.assured.pump()
+      components.reliable.pump()
       components.logs.pump()
       this.pump()
     }
-    components.assured.onOpen = pump
+    components.reliable.onOpen = pump
     components.window.onOpen = pump
     components.routes.onSwitch = (topic, before, after) => this.#fence(topic, before, after)
   }
@@ -122,20 +122,20 @@ export class Publisher {
 
   /** The number of known subscriptions to the topic. */
   known(topic: string): number {
-    const { local, assuredLocal, view } = this.#c
-    let known = local.matching(topic).length + assuredLocal.matching(topic).length
+    const { local, reliableLocal, view } = this.#c
+    let known = local.matching(topic).length + reliableLocal.matching(topic).length
     for (const { subscribers } of view.table.match(topic)) known += subscribers
-    for (const { subscribers } of view.assuredOf(topic)) known += subscribers
+    for (const { subscribers } of view.reliableOf(topic)) known += subscribers
     return known + this.#c.queues.count(topic)
   }
 
   explain(topic: string): RouteExplanation {
-    const { routes, view, limits, self, local, assuredLocal } = this.#c
-    const explanation = explainRoute(routes.next(topic), view.assuredOf(topic), view.partial, limits)
+    const { routes, view, limits, self, local, reliableLocal } = this.#c
+    const explanation = explainRoute(routes.next(topic), view.reliableOf(topic), view.partial, limits)
     const here = { peer: self, path: 'local', reason: 'the subscription is on this node' } as const
     const once = local.matching(topic).length
-    const assured = assuredLocal.matching(topic).length
-    if (assured > 0) explanation.readers.unshift({ ...here, subscribers: assured, delivery: 'at-least-once' })
+    const reliable = reliableLocal.matching(topic).length
+    if (reliable > 0) explanation.readers.unshift({ ...here, subscribers: reliable, delivery: 'at-least-once' })
     if (once > 0) explanation.readers.unshift({ ...here, subscribers: once, delivery: 'at-most-once' })
     explanation.readers.push(...this.#c.queues.explain(topic))
     if (explanation.path.chosen === 'local' && this.#c.queues.hasRemote(topic)) {
@@ -145,7 +145,7 @@ export class Publisher {
   }
 
   /** Resolves once the message is dispatched, after any backpressure. */
-  async publish(message: Message, options: PublishOptions): Promise<Evidence> {
+  async publish(message: Message, options: PublishOptions): Promise<PublishResult> {
     const publication = this.encode(message)
     const { path, local, remote, groups } = await this.submit(publication, undefined, options)
     return {
@@ -217,18 +217,18 @@ export class Publisher {
 
   /** Whether all at-least-once subscribers of the topic have capacity. */
   #canSendReliable(topic: string): boolean {
-    const { assured, assuredLocal } = this.#c
-    if (assured.active && !assured.open(topic)) return false
-    return assuredLocal.size === 0 || !assuredLocal.matching(topic).some((subscription) => subscription.pressing)
+    const { reliable, reliableLocal } = this.#c
+    if (reliable.active && !reliable.open(topic)) return false
+    return reliableLocal.size === 0 || !reliableLocal.matching(topic).some((subscription) => subscription.pressing)
   }
 
   #dispatch({ topic, bytes, ordered }: Publication, tokens: Tokens | undefined): Handed {
-    const { routes, stats, local, wide, self, assured, assuredLocal } = this.#c
+    const { routes, stats, local, wide, self, reliable, reliableLocal } = this.#c
     const route = routes.of(topic)
     stats.published++
     const sequence = this.#c.logs.log.append(topic, bytes)
     const once = route.interested.length > 0 || route.wide
-    const kept = assured.active ? assured.route(topic) : undefined
+    const kept = reliable.active ? reliable.route(topic) : undefined
     const keeps = kept !== undefined && kept.peers.length > 0
     const kind = ordered && (once || keeps) ? publicationKind(once ? route.wide : undefined, keeps) : undefined
     // All copies share one causal stamp, because a peer with both kinds of subscription may get either first.
@@ -244,14 +244,14 @@ export class Publisher {
     if (keeps) {
       remote += kept.subscribers
       if (path === 'local' && kept.subscribers > 0) path = 'direct'
-      assured.add(kept, topic, bytes, stamp, outgoing?.number ?? 0, sequence, tokens?.assured)
+      reliable.add(kept, topic, bytes, stamp, outgoing?.number ?? 0, sequence, tokens?.reliable)
     }
     if (kind !== undefined) {
       this.#c.order!.published(kind, topic, once ? route.linked.peers : NOBODY, keeps ? kept.peers : NOBODY)
     }
     if (once || keeps) this.#schedule()
     let reached = local.deliver(self, topic, bytes, false)
-    if (assuredLocal.size > 0) reached += assuredLocal.deliver(self, topic, bytes, false)
+    if (reliableLocal.size > 0) reached += reliableLocal.deliver(self, topic, bytes, false)
     stats.delivered += reached
     const groups = this.#c.queues.push(topic, bytes)
     return { path: groups > 0 ? this.#pathWithQueues(path, topic) : path, local: reached, remote, groups, sequence }
@@ -273,7 +273,7 @@ export class Publisher {
   flush(): void {
     this.#direct.flush()
     this.#c.wide.flush()
-    this.#c.assured.flush()
+    this.#c.reliable.flush()
   }
 
   /**
@@ -308,7 +308,7 @@ export class Publisher {
 
 const NOBODY: readonly string[] = []
 
-function pathOf(route: Route): Evidence['path'] {
+function pathOf(route: Route): PublishResult['path'] {
   if (route.wide) return 'gossip'
   return route.interested.length > 0 ? 'direct' : 'local'
 }

@@ -1,14 +1,14 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { RouteExplanation } from '../../core/pubsub/explain.ts'
+import { PubSubAssembly } from './assembly.ts'
 import { checkPublish } from './options.ts'
 import { isOrdered } from './ordered/ordered-publisher.ts'
-import { PubSubParts } from './parts.ts'
 import type { PubSubStats } from './stats.ts'
 import type {
-  Evidence,
   Memory,
   PublishOptions,
+  PublishResult,
   PubSub,
   PubSubComponents,
   SubscribeOptions,
@@ -31,27 +31,27 @@ export function createPubSub(components: PubSubComponents): PubSub {
 
 class MeshPubSub implements PubSub {
   readonly #components: PubSubComponents
-  readonly #parts: PubSubParts
+  readonly #assembly: PubSubAssembly
 
   constructor(components: PubSubComponents) {
     this.#components = components
-    this.#parts = new PubSubParts(components)
+    this.#assembly = new PubSubAssembly(components)
   }
 
   async open(memory: Memory): Promise<void> {
-    const { freshness, ordered, logs } = this.#parts
+    const { freshness, ordered, logs } = this.#assembly
     await freshness.open(memory.store)
     ordered?.open(memory.store)
     await logs.open(memory)
   }
 
-  async publish(message: Message, options: PublishOptions = {}): Promise<Evidence> {
+  async publish(message: Message, options: PublishOptions = {}): Promise<PublishResult> {
     this.#check()
     checkPublish(options)
     if (options.signal?.aborted) {
       throw new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: options.signal.reason })
     }
-    const { logs } = this.#parts
+    const { logs } = this.#assembly
     // A totally ordered publication is already durable in its group's log.
     const isLogged = options.durable === true && !isOrdered(message)
     if (isLogged) logs.checkDurable()
@@ -61,8 +61,8 @@ class MeshPubSub implements PubSub {
     return evidence
   }
 
-  #publish(message: Message, options: PublishOptions): Promise<Evidence> {
-    const { evidence, ordered, publisher } = this.#parts
+  #publish(message: Message, options: PublishOptions): Promise<PublishResult> {
+    const { evidence, ordered, publisher } = this.#assembly
     const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
     if (wanted > 0) return evidence.publish(message, wanted, options)
     if (!isOrdered(message)) return publisher.publish(message, options)
@@ -72,7 +72,7 @@ class MeshPubSub implements PubSub {
 
   /** For total order, the commit is the acknowledgement. */
   #known(message: Message): number {
-    return isOrdered(message) ? 0 : this.#parts.publisher.known(message.routing?.topic ?? '')
+    return isOrdered(message) ? 0 : this.#assembly.publisher.known(message.routing?.topic ?? '')
   }
 
   subscribe(
@@ -82,36 +82,36 @@ class MeshPubSub implements PubSub {
     onClosed: (subscription: Subscription) => void = () => {}
   ): Subscription {
     this.#check()
-    return this.#parts.subscriptions.open(pattern, options, owner, onClosed)
+    return this.#assembly.subscriptions.open(pattern, options, owner, onClosed)
   }
 
   #check(): void {
-    if (this.#parts.stopped) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
+    if (this.#assembly.stopped) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
   }
 
   explain(topic: string): RouteExplanation {
-    return this.#parts.publisher.explain(topic)
+    return this.#assembly.publisher.explain(topic)
   }
 
   stats(): PubSubStats & { retained: number } {
-    const { newest, first } = this.#parts.logs.log
-    return { ...structuredClone(this.#parts.stats), retained: Math.max(0, newest - first + 1) }
+    const { newest, first } = this.#assembly.logs.log
+    return { ...structuredClone(this.#assembly.stats), retained: Math.max(0, newest - first + 1) }
   }
 
   drained(): Promise<void> {
-    return this.#parts.drain.run()
+    return this.#assembly.drain.run()
   }
 
   lag(): SubscriptionLag[] {
-    return this.#parts.subscriptions.lag()
+    return this.#assembly.subscriptions.lag()
   }
 
   backlogs(): [queue: string, messages: number][] {
-    return this.#parts.queues.backlogs()
+    return this.#assembly.queues.backlogs()
   }
 
   flush(): void {
-    this.#parts.publisher.flush()
+    this.#assembly.publisher.flush()
   }
 
   /**
@@ -119,6 +119,6 @@ class MeshPubSub implements PubSub {
    * peers.
    */
   stop(): Promise<void> {
-    return this.#parts.stop()
+    return this.#assembly.stop()
   }
 }

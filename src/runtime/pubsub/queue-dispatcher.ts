@@ -5,13 +5,13 @@ import { TopicCache } from '../../core/pubsub/cache.ts'
 import type { Reader } from '../../core/pubsub/explain.ts'
 import type { QueueInterest } from '../../core/pubsub/interest.ts'
 import { memberKey, type QueueDropReason, QueueGroup, type QueueMember } from '../../core/pubsub/queue-group.ts'
-import type { Clock, Dice, Timer } from '../ports.ts'
+import type { Clock, RandomSource, Timer } from '../ports.ts'
 import type { PubSubLimits } from './limits.ts'
 
 export interface QueueDispatcherComponents {
   readonly self: string
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   readonly limits: PubSubLimits
   send(peer: string, assignment: QueueAssignment): void
   dropped(queue: string, messages: number, reason: QueueDropReason): void
@@ -160,7 +160,7 @@ export class QueueDispatcher {
   #group(queue: string): QueueGroup {
     let group = this.#groups.get(queue)
     if (group === undefined) {
-      const session = (this.#session ??= randomId(this.#c.dice))
+      const session = (this.#session ??= randomId(this.#c.rng))
       group = new QueueGroup(this.#c.limits.queue, {
         serial: () => ++this.#serial,
         send: (peer, assignment) => this.#c.send(peer, { ...assignment, session }),
@@ -200,6 +200,6 @@ export class QueueDispatcher {
 }
 
 /** Random, so that a restart or a restored data folder does not repeat an id. */
-export function randomId(dice: Dice): number {
-  return Buffer.from(dice.bytes(6)).readUIntBE(0, 6)
+export function randomId(rng: RandomSource): number {
+  return Buffer.from(rng.bytes(6)).readUIntBE(0, 6)
 }

@@ -8,20 +8,20 @@ import type { QueueInterest } from '../../core/pubsub/interest.ts'
 import type { QueueDropReason } from '../../core/pubsub/queue-group.ts'
 import { affinity, hashText, memberHash } from '../../core/routing/hash.ts'
 import type { Link } from '../links/types.ts'
-import type { Admission } from './admission.ts'
 import { QUEUES_KEY, SUBSCRIPTION_PREFIX } from './interest.ts'
 import type { PubSubLimits } from './limits.ts'
+import type { MessageFilterComponents } from './message-filter.ts'
 import { deliveryOf } from './options.ts'
 import { type QueueDispatcher, randomId } from './queue-dispatcher.ts'
 import { QueueSubscription } from './queue-subscription.ts'
-import type { ScreenComponents } from './screen.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { PubSubComponents, SubscribeOptions } from './types.ts'
 
 export interface QueueMembersComponents
-  extends Pick<PubSubComponents, 'membership' | 'clock' | 'dice' | 'codec' | 'emit'> {
+  extends Pick<PubSubComponents, 'membership' | 'clock' | 'rng' | 'codec' | 'emit'> {
   readonly self: string
-  readonly admission: Admission
-  readonly coalescer: ScreenComponents['coalescer']
+  readonly admission: TopicAuthorizer
+  readonly coalescer: MessageFilterComponents['coalescer']
   readonly limits: PubSubLimits
   readonly dispatcher: QueueDispatcher
   readonly stopped: AbortSignal
@@ -57,9 +57,9 @@ export class QueueMembers {
     owner: string,
     closed: (subscription: QueueSubscription) => void
   ): { subscription: QueueSubscription; announce: () => Promise<void> } {
-    const { self, membership, dispatcher, dice, stopped } = this.#c
+    const { self, membership, dispatcher, rng, stopped } = this.#c
     const { queue } = options
-    const member = randomId(dice)
+    const member = randomId(rng)
     const key = `${SUBSCRIPTION_PREFIX}q${member.toString(36)}`
     const interest: QueueInterest = { pattern, queue, member, delivery: deliveryOf(options) }
     const subscription: QueueSubscription = new QueueSubscription(interest, options, limits, owner, {

@@ -5,21 +5,21 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueAssignment, QueueReport } from '../../../protocols/publish-subscribe/messages.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
 import type { QueueInterest } from '../../core/pubsub/interest.ts'
-import { matches } from '../../core/pubsub/pattern.ts'
 import type { QueueDropReason } from '../../core/pubsub/queue-group.ts'
 import { QueueWorker, type Task } from '../../core/pubsub/queue-worker.ts'
+import { matches } from '../../core/pubsub/topic-pattern.ts'
 import type { Clock, Timer } from '../ports.ts'
-import type { Admission } from './admission.ts'
+import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription } from './ordered/ordered-subscription.ts'
-import { Screen, type ScreenComponents } from './screen.ts'
+import { PendingReads } from './pending-reads.ts'
 import type { Publication } from './subscription-spill.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
-import { WaitingLoops } from './waiting-loops.ts'
 
-export interface QueueSubscriptionComponents extends ScreenComponents {
+export interface QueueSubscriptionComponents extends MessageFilterComponents {
   readonly self: string
   readonly clock: Clock
-  readonly admission: Pick<Admission, 'hears'>
+  readonly admission: Pick<TopicAuthorizer, 'hears'>
   report(peer: string, report: QueueReport): void
   /** Whether this member is the one to take a message that all members receive. */
   isChosen(topic: string, bytes: Uint8Array): boolean
@@ -45,11 +45,11 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   onRoom: (() => void) | undefined
   readonly #c: QueueSubscriptionComponents
   readonly #worker: QueueWorker
-  readonly #screen: Screen
+  readonly #screen: MessageFilter
   readonly #room: QueueLimits['maxQueue']
   /** The outcome of a message whose loop ends without asking for the next. */
   readonly #abandoned: 'failed' | 'done'
-  readonly #idle = new WaitingLoops<Loop>()
+  readonly #idle = new PendingReads<Loop>()
   readonly #running = new Map<Loop, { task: Task; since: number }>()
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
@@ -69,7 +69,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.#room = limits.maxQueue
     this.#abandoned = delivery === 'at-least-once' ? 'failed' : 'done'
     this.#worker = new QueueWorker(member, components.self, limits.maxQueue.messages)
-    this.#screen = new Screen(options.filter, { owner, pattern }, components)
+    this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
   }
 
   get signal(): AbortSignal {

@@ -1,12 +1,12 @@
-import { Way } from '../../../protocols/causality/constants.ts'
+import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import {
   decodeAcknowledgement,
   decodeAsked,
   decodeRepair,
   decodeSkip,
+  decodeStreamAck,
   decodeSync,
-  decodeTaken,
   encodeAcknowledgement,
   encodeRepair,
   openPacket,
@@ -20,58 +20,58 @@ import type { CausalDriver } from '../causality/driver.ts'
 import type { Link, LinkHandler } from '../links/types.ts'
 import type { Clock, Host, Verdict } from '../ports.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
-import type { Admission } from './admission.ts'
-import type { PublicationArrivals } from './arrivals.ts'
-import type { AssuredPublisher } from './assured-publisher.ts'
-import type { AssuredReceiver } from './assured-receiver.ts'
-import type { AssuredSubscription } from './assured-subscription.ts'
-import type { Channels } from './channels.ts'
-import type { Freshness } from './freshness.ts'
-import type { Incidents } from './incidents.ts'
+import type { Backpressure } from './backpressure.ts'
+import type { BroadcastChannels } from './broadcast-channels.ts'
+import type { BroadcastPublisher } from './broadcast-publisher.ts'
+import type { IncidentReporter } from './incident-reporter.ts'
 import type { InterestView } from './interest.ts'
 import type { PubSubLimits } from './limits.ts'
-import type { LocalSubscriptions } from './local.ts'
-import type { Logs } from './log/logs.ts'
-import type { Outbound } from './outbound.ts'
-import type { Pressure } from './pressure.ts'
+import type { LocalSubscriptions } from './local-subscriptions.ts'
+import type { LogManager } from './log/log-manager.ts'
+import type { PublicationDispatcher } from './publication-dispatcher.ts'
+import type { PublisherLinks } from './publisher-links.ts'
+import { PublisherStreams } from './publisher-streams.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
 import type { QueueMembers } from './queue-members.ts'
+import type { ReliablePublisher } from './reliable-publisher.ts'
+import type { ReliableReceiver } from './reliable-receiver.ts'
+import type { ReliableSubscription } from './reliable-subscription.ts'
+import type { ReplayGuard } from './replay-guard.ts'
 import type { PubSubStats, RefusalReason } from './stats.ts'
-import { Streams } from './streams.ts'
 import type { LocalSubscription } from './subscription.ts'
-import type { WidePublisher } from './wide.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
 
-export interface ReceiverComponents {
+export interface PubSubReceiverComponents {
   host: Pick<Host, 'peer' | 'verify'>
   clock: Clock
   limits: PubSubLimits
   stats: PubSubStats
   view: InterestView
   local: LocalSubscriptions<LocalSubscription>
-  assuredLocal: LocalSubscriptions<AssuredSubscription>
-  assured: AssuredReceiver
-  assuring: AssuredPublisher
-  channels: Channels
-  pressure: Pressure
-  outbound: Outbound
+  reliableLocal: LocalSubscriptions<ReliableSubscription>
+  reliable: ReliableReceiver
+  assuring: ReliablePublisher
+  channels: BroadcastChannels
+  pressure: Backpressure
+  outbound: PublisherLinks
   acknowledgements: Acknowledgements
-  wide: WidePublisher
-  arrivals: PublicationArrivals
-  admission: Admission
+  wide: BroadcastPublisher
+  arrivals: PublicationDispatcher
+  admission: TopicAuthorizer
   order: CausalDriver | undefined
-  logs: Logs
+  logs: LogManager
   prefetchKeys(publisher: string): Promise<unknown> | undefined
   queues: QueueDispatcher
   queueMembers: QueueMembers
-  freshness: Freshness
-  incidents: Incidents
+  freshness: ReplayGuard
+  incidents: IncidentReporter
   lost(publisher: string, channel: number, packets: number): void
 }
 
 const MAX_PENDING_SYNCS = 4_096
 
 /** Decodes and dispatches incoming pubsub traffic: frames from links and packets from broadcast channels. */
-export class Receiver implements LinkHandler {
+export class PubSubReceiver implements LinkHandler {
   readonly protocol = PUBLISH_SUBSCRIBE
   readonly lanes = ['normal'] as const
   readonly patient = true
@@ -87,15 +87,15 @@ export class Receiver implements LinkHandler {
     FRAME.departed,
     FRAME.markedEntries
   ])
-  readonly #c: ReceiverComponents
-  readonly #streams: Streams
+  readonly #c: PubSubReceiverComponents
+  readonly #streams: PublisherStreams
   /** Tokens of unanswered syncs, by publisher. */
   readonly #syncs = new Map<string, number[]>()
   #unverified = 0
 
-  constructor(components: ReceiverComponents) {
+  constructor(components: PubSubReceiverComponents) {
     this.#c = components
-    this.#streams = new Streams(components.clock, components.limits.stream, components.limits.publishers, {
+    this.#streams = new PublisherStreams(components.clock, components.limits.stream, components.limits.publishers, {
       incarnation: (publisher) => components.view.incarnationOf(publisher),
       deliver: (packet) => this.#packet(packet),
       duplicate: () => components.stats.duplicates++,
@@ -112,7 +112,7 @@ export class Receiver implements LinkHandler {
 
   closed(link: Link): void {
     this.#c.logs.unlinked(link.peer, link.direction)
-    this.#c.assured.closed(link)
+    this.#c.reliable.closed(link)
     this.#c.queueMembers.closed(link)
     if (link.direction !== 'outbound') return
     this.#c.order?.severed(link.peer)
@@ -129,7 +129,7 @@ export class Receiver implements LinkHandler {
     } else if (kind === FRAME.repair) {
       wide.repair(link.peer, decodeRepair(body))
     } else if (kind === FRAME.taken) {
-      assuring.acknowledged(link.peer, decodeTaken(body))
+      assuring.acknowledged(link.peer, decodeStreamAck(body))
     } else if (kind === FRAME.report) {
       this.#c.queues.report(link.peer, decodeReport(body))
     } else if (kind === FRAME.fetch) {
@@ -142,14 +142,14 @@ export class Receiver implements LinkHandler {
 
   #counted(link: Link, kind: number, body: Uint8Array): void {
     const { peer } = link
-    if (kind === FRAME.messages) this.#batch(Way.link, peer, body)
-    else if (kind === FRAME.numbered) this.#c.assured.frame(link, body)
+    if (kind === FRAME.messages) this.#batch(DeliveryPath.link, peer, body)
+    else if (kind === FRAME.numbered) this.#c.reliable.frame(link, body)
     else if (kind === FRAME.entries || kind === FRAME.markedEntries) this.#c.logs.entries(peer, kind, body)
     else if (kind === FRAME.assign) this.#c.queueMembers.frame(link, body)
     else if (kind === FRAME.departed) this.#c.logs.departed(peer, body)
     else if (kind === FRAME.asked) {
       const { token, batch } = decodeAsked(body)
-      const subscribers = this.#batch(Way.link, peer, batch)
+      const subscribers = this.#batch(DeliveryPath.link, peer, batch)
       link.send(FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }), false)
     } else if (kind === FRAME.packet) this.#linked(peer, body)
     else if (kind === FRAME.sync) {
@@ -163,7 +163,7 @@ export class Receiver implements LinkHandler {
   }
 
   /** Returns the number of local subscriptions reached. */
-  #batch(way: Way, publisher: string, batch: Uint8Array): number {
+  #batch(way: DeliveryPath, publisher: string, batch: Uint8Array): number {
     return (
       this.#c.arrivals.batch(way, publisher, batch, this.#c.local) + this.#c.queueMembers.offerPlain(publisher, batch)
     )
@@ -237,7 +237,7 @@ export class Receiver implements LinkHandler {
     const { publisher, ask, batch } = packet
     let reached = 0
     try {
-      reached = this.#batch(Way.wide, publisher, batch) + this.#deliverFromUnknown(publisher, batch)
+      reached = this.#batch(DeliveryPath.wide, publisher, batch) + this.#deliverFromUnknown(publisher, batch)
     } catch {
       this.#c.incidents.refused(publisher, 'malformed')
     }
@@ -248,11 +248,11 @@ export class Receiver implements LinkHandler {
 
   /** A publisher outside the view opens no stream to this node, so at-least-once subscriptions get its broadcasts. */
   #deliverFromUnknown(publisher: string, batch: Uint8Array): number {
-    const { assuredLocal, view, admission } = this.#c
+    const { reliableLocal, view, admission } = this.#c
     let reached = 0
-    if (assuredLocal.size === 0 || view.knows(publisher)) return reached
+    if (reliableLocal.size === 0 || view.knows(publisher)) return reached
     readBatch(batch, (topic, bytes) => {
-      if (admission.hears(publisher, topic, bytes)) reached += assuredLocal.deliver(publisher, topic, bytes, true)
+      if (admission.hears(publisher, topic, bytes)) reached += reliableLocal.deliver(publisher, topic, bytes, true)
     })
     return reached
   }

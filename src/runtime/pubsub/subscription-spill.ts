@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
-import type { Spill } from '../storage/heir.ts'
+import type { Spill } from '../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../storage/spill-queue.ts'
 
 /** An encoded publication in a subscription's queue. */

@@ -2,11 +2,12 @@
 
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { BoundedQueue } from '../../core/flow/queue.ts'
+import { BoundedQueue } from '../../core/flow/bounded-queue.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
+import type { Backpressure, PressureSource } from './backpressure.ts'
+import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription } from './ordered/ordered-subscription.ts'
-import type { Pressing, Pressure } from './pressure.ts'
-import { Screen, type ScreenComponents } from './screen.ts'
+import { PendingReads } from './pending-reads.ts'
 import { type Publication, SubscriptionSpill } from './subscription-spill.ts'
 import type {
   RedirectTarget,
@@ -15,10 +16,9 @@ import type {
   SubscriptionOverflow,
   SubscriptionStats
 } from './types.ts'
-import { WaitingLoops } from './waiting-loops.ts'
 
-export interface SubscriptionComponents extends ScreenComponents {
-  pressure: Pressure
+export interface SubscriptionComponents extends MessageFilterComponents {
+  pressure: Backpressure
   closed(subscription: LocalSubscription): void
   overflow: SubscriptionOverflow
   /** Whether the node is stopping, in which case spilled messages are kept for its next run. */
@@ -41,12 +41,12 @@ const MAX_PARKED = 65_536
  *
  * Invariants: loops wait only while the queue is empty, and messages are parked only while it is full.
  */
-export class LocalSubscription implements Subscription, Pressing, OrderedSubscription {
+export class LocalSubscription implements Subscription, PressureSource, OrderedSubscription {
   readonly pattern: string
   readonly owner: string
   readonly overflow: NonNullable<SubscribeOptions['overflow']>
   readonly #id = ++serial
-  readonly #screen: Screen
+  readonly #screen: MessageFilter
   readonly #queue: BoundedQueue<Queued>
   readonly #parked: BoundedQueue<Queued>
   readonly #components: SubscriptionComponents
@@ -56,7 +56,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   /** The part of a batch from disk that did not fit in the queue. */
   #restored: Queued[] = []
-  readonly #waiting = new WaitingLoops<AsyncIterator<Message>>()
+  readonly #waiting = new PendingReads<AsyncIterator<Message>>()
   #overrun = false
   #closed = false
   ready: Promise<void> = Promise.resolve()
@@ -76,7 +76,7 @@ export class LocalSubscription implements Subscription, Pressing, OrderedSubscri
     this.owner = owner
     this.overflow = options.overflow ?? 'drop-oldest'
     this.#components = components
-    this.#screen = new Screen(options.filter, { owner, pattern }, components)
+    this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
     const parked = { ...limits, maxQueue: { messages: MAX_PARKED, bytes: limits.maxQueue.bytes } }
     this.#parked = new BoundedQueue(parked, 'reject', () => {})
     const drops = this.overflow === 'drop-oldest' || this.overflow === 'drop-newest' ? this.overflow : 'reject'

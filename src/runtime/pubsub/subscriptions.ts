@@ -3,23 +3,23 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { QueueLimits } from '../../core/flow/watermarks.ts'
 import { channelOfPattern, validatePattern } from '../../core/pubsub/topic.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
-import type { Admission } from './admission.ts'
-import type { Announcer } from './announcer.ts'
-import type { AssuredReceiver } from './assured-receiver.ts'
-import { AssuredSubscription } from './assured-subscription.ts'
-import type { Channels } from './channels.ts'
-import type { EvidenceDesk } from './evidence.ts'
+import type { Backpressure } from './backpressure.ts'
+import type { BroadcastChannels } from './broadcast-channels.ts'
+import type { InterestAnnouncer } from './interest-announcer.ts'
 import type { PubSubLimits } from './limits.ts'
-import type { LocalSubscriptions } from './local.ts'
-import type { Logs } from './log/logs.ts'
+import type { LocalSubscriptions } from './local-subscriptions.ts'
+import type { LogManager } from './log/log-manager.ts'
 import { checkSubscribe, deliveryOf, readsLogs } from './options.ts'
 import type { OrderedPublications } from './ordered/ordered-publications.ts'
-import type { Pressure } from './pressure.ts'
+import type { PublishAckTracker } from './publish-ack-tracker.ts'
 import type { QueueMembers } from './queue-members.ts'
+import type { ReliableReceiver } from './reliable-receiver.ts'
+import { ReliableSubscription } from './reliable-subscription.ts'
 import { LocalSubscription } from './subscription.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { PubSubComponents, SubscribeOptions, Subscription, SubscriptionLag } from './types.ts'
 
-type SubscriptionParts = [
+type SubscriptionComponents = [
   pattern: string,
   options: SubscribeOptions,
   limits: QueueLimits,
@@ -27,20 +27,20 @@ type SubscriptionParts = [
   closed: (subscription: Subscription) => void
 ]
 
-export interface SubscriptionsParts {
+export interface SubscriptionsComponents {
   readonly components: PubSubComponents
   readonly limits: PubSubLimits
-  readonly admission: Admission
+  readonly admission: TopicAuthorizer
   readonly local: LocalSubscriptions<LocalSubscription>
-  readonly assuredLocal: LocalSubscriptions<AssuredSubscription>
-  readonly channels: Channels
-  readonly announcer: Announcer
-  readonly pressure: Pressure
-  readonly patience: Pressure
-  readonly assured: AssuredReceiver
-  readonly logs: Logs
+  readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
+  readonly channels: BroadcastChannels
+  readonly announcer: InterestAnnouncer
+  readonly pressure: Backpressure
+  readonly patience: Backpressure
+  readonly reliable: ReliableReceiver
+  readonly logs: LogManager
   readonly queueMembers: QueueMembers
-  readonly evidence: EvidenceDesk
+  readonly evidence: PublishAckTracker
   readonly ordered: OrderedPublications | undefined
   readonly coalescer: Coalescer
   readonly stopped: AbortSignal
@@ -48,13 +48,13 @@ export interface SubscriptionsParts {
 
 /** Creates and tracks the node's subscriptions: at-most-once, at-least-once, log-based and queue group members. */
 export class Subscriptions {
-  readonly #parts: SubscriptionsParts
+  readonly #components: SubscriptionsComponents
   /** The log-based subscriptions. */
-  readonly #reading = new Set<AssuredSubscription>()
+  readonly #reading = new Set<ReliableSubscription>()
   readonly #yielded = new WeakSet<object>()
 
-  constructor(parts: SubscriptionsParts) {
-    this.#parts = parts
+  constructor(components: SubscriptionsComponents) {
+    this.#components = components
   }
 
   /** Throws `ERR_CONFIG`, `ERR_LIMIT` or `ERR_NO_DATA_DIR`. */
@@ -66,9 +66,12 @@ export class Subscriptions {
   ): Subscription {
     validatePattern(pattern)
     const limits = checkSubscribe(options)
-    const { subscriptions: limit } = this.#parts.limits
+    const { subscriptions: limit } = this.#components.limits
     if (
-      this.#parts.local.size + this.#parts.assuredLocal.size + this.#reading.size + this.#parts.queueMembers.size >=
+      this.#components.local.size +
+        this.#components.reliableLocal.size +
+        this.#reading.size +
+        this.#components.queueMembers.size >=
       limit
     ) {
       throw new MeshError('ERR_LIMIT', `A node cannot have more than ${limit} subscriptions. Close unused ones.`)
@@ -80,31 +83,32 @@ export class Subscriptions {
     const channel = channelOfPattern(pattern)
     let announced = false
     const closed = (subscription: Subscription) => {
-      if (channel !== undefined) this.#parts.channels.release(channel)
-      if (announced) this.#parts.announcer.remove(interest)
+      if (channel !== undefined) this.#components.channels.release(channel)
+      if (announced) this.#components.announcer.remove(interest)
       onClosed(subscription)
     }
     const subscription =
       delivery === 'at-least-once'
         ? this.#openReliable(pattern, options, limits, owner, closed)
         : this.#openAtMostOnce(pattern, options, limits, owner, closed)
-    if (channel !== undefined) this.#parts.channels.need(channel)
+    if (channel !== undefined) this.#components.channels.need(channel)
     const announce = async (): Promise<void> => {
       subscription.signal.throwIfAborted()
       announced = true
-      const added = this.#parts.announcer.add(interest, subscription.signal)
-      if (subscription instanceof AssuredSubscription) subscription.interest = this.#parts.announcer.number(interest)
+      const added = this.#components.announcer.add(interest, subscription.signal)
+      if (subscription instanceof ReliableSubscription)
+        subscription.interest = this.#components.announcer.number(interest)
       await added
     }
-    subscription.ready = this.#parts.ordered?.join(subscription, options, announce) ?? announce()
+    subscription.ready = this.#components.ordered?.join(subscription, options, announce) ?? announce()
     // Awaiting `ready` is optional.
     subscription.ready.catch(() => {})
-    this.#parts.evidence.changed()
+    this.#components.evidence.changed()
     return subscription
   }
 
-  #join(queue: string, ...[pattern, options, limits, owner, closed]: SubscriptionParts): Subscription {
-    const { queueMembers, ordered, evidence } = this.#parts
+  #join(queue: string, ...[pattern, options, limits, owner, closed]: SubscriptionComponents): Subscription {
+    const { queueMembers, ordered, evidence } = this.#components
     const { subscription, announce } = queueMembers.open(pattern, { ...options, queue }, limits, owner, (member) => {
       void ordered?.leave(member)
       closed(member)
@@ -116,38 +120,38 @@ export class Subscriptions {
     return subscription
   }
 
-  #openAtMostOnce(...[pattern, options, limits, owner, closed]: SubscriptionParts): LocalSubscription {
-    const { codec, emit, clock, overflow } = this.#parts.components
+  #openAtMostOnce(...[pattern, options, limits, owner, closed]: SubscriptionComponents): LocalSubscription {
+    const { codec, emit, clock, overflow } = this.#components.components
     const subscription = new LocalSubscription(pattern, options, limits, owner, {
-      ...{ overflow, stopping: () => this.#parts.stopped.aborted },
-      ...{ codec, emit, clock, pressure: this.#parts.pressure, coalescer: this.#parts.coalescer },
+      ...{ overflow, stopping: () => this.#components.stopped.aborted },
+      ...{ codec, emit, clock, pressure: this.#components.pressure, coalescer: this.#components.coalescer },
       closed: (subscription) => {
-        this.#parts.local.remove(subscription)
-        void this.#parts.ordered?.leave(subscription)
+        this.#components.local.remove(subscription)
+        void this.#components.ordered?.leave(subscription)
         closed(subscription)
       }
     })
-    this.#parts.local.add(subscription)
+    this.#components.local.add(subscription)
     return subscription
   }
 
-  #openReliable(...[pattern, options, limits, owner, closed]: SubscriptionParts): AssuredSubscription {
-    const subscription = new AssuredSubscription(pattern, options, limits, owner, {
-      ...this.#assured(),
+  #openReliable(...[pattern, options, limits, owner, closed]: SubscriptionComponents): ReliableSubscription {
+    const subscription = new ReliableSubscription(pattern, options, limits, owner, {
+      ...this.#reliable(),
       closed: (subscription) => {
-        this.#parts.assuredLocal.remove(subscription)
+        this.#components.reliableLocal.remove(subscription)
         closed(subscription)
       }
     })
-    if (this.#parts.assuredLocal.size === 0) this.#parts.assured.forget()
-    this.#parts.assuredLocal.add(subscription)
+    if (this.#components.reliableLocal.size === 0) this.#components.reliable.forget()
+    this.#components.reliableLocal.add(subscription)
     return subscription
   }
 
-  #openLogBased(...[pattern, options, limits, owner, closed]: SubscriptionParts): AssuredSubscription {
-    this.#parts.logs.check(owner, options)
-    const subscription = new AssuredSubscription(pattern, options, limits, owner, {
-      ...this.#assured(),
+  #openLogBased(...[pattern, options, limits, owner, closed]: SubscriptionComponents): ReliableSubscription {
+    this.#components.logs.check(owner, options)
+    const subscription = new ReliableSubscription(pattern, options, limits, owner, {
+      ...this.#reliable(),
       forgotten: (subscription) => this.#forgotten(subscription, options),
       closed: (subscription) => {
         this.#reading.delete(subscription)
@@ -155,29 +159,29 @@ export class Subscriptions {
       }
     })
     this.#reading.add(subscription)
-    this.#parts.logs.feed(subscription, options, limits)
-    if (this.#parts.ordered === undefined) return subscription
+    this.#components.logs.feed(subscription, options, limits)
+    if (this.#components.ordered === undefined) return subscription
     const { ready } = subscription
-    subscription.ready = this.#parts.ordered.join(subscription, options, () => ready)
+    subscription.ready = this.#components.ordered.join(subscription, options, () => ready)
     subscription.ready.catch((error) => subscription.fail(error))
     return subscription
   }
 
   /** The components shared by stream-based and log-based subscriptions. */
-  #assured() {
-    const { components, patience: pressure, coalescer, admission, ordered } = this.#parts
+  #reliable() {
+    const { components, patience: pressure, coalescer, admission, ordered } = this.#components
     const { codec, emit, clock } = components
-    const left = async (subscription: AssuredSubscription): Promise<void> => ordered?.leave(subscription)
+    const left = async (subscription: ReliableSubscription): Promise<void> => ordered?.leave(subscription)
     return { codec, emit, clock, pressure, coalescer, admission, left }
   }
 
-  async #forgotten(subscription: AssuredSubscription, { durable, name }: SubscribeOptions): Promise<void> {
-    if (durable) await this.#parts.ordered?.forget(subscription, name!)
+  async #forgotten(subscription: ReliableSubscription, { durable, name }: SubscribeOptions): Promise<void> {
+    if (durable) await this.#components.ordered?.forget(subscription, name!)
   }
 
   #all() {
-    const { local, assuredLocal, queueMembers } = this.#parts
-    return [...local.all(), ...assuredLocal.all(), ...this.#reading, ...queueMembers.all()]
+    const { local, reliableLocal, queueMembers } = this.#components
+    return [...local.all(), ...reliableLocal.all(), ...this.#reading, ...queueMembers.all()]
   }
 
   /** Yields each unread message of the publisher once, with the agent that will read it. */
@@ -187,7 +191,7 @@ export class Subscriptions {
         if (publication.publisher !== publisher || this.#yielded.has(publication)) continue
         this.#yielded.add(publication)
         try {
-          yield [subscription.owner, this.#parts.components.codec.decode(publication.bytes, publisher)]
+          yield [subscription.owner, this.#components.components.codec.decode(publication.bytes, publisher)]
         } catch {
           // The subscription counts it as malformed when it is read.
         }
@@ -201,7 +205,7 @@ export class Subscriptions {
     for (const subscription of this.#all()) {
       const { owner, pattern } = subscription
       const key = `${pattern} ${owner}`
-      const unfetched = subscription instanceof AssuredSubscription ? (subscription.feed?.unfetched() ?? 0) : 0
+      const unfetched = subscription instanceof ReliableSubscription ? (subscription.feed?.unfetched() ?? 0) : 0
       lags.set(key, {
         owner,
         pattern,
@@ -212,8 +216,8 @@ export class Subscriptions {
   }
 
   async close(): Promise<void> {
-    const { local, assuredLocal, queueMembers } = this.#parts
-    for (const subscription of [...local.all(), ...assuredLocal.all(), ...queueMembers.all()])
+    const { local, reliableLocal, queueMembers } = this.#components
+    for (const subscription of [...local.all(), ...reliableLocal.all(), ...queueMembers.all()])
       await subscription.close()
     // If a cursor cannot be saved, its messages are redelivered after the restart.
     await Promise.allSettled([...this.#reading].map((subscription) => subscription.close()))

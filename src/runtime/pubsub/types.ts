@@ -4,19 +4,19 @@ import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import type { QueueOptions } from '../../core/flow/queue-options.ts'
 import type { RouteExplanation } from '../../core/pubsub/explain.ts'
 import type { QueueDropReason } from '../../core/pubsub/queue-group.ts'
-import type { Path } from '../../core/pubsub/route.ts'
+import type { PublishPath } from '../../core/pubsub/route.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
-import type { Broadcast, Clock, Dice, Disk, Host } from '../ports.ts'
-import type { Spill } from '../storage/heir.ts'
+import type { Broadcast, Clock, Disk, Host, RandomSource } from '../ports.ts'
+import type { Spill } from '../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../storage/spill-queue.ts'
 import type { StorageReport, Store } from '../storage/types.ts'
-import type { Admission } from './admission.ts'
 import type { PubSubLimits } from './limits.ts'
 import type { OrderedEvent, PublicationOrdering } from './ordered/types.ts'
 import type { PubSubStats, RefusalReason } from './stats.ts'
 import type { Publication } from './subscription-spill.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
 
 /**
  * Encodes messages for batches. `decode` returns a new object each time, which isolates subscribers from each other.
@@ -36,17 +36,17 @@ export interface PubSubComponents {
   broadcast: Broadcast
   host: Pick<Host, 'peer' | 'sign' | 'verify'>
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   codec: MessageCodec
   /** Omit to disable causal ordering. */
   order?: CausalDriver | undefined
   /** Omit to allow all publishers and subscribers. */
-  admission?: Admission | undefined
+  admission?: TopicAuthorizer | undefined
   /** Omit to disable total ordering. */
   ordering?: PublicationOrdering | undefined
   emit(event: PubSubEvent): void
   /** Called after each successful publication. */
-  published?: ((message: Message, evidence: Evidence) => void) | undefined
+  published?: ((message: Message, evidence: PublishResult) => void) | undefined
   overflow: SubscriptionOverflow
   /** Resolves when the keys needed to open these messages are cached or cannot be had. Never rejects. */
   prefetchKeys?(publisher: string, unread: Iterable<[owner: string, message: Message]>): Promise<unknown>
@@ -85,10 +85,10 @@ export interface PublishOptions {
 }
 
 /** The result of `publish()`. */
-export interface Evidence {
+export interface PublishResult {
   id: string
   topic: string
-  path: Path
+  path: PublishPath
   /** The sequence number, with total ordering. */
   sequence?: number
   /** The number of subscriptions reached if `acknowledged` is true, otherwise the number known. */
@@ -164,10 +164,10 @@ export type SubscribeFrom =
    * Resumes after another subscription's `position` values, one per publisher. Other publishers are read from `time`,
    * which should be when that subscription started. Not allowed with `durable`.
    */
-  | { after: readonly Omit<LogPlace, 'time'>[]; time: Date | number; sequence?: undefined; publisher?: undefined }
+  | { after: readonly Omit<LogOffset, 'time'>[]; time: Date | number; sequence?: undefined; publisher?: undefined }
 
 /** A message's position in its publisher's log. */
-export interface LogPlace {
+export interface LogOffset {
   /** The publisher's peer ID. */
   readonly publisher: string
   /** Identifies the log. Sequence numbers from different epochs are not comparable. */
@@ -222,7 +222,7 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
    */
   readonly ready: Promise<void>
   /** The log position of the last delivered message, for use in `from`. Set only with `durable` or `from`. */
-  readonly position: LogPlace | undefined
+  readonly position: LogOffset | undefined
   /** Closes the subscription. A durable one saves its position first, or rejects with `ERR_STORAGE`. */
   close(): Promise<void>
   /** Closes the subscription and deletes its stored position. Rejects with `ERR_STORAGE`. */
@@ -284,7 +284,7 @@ export interface Memory {
 export interface PubSub {
   /** Loads the stored state. Call it before publishing or subscribing. Rejects with `ERR_STORAGE`. */
   open(memory: Memory): Promise<void>
-  publish(message: Message, options?: PublishOptions): Promise<Evidence>
+  publish(message: Message, options?: PublishOptions): Promise<PublishResult>
   /** Calls `closed` when the subscription closes for any reason. */
   subscribe(
     pattern: string,

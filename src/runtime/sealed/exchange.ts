@@ -11,7 +11,7 @@ import type {
   SealedMessage,
   Who
 } from '../../../protocols/sealed/messages.ts'
-import { type CallEffect, type CallInput, Calls } from '../../core/sealed/calls.ts'
+import { type CallEffect, type CallInput, RetryingCalls } from '../../core/sealed/retrying-calls.ts'
 import type { Link, LinkHandler, Links } from '../links/types.ts'
 import type { Clock } from '../ports.ts'
 import { Wakeup } from '../wakeup.ts'
@@ -20,7 +20,7 @@ type Without<M> = M extends SealedMessage ? Omit<M, 'ask'> : never
 export type Question = Without<KeyAsk | Leave | Who>
 export type Answer = Without<KeyAnswer | KeyRefusal | Left | Certificate>
 
-export interface ExchangeParts {
+export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
   /** Rejects with what the peer is told; with `ERR_LIMIT` where it has to ask again later. */
@@ -34,27 +34,27 @@ interface Asked {
 }
 
 /** Questions of one peer that are dealt with at a time; it asks again for the rest. A guess: each may cost an agreement of keys, 2 ms. */
-const MOST_ANSWERED = 64
+const MAX_ANSWERED = 64
 
 /** The driver of `protocols/sealed`: asks until it is answered. */
 export class SealedExchange implements LinkHandler {
   readonly protocol = SEALED
   readonly lanes = ['control'] as const
-  readonly #parts: ExchangeParts
-  readonly #calls = new Calls()
+  readonly #components: ExchangeComponents
+  readonly #calls = new RetryingCalls()
   readonly #wakeup: Wakeup
   readonly #asked = new Map<number, Asked>()
   readonly #answering = new Map<string, number>()
   #last = 0
 
-  constructor(parts: ExchangeParts) {
-    this.#parts = parts
+  constructor(components: ExchangeComponents) {
+    this.#components = components
     this.#wakeup = new Wakeup(
-      parts.clock,
+      components.clock,
       () => this.#calls.due,
       () => this.#handle({ kind: 'wake' })
     )
-    parts.links.register(this)
+    components.links.register(this)
   }
 
   /** Rejects with what the peer refuses with, and with `ERR_PEER_UNREACHABLE` where there is no answer for `patience` ms. */
@@ -91,10 +91,10 @@ export class SealedExchange implements LinkHandler {
   async #answer(link: Link, { ask, ...question }: KeyAsk | Leave | Who): Promise<void> {
     const { peer } = link
     const answering = this.#answering.get(peer) ?? 0
-    if (answering >= MOST_ANSWERED) return
+    if (answering >= MAX_ANSWERED) return
     this.#answering.set(peer, answering + 1)
     try {
-      say(link, { ...(await this.#parts.answer(peer, question as Question)), ask } as SealedMessage)
+      say(link, { ...(await this.#components.answer(peer, question as Question)), ask } as SealedMessage)
     } catch (error) {
       const { code = 'ERR_UNTRUSTED', message } = error as MeshError
       if (code !== 'ERR_LIMIT') say(link, { kind: 'refusal', ask, code, message })
@@ -107,7 +107,7 @@ export class SealedExchange implements LinkHandler {
 
   #handle(input: CallInput): void {
     const effects: CallEffect[] = []
-    const { clock, links } = this.#parts
+    const { clock, links } = this.#components
     this.#calls.handle(input, clock.monotonic(), effects)
     for (const effect of effects) {
       if (effect.kind === 'say') {

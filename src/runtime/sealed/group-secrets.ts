@@ -1,21 +1,21 @@
 import { hash, hkdfSync } from 'node:crypto'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { GROUP_ID_BYTES, KEY_BYTES, MOST_SEALED, NONCE_BYTES } from '../../../protocols/sealed/constants.ts'
+import { GROUP_ID_BYTES, KEY_BYTES, MAX_SEALED, NONCE_BYTES } from '../../../protocols/sealed/constants.ts'
 import type { Group, KeyAsk, Leave } from '../../../protocols/sealed/messages.ts'
-import { Allowance } from '../../core/admission/allowance.ts'
+import { PeerQuota } from '../../core/admission/peer-quota.ts'
 import { GroupKeys } from '../../core/sealed/group-keys.ts'
 import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'
 import type { KeyCertificate, Keys } from '../keys/types.ts'
-import type { Clock, Dice } from '../ports.ts'
+import type { Clock, RandomSource } from '../ports.ts'
 import { decrypt, encrypt } from './aead.ts'
 import type { Answer, Question } from './exchange.ts'
-import { Lately } from './lately.ts'
+import { PromiseCache } from './promise-cache.ts'
 
-export interface GroupSecretsParts {
+export interface GroupSecretsComponents {
   readonly self: string
   readonly clock: Pick<Clock, 'now' | 'monotonic'>
-  readonly dice: Pick<Dice, 'bytes'>
+  readonly rng: Pick<RandomSource, 'bytes'>
   readonly keys: Pick<Keys, 'own' | 'admit' | 'isGood'>
   /** 32 bytes that only this host knows, in this life and the next: what all keys of its groups follow from. */
   readonly root: Uint8Array
@@ -56,31 +56,31 @@ interface Taken extends Group {
  * its id, so whoever may read the topic can be given that of anything in its log, in any life of the publisher.
  */
 export class GroupSecrets {
-  readonly #parts: GroupSecretsParts
+  readonly #components: GroupSecretsComponents
   readonly #groups: GroupKeys<KeyCertificate>
   readonly #derived = new Map<string, Uint8Array>()
   /** By the reader's certificate. */
-  readonly #agreements = new Lately<Agreement>(KEPT)
+  readonly #agreements = new PromiseCache<Agreement>(KEPT)
   /** By what HPKE encapsulates. */
-  readonly #secrets = new Lately<Uint8Array>(KEPT)
-  readonly #keys = new Lately<Uint8Array>(KEPT)
+  readonly #secrets = new PromiseCache<Uint8Array>(KEPT)
+  readonly #keys = new PromiseCache<Uint8Array>(KEPT)
   /** By publisher, group and reader: a group that has had many keys pushes out no other, whose publisher would not hear that it is read no more. */
   readonly #taken = new Map<string, Taken>()
-  readonly #shown: Allowance
+  readonly #shown: PeerQuota
   #reviewed = 0
 
-  constructor(parts: GroupSecretsParts) {
-    this.#parts = parts
-    this.#shown = new Allowance(SHOWN, parts.clock.monotonic())
-    const draw = (): string => Buffer.from(parts.dice.bytes(GROUP_ID_BYTES)).toString('latin1')
-    this.#groups = new GroupKeys(draw, { rotateAfter: parts.rotateAfter, messages: MOST_SEALED, groups: KEPT })
+  constructor(components: GroupSecretsComponents) {
+    this.#components = components
+    this.#shown = new PeerQuota(SHOWN, components.clock.monotonic())
+    const draw = (): string => Buffer.from(components.rng.bytes(GROUP_ID_BYTES)).toString('latin1')
+    this.#groups = new GroupKeys(draw, { rotateAfter: components.rotateAfter, messages: MAX_SEALED, groups: KEPT })
   }
 
   // ---- publishing ----
 
   /** What the next message to the group is sealed with. */
   next(group: Group): { id: Uint8Array; number: number; key: Uint8Array } {
-    const now = this.#parts.clock.now()
+    const now = this.#components.clock.now()
     if (Math.abs(now - this.#reviewed) >= REVIEW) this.review()
     const { id, number } = this.#groups.next(nameOf(group), now)
     return { id: Buffer.from(id, 'latin1'), number, key: this.#derive(group, id) }
@@ -88,7 +88,7 @@ export class GroupSecrets {
 
   /** Whoever may not read any more gets no further key. */
   review(): void {
-    const { clock, keys, refusal } = this.#parts
+    const { clock, keys, refusal } = this.#components
     this.#reviewed = clock.now()
     this.#groups.review((group, reader) => keys.isGood(reader) && refusal(reader, topicOf(group)) === undefined)
   }
@@ -99,27 +99,27 @@ export class GroupSecrets {
 
   /** Rejects with `ERR_UNTRUSTED`, `ERR_FORBIDDEN`, and `ERR_LIMIT` where the host has shown too many certificates of late. */
   async give(peer: string, { agent, topic, id, certificate }: Omit<KeyAsk, 'ask'>): Promise<Answer> {
-    const { self, dice, clock } = this.#parts
+    const { self, rng, clock } = this.#components
     const shown = Buffer.from(certificate).toString('latin1')
     if (!this.#agreements.has(shown) && !this.#shown.take(peer, 1, clock.monotonic())) {
       throw new MeshError('ERR_LIMIT', `${peer} shows too many certificates`)
     }
-    const reader = await this.#parts.keys.admit(certificate)
+    const reader = await this.#components.keys.admit(certificate)
     if (reader.peer !== peer) throw new MeshError('ERR_UNTRUSTED', `${peer} asks for an agent of ${reader.peer}`)
     const group = { agent, topic }
     const key = this.#grant(group, id, reader)
     const { enc, secret } = await this.#agreements.get(shown, () =>
-      agree({ recipient: reader.agreement, info: infoOf(self, reader), seed: dice.bytes(SEED_BYTES) })
+      agree({ recipient: reader.agreement, info: infoOf(self, reader), seed: rng.bytes(SEED_BYTES) })
     )
-    const nonce = dice.bytes(NONCE_BYTES)
+    const nonce = rng.bytes(NONCE_BYTES)
     return { kind: 'key', enc, nonce, sealed: encrypt(secret, nonce, key, coverOf(group, id)) }
   }
 
   /** Throws `ERR_FORBIDDEN`. */
   #grant(group: Group, id: Uint8Array, reader: KeyCertificate): Uint8Array {
-    const refusal = this.#parts.refusal(reader, group.topic)
+    const refusal = this.#components.refusal(reader, group.topic)
     if (refusal !== undefined) {
-      this.#parts.refused(refusal)
+      this.#components.refused(refusal)
       throw refusal
     }
     const text = Buffer.from(id).toString('latin1')
@@ -136,7 +136,7 @@ export class GroupSecrets {
     let key = this.#derived.get(name)
     if (key === undefined) {
       const info = pack([group.agent, group.topic])
-      key = new Uint8Array(hkdfSync('sha256', this.#parts.root, Buffer.from(id, 'latin1'), info, KEY_BYTES))
+      key = new Uint8Array(hkdfSync('sha256', this.#components.root, Buffer.from(id, 'latin1'), info, KEY_BYTES))
       if (this.#derived.size >= KEPT) this.#derived.delete(this.#derived.keys().next().value!)
       this.#derived.set(name, key)
     }
@@ -174,7 +174,7 @@ export class GroupSecrets {
   }
 
   async #fetch(reader: string, peer: string, group: Group, id: Uint8Array): Promise<Uint8Array> {
-    const { self, keys, ask } = this.#parts
+    const { self, keys, ask } = this.#components
     const { certificate, agreement } = keys.own(reader)
     if (peer === self) return this.#grant(group, id, certificate)
     const answer = await ask(peer, { kind: 'ask', ...group, id, certificate: certificate.blob })
@@ -189,7 +189,7 @@ export class GroupSecrets {
 
   /** An agent reads less than before: it gives up the keys of what it reads no more, and their publishers use others from now on. */
   less(reader: string): void {
-    const { self, ask, reads } = this.#parts
+    const { self, ask, reads } = this.#components
     for (const [from, { agent, topic, peer, names, ...taken }] of this.#taken) {
       if (taken.reader !== reader || reads(reader, topic)) continue
       this.#taken.delete(from)

@@ -13,9 +13,9 @@ import type { KeyCertificate, Keys } from '../keys/types.ts'
 import { decrypt } from './aead.ts'
 import type { Answer, Question } from './exchange.ts'
 import type { GroupSecrets } from './group-secrets.ts'
-import { Lately } from './lately.ts'
+import { PromiseCache } from './promise-cache.ts'
 
-export interface OpenerParts {
+export interface OpenerComponents {
   readonly keys: Pick<Keys, 'admit' | 'byId' | 'isGood'>
   readonly secrets: Pick<GroupSecrets, 'take'>
   readonly ask: (peer: string, question: Question) => Promise<Answer>
@@ -33,13 +33,13 @@ const EMPTY = new Uint8Array(0)
 
 /** Reads what a `Sealer` has protected. */
 export class Opener {
-  readonly #parts: OpenerParts
-  readonly #verified = new Lately<boolean>(KEPT)
+  readonly #components: OpenerComponents
+  readonly #verified = new PromiseCache<boolean>(KEPT)
   /** By the host that was asked, and the key's id: what one says of another's is nothing to that. */
-  readonly #certificates = new Lately<KeyCertificate | undefined>(KEPT)
+  readonly #certificates = new PromiseCache<KeyCertificate | undefined>(KEPT)
 
-  constructor(parts: OpenerParts) {
-    this.#parts = parts
+  constructor(components: OpenerComponents) {
+    this.#components = components
   }
 
   /**
@@ -75,7 +75,7 @@ export class Opener {
   ): Promise<KeyCertificate | undefined> {
     const root = rootAbove(leafOfMessage(said), index, size, branch)
     if (root === undefined) throw untrusted(`${peer} shows a message that is none of those signed`, { peer, agent })
-    const { keys } = this.#parts
+    const { keys } = this.#components
     const certificate = keys.byId(key) ?? (await this.#certificates.get(`${peer} ${key}`, () => this.#find(key, peer)))
     // What was found once may be good no more.
     if (certificate === undefined || !keys.isGood(certificate)) return undefined
@@ -93,8 +93,11 @@ export class Opener {
   }
 
   async #find(key: string, peer: string): Promise<KeyCertificate | undefined> {
-    const { blob } = (await this.#parts.ask(peer, { kind: 'who', key })) as Extract<Answer, { kind: 'certificate' }>
-    return blob && this.#parts.keys.admit(blob)
+    const { blob } = (await this.#components.ask(peer, { kind: 'who', key })) as Extract<
+      Answer,
+      { kind: 'certificate' }
+    >
+    return blob && this.#components.keys.admit(blob)
   }
 
   async #unseal(
@@ -106,7 +109,7 @@ export class Opener {
     { peer, agent }: Author
   ): Promise<void> {
     const topic = message.routing?.topic ?? ''
-    const key = await this.#parts.secrets.take(reader, peer, { agent, topic }, id)
+    const key = await this.#components.secrets.take(reader, peer, { agent, topic }, id)
     const leaf = leafOfMessage(tag === undefined ? { ...said, code, data: EMPTY } : said)
     const plain = decrypt(key, nonceOf(time, number), tag ?? said.data, leaf)
     if (plain === undefined) throw untrusted(`a message of ${agent} of ${peer} that it has not sealed`, { peer, agent })

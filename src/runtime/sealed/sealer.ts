@@ -2,17 +2,17 @@ import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { signingInput } from '../../../protocols/proof/codec.ts'
 import { leafOfMessage, leafText } from '../../../protocols/proof/leaf.ts'
 import { branchIn, levelsOf } from '../../../protocols/proof/tree.ts'
-import { MOST_SIGNED } from '../../../protocols/sealed/constants.ts'
+import { MAX_SIGNED } from '../../../protocols/sealed/constants.ts'
 import type { GroupSeal, Protection as Protected } from '../../../protocols/sealed/messages.ts'
 import { contextOf, encodeProtection, nonceOf } from '../../../protocols/sealed/protection.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
-import type { Draft } from '../delivery/composer.ts'
+import type { Draft } from '../delivery/message-builder.ts'
 import type { Keys } from '../keys/types.ts'
 import type { Clock } from '../ports.ts'
 import { encrypt } from './aead.ts'
 import type { GroupSecrets } from './group-secrets.ts'
 
-export interface SealerParts {
+export interface SealerComponents {
   readonly self: string
   readonly clock: Pick<Clock, 'now' | 'endOfTurn'>
   readonly keys: Pick<Keys, 'own'>
@@ -31,11 +31,11 @@ const EMPTY = new Uint8Array(0)
 
 /** Protects messages that travel alone: all that an agent signs in one turn has one signature for each 64. */
 export class Sealer {
-  readonly #parts: SealerParts
+  readonly #components: SealerComponents
   readonly #turns = new Map<string, Turn>()
 
-  constructor(parts: SealerParts) {
-    this.#parts = parts
+  constructor(components: SealerComponents) {
+    this.#components = components
   }
 
   /** Nothing waits for its signature. */
@@ -51,7 +51,7 @@ export class Sealer {
     const turn = this.#turns.get(agent)
     if (protection === 0) return turn?.left.promise
     const [isSigned, isHidden] = [(protection & Protection.signed) !== 0, (protection & Protection.encrypted) !== 0]
-    const time = turn?.time ?? Math.floor(this.#parts.clock.now())
+    const time = turn?.time ?? Math.floor(this.#components.clock.now())
     // Whoever signs has said who it is.
     const seal = isSigned && !isHidden ? undefined : this.#seal(agent, topic, draft, time, isHidden)
     if (!isSigned) {
@@ -64,7 +64,7 @@ export class Sealer {
   }
 
   #seal(agent: string, topic: string, draft: Draft, time: number, isHidden: boolean): GroupSeal {
-    const { id, number, key } = this.#parts.secrets.next({ agent, topic })
+    const { id, number, key } = this.#components.secrets.next({ agent, topic })
     const { code, data } = draft
     if (isHidden) draft.data = EMPTY
     const sealed = encrypt(key, nonceOf(time, number), isHidden ? data : EMPTY, leafOfMessage(draft))
@@ -77,10 +77,10 @@ export class Sealer {
   #begin(agent: string, time: number): Turn {
     const turn: Turn = { time, unsigned: [], left: Promise.withResolvers() }
     this.#turns.set(agent, turn)
-    this.#parts.clock.endOfTurn(() => {
+    this.#components.clock.endOfTurn(() => {
       this.#turns.delete(agent)
       try {
-        for (let from = 0; from < turn.unsigned.length; from += MOST_SIGNED) this.#sign(agent, turn, from)
+        for (let from = 0; from < turn.unsigned.length; from += MAX_SIGNED) this.#sign(agent, turn, from)
         turn.left.resolve()
       } catch (error) {
         turn.left.reject(error)
@@ -90,11 +90,11 @@ export class Sealer {
   }
 
   #sign(agent: string, { time, unsigned }: Turn, from: number): void {
-    const batch = unsigned.slice(from, from + MOST_SIGNED)
+    const batch = unsigned.slice(from, from + MAX_SIGNED)
     const leaves = Buffer.from(batch.map(({ draft }) => leafText(draft)).join(''), 'latin1')
     const levels = levelsOf(leaves)
-    const own = this.#parts.keys.own(agent)
-    const signature = own.sign(signingInput(levels.at(-1)!, contextOf(this.#parts.self, agent, time)))
+    const own = this.#components.keys.own(agent)
+    const signature = own.sign(signingInput(levels.at(-1)!, contextOf(this.#components.self, agent, time)))
     for (const [index, { draft, seal }] of batch.entries()) {
       const signed = { key: own.certificate.id, signature, size: batch.length, index, branch: branchIn(levels, index) }
       state(draft, { time, signature: signed, seal })

@@ -3,12 +3,12 @@ import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
 import { encodeRefusal } from '../../../protocols/secure-channel/codec.ts'
 import { Kind, MAX_HANDSHAKE, MAX_RECORD } from '../../../protocols/secure-channel/constants.ts'
-import type { Safeguard } from '../links/types.ts'
+import type { ChannelSecuritySpec } from '../links/types.ts'
 import type { Channel, Clock, Timer } from '../ports.ts'
-import type { Handshake } from './handshake.ts'
-import type { ProvenRecord } from './proven-record.ts'
+import type { ChannelHandshake } from './handshake.ts'
 import { RecordReader, RecordWriter } from './records.ts'
 import type { Session } from './session.ts'
+import type { VerifiedRecord } from './verified-record.ts'
 
 const ignore = (): void => {}
 
@@ -17,9 +17,9 @@ interface Frame {
   readonly body: Uint8Array
 }
 
-export interface SecureChannelParts {
+export interface SecureChannelComponents {
   readonly clock: Clock
-  readonly handshake: Handshake
+  readonly handshake: ChannelHandshake
   /** ms within which both ends have to have met. */
   readonly timeout: number
 }
@@ -34,12 +34,12 @@ export class SecureChannel implements Channel {
   onDrain: () => void = ignore
   onClose: (error?: Error) => void = ignore
   /** Where what is handed out now comes from. */
-  record: ProvenRecord | undefined
+  record: VerifiedRecord | undefined
   session: Session | undefined
   /** Monotonic ms since when an unfinished record is held; -1: none. */
   unfinishedSince = -1
   readonly #inner: Channel
-  readonly #parts: SecureChannelParts
+  readonly #components: SecureChannelComponents
   readonly #reader = new FrameReader(MAX_RECORD + 1, (kind, body) => this.#frame({ kind, body }))
   readonly #met = Promise.withResolvers<void>()
   readonly #timer: Timer
@@ -54,10 +54,10 @@ export class SecureChannel implements Channel {
   #paused = false
   #over = false
 
-  /** `safeguard`: where this end opened the channel. */
-  constructor(inner: Channel, parts: SecureChannelParts, safeguard: Safeguard | undefined) {
+  /** `securitySpec`: where this end opened the channel. */
+  constructor(inner: Channel, parts: SecureChannelComponents, securitySpec: ChannelSecuritySpec | undefined) {
     this.#inner = inner
-    this.#parts = parts
+    this.#components = parts
     this.#met.promise.catch(ignore)
     this.#timer = parts.clock.after(parts.timeout, () =>
       this.abort(new MeshError('ERR_LIMIT', `${inner.peer} answers no offer of a secure channel`))
@@ -67,8 +67,8 @@ export class SecureChannel implements Channel {
       if (this.#writer !== undefined) this.onDrain()
     }
     inner.onClose = (error) => this.#close(error)
-    if (safeguard === undefined) return
-    const { offer, complete } = parts.handshake.offer(inner, safeguard)
+    if (securitySpec === undefined) return
+    const { offer, complete } = parts.handshake.offer(inner, securitySpec)
     this.#complete = complete
     inner.write(framed(Kind.handshake, [offer]))
   }
@@ -89,7 +89,7 @@ export class SecureChannel implements Channel {
       this.#unsent.push({ bytes, leaves })
       return false
     }
-    return this.#inner.write(framed(Kind.record, this.#writer.write(bytes, leaves, this.#parts.clock.now())))
+    return this.#inner.write(framed(Kind.record, this.#writer.write(bytes, leaves, this.#components.clock.now())))
   }
 
   pause(): void {
@@ -130,7 +130,7 @@ export class SecureChannel implements Channel {
     try {
       this.#reader.push(chunk)
       if (this.#reader.held === 0) this.unfinishedSince = -1
-      else if (this.unfinishedSince < 0) this.unfinishedSince = this.#parts.clock.monotonic()
+      else if (this.unfinishedSince < 0) this.unfinishedSince = this.#components.clock.monotonic()
       if (this.session === undefined && this.#reader.held > MAX_HANDSHAKE) throw tooLong()
     } catch (error) {
       this.abort(error as Error)
@@ -179,7 +179,7 @@ export class SecureChannel implements Channel {
   // ---- meeting -----------------------------------------------------------------------------------------------------
 
   async #answer(body: Uint8Array): Promise<Session> {
-    const { answer, session } = await this.#parts.handshake.answer(this.#inner, body)
+    const { answer, session } = await this.#components.handshake.answer(this.#inner, body)
     if (!this.#over) this.#inner.write(framed(Kind.handshake, [answer]))
     return session
   }

@@ -4,17 +4,17 @@ import { NONCE_BYTES } from '../../../protocols/secure-channel/constants.ts'
 import type { Answer } from '../../../protocols/secure-channel/messages.ts'
 import { untrusted } from '../keys/certificate.ts'
 import type { KeyCertificate, Keys } from '../keys/types.ts'
-import type { Safeguard } from '../links/types.ts'
-import type { Channel, Clock, Dice } from '../ports.ts'
-import type { Agreements } from './agreements.ts'
+import type { ChannelSecuritySpec } from '../links/types.ts'
+import type { Channel, Clock, RandomSource } from '../ports.ts'
 import { needsSecret, type Session, transcriptOf } from './session.ts'
+import type { SharedSecrets } from './shared-secrets.ts'
 
-export interface HandshakeParts {
+export interface ChannelHandshakeComponents {
   readonly self: string
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   readonly keys: () => Keys
-  readonly agreements: Agreements
+  readonly agreements: SharedSecrets
   /** Whether an agent of that name is here. */
   readonly hosts: (agent: string) => boolean
   /** ms by which the clocks of two hosts may differ. */
@@ -24,18 +24,18 @@ export interface HandshakeParts {
 const NONE = new Uint8Array(0)
 
 /** How both ends of a channel find out who speaks there and what protects it. One round trip, in which nothing else is held up. */
-export class Handshake {
-  readonly #parts: HandshakeParts
+export class ChannelHandshake {
+  readonly #components: ChannelHandshakeComponents
 
-  constructor(parts: HandshakeParts) {
-    this.#parts = parts
+  constructor(components: ChannelHandshakeComponents) {
+    this.#components = components
   }
 
   /** What the end says that opened the channel, and how it goes on once that is answered. */
-  offer(channel: Channel, { from, to, protection }: Safeguard) {
-    const { self, clock, dice, keys, agreements } = this.#parts
+  offer(channel: Channel, { from, to, protection }: ChannelSecuritySpec) {
+    const { self, clock, rng, keys, agreements } = this.#components
     const own = keys().own(from)
-    const nonce = dice.bytes(NONCE_BYTES)
+    const nonce = rng.bytes(NONCE_BYTES)
     const offer = encodeOffer({
       ...{ agent: to, protection, nonce, time: clock.now() },
       certificate: own.certificate.blob
@@ -57,7 +57,7 @@ export class Handshake {
 
   /** Throws `ERR_MALFORMED`, `ERR_NO_RESPONDERS`, `ERR_UNTRUSTED`. */
   async answer(channel: Channel, body: Uint8Array): Promise<{ answer: Uint8Array; session: Session }> {
-    const { self, clock, dice, keys, agreements, hosts } = this.#parts
+    const { self, clock, rng, keys, agreements, hosts } = this.#components
     const offer = decodeOffer(body)
     const { agent, protection } = offer
     // Else whoever names agents would have us make keys for them.
@@ -65,7 +65,7 @@ export class Handshake {
     const peer = await this.#admit(channel.peer, offer)
     const own = keys().own(agent)
     const { secret, enc = NONE } = needsSecret(protection) ? await agreements.make(own, peer) : {}
-    const nonce = dice.bytes(NONCE_BYTES)
+    const nonce = rng.bytes(NONCE_BYTES)
     const answer = encodeAnswer({ nonce, time: clock.now(), certificate: own.certificate.blob, enc })
     const transcript = transcriptOf(channel.protocol, channel.peer, self, [body, answer])
     return { answer, session: { protection, own, peer, opened: false, transcript, secret } }
@@ -77,7 +77,7 @@ export class Handshake {
     { certificate: blob, time }: { certificate: Uint8Array; time: number },
     agent?: string
   ): Promise<KeyCertificate> {
-    const { clock, clockSkew, keys } = this.#parts
+    const { clock, clockSkew, keys } = this.#components
     const apart = Math.abs(clock.now() - time)
     if (apart > clockSkew) throw untrusted(`the clock of ${host} is ${apart} ms away, more than ${clockSkew}`)
     const certificate = await keys().admit(blob)

@@ -4,12 +4,12 @@ import { HASH_BYTES } from '../../../protocols/proof/constants.ts'
 import { MAC_BYTES, MAX_SIGNATURE, Protection, TIME_BYTES } from '../../../protocols/secure-channel/constants.ts'
 import { untrusted } from '../keys/certificate.ts'
 import type { Keys } from '../keys/types.ts'
-import type { LinkSecurity, Safeguard } from '../links/types.ts'
+import type { ChannelSecuritySpec, LinkSecurity } from '../links/types.ts'
 import type { Channel, Clock } from '../ports.ts'
-import { SecureChannel, type SecureChannelParts } from './channel.ts'
-import { ProvingDecoder, ProvingEncoder } from './proving-codec.ts'
+import { SecureChannel, type SecureChannelComponents } from './channel.ts'
+import { SigningEncoder, VerifyingDecoder } from './signing-codec.ts'
 
-export interface SecuredLinkParts extends SecureChannelParts {
+export interface SecuredLinkComponents extends SecureChannelComponents {
   readonly clock: Clock
   readonly keys: () => Keys
   /** ms by which the clocks of two hosts may differ. */
@@ -26,23 +26,23 @@ const SIGNED = { batch: UNSIGNED.batch + 3 + MAX_SIGNATURE, message: HASH_BYTES 
 
 /** What a link has of the secure channel that it runs over. */
 export class SecuredLink implements LinkSecurity {
-  readonly safeguard: Safeguard | undefined
-  readonly encoder: ProvingEncoder
-  readonly decoder: ProvingDecoder
+  readonly securitySpec: ChannelSecuritySpec | undefined
+  readonly encoder: SigningEncoder
+  readonly decoder: VerifyingDecoder
   readonly overhead: LinkSecurity['overhead']
-  readonly #parts: SecuredLinkParts
+  readonly #components: SecuredLinkComponents
   #channel: SecureChannel | undefined
 
-  /** `safeguard`: of a link that this end opens. */
-  constructor(parts: SecuredLinkParts, safeguard: Safeguard | undefined) {
-    this.#parts = parts
-    this.safeguard = safeguard
+  /** `securitySpec`: of a link that this end opens. */
+  constructor(components: SecuredLinkComponents, securitySpec: ChannelSecuritySpec | undefined) {
+    this.#components = components
+    this.securitySpec = securitySpec
     // Of replies nobody knows it yet: they are smaller, or streams.
-    const signed = safeguard !== undefined && (safeguard.protection & Protection.signed) !== 0
+    const signed = securitySpec !== undefined && (securitySpec.protection & Protection.signed) !== 0
     this.overhead = signed ? SIGNED : UNSIGNED
-    this.encoder = new ProvingEncoder(() => (this.#protection & Protection.signed) !== 0)
-    this.decoder = new ProvingDecoder(
-      parts.mostInflated,
+    this.encoder = new SigningEncoder(() => (this.#protection & Protection.signed) !== 0)
+    this.decoder = new VerifyingDecoder(
+      components.mostInflated,
       () => this.#channel?.record,
       (attributes, isSentOn) => this.#check(attributes, isSentOn)
     )
@@ -50,7 +50,7 @@ export class SecuredLink implements LinkSecurity {
 
   /** Whoever answers protects what it says as it is asked to. */
   get #protection(): number {
-    return (this.safeguard ?? this.#channel?.session)?.protection ?? 0
+    return (this.securitySpec ?? this.#channel?.session)?.protection ?? 0
   }
 
   get unfinishedSince(): number {
@@ -58,7 +58,7 @@ export class SecuredLink implements LinkSecurity {
   }
 
   secure(channel: Channel): Channel {
-    this.#channel = new SecureChannel(channel, this.#parts, this.safeguard)
+    this.#channel = new SecureChannel(channel, this.#components, this.securitySpec)
     return this.#channel
   }
 
@@ -70,19 +70,19 @@ export class SecuredLink implements LinkSecurity {
     const session = this.#channel?.session
     if (session === undefined) return 'good'
     const { own, peer, opened } = session
-    const keys = this.#parts.keys()
+    const keys = this.#components.keys()
     const { id, agent } = own.certificate
     if (!keys.isGood(peer) || keys.ownById(id) === undefined) return 'over'
     if (!opened) return 'good'
     // Its clock may be behind, and then it would show the same key again.
-    const renewed = this.#parts.clock.now() > peer.renewal + this.#parts.clockSkew
+    const renewed = this.#components.clock.now() > peer.renewal + this.#components.clockSkew
     return renewed || keys.own(agent).certificate.id !== id ? 'ending' : 'good'
   }
 
   /** Whoever proved to be one agent speaks as no other, and to no other; what was sent on says so. */
   #check({ source, routing }: AttributeSet, isSentOn: boolean): void {
     const { peer, own, opened } = this.#channel!.session!
-    const isOwn = source === this.#parts.sourceOf(peer.peer, peer.agent)
+    const isOwn = source === this.#components.sourceOf(peer.peer, peer.agent)
     if (isForged(source, peer.peer) || (!isSentOn && !isOwn)) {
       throw untrusted(`${peer.agent} of ${peer.peer} speaks as ${source}`, { source })
     }

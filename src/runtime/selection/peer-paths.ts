@@ -1,13 +1,13 @@
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import type { Decisions } from '../../core/selection/decisions.ts'
+import type { DecisionLog } from '../../core/selection/decision-log.ts'
 import type { Distance } from '../../core/selection/distance.ts'
-import { Probes } from '../../core/selection/probes.ts'
+import { ProbeScheduler } from '../../core/selection/probe-scheduler.ts'
 import { LARGE, type Path, scenarioOf, type Traffic } from '../../core/selection/scenario.ts'
 import { type Selection, TransportSelector } from '../../core/selection/selector.ts'
 import type { StreamLink } from '../links/link.ts'
-import type { LinkTable } from '../links/table.ts'
-import { weigh } from '../links/weigh.ts'
+import type { LinkTable } from '../links/link-table.ts'
+import { probeBandwidth } from '../links/probe-bandwidth.ts'
 import type { Clock, Host } from '../ports.ts'
 
 /** What streams run over between two nodes. */
@@ -27,7 +27,7 @@ export interface PathChange {
   to: string
 }
 
-export interface PeerPathsParts {
+export interface PeerPathsComponents {
   host: Pick<Host, 'offers' | 'transportTo'>
   links: LinkTable
   clock: Clock
@@ -36,7 +36,7 @@ export interface PeerPathsParts {
   /** Monotonic ms when this process was last too busy to measure anything but itself. */
   lateAt: () => number
   /** Why earlier messages went as they did. */
-  decisions: Decisions
+  decisions: DecisionLog
 }
 
 const TRAFFIC: Readonly<Record<Kind, Traffic>> = {
@@ -60,9 +60,9 @@ const BURST = 2 ** 20
 /** The paths to one peer: how good they are, and which is taken for what. */
 export class PeerPaths {
   readonly #peer: string
-  readonly #parts: PeerPathsParts
+  readonly #components: PeerPathsComponents
   readonly #selector = new TransportSelector()
-  readonly #probes = new Probes()
+  readonly #probes = new ProbeScheduler()
   /** Undefined: what the host takes by itself. */
   readonly #chosen: Partial<Record<Kind, Streamed | undefined>> = {}
   /** Bytes that each link on the bulk lane had carried at the last look, and when that was. */
@@ -75,9 +75,9 @@ export class PeerPaths {
   #bursting = false
 
   /** `now`: monotonic ms. */
-  constructor(peer: string, parts: PeerPathsParts, now: number) {
+  constructor(peer: string, components: PeerPathsComponents, now: number) {
     this.#peer = peer
-    this.#parts = parts
+    this.#components = components
     this.#lookedAt = now
     this.#usedAt = now
   }
@@ -88,7 +88,7 @@ export class PeerPaths {
 
   /** Why it takes its transport. */
   explain(kind: Kind): Selection {
-    return this.#selector.explain(TRAFFIC[kind], this.#path, this.#parts.clock.monotonic())
+    return this.#selector.explain(TRAFFIC[kind], this.#path, this.#components.clock.monotonic())
   }
 
   /** `links`: those with messages lately. `offered`: what both sides have. */
@@ -112,7 +112,7 @@ export class PeerPaths {
       else selector.withdraw(transport)
     }
     this.#weigh(links, now)
-    const usual = this.#parts.host.transportTo(this.#peer)
+    const usual = this.#components.host.transportTo(this.#peer)
     const path = this.#path
     // Peers that met while the preferred one failed for a moment would stay with the other.
     const preferred = scenarioOf(TRAFFIC.small, path).transports[0] === usual
@@ -127,7 +127,7 @@ export class PeerPaths {
   // ---- measuring ---------------------------------------------------------------------------------------------------
 
   #probe(transport: Streamed, now: number): void {
-    const { lateAt, clock } = this.#parts
+    const { lateAt, clock } = this.#components
     const probes = this.#probes
     const selector = this.#selector
     const due = probes.due(transport, now)
@@ -152,12 +152,12 @@ export class PeerPaths {
   /** Finds out what a transport carries with bytes that nobody waits for: messages would have to, and streams cannot change over. */
   async #burst(transport: Streamed | undefined): Promise<void> {
     if (transport === undefined) return
-    const { clock } = this.#parts
+    const { clock } = this.#components
     this.#bursting = true
     try {
       const link = this.#link(transport, 'bulk')
       if (!link.attached) await link.echo()
-      this.#selector.weighed(transport, BURST / 2, await weigh(link, BURST / 2), clock.monotonic())
+      this.#selector.weighed(transport, BURST / 2, await probeBandwidth(link, BURST / 2), clock.monotonic())
     } catch {
       this.#selector.failed(transport, clock.monotonic())
     } finally {
@@ -166,7 +166,7 @@ export class PeerPaths {
   }
 
   #link(transport: Streamed, lane: Lane = 'control'): StreamLink {
-    const { host, links } = this.#parts
+    const { host, links } = this.#components
     const isUsual = host.transportTo(this.#peer) === transport
     return links.to(this.#peer, PROTOCOL, lane, isUsual ? undefined : transport)
   }
@@ -180,7 +180,7 @@ export class PeerPaths {
       if (link.lane !== 'bulk') continue
       const before = loads.get(link) ?? 0
       loads.set(link, link.carried)
-      const transport = link.transport ?? this.#parts.host.transportTo(this.#peer)
+      const transport = link.transport ?? this.#components.host.transportTo(this.#peer)
       if (link.crowdedAt < lookedAt || transport === undefined) continue
       carried.set(transport, (carried.get(transport) ?? 0) + link.carried - before)
     }
@@ -193,7 +193,7 @@ export class PeerPaths {
   // ---- choosing ----------------------------------------------------------------------------------------------------
 
   #choose(kind: Kind, now: number): void {
-    const { host, links, clock, decisions, changed } = this.#parts
+    const { host, links, clock, decisions, changed } = this.#components
     const peer = this.#peer
     const usual = host.transportTo(peer)
     const path = this.#path
@@ -212,7 +212,7 @@ export class PeerPaths {
   }
 
   get #path(): Path {
-    return { distance: this.#parts.distance(this.#peer), lossy: this.#selector.lossy }
+    return { distance: this.#components.distance(this.#peer), lossy: this.#selector.lossy }
   }
 }
 

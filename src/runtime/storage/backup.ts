@@ -8,8 +8,8 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../ports.ts'
 import { makeFolder } from '../system/folder.ts'
 import { ArchiveReader, type Piece, packArchive } from './archive.ts'
-import { RESTORE_STAGING } from './claim.ts'
 import { FileDisk } from './file-disk.ts'
+import { RESTORE_STAGING } from './folder-lock.ts'
 import type { FolderSnapshot } from './folder-snapshot.ts'
 
 const CHUNK_BYTES = 262_144

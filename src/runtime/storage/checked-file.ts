@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 import type { Disk } from '../ports.ts'
-import { corruptError, pathOf } from './failure.ts'
+import { corruptError, pathOf } from './errors.ts'
 
 /**
  * Small files that are replaced as a whole end with a checksum line: TAG, then the CRC-32 of the content in eight

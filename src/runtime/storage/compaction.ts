@@ -1,6 +1,6 @@
 import { eachChange } from './batch.ts'
-import type { Directory } from './directory.ts'
-import { readValues } from './reading.ts'
+import type { KeyDir } from './key-dir.ts'
+import { readValues } from './read-value.ts'
 import { HEADER_BYTES } from './record.ts'
 import type { Reserve } from './reserve.ts'
 import { scan } from './scan.ts'
@@ -12,7 +12,7 @@ import type { Change } from './types.ts'
 const COPY_BYTES = 4_096
 /** Keys that are copied at once, out of so many in all: found in 0.1 ms. Guesses. */
 const FEW_KEYS = 64
-const MOST_LOOKED_THROUGH = 8_192
+const MAX_LOOKED_THROUGH = 8_192
 /** And their share of a segment, at most. A guess: what a scan reads at a time of one as large as by default. */
 const FEW_SHARE = 16
 /** Segments that restarts leave half empty, beside those that the store needs. A guess. */
@@ -29,7 +29,7 @@ const RESERVE_SHARE = 0.6
 /** What compaction asks of the store. */
 export interface Compacted {
   readonly log: SegmentLog
-  readonly directory: Directory
+  readonly directory: KeyDir
   readonly reserve: Reserve | undefined
   /** Begins a new segment. */
   rollOver(): Promise<void>
@@ -144,7 +144,7 @@ export class Compaction {
    */
   async #copyFew(oldest: Segment): Promise<boolean> {
     const { log, directory } = this.#store
-    if (directory.keysIn(oldest) > FEW_KEYS || directory.size > MOST_LOOKED_THROUGH) return false
+    if (directory.keysIn(oldest) > FEW_KEYS || directory.size > MAX_LOOKED_THROUGH) return false
     const keys = directory.in(oldest)
     const places = keys.map((key) => directory.find(key)!)
     if (places.reduce((sum, { size }) => sum + size, 0) > log.segmentBytes / FEW_SHARE) return false

@@ -1,5 +1,5 @@
 import type { Disk, DiskFile } from '../ports.ts'
-import { corruptError, pathOf } from './failure.ts'
+import { corruptError, pathOf } from './errors.ts'
 import type { Gap } from './scan.ts'
 import type { Segment } from './segment.ts'
 import type { StorageEvent } from './types.ts'

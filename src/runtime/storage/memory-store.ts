@@ -1,5 +1,5 @@
 import { unpooled } from '../unpooled.ts'
-import { closedError } from './failure.ts'
+import { closedError } from './errors.ts'
 import type { Change, Store } from './types.ts'
 
 /** The store of a node without a data folder: it forgets with the process. */

@@ -1,6 +1,6 @@
 import type { Disk } from '../ports.ts'
 import { ASIDE_SUFFIX, isSetAside, setAside } from './damage.ts'
-import { corruptError, storageError } from './failure.ts'
+import { corruptError, storageError } from './errors.ts'
 import { HEADER_BYTES } from './record.ts'
 import { type DamageHandler, recover } from './recovery.ts'
 import type { Found, Gap } from './scan.ts'

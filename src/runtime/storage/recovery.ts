@@ -4,7 +4,7 @@ import type { Segment } from './segment.ts'
 import { classifyTail } from './torn-write.ts'
 
 /** A record that is known to have been synced, and where it is. */
-export type Visit = (record: Found, segment: Segment) => void
+export type RecordVisitor = (record: Found, segment: Segment) => void
 
 /** Called for each damaged range of synced records. Recovery skips the range unless the handler rejects. */
 export type DamageHandler = (segment: Segment, gap: Gap) => Promise<void>
@@ -23,7 +23,11 @@ export interface Recovered {
  * Reads the segments of a log and tells `visit` of every record that was promised, in order. What a crash tore off at
  * the end is left out silently; what is damaged before it goes to `onDamage`. Nothing is written.
  */
-export async function recover(segments: readonly Segment[], visit: Visit, onDamage: DamageHandler): Promise<Recovered> {
+export async function recover(
+  segments: readonly Segment[],
+  visit: RecordVisitor,
+  onDamage: DamageHandler
+): Promise<Recovered> {
   for (const segment of segments) if (segment.first === 0) await restoreHeader(segment, onDamage)
   const recovery = new Recovery(visit, onDamage)
   for (const [i, segment] of segments.entries()) {
@@ -34,7 +38,7 @@ export async function recover(segments: readonly Segment[], visit: Visit, onDama
 }
 
 class Recovery {
-  readonly #visit: Visit
+  readonly #visit: RecordVisitor
   readonly #onDamage: DamageHandler
   /** Every record up to this index had been synced, says the best witness so far. */
   #synced = 0
@@ -45,7 +49,7 @@ class Recovery {
   /** Damage behind `#synced`, with the index that was due there. */
   #gaps: { readonly gap: Gap; readonly segment: Segment; readonly due: number }[] = []
 
-  constructor(visit: Visit, onDamage: DamageHandler) {
+  constructor(visit: RecordVisitor, onDamage: DamageHandler) {
     this.#visit = visit
     this.#onDamage = onDamage
   }

@@ -1,8 +1,8 @@
 import type { Disk, DiskFile } from '../ports.ts'
+import { CommitGroup } from './commit-group.ts'
 import { damageEvent } from './damage.ts'
-import { closedError, corruptError, storageError } from './failure.ts'
-import { Group } from './group.ts'
-import type { DamageHandler, Visit } from './recovery.ts'
+import { closedError, corruptError, storageError } from './errors.ts'
+import type { DamageHandler, RecordVisitor } from './recovery.ts'
 import type { Cost, Reserve } from './reserve.ts'
 import { type Gap, scan } from './scan.ts'
 import type { Segment } from './segment.ts'
@@ -25,7 +25,7 @@ export interface LogOptions {
   /** Runs before each group is written. A rejection fails the group. */
   readonly beforeWrite?: ((cost: Cost) => Promise<void> | undefined) | undefined
   /** Told of each record that is there when the log is opened, in order. */
-  readonly visit?: Visit | undefined
+  readonly visit?: RecordVisitor | undefined
   /** Runs before those who wait for the records up to `last` go on; they stand in `segment` from `base` on. */
   readonly onWritten?: ((segment: Segment, base: number, last: number) => void) | undefined
   /** Runs before those who wait are refused: no record above `last` is or ever will be in the log. */
@@ -66,9 +66,9 @@ export class SegmentLog {
   /** Every record up to here is on disk. */
   #written: number
   /** Takes what is appended. */
-  #open = new Group()
+  #open = new CommitGroup()
   /** On its way to the disk, or empty. */
-  #underWay = new Group()
+  #underWay = new CommitGroup()
   #running: Promise<void> | undefined
   #closed = false
   /** The next write begins a new segment. */
@@ -122,7 +122,7 @@ export class SegmentLog {
     return at
   }
 
-  /** Puts it behind the payload of the newest record, or returns -1: see `Group.extend`. */
+  /** Puts it behind the payload of the newest record, or returns -1: see `CommitGroup.extend`. */
   extend(payload: Uint8Array, most: number): number {
     const at = this.#open.extend(payload, most)
     if (at >= 0 && this.#due) this.#run()
@@ -262,7 +262,7 @@ export class SegmentLog {
     this.#running = undefined
   }
 
-  async #write(group: Group): Promise<void> {
+  async #write(group: CommitGroup): Promise<void> {
     const { reserve, beforeWrite } = this.#options
     const prepared = beforeWrite?.(group.cost)
     if (prepared !== undefined) await prepared
@@ -275,7 +275,7 @@ export class SegmentLog {
     }
   }
 
-  async #put(group: Group): Promise<void> {
+  async #put(group: CommitGroup): Promise<void> {
     if (this.#current === undefined || this.#rollOver || this.#current.end >= this.segmentBytes) {
       await this.#begin(group.first)
     }

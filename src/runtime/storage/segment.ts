@@ -1,6 +1,6 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../ports.ts'
-import { pathOf, storageError } from './failure.ts'
+import { pathOf, storageError } from './errors.ts'
 import { FORMAT, HEADER_BYTES, readSegmentHeader, segmentHeader } from './record.ts'
 
 const NAME = /^(\d{12})\.log$/

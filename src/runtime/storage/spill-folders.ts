@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto'
 import type { Clock, Disk, Timer } from '../ports.ts'
-import { Heir } from './heir.ts'
+import { ChainedSpillQueue } from './chained-spill-queue.ts'
 import type { Reserve } from './reserve.ts'
 import { type SpillHost, SpillQueue } from './spill-queue.ts'
 import type { StorageReport } from './types.ts'
 
-type Closable = Pick<Heir<unknown>, 'close' | 'discard'>
-type AnyHeir = Closable & Pick<Heir<unknown>, 'inherit'>
+type Closable = Pick<ChainedSpillQueue<unknown>, 'close' | 'discard'>
+type AnyHeir = Closable & Pick<ChainedSpillQueue<unknown>, 'inherit'>
 
 /** ms that owners of a name have to come for what they left, before it goes to those that are there. A guess: a node's agents start within. */
 const PATIENCE = 10_000
@@ -41,12 +41,12 @@ export class SpillFolders {
   }
 
   /** `owner`: texts that name the queue. */
-  open<T>(owner: readonly string[], host: SpillHost<T>): Heir<T> {
+  open<T>(owner: readonly string[], host: SpillHost<T>): ChainedSpillQueue<T> {
     const name = createHash('sha256').update(JSON.stringify(owner)).digest('hex').slice(0, 32)
     let place = 0
     while (this.#open.has(`${name}-${place}`)) place++
     const folder = `${name}-${place}`
-    const heir = new Heir(this.#queue(folder, host), host)
+    const heir = new ChainedSpillQueue(this.#queue(folder, host), host)
     this.#open.set(folder, heir)
     const heirs = this.#heirs.get(name)
     if (heirs === undefined) this.#heirs.set(name, new Set([heir]))

@@ -19,7 +19,7 @@ const TAKEN_BYTES = 9
 /** Bytes of a file: so much stays on disk at most when all of it was handed out. A guess. */
 const SEGMENT_BYTES = 8 * 2 ** 20
 /** Guarded items whose owners are kept in memory. A guess: about 16 MB of them. */
-const MOST_GUARDED = 65_536
+const MAX_GUARDED = 65_536
 
 export interface SpillHost<T> {
   /** It is on disk: nothing in memory need hold its bytes. */
@@ -96,7 +96,7 @@ export class SpillQueue<T> {
   /** Takes a copy of the bytes; false where no more fits. */
   push(bytes: Uint8Array, item: T, guarded: boolean): boolean {
     if (this.#closed || this.#broken !== undefined || this.#bytes + bytes.length > this.#most) return false
-    if (this.#paused || (guarded && this.#guards.size >= MOST_GUARDED)) return false
+    if (this.#paused || (guarded && this.#guards.size >= MAX_GUARDED)) return false
     this.#length++
     this.#bytes += bytes.length
     if (this.#log === undefined) this.#early.push({ bytes, item, guarded })

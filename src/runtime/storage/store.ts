@@ -1,16 +1,16 @@
 import type { Disk } from '../ports.ts'
 import { eachChange, encodeBatch } from './batch.ts'
 import { Compaction } from './compaction.ts'
-import { Directory, type Place } from './directory.ts'
-import { closedError, storageError } from './failure.ts'
+import { closedError, storageError } from './errors.ts'
+import { KeyDir, type ValueLocation } from './key-dir.ts'
 import { openLog } from './open-log.ts'
-import { Overlay } from './overlay.ts'
-import { readValue, readValues } from './reading.ts'
-import { RecentValues } from './recent.ts'
+import { readValue, readValues } from './read-value.ts'
 import { type Cost, Reserve } from './reserve.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
 import type { Change, StorageReport, Store, WriteKind } from './types.ts'
+import { ValueCache } from './value-cache.ts'
+import { WriteBuffer } from './write-buffer.ts'
 
 /** Smaller than a log's own default: what is outdated takes two of them before it is cleared away. A guess. */
 const SEGMENT_BYTES = 16_777_216
@@ -65,7 +65,7 @@ export interface StoreOptions {
  * await store.write([{ key: 'state/worker/total', value }, { key: 'inbox/12D3…', value: done }])
  */
 export async function openStore(disk: Disk, options: StoreOptions = {}): Promise<Store> {
-  const directory = new Directory()
+  const directory = new KeyDir()
   let version = 0
   let store: LogStore | undefined
   const log = await openLog(disk, {
@@ -92,10 +92,10 @@ class LogStore implements Store {
   readonly durable = true
   readonly #log: SegmentLog
   /** What is on disk. */
-  readonly #directory: Directory
+  readonly #directory: KeyDir
   /** The newest value of each key that is on its way there: what readers see. */
-  readonly #overlay = new Overlay<Pending>()
-  readonly #recent = new RecentValues()
+  readonly #overlay = new WriteBuffer<Pending>()
+  readonly #recent = new ValueCache()
   readonly #compaction: Compaction
   #pending: Pending[] = []
   readonly #reserve: Reserve | undefined
@@ -106,7 +106,7 @@ class LogStore implements Store {
   #version: number
   #closed = false
 
-  constructor(log: SegmentLog, directory: Directory, version: number, reserve: Reserve | undefined) {
+  constructor(log: SegmentLog, directory: KeyDir, version: number, reserve: Reserve | undefined) {
     this.#log = log
     this.#directory = directory
     this.#version = version
@@ -288,7 +288,7 @@ class LogStore implements Store {
   /** What the keys have now; a key that has nothing any more is left out. */
   async #values(keys: readonly string[]): Promise<(readonly [string, Uint8Array])[]> {
     const values = new Map<string, Uint8Array | undefined>()
-    const places: Place[] = []
+    const places: ValueLocation[] = []
     const stored: string[] = []
     for (const key of keys) {
       const pending = this.#overlay.get(key)

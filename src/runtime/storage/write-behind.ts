@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../ports.ts'
 
-export interface WriteBehindParts {
+export interface WriteBehindComponents {
   readonly clock: Clock
   /** ms that a change may wait for others. */
   readonly linger: number
@@ -12,30 +12,30 @@ export interface WriteBehindParts {
 
 /** Write-behind: what changes often is written once in a while, as it is then. One write is under way at a time. */
 export class WriteBehind {
-  readonly #parts: WriteBehindParts
+  readonly #components: WriteBehindComponents
   /** Changed since they were written. */
   readonly #dirty = new Set<string>()
   #timer: Timer | undefined
   #writing: Promise<void> = Promise.resolve()
   #closed = false
 
-  constructor(parts: WriteBehindParts) {
-    this.#parts = parts
+  constructor(components: WriteBehindComponents) {
+    this.#components = components
   }
 
   changed(key: string): void {
     if (this.#closed) return
     this.#dirty.add(key)
-    this.#after(this.#parts.linger)
+    this.#after(this.#components.linger)
   }
 
   #after(ms: number): void {
-    this.#timer ??= this.#parts.clock.after(ms, () => void this.attempt())
+    this.#timer ??= this.#components.clock.after(ms, () => void this.attempt())
   }
 
   /** As `flush`, but what fails is written later. */
   async attempt(): Promise<void> {
-    const { retry } = this.#parts
+    const { retry } = this.#components
     try {
       await this.flush()
     } catch {
@@ -53,7 +53,7 @@ export class WriteBehind {
         const keys = [...this.#dirty]
         this.#dirty.clear()
         try {
-          await this.#parts.write(keys)
+          await this.#components.write(keys)
         } catch (error) {
           for (const key of keys) this.#dirty.add(key)
           throw error

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { MeshError } from '../../../protocols/errors.ts'
-import { Callers } from '../http2/callers.ts'
+import { Authenticator } from '../http2/authenticator.ts'
 import type { Gatekeeper } from '../ports.ts'
 
 export interface PageServerOptions {
@@ -42,7 +42,7 @@ const NO_CERTIFICATE = { authorized: false, getPeerX509Certificate: () => undefi
 export class PageServer {
   readonly #options: PageServerOptions
   readonly #events: PageServerEvents
-  readonly #callers: Callers
+  readonly #callers: Authenticator
   readonly #timeout: number
   #server: Server | undefined
 
@@ -51,7 +51,7 @@ export class PageServer {
     this.#options = options
     this.#events = events
     this.#timeout = patience
-    this.#callers = new Callers({ tokens: token === undefined ? {} : { token }, anonymous: undefined })
+    this.#callers = new Authenticator({ tokens: token === undefined ? {} : { token }, anonymous: undefined })
   }
 
   /** The page's URL, once the server is listening. */

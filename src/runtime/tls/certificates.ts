@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../ports.ts'
 import { type Credentials, type SecureOptions, secureOptions } from './credentials.ts'
-import type { Revocations } from './revocations.ts'
+import type { RevocationLists } from './revocations.ts'
 
 /** `key` is the configuration path of the certificate or revocation list. */
 export type CertificateEvent =
@@ -22,7 +22,7 @@ export type CertificateEvent =
 const POLL_MS = 1_000
 const DAY_MS = 86_400_000
 
-export class Certificates {
+export class TlsCertificates {
   /** Called after a reload, with the options for new connections. */
   onChange: (secure: SecureOptions) => void = () => {}
   readonly #credentials: Credentials
@@ -32,7 +32,7 @@ export class Certificates {
   /** Used only with a revocation list. The certificate is kept because Node.js returns it to a client only once. */
   readonly #connected = new Map<TLSSocket, X509Certificate>()
   #secure: SecureOptions = {}
-  #revocations: Revocations | undefined
+  #revocations: RevocationLists | undefined
   /** Fingerprints of the files last handled, and of the files that last failed to load. */
   #seen = ''
   #lastFailed = ''
@@ -109,7 +109,7 @@ export class Certificates {
   async #read(): Promise<void> {
     const secure = await secureOptions(this.#credentials, this.#at)
     // Imported lazily, since most nodes have no revocation list.
-    this.#revocations = secure.crl && new (await import('./revocations.ts')).Revocations(secure.crl)
+    this.#revocations = secure.crl && new (await import('./revocations.ts')).RevocationLists(secure.crl)
     this.#secure = secure
   }
 

@@ -2,7 +2,7 @@ import type { X509Certificate } from 'node:crypto'
 import { X509Certificate as Parsed, X509Crl } from './x509.ts'
 
 /** Parsed certificate revocation lists (CRLs). */
-export class Revocations {
+export class RevocationLists {
   readonly #lists: readonly X509Crl[]
 
   constructor(lists: readonly string[]) {

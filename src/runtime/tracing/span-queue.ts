@@ -4,7 +4,7 @@ import type { ReadableSpan, SpanExporter, SpanProcessor } from '@opentelemetry/s
 import type { Clock, Timer } from '../ports.ts'
 
 /** Spans that wait, spans exported at once, ms that they wait for company, and ms that an export may take: those of OpenTelemetry's own processor. */
-const MOST = 2_048
+const MAX = 2_048
 const BATCH = 512
 const DELAY = 5_000
 const PATIENCE = 30_000
@@ -35,7 +35,7 @@ export class SpanQueue implements SpanProcessor {
   onStart(): void {}
 
   onEnd(span: ReadableSpan): void {
-    if (this.#stopped || this.#waiting.length === MOST) {
+    if (this.#stopped || this.#waiting.length === MAX) {
       this.onDropped(1)
       return
     }

@@ -11,18 +11,18 @@ import { TracerProvider } from '@opentelemetry/sdk-trace'
 import type { TraceContext } from '../../../protocols/envelope/message.ts'
 import { continueTrace, isSampled } from '../../../protocols/envelope/trace.ts'
 import { Sampler } from '../../core/tracing/sampler.ts'
-import type { Clock, Dice } from '../ports.ts'
+import type { Clock, RandomSource } from '../ports.ts'
+import { type AmbientContext, ambientContext, spanContextOf } from './ambient-context.ts'
 import type { OpenExporter } from './exporter.ts'
 import { SpanQueue } from './span-queue.ts'
 import { RecordedSpan, spanOf } from './spans.ts'
-import { type Surroundings, spanContextOf, surroundings } from './surroundings.ts'
 import { type Operation, SendContext, type Tracer } from './types.ts'
 
-export interface TracerParts extends OpenExporter {
+export interface TracerComponents extends OpenExporter {
   /** Of the traces that begin here, from 0 to 1. */
   sample: number
   clock: Clock
-  dice: Dice
+  rng: RandomSource
   /** The node's name and PeerId. */
   name: string
   peer: string
@@ -34,7 +34,7 @@ export interface TracerParts extends OpenExporter {
  */
 export class OpenTelemetryTracer implements Tracer {
   /** Of the process; undefined where it has no OpenTelemetry running. */
-  readonly surroundings: Surroundings | undefined
+  readonly surroundings: AmbientContext | undefined
   readonly #sampler: Sampler
   readonly #queue: SpanQueue
   readonly #tracer: ApiTracer
@@ -42,9 +42,9 @@ export class OpenTelemetryTracer implements Tracer {
   /** What the monotonic clock lacks of the wall clock, which has no fractions of a ms. */
   #offset = 0
 
-  constructor({ sample, exporter, close, clock, dice, name, peer }: TracerParts) {
+  constructor({ sample, exporter, close, clock, rng, name, peer }: TracerComponents) {
     this.#clock = clock
-    this.#sampler = new Sampler(sample, () => dice.random())
+    this.#sampler = new Sampler(sample, () => rng.random())
     this.#queue = new SpanQueue(exporter, close, clock)
     const provider = new TracerProvider({
       idGenerator: {
@@ -58,7 +58,7 @@ export class OpenTelemetryTracer implements Tracer {
       spanProcessors: [this.#queue]
     })
     this.#tracer = provider.getTracer('phoenix-mesh')
-    this.surroundings = surroundings()
+    this.surroundings = ambientContext()
   }
 
   get onDropped(): (spans: number) => void {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { MeshError } from '../../../src/index.ts'
 import { numbers } from '../../kit/numbers.ts'
-import { eventsOf, fateOf, withMesh } from '../ground.ts'
+import { eventsOf, settlementOf, withMesh } from '../fixtures.ts'
 import { hire, PATHS, SENDS, submit } from './pool.ts'
 
 for (const [where, at] of [
@@ -36,7 +36,7 @@ for (const [where, at] of [
       test(`${path}: cancel() aborts the running job and withdraws the queued one`, async (mesh) => {
         const worker = await hire(mesh, at)
         const [planner, other] = [await mesh.nodes[0]!.agent('planner'), await mesh.nodes[0]!.agent('other')]
-        const jobs = numbers(3).map((n) => fateOf(submit(planner, path, { n, ms: 1_000 }, { id: `job-${n}` })))
+        const jobs = numbers(3).map((n) => settlementOf(submit(planner, path, { n, ms: 1_000 }, { id: `job-${n}` })))
         await mesh.advance(200)
         assert.deepEqual(
           [await other.cancel('job-2'), await planner.cancel('job-1'), await planner.cancel('job-0')],
@@ -69,7 +69,7 @@ for (const [where, at] of [
           await mesh.nodes[0]!.agent('planner'),
           new AbortController()
         ]
-        for (const n of numbers(8)) fateOf(submit(planner, path, { n, ms: 1_000 }, { signal: abort.signal }))
+        for (const n of numbers(8)) settlementOf(submit(planner, path, { n, ms: 1_000 }, { signal: abort.signal }))
         await mesh.advance(200)
         abort.abort()
         await mesh.run(submit(planner, path, { n: 99, ms: 0 }))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { numbers } from '../../kit/numbers.ts'
-import { fateOf, withMesh } from '../ground.ts'
+import { settlementOf, withMesh } from '../fixtures.ts'
 import { ascending, hire, SENDS, submit } from './pool.ts'
 
 describe('poison messages', () => {
@@ -27,7 +27,7 @@ describe('poison messages', () => {
           }
           await start()
           const planner = await mesh.nodes[0]!.agent('planner')
-          for (const n of numbers(6)) fateOf(submit(planner, path, { n, ms: n === 0 ? 200 : 600 }))
+          for (const n of numbers(6)) settlementOf(submit(planner, path, { n, ms: n === 0 ? 200 : 600 }))
           for (const _ of numbers(40)) {
             await mesh.advance(1_000)
             if (!down) continue
@@ -48,7 +48,7 @@ describe('poison messages', () => {
       const planner = await mesh.nodes[0]!.agent('planner')
       const workers = [await hire(mesh, 1), await hire(mesh, 2)]
       const jobs = numbers(12).map((n) =>
-        fateOf(submit(planner, 'plain', { n, ms: 500 }, { key: `k${n}`, maxRetries: 0 }))
+        settlementOf(submit(planner, 'plain', { n, ms: 500 }, { key: `k${n}`, maxRetries: 0 }))
       )
       await mesh.advance(200)
       mesh.crash(1)
@@ -62,7 +62,7 @@ describe('poison messages', () => {
   it('does not take repeated partitions for crashes', () =>
     withMesh({ nodes: 2, disks: true }, async (mesh) => {
       const worker = await hire(mesh, 1)
-      const job = fateOf(submit(await mesh.nodes[0]!.agent('planner'), 'durable', { n: 0, ms: 80_000 }))
+      const job = settlementOf(submit(await mesh.nodes[0]!.agent('planner'), 'durable', { n: 0, ms: 80_000 }))
       for (const _ of numbers(4)) {
         await mesh.advance(10_000)
         mesh.partition([0], [1])

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { numbers } from '../../kit/numbers.ts'
-import { fateOf, withMesh } from '../ground.ts'
+import { settlementOf, withMesh } from '../fixtures.ts'
 import { ascending, hire, PATHS, submit } from './pool.ts'
 
 describe('late binding', () => {
@@ -62,7 +62,7 @@ describe('late binding', () => {
         while (going) await submit(planner, 'plain', { n, ms: 100 }, { key: `k${n}` })
       })
       await mesh.advance(500)
-      const job = fateOf(submit(planner, 'plain', { n: 99, ms: 100 }))
+      const job = settlementOf(submit(planner, 'plain', { n: 99, ms: 100 }))
       await mesh.advance(5_000)
       going = false
       assert.equal(job.status, 'fulfilled')

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { explain } from '../../../src/core/authority/explain.ts'
+import { explainAccess } from '../../../src/core/authority/explain.ts'
 import type { Rule } from '../../../src/core/authority/types.ts'
 
 const HOST = `12D3KooW${'H'.repeat(44)}`
@@ -13,13 +13,13 @@ describe('core/authority: explain', () => {
   ]
 
   it('says of a host what it may do as a whole: also under a name that is bound to it', () => {
-    const vote = explain(rules, { action: 'vote', from: HOST, to: 'control-plane' })
+    const vote = explainAccess(rules, { action: 'vote', from: HOST, to: 'control-plane' })
     assert.deepEqual([vote.allowed, vote.rule, vote.matching], [true, rules[1], [rules[1]]])
-    assert.equal(explain(rules, { action: 'vote', from: OTHER, to: 'control-plane' }).allowed, false)
+    assert.equal(explainAccess(rules, { action: 'vote', from: OTHER, to: 'control-plane' }).allowed, false)
   })
 
   it('says of a host no more than it may itself, where an agent has to ask', () => {
-    assert.equal(explain(rules, { action: 'request', from: HOST, to: 'ledger' }).allowed, false)
-    assert.equal(explain(rules, { action: 'request', from: 'planner', to: 'ledger' }).allowed, true)
+    assert.equal(explainAccess(rules, { action: 'request', from: HOST, to: 'ledger' }).allowed, false)
+    assert.equal(explainAccess(rules, { action: 'request', from: 'planner', to: 'ledger' }).allowed, true)
   })
 })

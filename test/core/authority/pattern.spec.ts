@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { matches, meets } from '../../../src/core/authority/pattern.ts'
-import { covers } from '../../../src/core/pubsub/pattern.ts'
+import { matches, overlaps } from '../../../src/core/authority/pattern.ts'
+import { covers } from '../../../src/core/pubsub/topic-pattern.ts'
 
 const tokens = fc.array(fc.constantFrom('a', 'ab', '*', '>', ''), { minLength: 1, maxLength: 4 })
 const pattern = tokens.map((list) => list.filter((token, i) => token !== '>' || i === list.length - 1).join('.'))
@@ -21,7 +21,7 @@ describe('core/authority: patterns', () => {
     fc.assert(
       fc.property(pattern, pattern, (one, other) => {
         const shared = names.some((name) => matches(one, name) && covers(other, name))
-        assert.ok(!shared || meets(one, other), `${one} and ${other}`)
+        assert.ok(!shared || overlaps(one, other), `${one} and ${other}`)
       }),
       { numRuns: 5_000 }
     )

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict'
-import { Way } from '../../../protocols/causality/constants.ts'
-import { Arrivals } from '../../../src/core/causality/arrivals.ts'
+import { DeliveryPath } from '../../../protocols/causality/constants.ts'
+import { CausalBuffer } from '../../../src/core/causality/causal-buffer.ts'
 import { DEFAULT_CAUSAL_LIMITS } from '../../../src/core/causality/types.ts'
 
 describe('the causal epoch of a host that restarted with its clock set back', () => {
   it('is kept although other hosts still mention the earlier, higher epoch', () => {
     const host = { self: 'self', wants: () => true, alive: () => true, inherit: () => {}, later: () => {} }
-    const arrivals = new Arrivals(host, DEFAULT_CAUSAL_LIMITS)
-    arrivals.source('a', 20, Way.link, true)
-    assert.equal(arrivals.source('a', 10, Way.link, true), undefined)
+    const arrivals = new CausalBuffer(host, DEFAULT_CAUSAL_LIMITS)
+    arrivals.source('a', 20, DeliveryPath.link, true)
+    assert.equal(arrivals.source('a', 10, DeliveryPath.link, true), undefined)
     arrivals.gone('a')
-    arrivals.source('a', 20, Way.link)
-    const current = arrivals.source('a', 10, Way.link, true)
+    arrivals.source('a', 20, DeliveryPath.link)
+    const current = arrivals.source('a', 10, DeliveryPath.link, true)
     assert.equal(current?.epoch, 10)
-    assert.equal(arrivals.source('a', 20, Way.link), undefined)
+    assert.equal(arrivals.source('a', 20, DeliveryPath.link), undefined)
     assert.equal(current.over, false)
   })
 })

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { DestinationKind } from '../../../protocols/causality/constants.ts'
+import { CausalSender } from '../../../src/core/causality/causal-sender.ts'
 import { fillFor } from '../../../src/core/causality/fills.ts'
-import { Sending } from '../../../src/core/causality/sending.ts'
 
 describe('a receiver that has forgotten a sender', () => {
   it('is told not to wait for messages that it has confirmed', () => {
-    const sending = new Sending('sender', 1)
+    const sending = new CausalSender('sender', 1)
     const target = sending.destination(DestinationKind.host, 'receiver')
     sending.settle(sending.sentUntilSettled(target, 0), true)
     sending.sentUntilSettled(target, 0)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { BlockDecoder, decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { BlockEncoder, encodeStamp } from '../../../protocols/causality/block-encoder.ts'
-import { DestinationKind, MAX_ENTRIES, publicationKind, Way } from '../../../protocols/causality/constants.ts'
+import { DeliveryPath, DestinationKind, MAX_ENTRIES, publicationKind } from '../../../protocols/causality/constants.ts'
 import type { OutgoingStamp } from '../../../protocols/causality/messages.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { type CausalHost, CausalOrder } from '../../../src/core/causality/order.ts'
@@ -37,13 +37,13 @@ class Host {
     return bytes
   }
 
-  /** `assured`: who gets it for at-least-once subscriptions. */
-  publish(topic: string, peers: string[], assured: string[] = []): Uint8Array {
+  /** `reliable`: who gets it for at-least-once subscriptions. */
+  publish(topic: string, peers: string[], reliable: string[] = []): Uint8Array {
     const { sending } = this.order
-    const kind = publicationKind(peers.length > 0 ? false : undefined, assured.length > 0)
+    const kind = publicationKind(peers.length > 0 ? false : undefined, reliable.length > 0)
     const stamp = encodeStamp(kind, sending.stampMany())
     const host = (peer: string) => sending.destination(DestinationKind.host, peer)
-    sending.published(sending.destination(kind, topic), peers.map(host), assured.map(host), this.now)
+    sending.published(sending.destination(kind, topic), peers.map(host), reliable.map(host), this.now)
     return stamp
   }
 
@@ -52,7 +52,13 @@ class Host {
     this.order.release(this.now, this.#sink)
   }
 
-  getPublication(producer: string, topic: string, bytes: Uint8Array, item: string, way: Way = Way.link): void {
+  getPublication(
+    producer: string,
+    topic: string,
+    bytes: Uint8Array,
+    item: string,
+    way: DeliveryPath = DeliveryPath.link
+  ): void {
     const { kind, stamp } = decodeStamp(bytes)
     const publication = { kind, way, topic, producer }
     if (this.order.arrivePublication(stamp, publication, item, 10, this.now, this.#sink)) this.handed.push(item)
@@ -183,9 +189,9 @@ describe('core/causality: the order', () => {
     for (const c of [once, atLeast, both]) c.get('b', after, 'after')
     once.getPublication('a', 'news', news, 'linked')
     assert.deepEqual(once.handed, ['linked', 'after'])
-    atLeast.getPublication('a', 'news', news, 'assured', Way.assured)
+    atLeast.getPublication('a', 'news', news, 'assured', DeliveryPath.assured)
     assert.deepEqual(atLeast.handed, ['assured', 'after'])
-    both.getPublication('a', 'news', news, 'assured', Way.assured)
+    both.getPublication('a', 'news', news, 'assured', DeliveryPath.assured)
     assert.deepEqual(both.handed, ['assured'])
     both.getPublication('a', 'news', news, 'linked')
     assert.deepEqual(both.handed, ['assured', 'linked', 'after'])
@@ -199,7 +205,7 @@ describe('core/causality: the order', () => {
     d.get('b', b.send('d'), 'to d')
     const told = b.order.sending.past.entries.map(({ producer }) => producer)
     assert.deepEqual(told.sort(), ['a', 'b', 'b'])
-    b.getPublication('a', 'news', news, 'news', Way.assured)
+    b.getPublication('a', 'news', news, 'news', DeliveryPath.assured)
     b.publish('news', ['d'], ['d'])
     assert.ok(!b.order.sending.past.entries.some(({ producer }) => producer === 'a'))
   })
@@ -211,7 +217,7 @@ describe('core/causality: the order', () => {
     b.get('a', a.send('b'), 'second')
     b.pass(100)
     const { missing } = b.said('missing')[0]!
-    assert.deepEqual(missing, { epoch: 1, way: Way.link, passed: 0, number: 1 })
+    assert.deepEqual(missing, { epoch: 1, way: DeliveryPath.link, passed: 0, number: 1 })
     a.handle({ kind: 'missing', peer: 'b', missing })
     b.handle({ kind: 'fill', peer: 'a', fill: a.said('fill')[0]!.fill })
     assert.deepEqual(b.handed, ['second'])
@@ -233,9 +239,9 @@ describe('core/causality: the order', () => {
     const [b, c] = [new Host('b'), new Host('c')]
     let unreceived = 1
     const a = new Host('a', { retained: () => true, unreceived: () => unreceived })
-    b.getPublication('a', 'news', a.publish('news', [], ['b']), 'news', Way.assured)
+    b.getPublication('a', 'news', a.publish('news', [], ['b']), 'news', DeliveryPath.assured)
     a.publish('sport', [], ['c'])
-    c.getPublication('b', 'sport', b.publish('sport', [], ['c']), 'after', Way.assured)
+    c.getPublication('b', 'sport', b.publish('sport', [], ['c']), 'after', DeliveryPath.assured)
     c.pass(100)
     const { missing } = c.said('missing')[0]!
     a.handle({ kind: 'missing', peer: 'c', missing })
@@ -255,11 +261,11 @@ describe('core/causality: the order', () => {
     const free = [a.publish('sport', [], ['c']), a.publish('sport', [], ['c'])]
     assert.equal(decodeStamp(free[0]!).stamp.count, 0)
     for (const [i, stamp] of [...waiting, free[0]!].entries()) {
-      c.getPublication('a', 'sport', stamp, `${i + 1}`, Way.assured)
+      c.getPublication('a', 'sport', stamp, `${i + 1}`, DeliveryPath.assured)
     }
     assert.deepEqual(c.handed, [])
     c.getPublication('b', 'news', awaited, 'awaited')
-    c.getPublication('a', 'sport', free[1]!, '4', Way.assured)
+    c.getPublication('a', 'sport', free[1]!, '4', DeliveryPath.assured)
     assert.deepEqual([c.handed, c.said('late')], [['awaited', '1', '2', '3', '4'], []])
   })
 
@@ -271,7 +277,7 @@ describe('core/causality: the order', () => {
     for (const peer of ['b', 'c']) a.handle({ kind: 'gone', peer })
     const free = a.publish('sport', [], ['c'])
     const last = a.publish('sport', [], ['c'])
-    for (const stamp of [waiting, last, free]) c.getPublication('a', 'sport', stamp, 'held', Way.assured)
+    for (const stamp of [waiting, last, free]) c.getPublication('a', 'sport', stamp, 'held', DeliveryPath.assured)
     assert.deepEqual([c.handed, c.order.arrivals.waiting], [[], 3])
   })
 
@@ -322,7 +328,7 @@ describe('core/causality: the order', () => {
     b.get('a', a.send('b'), 'second')
     for (let second = 0; second < 29; second++) {
       b.pass(1_000)
-      b.handle({ kind: 'coming', peer: 'a', epoch: 1, way: Way.link })
+      b.handle({ kind: 'coming', peer: 'a', epoch: 1, way: DeliveryPath.link })
     }
     assert.deepEqual(b.handed, [])
     b.pass(5_000)

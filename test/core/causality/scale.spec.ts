@@ -17,9 +17,9 @@ describe('core/causality, at scale', () => {
     for (let i = 0; i < MESSAGES; i++) {
       const [from, to] = [any(), any()]
       if (from === to) continue
-      const dice = random()
-      if (dice < 0.45) world.atMostOnce(from, to, random() < 0.9 ? 'a' : 'b')
-      else if (dice < 0.9) world.atLeastOnce(from, to, random() < 0.9 ? 'a' : 'b', [])
+      const rng = random()
+      if (rng < 0.45) world.atMostOnce(from, to, random() < 0.9 ? 'a' : 'b')
+      else if (rng < 0.9) world.atLeastOnce(from, to, random() < 0.9 ? 'a' : 'b', [])
       else world.publish(from, `t${Math.floor(random() * TOPICS)}`, DestinationKind.topic)
       world.run(0.1)
     }

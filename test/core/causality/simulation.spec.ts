@@ -4,8 +4,8 @@ import { eachSeed } from '../membership/seeds.ts'
 import { World } from './world.ts'
 
 function anyKind(random: () => number, wide: number): DestinationKind {
-  const dice = random()
-  if (dice < wide) return dice < wide / 2 ? DestinationKind.wideBoth : DestinationKind.wide
+  const rng = random()
+  if (rng < wide) return rng < wide / 2 ? DestinationKind.wideBoth : DestinationKind.wide
   if (random() < 0.3) return DestinationKind.both
   return random() < 0.4 ? DestinationKind.assured : DestinationKind.topic
 }
@@ -16,10 +16,10 @@ function traffic(world: World, random: () => number, messages: number, pace: num
   const lane = () => (random() < 0.7 ? 'a' : 'b')
   for (let i = 0; i < messages; i++) {
     const [from, to, other] = [any(), any(), any()]
-    const dice = random()
+    const rng = random()
     if (from.down || to.down || from === to) continue
-    if (dice < 0.4) world.atMostOnce(from, to, lane())
-    else if (dice < 0.75) world.atLeastOnce(from, to, lane(), other === from || other === to ? [] : [other])
+    if (rng < 0.4) world.atMostOnce(from, to, lane())
+    else if (rng < 0.75) world.atLeastOnce(from, to, lane(), other === from || other === to ? [] : [other])
     else world.publish(from, `t${Math.floor(random() * 4)}`, anyKind(random, wide))
     world.run(random() * pace)
   }

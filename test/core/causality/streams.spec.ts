@@ -4,8 +4,8 @@ import { BlockEncoder } from '../../../protocols/causality/block-encoder.ts'
 import { DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, OutgoingStamp } from '../../../protocols/causality/messages.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { CausalSender } from '../../../src/core/causality/causal-sender.ts'
 import type { Mark } from '../../../src/core/causality/destination.ts'
-import { Sending } from '../../../src/core/causality/sending.ts'
 import { eachSeed } from '../membership/seeds.ts'
 
 const nameOf = ({ kind, destination, producer }: Dependency): string => `${kind} ${destination} ${producer}`
@@ -30,7 +30,7 @@ class Stream {
 
 /** One host and its streams to others. */
 class Source {
-  readonly sending = new Sending('self', 1)
+  readonly sending = new CausalSender('self', 1)
   readonly names: string[]
   readonly #streams: Stream[]
 
@@ -85,20 +85,20 @@ describe('core/causality: what a stream is told', () => {
     const marks: { to: number; mark: Mark }[] = []
     let [turn, number] = [0, 0]
     for (let i = 0; i < 300; i++) {
-      const dice = random()
+      const rng = random()
       const hosts = 1 + any(names.length)
-      if (dice < 0.5) for (let j = any(6 * hosts); j >= 0; j--) source.send(turn++ % hosts)
-      else if (dice < 0.6) source.send(any(names.length))
-      else if (dice < 0.65) {
+      if (rng < 0.5) for (let j = any(6 * hosts); j >= 0; j--) source.send(turn++ % hosts)
+      else if (rng < 0.6) source.send(any(names.length))
+      else if (rng < 0.65) {
         const to = any(names.length)
         marks.push({ to, mark: source.sendUntilSettled(to) })
-      } else if (dice < 0.7) {
+      } else if (rng < 0.7) {
         const [again] = marks.splice(any(marks.length), 1)
         if (again !== undefined) source.send(again.to, again.mark)
-      } else if (dice < 0.8) {
+      } else if (rng < 0.8) {
         const target = sending.destination(DestinationKind.host, names[any(names.length)]!)
         sending.confirm(target, random() < 0.7 ? target.last : any(target.last + 1))
-      } else if (dice < 0.9) {
+      } else if (rng < 0.9) {
         const target = sending.destination(DestinationKind.host, `else${any(4)}`)
         const heard = {
           kind: target.kind,
@@ -108,7 +108,7 @@ describe('core/causality: what a stream is told', () => {
           number: ++number
         }
         past.inherit(past.find(heard, target), number, 0)
-      } else if (dice < 0.95) {
+      } else if (rng < 0.95) {
         const others = past.entries.filter(({ producer }) => producer !== 'self')
         const entry = others[any(others.length)]
         if (entry !== undefined) past.drop(entry, false)

@@ -1,10 +1,16 @@
 import assert from 'node:assert/strict'
 import { BlockDecoder, decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { BlockEncoder, encodeStamp } from '../../../protocols/causality/block-encoder.ts'
-import { DestinationKind, isTwofold, MAX_ENTRIES, Way, wayOf } from '../../../protocols/causality/constants.ts'
+import {
+  DeliveryPath,
+  DestinationKind,
+  deliveryPathOf,
+  isTwofold,
+  MAX_ENTRIES
+} from '../../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../../protocols/causality/messages.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
-import { Agenda } from '../../../scripts/simulate/agenda.ts'
+import { EventSchedule } from '../../../scripts/simulate/event-schedule.ts'
 import type { Mark } from '../../../src/core/causality/destination.ts'
 import { type CausalInput, CausalOrder, type PublicationSource } from '../../../src/core/causality/order.ts'
 import type { CausalEffect } from '../../../src/core/causality/types.ts'
@@ -31,7 +37,7 @@ export interface Event {
 interface Packet {
   readonly event: Event
   /** Of a publication that goes two ways to one host, one copy comes by each. */
-  readonly way: Way
+  readonly way: DeliveryPath
   readonly to: string
   readonly acknowledge: (() => void) | undefined
 }
@@ -51,7 +57,7 @@ interface Host {
   readonly doomed: boolean
   /** Of its at-most-once and of its at-least-once subscriptions. */
   readonly topics: ReadonlySet<string>
-  readonly assured: ReadonlySet<string>
+  readonly reliable: ReadonlySet<string>
   down: boolean
   /** Everything before what it sends next. */
   readonly history: Set<number>
@@ -70,7 +76,7 @@ interface Host {
 /** Hosts that send to each other over streams that delay, break and overtake one another. Checks each message that is handed out. */
 export class World {
   readonly hosts: Host[] = []
-  readonly agenda = new Agenda()
+  readonly agenda = new EventSchedule()
   readonly stats = {
     sent: 0,
     handed: 0,
@@ -102,7 +108,7 @@ export class World {
           doomed: i < doomed,
           down: false,
           topics: some(),
-          assured: some(),
+          reliable: some(),
           history: new Set(),
           followed: new Set()
         },
@@ -110,7 +116,7 @@ export class World {
         order: new CausalOrder<Packet>({
           self: name,
           epoch: 1,
-          wants: (kind, topic) => (kind === DestinationKind.assured ? host.assured : host.topics).has(topic),
+          wants: (kind, topic) => (kind === DestinationKind.assured ? host.reliable : host.topics).has(topic),
           alive: (peer) => !this.#byName.get(peer)!.down,
           retained: (peer) => (host.untaken.get(peer) ?? 0) > 0,
           unreceived: (peer) => host.unreceived.get(peer)?.[0] ?? Number.POSITIVE_INFINITY
@@ -176,7 +182,7 @@ export class World {
       const target = sending.destination(DestinationKind.host, to.name)
       const event = this.#record(from, [to.name], true)
       this.#frame(from, to, lane, sending.stamp(target), {
-        ...{ event, way: Way.link, to: to.name, acknowledge: undefined }
+        ...{ event, way: DeliveryPath.link, to: to.name, acknowledge: undefined }
       })
       sending.sent(target, this.#now)
     })
@@ -202,7 +208,7 @@ export class World {
           sending.settle(mark!, true)
         }
         const stream = this.#frame(from, to, lane, stamp, {
-          ...{ event, way: Way.link, to: to.name, acknowledge }
+          ...{ event, way: DeliveryPath.link, to: to.name, acknowledge }
         })
         stream.failures.add(fail)
       }
@@ -226,26 +232,27 @@ export class World {
       if (from.down) return
       const { sending } = from.order
       const others = this.hosts.filter((host) => host !== from && !host.down)
-      const assured = kind === DestinationKind.assured || isTwofold(kind)
-      const ways = new Map<Way, Host[]>()
+      const reliable = kind === DestinationKind.assured || isTwofold(kind)
+      const ways = new Map<DeliveryPath, Host[]>()
       if (kind !== DestinationKind.assured)
         ways.set(
-          wayOf(kind),
+          deliveryPathOf(kind),
           others.filter(({ topics }) => topics.has(topic))
         )
-      if (assured)
+      if (reliable)
         ways.set(
-          Way.assured,
-          others.filter((host) => host.assured.has(topic))
+          DeliveryPath.assured,
+          others.filter((host) => host.reliable.has(topic))
         )
       const event = this.#record(from, [from.name, ...[...ways.values()].flat().map(({ name }) => name)], true)
       const stamp = sending.stampMany()
       this.#measured(stamp)
       const block = encodeStamp(kind, stamp)
       this.#count(block.length)
-      const by = (way: Way) => (ways.get(way) ?? []).map(({ name }) => sending.destination(DestinationKind.host, name))
-      const once = kind === DestinationKind.assured ? [] : by(wayOf(kind))
-      sending.published(sending.destination(kind, topic), once, by(Way.assured), this.#now)
+      const by = (way: DeliveryPath) =>
+        (ways.get(way) ?? []).map(({ name }) => sending.destination(DestinationKind.host, name))
+      const once = kind === DestinationKind.assured ? [] : by(deliveryPathOf(kind))
+      sending.published(sending.destination(kind, topic), once, by(DeliveryPath.assured), this.#now)
       for (const [way, hosts] of ways) {
         for (const to of hosts) this.#copy(from, to, way, { kind, way, topic, producer: from.name }, event, block)
       }
@@ -253,14 +260,14 @@ export class World {
   }
 
   /** gossip: in no order, and now and then never. The stream of at-least-once subscriptions repairs itself, slowly. */
-  #copy(from: Host, to: Host, way: Way, source: PublicationSource, event: Event, block: Uint8Array): void {
-    const assured = way === Way.assured
-    if (assured) from.untaken.set(to.name, (from.untaken.get(to.name) ?? 0) + 1)
+  #copy(from: Host, to: Host, way: DeliveryPath, source: PublicationSource, event: Event, block: Uint8Array): void {
+    const reliable = way === DeliveryPath.assured
+    if (reliable) from.untaken.set(to.name, (from.untaken.get(to.name) ?? 0) + 1)
     const take = (): void => void from.untaken.set(to.name, from.untaken.get(to.name)! - 1)
-    const packet = { event, way, to: to.name, acknowledge: assured ? take : undefined }
+    const packet = { event, way, to: to.name, acknowledge: reliable ? take : undefined }
     const arrive = (): void => this.#arrive(to, decodeStamp(block).stamp, from.name, packet, source)
-    if (way === Way.link) this.#carry(from, to, 'p', arrive)
-    else if (assured) {
+    if (way === DeliveryPath.link) this.#carry(from, to, 'p', arrive)
+    else if (reliable) {
       const numbers = from.unreceived.get(to.name) ?? []
       from.unreceived.set(to.name, numbers)
       numbers.push(from.order.sending.last)
@@ -369,7 +376,7 @@ export class World {
   }
 
   /** A message that something has followed already comes too late, unless it is a repetition. */
-  #check(host: Host, event: Event, way: Way): void {
+  #check(host: Host, event: Event, way: DeliveryPath): void {
     if (event.past.has(event.id)) return
     const copy = `${event.id}/${way}`
     const again = host.handed.has(copy)

@@ -1,4 +1,4 @@
-import type { Target } from '../../../src/core/consensus/configuration.ts'
+import type { TargetConfiguration } from '../../../src/core/consensus/configuration.ts'
 import type { RaftOptions } from '../../../src/core/consensus/options.ts'
 import { Raft, type RaftEffect, type RaftInput, type Status } from '../../../src/core/consensus/raft.ts'
 import type { Ready } from '../../../src/core/consensus/ready.ts'
@@ -73,7 +73,7 @@ export class LoneNode {
     return this.handle({ kind: 'propose', data: data.map(bytes) })
   }
 
-  reconfigure(target: Target): RaftEffect[] {
+  reconfigure(target: TargetConfiguration): RaftEffect[] {
     return this.handle({ kind: 'reconfigure', target })
   }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { playSeed } from '../../../scripts/simulate/campaign.ts'
+import { runSeed } from '../../../scripts/simulate/campaign.ts'
 import { raft } from '../../../scripts/simulate/scenarios/raft/raft.ts'
 
 /** Seeds as such are played by test/simulation; here one of each season. */
@@ -9,7 +9,7 @@ const SEEDS = [2, 3, 4, 5]
 const seasons = new Set<string>()
 
 async function hashOf(seed: number): Promise<string> {
-  const { trace, violation } = await playSeed(raft, seed)
+  const { trace, violation } = await runSeed(raft, seed)
   assert.equal(violation, undefined)
   assert.ok(
     trace.some((line) => /append-reply in \d+$/.test(line)),

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { Congestion } from '../../../src/core/datagram/congestion.ts'
+import { CongestionController } from '../../../src/core/datagram/congestion.ts'
 
 describe('core/datagram/congestion', () => {
   it('doubles in a round trip until something is lost, then halves once for all that was under way (RFC 9002 §7.3)', () => {
-    const congestion = new Congestion()
+    const congestion = new CongestionController()
     const first = congestion.window
     for (let i = 0; i < 10; i++) congestion.arrived(first / 10, i, first, 0, 10)
     assert.equal(congestion.window, 2 * first)
@@ -16,7 +16,7 @@ describe('core/datagram/congestion', () => {
   })
 
   it('does not grow on what is not used, and never closes', () => {
-    const congestion = new Congestion()
+    const congestion = new CongestionController()
     const first = congestion.window
     congestion.arrived(1_000, 1, 1_000, 0, 2)
     assert.equal(congestion.window, first)
@@ -25,7 +25,7 @@ describe('core/datagram/congestion', () => {
   })
 
   it('gives way to a queue before anything is lost', () => {
-    const congestion = new Congestion()
+    const congestion = new CongestionController()
     const first = congestion.window
     congestion.arrived(first, 1, first, 99, 2)
     assert.ok(congestion.window > first)

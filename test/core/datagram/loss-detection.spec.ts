@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Acknowledgement } from '../../../protocols/datagram/messages.ts'
 import { LossDetection } from '../../../src/core/datagram/loss-detection.ts'
-import { SeenNumbers } from '../../../src/core/datagram/seen-numbers.ts'
+import { PacketWindow } from '../../../src/core/datagram/packet-window.ts'
 import { seeded } from '../seeded.ts'
 
 function detection() {
@@ -74,7 +74,7 @@ describe('core/datagram/loss-detection', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = seeded(seed)
       const { loss, arrived, lost } = detection()
-      const seen = new SeenNumbers()
+      const seen = new PacketWindow()
       const events: { at: number; run: (now: number) => void }[] = []
       const delayed = (now: number, run: (now: number) => void): void => {
         if (random() > 0.2) events.push({ at: now + 1 + 8 * random(), run })

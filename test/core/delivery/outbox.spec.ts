@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
-import { Outbox, type OutboxEffect, type Parcel } from '../../../src/core/delivery/outbox.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
+import { Outbox, type OutboxEffect, type OutboxEntry } from '../../../src/core/delivery/outbox.ts'
+import { seededRng } from '../../../src/testing/random.ts'
 
-interface Letter extends Parcel {
+interface Letter extends OutboxEntry {
   name: number
 }
 
-function letter(name: number, over: Partial<Parcel> = {}): Letter {
+function letter(name: number, over: Partial<OutboxEntry> = {}): Letter {
   return {
     name,
     policy: { strategy: 'fixed', maxRetries: 3 },
@@ -132,7 +132,7 @@ describe('the outbox', () => {
 
 /** A world in which each attempt is acknowledged, refused, lost, or acknowledged late, by chance. */
 function simulate(seed: string): void {
-  const { random } = seededDice(`outbox/${seed}`)
+  const { random } = seededRng(`outbox/${seed}`)
   const chance = (share: number): boolean => random() < share
   const outbox = new Outbox<Letter>(random)
   const ends = new Map<number, string>()

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { PageIndex } from '../../../src/core/delivery/page-index.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
+import { seededRng } from '../../../src/testing/random.ts'
 
 describe('an index of pages', () => {
   it('finds each of many names on its page, and none on pages that were forgotten', () => {
-    const { random } = seededDice('page-index')
+    const { random } = seededRng('page-index')
     const index = new PageIndex()
     // Dice have 32 bits; evenly spread are the low ones.
     const half = (): number => Math.floor(random() * 2 ** 24)

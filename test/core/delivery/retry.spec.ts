@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { RETRY_BASE, RETRY_MOST, retryDelay } from '../../../src/core/delivery/retry.ts'
+import { RETRY_BASE, RETRY_MAX, retryDelay } from '../../../src/core/delivery/retry.ts'
 
 const delays = (strategy: 'fixed' | 'linear' | 'exponential', random: number): number[] =>
   [1, 2, 3, 4, 20, 2_000].map((attempts) => retryDelay(strategy, attempts, () => random))
@@ -7,8 +7,8 @@ const delays = (strategy: 'fixed' | 'linear' | 'exponential', random: number): n
 describe('retry delays', () => {
   it('stay, rise by steps, or double, and never pass the most', () => {
     assert.deepEqual(delays('fixed', 0.5), Array(6).fill(RETRY_BASE))
-    assert.deepEqual(delays('linear', 0.5), [100, 200, 300, 400, 2_000, RETRY_MOST])
-    assert.deepEqual(delays('exponential', 1), [100, 200, 400, 800, RETRY_MOST, RETRY_MOST])
+    assert.deepEqual(delays('linear', 0.5), [100, 200, 300, 400, 2_000, RETRY_MAX])
+    assert.deepEqual(delays('exponential', 1), [100, 200, 400, 800, RETRY_MAX, RETRY_MAX])
   })
 
   it('have full jitter where they double: anything from nothing up', () => {

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { Flag, OURS } from '../../../protocols/distributed-erlang/constants.ts'
 import type { HandshakeMessage } from '../../../protocols/distributed-erlang/messages.ts'
-import { type Acquaintance, Handshake } from '../../../src/core/erlang/handshake.ts'
+import { Handshake, type HandshakeResult } from '../../../src/core/erlang/handshake.ts'
 
-const STRANGERS: Acquaintance = { connected: false, dialling: false }
+const STRANGERS: HandshakeResult = { connected: false, dialling: false }
 
 interface Side {
   node: string
   cookie?: string
   flags?: bigint
-  acquaintance?: Acquaintance
+  acquaintance?: HandshakeResult
   dialled?: string
 }
 

@@ -1,5 +1,5 @@
 import { PROMISE } from '../../../protocols/rate-limits/constants.ts'
-import { Deadlines, type Due } from '../../../src/core/delivery/deadlines.ts'
+import { DeadlineHeap, type Due } from '../../../src/core/delivery/deadline-heap.ts'
 import { LeaseBucket } from '../../../src/core/flow/lease-bucket.ts'
 import type { LeaseEffect, LeaseInput } from '../../../src/core/flow/lease-types.ts'
 import type { RateDefinition } from '../../../src/core/flow/token-bucket.ts'
@@ -36,7 +36,7 @@ export class LeaseWorld {
   full = 0
   readonly #random: () => number
   readonly #definition: RateDefinition
-  readonly #agenda = new Deadlines<Due & { run: () => void }>()
+  readonly #agenda = new DeadlineHeap<Due & { run: () => void }>()
   readonly #requests = new Map<string, { key: string; tokens: number }>()
   readonly #parted = new Map<string, number>()
   #ticket = 0

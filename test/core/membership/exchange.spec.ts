@@ -4,7 +4,7 @@ import { applyItem } from '../../../src/core/membership/apply.ts'
 import type { MembershipEffect } from '../../../src/core/membership/effects.ts'
 import { hashOf } from '../../../src/core/membership/exchange.ts'
 import { withDefaults } from '../../../src/core/membership/options.ts'
-import { View } from '../../../src/core/membership/view.ts'
+import { MembershipView } from '../../../src/core/membership/view.ts'
 
 function record(peer: string, incarnation: number, region?: string, zone?: string): SignedRecord {
   const place = { name: peer, region, zone, addresses: [] }
@@ -12,8 +12,8 @@ function record(peer: string, incarnation: number, region?: string, zone?: strin
 }
 
 /** What `own` knows once it has met the others, in their order. */
-function viewOf(own: SignedRecord, others: readonly SignedRecord[]): View {
-  const view = new View(own, withDefaults(), () => 0)
+function viewOf(own: SignedRecord, others: readonly SignedRecord[]): MembershipView {
+  const view = new MembershipView(own, withDefaults(), () => 0)
   for (const other of others) {
     view.admit(other, { incarnation: other.record.incarnation, refutation: 0, state: 'alive' })
   }
@@ -41,7 +41,7 @@ describe('the hash of a view', () => {
 
 describe('a full view', () => {
   it('forgets the dead who come back, and says nothing of them', () => {
-    const view = new View(record('own', 1), withDefaults({ maxMembers: 1 }), () => 0)
+    const view = new MembershipView(record('own', 1), withDefaults({ maxMembers: 1 }), () => 0)
     const claim = { incarnation: 1, refutation: 0, state: 'alive' as const }
     const dead = view.admit(record('dead', 1), claim)!
     view.remove(dead, 'dead')
@@ -71,7 +71,7 @@ describe('a full view', () => {
       [region, zone, zone],
       [zone, region, zone]
     ] as const) {
-      const view = new View(own, withDefaults({ maxMembers: 1 }), () => 0)
+      const view = new MembershipView(own, withDefaults({ maxMembers: 1 }), () => 0)
       for (const { record: it } of [held, comes])
         view.admit({ record: it, blob: own.blob }, { ...it, refutation: 0, state: 'alive' })
       assert.deepEqual([...view.known.keys()], [stays.record.peer])

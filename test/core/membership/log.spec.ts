@@ -4,11 +4,11 @@ import { encodeMessage } from '../../../protocols/overlay/codec.ts'
 import { pack } from '../../../protocols/overlay/pack.ts'
 import { toDeltas } from '../../../src/core/membership/chunks.ts'
 import { outranks } from '../../../src/core/membership/claim.ts'
-import { Known } from '../../../src/core/membership/known.ts'
+import { estimateSize } from '../../../src/core/membership/encoded-size.ts'
 import { EntryLog, sizeOf } from '../../../src/core/membership/log.ts'
 import { MembershipMachine } from '../../../src/core/membership/machine.ts'
+import { MemberEntry } from '../../../src/core/membership/member-entry.ts'
 import { suspicionTimeout } from '../../../src/core/membership/suspicion.ts'
-import { weigh } from '../../../src/core/membership/weight.ts'
 import { sign } from './network.ts'
 
 const key = fc.constantFrom('a', 'b', 'c', 'd')
@@ -93,7 +93,7 @@ describe('chunks', () => {
   it('each fit a frame, and cover every version without a gap', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(12_000), { maxLength: 60 }), fc.nat(60), (sizes, after) => {
-        const member = new Known(signedBy('a'), { refutation: 0, state: 'alive' }, 0)
+        const member = new MemberEntry(signedBy('a'), { refutation: 0, state: 'alive' }, 0)
         for (const [i, size] of sizes.entries()) {
           member.log.put({ key: `k${i}`, value: 'ü'.repeat(size / 2), version: i + 1 }, 0)
         }
@@ -133,7 +133,7 @@ describe('weight', () => {
     fc.assert(
       fc.property(fc.oneof(anything, fc.string({ unit: 'binary' }), fc.uint8Array()), (value) => {
         fc.pre(!hasExotic(value))
-        assert.ok(weigh(value) >= pack(value).byteLength)
+        assert.ok(estimateSize(value) >= pack(value).byteLength)
       })
     )
   })

@@ -1,7 +1,7 @@
 import { decodeMessage, encodeMessage } from '../../../protocols/overlay/codec.ts'
 import type { OverlayMessage, OverlayRecord } from '../../../protocols/overlay/messages.ts'
 import { encodeRecord, encodeSignedRecord } from '../../../protocols/overlay/record.ts'
-import { Agenda } from '../../../scripts/simulate/agenda.ts'
+import { EventSchedule } from '../../../scripts/simulate/event-schedule.ts'
 import type { MembershipEffect, MembershipInput } from '../../../src/core/membership/effects.ts'
 import { MembershipMachine } from '../../../src/core/membership/machine.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from '../../../src/core/membership/options.ts'
@@ -44,7 +44,7 @@ export class Network {
   /** Who dialled what. */
   readonly dials: [from: string, target: string][] = []
   readonly membership: MembershipOptions
-  readonly #agenda = new Agenda()
+  readonly #agenda = new EventSchedule()
   readonly #connections = new Set<string>()
   /** Group of each node while there is a partition. */
   #groups: Map<string, number> | undefined

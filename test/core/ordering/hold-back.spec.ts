@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { HoldBack, type HoldBackEffect, type Placed } from '../../../src/core/ordering/hold-back.ts'
+import { HoldBack, type HoldBackEffect, type SequencedItem } from '../../../src/core/ordering/hold-back.ts'
 
-interface Item extends Placed {
+interface Item extends SequencedItem {
   readonly id: string
 }
 

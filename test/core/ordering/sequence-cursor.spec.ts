@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { Progress } from '../../../src/core/ordering/progress.ts'
+import { CompletionCursor } from '../../../src/core/ordering/completion-cursor.ts'
 import { SequenceCursor } from '../../../src/core/ordering/sequence-cursor.ts'
 import { lastOf, Sequences } from '../../../src/core/replicated/sequences.ts'
 
@@ -99,7 +99,7 @@ describe('a cursor in a group’s log', () => {
 
 describe('progress', () => {
   it('is how far all is done with, whatever is done first', () => {
-    const progress = new Progress(5)
+    const progress = new CompletionCursor(5)
     assert.equal(progress.position, 4)
     for (const index of [5, 7, 7, 9]) progress.handed(index)
     progress.passed(12)

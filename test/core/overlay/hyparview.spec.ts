@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import type { HyParViewMessage } from '../../../protocols/hyparview/messages.ts'
 import { HyParView } from '../../../src/core/overlay/hyparview/hyparview.ts'
 import type { TopologyEffect, TopologyInput } from '../../../src/core/overlay/topology.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
+import { seededRng } from '../../../src/testing/random.ts'
 
 function overlay(seed = 1) {
-  const machine = new HyParView('self', {}, seededDice(`${seed}`).random)
+  const machine = new HyParView('self', {}, seededRng(`${seed}`).random)
   const tell = (input: TopologyInput, now = 0): TopologyEffect[] => {
     const effects: TopologyEffect[] = []
     machine.handle(input, now, effects)

@@ -55,13 +55,13 @@ export class World {
   run(count: number): void {
     let entered = 0
     while (entered < count || !this.machine.idle || this.#untaken > 0) {
-      const dice = this.#random()
-      if (entered < count && dice < 0.4) {
+      const rng = this.#random()
+      if (entered < count && rng < 0.4) {
         if (this.machine.room > 0) this.#enter(entered++)
-      } else if (dice < 0.6) this.#take()
-      else if (dice < 0.61) this.#withdraw()
-      else if (dice < 0.63 && entered < count) this.#reconfigure()
-      else if (dice < 0.632) this.#input({ kind: 'abort' })
+      } else if (rng < 0.6) this.#take()
+      else if (rng < 0.61) this.#withdraw()
+      else if (rng < 0.63 && entered < count) this.#reconfigure()
+      else if (rng < 0.632) this.#input({ kind: 'abort' })
       else this.#advance()
       this.#check()
     }

@@ -15,13 +15,13 @@ const peers = (count: number) => Array.from({ length: count }, (_, i) => peer(`p
 function explained(
   interested: PeerInterest[],
   {
-    assured = [],
+    reliable = [],
     before = false,
     partial = false
-  }: { assured?: PeerInterest[]; before?: boolean; partial?: boolean } = {}
+  }: { reliable?: PeerInterest[]; before?: boolean; partial?: boolean } = {}
 ): RouteExplanation {
   const route = chooseRoute(interested, CHANNEL, before, partial, LIMITS, (peers) => ({ peers }))
-  return explainRoute(route, assured, partial, LIMITS)
+  return explainRoute(route, reliable, partial, LIMITS)
 }
 
 describe('why a topic takes its route', () => {
@@ -39,7 +39,13 @@ describe('why a topic takes its route', () => {
     ['fewer again', explained(peers(3), { before: true }), 'gossip', /above 4.* fall to 2 /, ['direct', /3/]],
     ['few again', explained(peers(2), { before: true }), 'direct', /each of 2 hosts/, ['gossip', /: 2 do/]],
     ['a partial view', explained([], { partial: true }), 'gossip', /view is partial/, ['direct', /does not know/]],
-    ['at least once', explained([], { assured: peers(1) }), 'direct', /only subscribed host/, ['gossip', /which has 0/]]
+    [
+      'at least once',
+      explained([], { reliable: peers(1) }),
+      'direct',
+      /only subscribed host/,
+      ['gossip', /which has 0/]
+    ]
   ]
   for (const [what, { path, runnersUp }, chosen, reason, other] of cases) {
     it(what, () => {
@@ -52,7 +58,7 @@ describe('why a topic takes its route', () => {
 
   it('says of each host how it gets it, and why', () => {
     const interested = [...peers(5), peer('slow', [CHANNEL], true), peer('deaf', [])]
-    const { readers } = explained(interested, { assured: [peer('sure')] })
+    const { readers } = explained(interested, { reliable: [peer('sure')] })
     assert.deepEqual(
       readers.slice(4).map(({ peer, path, delivery }) => [peer, path, delivery]),
       [

@@ -3,9 +3,9 @@ import fc from 'fast-check'
 import type { Entries, LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
 import { LogCursor } from '../../../src/core/pubsub/log-cursor.ts'
 import { LogReader } from '../../../src/core/pubsub/log-reader.ts'
-import { covers, matches } from '../../../src/core/pubsub/pattern.ts'
-import { Recent } from '../../../src/core/pubsub/recent.ts'
+import { LogTail } from '../../../src/core/pubsub/log-tail.ts'
 import { Retention } from '../../../src/core/pubsub/retention.ts'
+import { covers, matches } from '../../../src/core/pubsub/topic-pattern.ts'
 
 const entry = (sequence: number, size = 10): LogEntry => ({
   ...{ sequence, time: sequence * 1_000, topic: 'a', bytes: new Uint8Array(size) }
@@ -42,7 +42,7 @@ describe('patterns', () => {
 
 describe('the newest part of a log', () => {
   it('has all above its base, within its bounds', () => {
-    const recent = new Recent({ messages: 10, bytes: 55 })
+    const recent = new LogTail({ messages: 10, bytes: 55 })
     for (let i = 1; i <= 100; i++) recent.push(i, i, 'a', new Uint8Array(10))
     assert.equal(recent.base, 95)
     assert.deepEqual(numbers(recent.between(95, 99, 1_000)), range(96, 100))
@@ -52,7 +52,7 @@ describe('the newest part of a log', () => {
   })
 
   it('forgets what never was in the log', () => {
-    const recent = new Recent({ messages: 10, bytes: 1_000 })
+    const recent = new LogTail({ messages: 10, bytes: 1_000 })
     for (let i = 1; i <= 5; i++) recent.push(i, i, 'a', new Uint8Array(10))
     recent.truncate(3)
     recent.push(4, 4, 'a', new Uint8Array(10))

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { Shedding } from '../../../src/core/pubsub/shedding.ts'
+import { SheddingPolicy } from '../../../src/core/pubsub/shedding.ts'
 
 describe('shedding', () => {
   it('begins where nothing was done with since the last time that it was slow', () => {
-    const shedding = new Shedding()
+    const shedding = new SheddingPolicy()
     shedding.settled()
     assert.ok(!shedding.overrun())
     assert.ok(!shedding.active)
@@ -12,7 +12,7 @@ describe('shedding', () => {
   })
 
   it('tells of each publisher once, with a count that goes on until there is room', () => {
-    const shedding = new Shedding()
+    const shedding = new SheddingPolicy()
     assert.ok(shedding.overrun())
     const news = shedding.drop('a')
     assert.equal(shedding.drop('a'), undefined)

@@ -2,21 +2,21 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { formatId } from '../../../protocols/envelope/id.ts'
 import { encodeCommand } from '../../../src/core/replicated/command.ts'
-import { Deliveries, lockOf } from '../../../src/core/replicated/deliveries.ts'
+import { DeliveryLog, lockOf } from '../../../src/core/replicated/delivery-log.ts'
 import { keyValue } from '../../../src/core/replicated/key-value.ts'
 import { Locks } from '../../../src/core/replicated/locks.ts'
-import { Members } from '../../../src/core/replicated/members.ts'
+import { MemberRegistry } from '../../../src/core/replicated/member-registry.ts'
 import { Sequences } from '../../../src/core/replicated/sequences.ts'
-import { LoneReplica, told } from './ground.ts'
+import { LoneReplica, told } from './fixtures.ts'
 
 const parts = () => {
   const locks = new Locks()
   return {
     machine: keyValue(),
     locks,
-    deliveries: new Deliveries(locks),
+    deliveries: new DeliveryLog(locks),
     sequences: new Sequences(),
-    members: new Members()
+    members: new MemberRegistry()
   }
 }
 

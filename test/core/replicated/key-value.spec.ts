@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { keyValue } from '../../../src/core/replicated/key-value.ts'
-import { codeOf, LoneReplica, told } from './ground.ts'
+import { codeOf, LoneReplica, told } from './fixtures.ts'
 
 const ground = () => {
   const replica = new LoneReplica(() => ({ machine: keyValue() }))

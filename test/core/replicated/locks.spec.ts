@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { Locks } from '../../../src/core/replicated/locks.ts'
-import { codeOf, LoneReplica, told } from './ground.ts'
+import { codeOf, LoneReplica, told } from './fixtures.ts'
 
 const TTL = 1_000
 

@@ -5,7 +5,7 @@ import { decodeCommand, encodeCommand } from '../../../src/core/replicated/comma
 import { isKeyValue, keyValue } from '../../../src/core/replicated/key-value.ts'
 import { MACHINE, partOfSnapshot, ReplicatedState } from '../../../src/core/replicated/replicated-state.ts'
 import type { StateMachine } from '../../../src/core/replicated/types.ts'
-import { codeOf, LoneReplica } from './ground.ts'
+import { codeOf, LoneReplica } from './fixtures.ts'
 
 const ground = () => new LoneReplica(() => ({ machine: keyValue() }))
 const nested = (levels: number): unknown => (levels === 0 ? 0 : [nested(levels - 1)])

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { lastOf, numberIn, REMEMBERED_IDS, Sequences } from '../../../src/core/replicated/sequences.ts'
-import { codeOf, LoneReplica, told } from './ground.ts'
+import { codeOf, LoneReplica, told } from './fixtures.ts'
 
 const ground = () => {
   const replica = new LoneReplica(() => ({ sequences: new Sequences() }))

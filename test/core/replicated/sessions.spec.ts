@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SESSION_WINDOW } from '../../../src/core/replicated/session.ts'
 import { MAX_SESSIONS } from '../../../src/core/replicated/sessions.ts'
 import type { StateMachine } from '../../../src/core/replicated/types.ts'
-import { codeOf, LoneReplica, told } from './ground.ts'
+import { codeOf, LoneReplica, told } from './fixtures.ts'
 
 /** Adds up what it is told, and gives the sum in the shape that is asked for. */
 class Adder implements StateMachine {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { THROTTLE_DEFAULTS } from '../../../src/core/flow/throttle.ts'
-import type { CircuitEvent } from '../../../src/core/routing/circuit.ts'
-import type { Member } from '../../../src/core/routing/group.ts'
+import type { CircuitEvent } from '../../../src/core/routing/circuit-breaker.ts'
 import { outcomeOf } from '../../../src/core/routing/outcome.ts'
 import { Router } from '../../../src/core/routing/router.ts'
 import type { RoutingSettings } from '../../../src/core/routing/settings.ts'
+import type { Member } from '../../../src/core/routing/target-group.ts'
 import { seeded } from '../seeded.ts'
 
 const self = { peer: 'self', region: 'eu', zone: 'eu-a' }
@@ -419,10 +419,10 @@ describe('core/routing: room at a target', () => {
     for (const peer of Object.keys(places)) router.add('worker', peer, peer)
     const owner = router.choose('worker', 'job', 0, { key: 'k' })!
     trip(router, owner)
-    for (const wish of [{ key: 'k' }, { peer: owner.target.place.peer }, { instance: owner.instance }]) {
-      assert.equal(router.choose('worker', 'job', 0, wish), undefined)
+    for (const constraints of [{ key: 'k' }, { peer: owner.target.place.peer }, { instance: owner.instance }]) {
+      assert.equal(router.choose('worker', 'job', 0, constraints), undefined)
       // Nothing is under way there: who waited would wait for ever.
-      assert.equal(router.throttled('worker', 'job', 0, wish), false)
+      assert.equal(router.throttled('worker', 'job', 0, constraints), false)
     }
     assert.notEqual(router.choose('worker', 'job', 0), undefined)
   })

@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict'
 import { ProtectionPolicy } from '../../../src/core/security/policy.ts'
-import { marksOf, protectionOf, protectionSaid, describe as text } from '../../../src/core/security/protection.ts'
+import {
+  declaredProtection,
+  marksOf,
+  protectionOf,
+  describeProtection as text
+} from '../../../src/core/security/protection.ts'
 
 describe('the policy of protection', () => {
   const policy = new ProtectionPolicy([
@@ -25,7 +30,7 @@ describe('the policy of protection', () => {
 
   it('takes a signature or a seal for proof of who it is', () => {
     for (const options of [{ sign: true }, { encrypt: true }, { authenticate: true }, {}]) {
-      assert.equal(protectionSaid(marksOf(protectionOf(options))), protectionOf(options))
+      assert.equal(declaredProtection(marksOf(protectionOf(options))), protectionOf(options))
     }
     assert.equal(protectionOf({ sign: true, authenticate: false }), 3)
     assert.equal(protectionOf({ sign: false }), 0)

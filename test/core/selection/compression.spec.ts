@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { MAX_COMPRESSIBLE } from '../../../protocols/envelope/constants.ts'
-import { type CompressionQuestion, chooseCompression, Shrinkage } from '../../../src/core/selection/compression.ts'
+import { type CompressionInput, CompressionStats, chooseCompression } from '../../../src/core/selection/compression.ts'
 
-const question: CompressionQuestion = {
+const question: CompressionInput = {
   size: 70_000,
   datacontenttype: undefined,
   offered: ['gzip', 'zstd', 'brotli'],
@@ -12,7 +12,7 @@ const question: CompressionQuestion = {
 
 describe('selection: compression', () => {
   it('is the best that both know, unless one thing speaks against it, which it names', () => {
-    const cases: [Partial<CompressionQuestion>, string, RegExp][] = [
+    const cases: [Partial<CompressionInput>, string, RegExp][] = [
       [{}, 'zstd', /70000 bytes to a peer near by/],
       [{ offered: ['gzip', 'brotli'] }, 'brotli', /fastest/],
       [{ offered: [] }, 'none', /in common/],
@@ -34,7 +34,7 @@ describe('selection: compression', () => {
   })
 
   it('is tried less and less where it does nothing, and at once again where it does', () => {
-    const learned = new Shrinkage()
+    const learned = new CompressionStats()
     const pauses: number[] = []
     for (let i = 0; i < 14; i++) {
       assert.equal(learned.tried(1_000, 950), false)

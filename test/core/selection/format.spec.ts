@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict'
 import type { Format } from '../../../protocols/envelope/message.ts'
-import { chooseFormat, type FormatQuestion } from '../../../src/core/selection/format.ts'
+import { chooseFormat, type FormatInput } from '../../../src/core/selection/format.ts'
 
 const all: Format[] = ['messagepack', 'protobuf', 'json', 'erlang-term']
-const question: FormatQuestion = {
+const question: FormatInput = {
   rules: { debugging: 'json', schemaEvolution: 'protobuf', sameRuntime: 'messagepack', otherLanguage: 'erlang-term' },
   debug: false,
   evolving: false,
   self: { formats: all, runtime: 'javascript' },
   peer: { formats: all, runtime: 'javascript' }
 }
-const chosen = (change: Partial<FormatQuestion>) => chooseFormat({ ...question, ...change }).chosen
+const chosen = (change: Partial<FormatInput>) => chooseFormat({ ...question, ...change }).chosen
 
 describe('selection: format', () => {
   it('is that of the first case of the specification that holds, and each case alone changes it', () => {
-    const cases: [Partial<FormatQuestion>, Format, RegExp][] = [
+    const cases: [Partial<FormatInput>, Format, RegExp][] = [
       [{}, 'messagepack', /runs on javascript as well/],
       [{ peer: { formats: all, runtime: 'beam' } }, 'erlang-term', /another runtime/],
       [{ peer: { formats: all, runtime: undefined } }, 'erlang-term', /another runtime/],

@@ -3,7 +3,7 @@ import { RPC } from '@libp2p/gossipsub/message'
 import { packetToSign, sealPacket } from '../../../protocols/publish-subscribe/codec.ts'
 import { CHANNELS, channelName } from '../../../protocols/publish-subscribe/constants.ts'
 import { behindLength } from './protobuf.ts'
-import { onStreams } from './strangers.ts'
+import { onStreams } from './raw-peers.ts'
 
 const PROTOCOL = '/meshsub/1.2.0'
 const TOPICS = Array.from({ length: CHANNELS }, (_, channel) => channelName(channel))

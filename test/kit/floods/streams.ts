@@ -1,14 +1,14 @@
 import type { Stream, StreamMuxer } from '@libp2p/interface'
 import { frame, HELLO } from '../frames.ts'
-import type { Stranger } from '../stranger.ts'
-import { asStrangers, onStreams } from './strangers.ts'
+import type { RawPeer } from '../raw-peer.ts'
+import { asRawPeers, onStreams } from './raw-peers.ts'
 
 const PROTOCOL = '/phoenix/point-to-point/1.0.0/normal'
 /** Streams opened at once: fewer than one peer may have. */
 const WAVE = 48
 
 /** Streams that do nothing wrong, one after the other: each is opened, greeted and closed. */
-export const streams = asStrangers(async (stranger) => {
+export const streams = asRawPeers(async (stranger) => {
   const opening = Array.from({ length: WAVE }, async () => (await open(stranger))?.close())
   await Promise.allSettled(opening)
 })
@@ -19,7 +19,7 @@ interface Multiplexed {
 }
 
 /** Streams that are reset as soon as they are open, before a protocol is named: 24 bytes each ("rapid reset", CVE-2023-44487, in HTTP/2). */
-export const resets = asStrangers(async ({ connection }) => {
+export const resets = asRawPeers(async ({ connection }) => {
   const { muxer } = connection as unknown as Multiplexed
   for (let i = 0; i < WAVE && muxer.status === 'open'; i++) (await muxer.createStream()).abort(new Error('reset'))
 })
@@ -29,7 +29,7 @@ const ECHOES = Buffer.concat(Array.from({ length: 1_000 }, () => frame(2, Uint8A
 /** Frames that cost no credit, and are to be answered. */
 export const echoes = onStreams(PROTOCOL, () => ECHOES, HELLO)
 
-async function open(stranger: Stranger): Promise<Stream | undefined> {
+async function open(stranger: RawPeer): Promise<Stream | undefined> {
   const stream = await stranger.open(PROTOCOL).catch(() => undefined)
   if (stream?.status === 'open') stream.send(HELLO)
   return stream

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { KAD_PROTOCOL } from '../../../protocols/directory/constants.ts'
 import { behindLength, field } from './protobuf.ts'
-import { asStrangers } from './strangers.ts'
+import { asRawPeers } from './raw-peers.ts'
 
 /** Types of Kademlia's messages in libp2p. */
 export const Ask = { addProvider: 2, findNode: 4 } as const
@@ -20,7 +20,7 @@ export function putting(key: string, value: Uint8Array): Uint8Array {
 }
 
 /** Questions to the hash table, each for 20 peers and their addresses. */
-export const lookups = asStrangers(async (stranger) => {
+export const lookups = asRawPeers(async (stranger) => {
   const stream = await stranger.open(KAD_PROTOCOL).catch(() => undefined)
   if (stream?.status !== 'open') return
   stream.send(Buffer.concat(Array.from({ length: 100 }, () => about(Ask.findNode))))

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { fateOf, withMesh } from '../../agent/ground.ts'
+import { settlementOf, withMesh } from '../../agent/fixtures.ts'
 
 const ASK = { type: 'ask', timeout: 100 } as const
 
@@ -32,7 +32,7 @@ for (const [where, caller] of [
         const handle = { ask: () => (well ? 'well' : new Promise(() => {})) }
         await mesh.run(mesh.nodes[0]!.agent('patient', { handle }))
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
-        const ill = Array.from({ length: 5 }, (_, i) => fateOf(agent.request('patient', i, ASK)))
+        const ill = Array.from({ length: 5 }, (_, i) => settlementOf(agent.request('patient', i, ASK)))
         await mesh.advance(200)
         assert.ok(ill.every(({ code }) => code === 'ERR_TIMEOUT'))
         well = true
@@ -68,7 +68,7 @@ describe('a stream whose host is gone', () => {
           for await (const { data } of agent.stream('worker', undefined, options)) read.push(data)
         }
         if (!begun) mesh.crash(1)
-        const fate = fateOf(stream())
+        const fate = settlementOf(stream())
         await mesh.advance(50)
         if (begun) mesh.crash(1)
         await mesh.advance(1_000)
@@ -86,7 +86,7 @@ describe('calls that time out after their target is well again', () => {
       const handle = { ask: () => (well ? 'well' : new Promise(() => {})) }
       await mesh.run(mesh.nodes[0]!.agent('patient', { handle }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('caller'))
-      const ask = () => fateOf(agent.request('patient', 0, { type: 'ask', timeout: 5_000 }))
+      const ask = () => settlementOf(agent.request('patient', 0, { type: 'ask', timeout: 5_000 }))
       // Its circuit opens after 5.2 s, and is not probed within half a second.
       for (let i = 0; i < 112; i++) {
         ask()

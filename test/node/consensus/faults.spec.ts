@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { MachineGroup, MeshError, NodeEvent } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
-import { Counter, leaderOf, openGroups } from './ground.ts'
+import { Counter, leaderOf, openGroups } from './fixtures.ts'
 
 describe('consensus: faults', () => {
   it('refuses writes and strong reads without a majority, reads on eventually, and heals by itself', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
-import { openGroups } from './ground.ts'
+import { openGroups } from './fixtures.ts'
 
 describe('consensus: what is given up for its holder', () => {
   it('tells by its signal that a leader’s agent was closed, before another leads', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { ConsensusLock, Election, KeyValueGroup } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { leaderOf, openGroups } from './ground.ts'
+import { leaderOf, openGroups } from './fixtures.ts'
 
 describe('consensus: locks', () => {
   let mesh: Mesh

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { KeyValueGroup } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { leaderOf, openGroups } from './ground.ts'
+import { leaderOf, openGroups } from './fixtures.ts'
 
 const rolesOf = (groups: readonly KeyValueGroup[]): string[] => groups.map((group) => group.status().role)
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
-import { Counter, openGroups } from './ground.ts'
+import { Counter, openGroups } from './fixtures.ts'
 
 /** As from JavaScript. */
 const any = (value: unknown) => value as never

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type KeyValueGroup, keyValue, type MachineGroup, type Node } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { Counter, openGroups } from './ground.ts'
+import { Counter, openGroups } from './fixtures.ts'
 
 describe('consensus: proposals and reads', () => {
   let mesh: Mesh

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { GROUP, OperatedGroup } from '../../../scripts/simulate/scenarios/consensus/operated-group.ts'
 import { planRecovery } from '../../../src/runtime/consensus/recovery-plan.ts'
 import { markRestored } from '../../../src/runtime/consensus/restore-marker.ts'
-import { Counter, leaderOf } from './ground.ts'
+import { Counter, leaderOf } from './fixtures.ts'
 
 const WAIT = { timeout: 30_000 }
 const EVENTUAL = { consistency: 'eventual' } as const

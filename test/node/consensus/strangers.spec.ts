@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
-import { openGroups } from './ground.ts'
+import { openGroups } from './fixtures.ts'
 
 const PATIENT = { timeout: 30_000 }
 

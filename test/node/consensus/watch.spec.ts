@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { KeyValueGroup, MachineGroup, WatchedValue, WatchSnapshot } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { Counter, leaderOf, openGroups } from './ground.ts'
+import { Counter, leaderOf, openGroups } from './fixtures.ts'
 
 type Item = WatchedValue | WatchSnapshot<ReadonlyMap<string, unknown>>
 

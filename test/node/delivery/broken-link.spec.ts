@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { PROTOCOL as POINT_TO_POINT } from '../../../protocols/point-to-point/constants.ts'
 import { PROTOCOL as REQUESTS } from '../../../protocols/request-response/constants.ts'
 import type { StreamLink } from '../../../src/runtime/links/link.ts'
-import { fateOf, withMesh } from '../../agent/ground.ts'
+import { settlementOf, withMesh } from '../../agent/fixtures.ts'
 import { numbers } from '../../kit/numbers.ts'
-import { KeyGround, type Resident } from '../../runtime/keys/ground.ts'
+import { KeysFixture, type Resident } from '../../runtime/keys/fixtures.ts'
 
 /** Breaks the streams that the node has opened for a protocol. */
 function breakLinks({ services }: Resident, protocol: string): void {
@@ -15,15 +15,15 @@ function breakLinks({ services }: Resident, protocol: string): void {
 
 describe('a link that breaks with much on it', () => {
   it('is one failure of its host: what was on it goes over the next', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const a = await ground.start('a')
     const worker = await ground.run(a.services.agents.register('worker', {}, {}))
     const slow = (): Promise<void> => ground.world.sleep(1_000)
     worker.receive(slow, { concurrency: 100 }).handle('ask', slow)
     const b = await ground.start('b')
     const agent = await ground.run(b.services.agents.register('sender', {}, {}))
-    const sends = numbers(50).map((i) => fateOf(agent.send('worker', i, { delivery: 'at-least-once' })))
-    const asks = numbers(50).map((i) => fateOf(agent.request('worker', i, { type: 'ask', idempotent: true })))
+    const sends = numbers(50).map((i) => settlementOf(agent.send('worker', i, { delivery: 'at-least-once' })))
+    const asks = numbers(50).map((i) => settlementOf(agent.request('worker', i, { type: 'ask', idempotent: true })))
     await ground.advance(500)
     breakLinks(b, POINT_TO_POINT)
     breakLinks(b, REQUESTS)
@@ -48,10 +48,12 @@ describe('a message to a host whose circuit is open', () => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker', { handle: { ask } }))
         worker.receive(receive, { concurrency: 100 })
         const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
-        for (const i of numbers(5)) fateOf(agent.request('worker', i, { type: 'ask', timeout: 100 }))
+        for (const i of numbers(5)) settlementOf(agent.request('worker', i, { type: 'ask', timeout: 100 }))
         await mesh.advance(200)
         await assert.rejects(mesh.run(agent.request('worker', 0, { type: 'ask' })), { code: 'ERR_CIRCUIT_OPEN' })
-        const sends = numbers(20).map((i) => fateOf(agent.send('worker', i, { delivery: 'at-least-once', ...options })))
+        const sends = numbers(20).map((i) =>
+          settlementOf(agent.send('worker', i, { delivery: 'at-least-once', ...options }))
+        )
         await mesh.advance(20_000)
         assert.deepEqual(new Set(sends.map(({ status, code }) => code ?? status)), new Set(['fulfilled']))
       })

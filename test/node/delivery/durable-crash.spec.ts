@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Agent, Receiver } from '../../../src/index.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
 import { createMesh } from '../../../src/testing/index.ts'
+import { seededRng } from '../../../src/testing/random.ts'
 
 const [SENDER, RECEIVER] = [0, 1]
 const MESSAGES = 40
@@ -39,7 +39,7 @@ interface Conditions {
 }
 
 async function play(seed: number, { failing, receiverDies, commits = false }: Conditions): Promise<void> {
-  const { random } = seededDice(`durable-crash/${seed}`)
+  const { random } = seededRng(`durable-crash/${seed}`)
   const chance = (share: number): boolean => random() < share
   const disks = { syncLatency: [0.2, 15] as [number, number] }
   await using mesh = await createMesh({ nodes: 2, seed, latency: [1, 20], loss: 0.01, disks })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
-import { eventsOf } from '../../agent/ground.ts'
+import { eventsOf } from '../../agent/fixtures.ts'
 
 describe('what has outlived its time', () => {
   it('is no request any more once its handler has time for it', async () => {

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
-import type { Letter } from '../../../src/index.ts'
+import type { DeadLetter } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { eventsOf, withMesh } from '../../agent/ground.ts'
+import { eventsOf, withMesh } from '../../agent/fixtures.ts'
 
 const ONCE = { delivery: 'exactly-once' } as const
 /** A code of the application's own, so that no circuit opens. */
 const NOT_NOW = Object.assign(new Error('not now'), { code: 'NOT_NOW' })
 const QUICK = { maxRetries: 1, retryStrategy: 'fixed' } as const
 
-async function lettersOf(mesh: Mesh, i: number, agent?: string): Promise<Letter[]> {
-  const letters: Letter[] = []
+async function lettersOf(mesh: Mesh, i: number, agent?: string): Promise<DeadLetter[]> {
+  const letters: DeadLetter[] = []
   for await (const letter of mesh.nodes[i]!.deadLetters.list({ agent })) letters.push(letter)
   return letters
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Agent } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { eventsOf } from '../../agent/ground.ts'
+import { eventsOf } from '../../agent/fixtures.ts'
 import { numbers } from '../../kit/numbers.ts'
 
 const ONCE = { delivery: 'at-most-once' } as const

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { SendOptions } from '../../../src/index.ts'
-import { eventsOf, withMesh } from '../../agent/ground.ts'
+import { eventsOf, withMesh } from '../../agent/fixtures.ts'
 
 const WAYS: Record<string, SendOptions> = {
   'in causal order, until they are acknowledged': { ordering: 'causal', delivery: 'at-least-once' },

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { fateOf, withMesh } from '../../agent/ground.ts'
+import { settlementOf, withMesh } from '../../agent/fixtures.ts'
 import { SMALL } from '../../kit/full-mailbox.ts'
 import { numbers } from '../../kit/numbers.ts'
 
@@ -18,7 +18,7 @@ describe('a member that takes no more', () => {
           await mesh.sleep(5 * i)
           return agent.send('worker', i, { delivery })
         })
-        const ends = fates.map(fateOf)
+        const ends = fates.map(settlementOf)
         await mesh.advance(1_100)
         assert.deepEqual(
           ends.filter(({ status }) => status === 'rejected'),
@@ -38,7 +38,7 @@ describe('a member that takes no more', () => {
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive: never, ...SMALL }))
         await mesh.run(mesh.nodes[1]!.agent('worker', { receive: never, ...SMALL }))
         const agent = await mesh.run(mesh.nodes[2]!.agent('sender'))
-        const send = (i: number) => fateOf(agent.send('worker', i, { delivery, timeout: 60_000 }))
+        const send = (i: number) => settlementOf(agent.send('worker', i, { delivery, timeout: 60_000 }))
         // Both are full, and then some wait.
         for (const i of numbers(60)) {
           send(i)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Message, Node } from '../../../src/index.ts'
 import type { Explanation } from '../../../src/node/explain/types.ts'
 import { createMesh, type Mesh, type MeshOptions } from '../../../src/testing/index.ts'
-import { withMesh } from '../../agent/ground.ts'
+import { withMesh } from '../../agent/fixtures.ts'
 
 const BOTH: MeshOptions = { nodes: 2, latency: [0.2, 0.4], transports: ['tcp', 'quic'] }
 const NEAR: MeshOptions = { ...BOTH, datagrams: true }

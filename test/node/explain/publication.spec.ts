@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { KeyValueGroup, Node } from '../../../src/index.ts'
-import { withMesh } from '../../agent/ground.ts'
+import { withMesh } from '../../agent/fixtures.ts'
 
 const TOPIC = 'orders.new'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { SendOptions } from '../../../src/index.ts'
-import { withMesh } from '../../agent/ground.ts'
+import { withMesh } from '../../agent/fixtures.ts'
 
 const TEXT = Array.from({ length: 5_000 }, (_, i) => i).join(' ')
 

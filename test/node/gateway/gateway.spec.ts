@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { MeshError } from '../../../protocols/errors.ts'
 import { assemble } from '../../../src/node/assemble.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
-import type { Gateway, Inside } from '../../../src/node/gateway/gateway.ts'
+import type { Gateway, GatewayComponents } from '../../../src/node/gateway/gateway.ts'
 import type { Inbound } from '../../../src/runtime/delivery/inbound.ts'
 import type { ServedCall } from '../../../src/runtime/delivery/served-call.ts'
 import { World } from '../../../src/testing/world.ts'
@@ -11,11 +11,11 @@ const SHOP = 'shop@127.0.0.1'
 
 /** A host outside that has one agent, `till`, and announces it; what comes for others it does not have. */
 class Shop implements Gateway {
-  inside!: Inside
+  inside!: GatewayComponents
   readonly taken: unknown[] = []
   stopped = false
 
-  async start(inside: Inside): Promise<void> {
+  async start(inside: GatewayComponents): Promise<void> {
     this.inside = inside
     const has = ({ target }: Inbound | ServedCall): boolean => target === 'till' || target === 'backroom'
     const nobody = (): MeshError => new MeshError('ERR_NO_RESPONDERS', 'nobody')

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import type { Inbox } from '../../../src/agent/inbox.ts'
 import { AgentRegistry } from '../../../src/node/agents/registry.ts'
+import { AgentMetrics } from '../../../src/node/observability/agent-metrics.ts'
 import { agentMetrics } from '../../../src/node/observability/agents.ts'
-import { Work } from '../../../src/node/observability/work.ts'
 import { systemClock } from '../../../src/runtime/system/clock.ts'
 
 describe('metrics of agents', () => {
   it('have the first 1,000 names, and count all', () => {
     const registry = new AgentRegistry('self', 5_000)
-    const work = new Work(systemClock, false)
+    const work = new AgentMetrics(systemClock, false)
     for (let i = 0; i < 1_500; i++) {
       const inbox = { pending: 2, work: work.ofAgent() } as Inbox
       for (const instance of ['a', 'b']) registry.add({ name: `agent-${i}`, instance, inbox })

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Inside } from '../../../src/node/gateway/gateway.ts'
+import type { GatewayComponents } from '../../../src/node/gateway/gateway.ts'
 import { MetricsGateway } from '../../../src/node/observability/gateway.ts'
 
 describe('whoever asks for metrics without end', () => {
@@ -13,7 +13,7 @@ describe('whoever asks for metrics without end', () => {
         now += 10
         return []
       }
-    } as unknown as Inside
+    } as unknown as GatewayComponents
     const gateway = new MetricsGateway({ host: '127.0.0.1', port: 0 })
     await gateway.start(inside)
     const readAt = async (ms: number): Promise<number> => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { KeyValueGroup, Message, NodeEvent, Subscription } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { leaderOf, openGroups } from '../consensus/ground.ts'
+import { leaderOf, openGroups } from '../consensus/fixtures.ts'
 
 const textOf = ({ data, extensions }: Message) => `${Number(extensions?.['sequence'])} ${data}`
 

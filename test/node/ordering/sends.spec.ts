@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { KeyValueGroup, Message, NodeEvent, SendOptions } from '../../../src/index.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { openGroups } from '../consensus/ground.ts'
+import { openGroups } from '../consensus/fixtures.ts'
 
 const numberOf = ({ extensions }: Message) => Number(extensions?.['sequence'])
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Template } from '../../../src/agent/templates.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
-import { type PipelineCallsParts, pipelineCalls } from '../../../src/node/pipeline/calls.ts'
+import { type PipelineCallsComponents, pipelineCalls } from '../../../src/node/pipeline/calls.ts'
 
 describe('calls of pipelines', () => {
   it('share what they have in common, which is forgotten once there were many others', async () => {
@@ -10,7 +10,7 @@ describe('calls of pipelines', () => {
       ...{ self: 'self', lineage: 'lineage', limits: resolveConfig({}).limits, protect: () => undefined },
       caller: { request: async (template: Template) => void templates.push(template) }
     }
-    const port = pipelineCalls(parts as unknown as PipelineCallsParts)
+    const port = pipelineCalls(parts as unknown as PipelineCallsComponents)
     const call = (pipeline: string) => port.request('stage', 1, { type: 'parse', routing: { pipeline } })
     await call('first')
     await call('first')

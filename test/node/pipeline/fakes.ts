@@ -111,9 +111,9 @@ export function setUp() {
   const mesh = new FakeMesh()
   const clock = new ManualClock()
   const random = seeded(7)
-  const dice = { random, bytes: (length: number) => Uint8Array.from({ length }, () => random() * 256) }
+  const rng = { random, bytes: (length: number) => Uint8Array.from({ length }, () => random() * 256) }
   const events: PipelineEvent[] = []
-  const host = () => new Pipelines({ port: mesh, clock, dice, events: (event) => events.push(event) })
+  const host = () => new Pipelines({ port: mesh, clock, rng, events: (event) => events.push(event) })
   return { mesh, clock, events, pipelines: host(), elsewhere: host() }
 }
 

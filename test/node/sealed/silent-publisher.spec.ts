@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Node } from '../../../src/index.ts'
-import { eventsOf, withMesh } from '../../agent/ground.ts'
+import { eventsOf, withMesh } from '../../agent/fixtures.ts'
 import { numbers } from '../../kit/numbers.ts'
 
 const SECRETLY = { encrypt: true, durable: true } as const

@@ -4,7 +4,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { isSampled } from '../../../protocols/envelope/trace.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Mesh, MeshOptions } from '../../../src/testing/index.ts'
-import { withMesh } from '../../agent/ground.ts'
+import { withMesh } from '../../agent/fixtures.ts'
 import { Spans } from '../../kit/spans.ts'
 
 const SAMPLED = { trace: { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', tracestate: 'a=1' } }

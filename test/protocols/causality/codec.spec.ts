@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { BlockDecoder } from '../../../protocols/causality/block-decoder.ts'
 import { BlockEncoder } from '../../../protocols/causality/block-encoder.ts'
 import * as codec from '../../../protocols/causality/codec.ts'
-import { type DestinationKind, MAX_SLOTS, type Way } from '../../../protocols/causality/constants.ts'
+import { type DeliveryPath, type DestinationKind, MAX_SLOTS } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
 import { Cursor, writeVarint } from '../../../protocols/envelope/varint.ts'
 
@@ -11,7 +11,7 @@ const plain = { noNullPrototype: true }
 const name = fc.string({ minLength: 1, maxLength: 40, unit: 'grapheme' }).filter((text) => text.isWellFormed())
 const whole = fc.integer({ min: 1, max: 2 ** 50 })
 const kind = fc.integer({ min: 0, max: 3 }) as fc.Arbitrary<DestinationKind>
-const way = fc.integer({ min: 0, max: 2 }) as fc.Arbitrary<Way>
+const way = fc.integer({ min: 0, max: 2 }) as fc.Arbitrary<DeliveryPath>
 const dependency = fc.record({ kind, destination: name, producer: name, epoch: whole, number: whole }, plain)
 const bare = ({ kind, destination, producer, epoch, number }: Dependency): Dependency => ({
   ...{ kind, destination, producer, epoch, number }

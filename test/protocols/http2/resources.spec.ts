@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { MAX_PLACES } from '../../../protocols/http2/constants.ts'
-import { formatProgress, parseProgress } from '../../../protocols/http2/places.ts'
+import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { pathOf, resourceOf } from '../../../protocols/http2/resources.ts'
 
 describe('paths', () => {

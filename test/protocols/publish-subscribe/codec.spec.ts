@@ -99,7 +99,7 @@ describe('publish-subscribe codec', () => {
     fc.assert(
       fc.property(numbered, taken, (numbered, taken) => {
         assert.deepEqual(codec.decodeNumbered(codec.encodeNumbered(numbered)), numbered)
-        assert.deepEqual(codec.decodeTaken(codec.encodeTaken(taken)), taken)
+        assert.deepEqual(codec.decodeStreamAck(codec.encodeStreamAck(taken)), taken)
       })
     )
     const log = { log: 1, began: 0, before: 0, last: 1, interest: 1, numbers: new Uint8Array(1) }
@@ -117,7 +117,7 @@ describe('publish-subscribe codec', () => {
       codec.decodeRepair,
       codec.decodeSkip,
       codec.decodeNumbered,
-      codec.decodeTaken
+      codec.decodeStreamAck
     ]
     fc.assert(
       fc.property(bytes, (bytes) => {

@@ -8,7 +8,7 @@ import {
   encodeFetch,
   encodeRecord
 } from '../../../protocols/publish-subscribe/log-codec.ts'
-import type { Beginning } from '../../../protocols/publish-subscribe/messages.ts'
+import type { StartPosition } from '../../../protocols/publish-subscribe/messages.ts'
 
 const number = fc.maxSafeNat()
 const bytes = fc.uint8Array({ maxLength: 100 })
@@ -16,7 +16,7 @@ const topic = fc.constantFrom('a', 'a.b', 'ü.b')
 
 describe('the codec of logs', () => {
   it('reads what it writes', () => {
-    const beginnings: Beginning[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
+    const beginnings: StartPosition[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
     const parts = {
       ...{ reader: number, turn: number, publisher: fc.constantFrom('', '12D3'), pattern: topic },
       ...{ beginning: fc.constantFrom(...beginnings), epoch: number, value: number, messages: number, bytes: number }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { seededDice } from '../../../src/testing/dice.ts'
+import { seededRng } from '../../../src/testing/random.ts'
 import { Cluster } from './group.ts'
 
 const HOSTS = 5
@@ -19,7 +19,7 @@ class Storm {
 
   constructor(cluster: Cluster, seed: number) {
     this.cluster = cluster
-    this.#random = seededDice(`storm ${seed}`).random
+    this.#random = seededRng(`storm ${seed}`).random
   }
 
   #below(n: number): number {

@@ -1,14 +1,14 @@
 import type { Replica } from '../../../src/runtime/consensus/replica.ts'
-import { Replicas } from '../../../src/runtime/consensus/replicas.ts'
+import { ReplicaManager } from '../../../src/runtime/consensus/replica-manager.ts'
 import type { Committed, ConsensusEvent, ReplicaOptions } from '../../../src/runtime/consensus/types.ts'
-import { LinkTable } from '../../../src/runtime/links/table.ts'
+import { LinkTable } from '../../../src/runtime/links/link-table.ts'
 import type { LinkHandler } from '../../../src/runtime/links/types.ts'
 import { createMemoryStore } from '../../../src/runtime/storage/memory-store.ts'
 import { openStore } from '../../../src/runtime/storage/store.ts'
 import type { Store } from '../../../src/runtime/storage/types.ts'
 import type { SimulatedDisk } from '../../../src/testing/disk.ts'
-import { type Place, World, type WorldOptions } from '../../../src/testing/world.ts'
-import { LIMITS } from '../links/ground.ts'
+import { type HostLocation, World, type WorldOptions } from '../../../src/testing/world.ts'
+import { LIMITS } from '../links/fixtures.ts'
 import { Ledger } from './ledger.ts'
 
 const GROUP = 'orders'
@@ -29,27 +29,27 @@ export interface GroupSetting extends WorldOptions {
 /** One life of a host. */
 export class Host {
   readonly label: string
-  readonly place: Place
+  readonly place: HostLocation
   readonly store: Store
-  readonly replicas: Replicas
+  readonly replicas: ReplicaManager
   readonly links: LinkTable
   readonly events: ConsensusEvent[] = []
   /** By group. */
   readonly ledgers = new Map<string, Ledger>()
 
-  constructor(label: string, place: Place, store: Store, cluster: Cluster) {
+  constructor(label: string, place: HostLocation, store: Store, cluster: Cluster) {
     this.label = label
     this.place = place
     this.store = store
     const { host } = place.network
     this.links = new LinkTable({
-      ...{ host, clock: place.clock, dice: place.dice, formats: ['messagepack'] },
+      ...{ host, clock: place.clock, rng: place.rng, formats: ['messagepack'] },
       limits: LIMITS,
       onEvent: () => {},
       onHeard: () => {}
     })
-    this.replicas = new Replicas({
-      ...{ self: host.peer, clock: place.clock, random: () => place.dice.random() },
+    this.replicas = new ReplicaManager({
+      ...{ self: host.peer, clock: place.clock, random: () => place.rng.random() },
       links: { register: (handler) => this.links.register(watched(handler, host.peer, cluster)), to: this.#to },
       ...{ store: () => store, marks: place.marks, maxFrame: cluster.setting.maxFrame ?? LIMITS.maxFrame },
       emit: (event) => this.events.push(event)

@@ -3,8 +3,8 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { encodeMessage } from '../../../protocols/raft/codec.ts'
 import { Kind, MAX_BEATS, RAFT } from '../../../protocols/raft/constants.ts'
 import type { Message } from '../../../src/core/consensus/types.ts'
-import { Outgoing } from '../../../src/runtime/consensus/outgoing.ts'
-import { Replicas } from '../../../src/runtime/consensus/replicas.ts'
+import { RaftTransport } from '../../../src/runtime/consensus/raft-transport.ts'
+import { ReplicaManager } from '../../../src/runtime/consensus/replica-manager.ts'
 import type { Link, LinkHandler, Links } from '../../../src/runtime/links/types.ts'
 import { createMemoryStore } from '../../../src/runtime/storage/memory-store.ts'
 import { Cluster } from './group.ts'
@@ -77,7 +77,7 @@ async function lone() {
     to: (to) => ({ send: (kind) => sent.push({ to, kind }) > 0 }) as Partial<Link> as Link
   }
   const parts = { self: 'a', clock, links, store: () => store, maxFrame: 2 ** 24, emit: nothing }
-  const replicas = new Replicas({ ...parts, random: () => 0 })
+  const replicas = new ReplicaManager({ ...parts, random: () => 0 })
   const replica = await replicas.open('alone', { voters: ['a'], state: new Ledger() })
   /** The timer fires, so many ms after its time. */
   const fire = async (late: number): Promise<void> => {
@@ -143,7 +143,7 @@ describe('what goes to links', () => {
         return { peer, send } as Link
       }
     }
-    const outgoing = new Outgoing(links, (peer, group) => lost.push(`${peer} in ${group}`))
+    const outgoing = new RaftTransport(links, (peer, group) => lost.push(`${peer} in ${group}`))
     return { outgoing, lost, lanes }
   }
   const settled = () => new Promise((resolve) => setImmediate(resolve))

@@ -1,12 +1,12 @@
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Applying, Outcome, Replicated } from '../../../src/runtime/consensus/types.ts'
+import type { ApplyContext, Outcome, Replicated } from '../../../src/runtime/consensus/types.ts'
 
 /** A state machine that keeps what it is told: `'…!'` is refused, `'…?'` a repeat. */
 export class Ledger implements Replicated {
   lines: string[] = []
   applied: Replicated['applied']
 
-  apply(data: Uint8Array, { index }: Applying): Outcome {
+  apply(data: Uint8Array, { index }: ApplyContext): Outcome {
     const line = Buffer.from(data).toString()
     this.applied = line.endsWith('?') ? undefined : { part: 'machine', body: line }
     if (line.endsWith('!')) return { ok: false, code: 'ERR_HANDLER', message: line }

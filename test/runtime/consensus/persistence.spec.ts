@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { Write } from '../../../src/core/consensus/ready.ts'
 import type { Message, Snapshot } from '../../../src/core/consensus/types.ts'
-import { Persistence } from '../../../src/runtime/consensus/persistence.ts'
+import { RaftPersistence } from '../../../src/runtime/consensus/persistence.ts'
 import type { RaftStore } from '../../../src/runtime/consensus/raft-store.ts'
 
 const message = (round: number): Message => ({ kind: 'heartbeat-reply', round, from: 'a', to: 'b', term: 1 })
@@ -20,7 +20,7 @@ function ground() {
       return deferred.promise
     }
   } as Partial<RaftStore> as RaftStore
-  const persistence = new Persistence({
+  const persistence = new RaftPersistence({
     store,
     send: (sent) => deeds.push(`send ${sent.kind === 'heartbeat-reply' && sent.round}`),
     installed: ({ index }) => deeds.push(`installed ${index}`),

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import type { Write } from '../../../src/core/consensus/ready.ts'
 import type { Entry, HardState, Snapshot } from '../../../src/core/consensus/types.ts'
-import { type Loaded, load } from '../../../src/runtime/consensus/load.ts'
+import { type LoadedReplica, loadReplica } from '../../../src/runtime/consensus/load.ts'
 import { createMemoryStore } from '../../../src/runtime/storage/memory-store.ts'
 import type { Store } from '../../../src/runtime/storage/types.ts'
 
 const GROUP = 'stock/ü'
 const configuration = { voters: ['a', 'b', 'c'], outgoing: [], learners: ['d'] }
 
-const open = (store: Store, voters = configuration.voters): Promise<Loaded> =>
-  load(store, GROUP, 'a', { ...configuration, voters })
+const open = (store: Store, voters = configuration.voters): Promise<LoadedReplica> =>
+  loadReplica(store, GROUP, 'a', { ...configuration, voters })
 const entry = (index: number, term: number): Entry => ({
   ...{ index, term, kind: 'command', data: new Uint8Array([index, term]) }
 })
@@ -21,7 +21,7 @@ let number = 0
 const write = (entries: Entry[], hardState?: HardState, snapshot?: Snapshot): Write => ({
   ...{ number: ++number, sync: true, hardState, snapshot, entries }
 })
-const terms = ({ entries }: Loaded): string[] => entries.map(({ index, term }) => `${index}:${term}`)
+const terms = ({ entries }: LoadedReplica): string[] => entries.map(({ index, term }) => `${index}:${term}`)
 
 /** All that a store has. */
 async function contents(store: Store): Promise<Map<string, Uint8Array>> {
@@ -47,7 +47,7 @@ describe('a replica’s store', () => {
   })
 
   it('gives who is no member an empty group', async () => {
-    const { snapshot } = await load(createMemoryStore(), GROUP, 'z', configuration)
+    const { snapshot } = await loadReplica(createMemoryStore(), GROUP, 'z', configuration)
     assert.deepEqual(snapshot.configuration, { voters: [], outgoing: [], learners: [] })
   })
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { keep } from '../../../src/core/replicated/outcome.ts'
+import { storeOutcome } from '../../../src/core/replicated/outcome.ts'
 import { Cluster } from './group.ts'
 import { Ledger } from './ledger.ts'
 
@@ -47,7 +47,7 @@ describe('buffers retained by a replica', () => {
   })
 
   it("are exactly as large as a session's stored result", () => {
-    const kept = keep({ ok: true, value: { total: 1 } }) as Uint8Array
+    const kept = storeOutcome({ ok: true, value: { total: 1 } }) as Uint8Array
     assert.equal(kept.buffer.byteLength, kept.byteLength)
   })
 })

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { ENTRY } from '../../../protocols/datagram/constants.ts'
-import { DatagramDriver, type DatagramParts } from '../../../src/runtime/datagram/datagrams.ts'
-import type { Draft } from '../../../src/runtime/delivery/composer.ts'
+import { type DatagramComponents, DatagramDriver } from '../../../src/runtime/datagram/driver.ts'
+import type { Draft } from '../../../src/runtime/delivery/message-builder.ts'
 import type { Link } from '../../../src/runtime/links/types.ts'
-import { systemDice as dice } from '../../../src/runtime/system/dice.ts'
+import { systemRng as rng } from '../../../src/runtime/system/random.ts'
 
 describe('runtime/datagram: with a peer that closes its link', () => {
   it('are begun again after a second, not with each message', async () => {
@@ -15,10 +15,10 @@ describe('runtime/datagram: with a peer that closes its link', () => {
     }
     const socket = { local: { address: '192.0.2.1', port: 1 }, largest: 1_472, close: async () => {} }
     const driver = new DatagramDriver({
-      ...{ dice, links: { register: () => {}, to }, datagrams: { bind: async () => socket } },
+      ...{ rng, links: { register: () => {}, to }, datagrams: { bind: async () => socket } },
       clock: { monotonic: () => now, after: () => ({ cancel: () => {} }) },
       membership: { set: () => {}, member: () => ({ entries: new Map([[ENTRY, {}]]) }) }
-    } as unknown as DatagramParts)
+    } as unknown as DatagramComponents)
     await driver.start()
     const message = { attributes: { qos: { latency: 'realtime' } } } as unknown as Draft
     for (; now < 3_000; now += 10) {

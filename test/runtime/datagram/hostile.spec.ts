@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import type { Agent } from '../../../src/index.ts'
 import { seeded } from '../../core/seeded.ts'
-import { Meddled } from './meddled.ts'
+import { InterceptedPair } from './intercepted-pair.ts'
 
 const REALTIME = { type: 'echo', latency: 'realtime', timeout: 5_000 } as const
 
-async function talking(): Promise<{ it: Meddled; asker: Agent; handled: number[] }> {
-  const it = await Meddled.create()
+async function talking(): Promise<{ it: InterceptedPair; asker: Agent; handled: number[] }> {
+  const it = await InterceptedPair.create()
   const handled: number[] = []
   const echo = ({ data }: { data: number }): number => {
     handled.push(data)

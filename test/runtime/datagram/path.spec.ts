@@ -3,21 +3,21 @@ import { readAcknowledgement, writeAcknowledgement } from '../../../protocols/da
 import { Content } from '../../../protocols/datagram/constants.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { decodeNumber, encodeNumber } from '../../../protocols/point-to-point/codec.ts'
-import { parcelOf } from '../../../src/runtime/datagram/parcel.ts'
-import { Path } from '../../../src/runtime/datagram/path.ts'
-import type { Keys } from '../../../src/runtime/datagram/seal.ts'
-import { Clockwork } from '../clockwork.ts'
+import type { Keys } from '../../../src/runtime/datagram/packet-cipher.ts'
+import { contentsOf } from '../../../src/runtime/datagram/packet-contents.ts'
+import { DatagramPath } from '../../../src/runtime/datagram/path.ts'
+import { CountingClock } from '../counting-clock.ts'
 
 const PEER = { address: 'peer', port: 1 }
 
 /** An open path, and what leaves by it: datagrams as they are, by their numbers. */
 function path() {
-  const clockwork = new Clockwork()
+  const clockwork = new CountingClock()
   const sent: Uint8Array[] = []
   const lost: unknown[] = []
   const socket = { largest: 1_472, send: () => {} }
   const owner = { content: () => {}, arrived: () => {}, lost: () => lost.push(1), astray: () => lost.push(1) }
-  const it = new Path({ clock: clockwork.clock, random: () => 0.5, socket }, owner)
+  const it = new DatagramPath({ clock: clockwork.clock, random: () => 0.5, socket }, owner)
   const seal = (_session: number, number: number, plaintext: Uint8Array): Buffer => {
     sent[number] = Uint8Array.from(plaintext)
     return Buffer.from(plaintext)
@@ -47,7 +47,7 @@ function path() {
 describe('runtime/datagram/path', () => {
   it('loses sight of nothing where so much comes that acknowledgements alone use up the numbers', () => {
     const { it, clockwork, sent, lost, probe, acknowledge, pass } = path()
-    it.send(parcelOf(Content.cancel, encodeNumber(1)))
+    it.send(contentsOf(Content.cancel, encodeNumber(1)))
     const first = sent.length - 1
     // Each was overtaken, so it is acknowledged at once.
     it.arrive(1_000, probe, PEER)
@@ -62,7 +62,7 @@ describe('runtime/datagram/path', () => {
   it('goes on looking for its size after it was closed in the middle of that', () => {
     const { it, sent, acknowledge, pass } = path()
     const large = (): number => sent.filter(({ length }) => length > 1_200).length
-    it.send(parcelOf(Content.cancel, encodeNumber(1)))
+    it.send(contentsOf(Content.cancel, encodeNumber(1)))
     pass(5_000)
     assert.equal(it.open, false)
     assert.equal(large(), 1)
@@ -70,7 +70,7 @@ describe('runtime/datagram/path', () => {
     assert.equal(it.takes(1), false)
     acknowledge(sent.length - 1)
     assert.ok(it.open)
-    it.send(parcelOf(Content.cancel, encodeNumber(2)))
+    it.send(contentsOf(Content.cancel, encodeNumber(2)))
     pass(500)
     assert.equal(large(), 2)
   })

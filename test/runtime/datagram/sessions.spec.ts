@@ -3,7 +3,7 @@ import { KEY_OVERLAP } from '../../../protocols/datagram/constants.ts'
 import type { Association } from '../../../src/runtime/datagram/association.ts'
 import { Sessions } from '../../../src/runtime/datagram/sessions.ts'
 import type { Clock } from '../../../src/runtime/ports.ts'
-import { systemDice } from '../../../src/runtime/system/dice.ts'
+import { systemRng } from '../../../src/runtime/system/random.ts'
 
 describe('runtime/datagram: sessions', () => {
   it('leave nothing behind of an association that is over, no timer of an hour either', () => {
@@ -16,7 +16,7 @@ describe('runtime/datagram: sessions', () => {
         return timer
       }
     } as unknown as Clock
-    const [ours, theirs] = [new Sessions(clock, systemDice), new Sessions(clock, systemDice)]
+    const [ours, theirs] = [new Sessions(clock, systemRng), new Sessions(clock, systemRng)]
     const [here, there] = [{ path: {} }, { path: {} }] as unknown as [Association, Association]
     const offer = ours.offer(here)
     ours.complete(here, { ...theirs.answer(there, offer), addresses: [] }, () => {})
@@ -29,7 +29,7 @@ describe('runtime/datagram: sessions', () => {
   it('of who offers again and again, and sends nothing, are two at most', () => {
     let now = 0
     const clock = { monotonic: () => now } as unknown as Clock
-    const [ours, theirs] = [new Sessions(clock, systemDice), new Sessions(clock, systemDice)]
+    const [ours, theirs] = [new Sessions(clock, systemRng), new Sessions(clock, systemRng)]
     const [here, there] = [{ path: {} }, { path: {} }] as unknown as [Association, Association]
     const answered = Array.from({ length: 5 }, () => {
       now += KEY_OVERLAP

@@ -3,8 +3,8 @@ import fc from 'fast-check'
 import { decodeAck, encodeAck } from '../../../protocols/point-to-point/codec.ts'
 import { Kind, MAX_RANGES } from '../../../protocols/point-to-point/constants.ts'
 import { AckBatch } from '../../../src/runtime/delivery/ack-batch.ts'
+import type { FlushScheduler } from '../../../src/runtime/links/flush-scheduler.ts'
 import type { StreamLink } from '../../../src/runtime/links/link.ts'
-import type { Turn } from '../../../src/runtime/links/turn.ts'
 
 /** A batch over a link that only keeps what it is given. */
 function batch() {
@@ -18,7 +18,7 @@ function batch() {
     flush() {}
   }
   const turn = { number: 0, schedule() {} }
-  const acks = new AckBatch(link as unknown as StreamLink, turn as unknown as Turn)
+  const acks = new AckBatch(link as unknown as StreamLink, turn as unknown as FlushScheduler)
   const decoded = (next: number): number[] => {
     const all: number[] = []
     const settle = (first: number, last: number): void => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import type { Agent } from '../../../src/agent/agent.ts'
 import type { SendOptions } from '../../../src/agent/types.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
 import { createMesh, type Mesh } from '../../../src/testing/index.ts'
-import { type Fate, fateOf } from '../../agent/ground.ts'
+import { seededRng } from '../../../src/testing/random.ts'
+import { type Settlement, settlementOf } from '../../agent/fixtures.ts'
 
 const NODES = 4
 const ROUNDS = 25
@@ -13,7 +13,7 @@ interface Undertaking {
   what: string
   tag: string
   sender: Agent
-  fate: Fate<unknown>
+  fate: Settlement<unknown>
 }
 
 /** One run: agents on every node, messages and requests between them, while hosts die, come back and lose each other. */
@@ -27,7 +27,7 @@ class Chaos {
 
   constructor(mesh: Mesh, seed: string) {
     this.#mesh = mesh
-    this.#random = seededDice(`chaos/${seed}`).random
+    this.#random = seededRng(`chaos/${seed}`).random
   }
 
   async run(): Promise<void> {
@@ -61,14 +61,14 @@ class Chaos {
   }
 
   #disturb(): void {
-    const dice = this.#random()
-    if (dice < 0.2) {
+    const rng = this.#random()
+    if (rng < 0.2) {
       const i = this.#pick()
       this.#mesh.partition(
         [i],
         [0, 1, 2, 3].filter((j) => j !== i)
       )
-    } else if (dice < 0.3) {
+    } else if (rng < 0.3) {
       const i = this.#pick()
       this.#senders[i] = undefined
       this.#mesh.crash(i, { silent: this.#random() < 0.5 })
@@ -96,7 +96,7 @@ class Chaos {
       this.#random() < 0.5
         ? ['send', sender.send('worker', tag, options)]
         : ['request', sender.request('worker', tag, { type: 'ask', timeout: 100 + this.#random() * 5_000 })]
-    this.#undertakings.push({ what, tag, sender, fate: fateOf(promise) })
+    this.#undertakings.push({ what, tag, sender, fate: settlementOf(promise) })
   }
 
   #judge(): void {

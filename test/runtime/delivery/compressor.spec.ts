@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { CompressionCode, DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { readData } from '../../../protocols/envelope/read-data.ts'
-import { Draft } from '../../../src/runtime/delivery/composer.ts'
 import { Compressor } from '../../../src/runtime/delivery/compressor.ts'
 import type { Writing } from '../../../src/runtime/delivery/data-formats.ts'
+import { Draft } from '../../../src/runtime/delivery/message-builder.ts'
 
 const writing: Writing = { plain: 'json', evolving: 'json', compressions: ['zstd', 'gzip'], maxFrame: 1 << 20 }
 const attributes = { source: '/a', type: 't' }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { Deliveries, type Delivery } from '../../../src/core/delivery/deliveries.ts'
+import { type DedupEntry, DedupWindow } from '../../../src/core/delivery/dedup-window.ts'
 import { DeliveryRecord } from '../../../src/runtime/delivery/delivery-record.ts'
 import { createMemoryStore } from '../../../src/runtime/storage/memory-store.ts'
 
@@ -15,7 +15,7 @@ const steps = fc.array(
   { maxLength: 150 }
 )
 
-function seen({ epoch, floor, bounds }: Deliveries<Delivery>): object {
+function seen({ epoch, floor, bounds }: DedupWindow<DedupEntry>): object {
   return { epoch, floor, bounds: [...bounds] }
 }
 
@@ -25,7 +25,7 @@ describe('the record of a host’s deliveries', () => {
       fc.asyncProperty(steps, fc.integer({ min: 1, max: 6 }), async (list, mostYoung) => {
         const store = createMemoryStore()
         let record = new DeliveryRecord('a', store, mostYoung)
-        let deliveries: Deliveries<Delivery> = await record.load(ENTROPY)
+        let deliveries: DedupWindow<DedupEntry> = await record.load(ENTROPY)
         let written = seen(deliveries)
         let epoch = 1
         let floor = 1
@@ -61,7 +61,7 @@ describe('the record of a host’s deliveries', () => {
 
   it('writes as much for the next delivery, whatever its sender has left unsettled', () => {
     const record = new DeliveryRecord('a', createMemoryStore())
-    const deliveries = new Deliveries<Delivery>(ENTROPY)
+    const deliveries = new DedupWindow<DedupEntry>(ENTROPY)
     let most = 0
     let sum = 0
     for (let number = 2; number <= 20_000; number += 2) {

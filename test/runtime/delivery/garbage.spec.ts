@@ -18,7 +18,7 @@ import { assemble } from '../../../src/node/assemble.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
 import type { Node } from '../../../src/node/node.ts'
 import { World } from '../../../src/testing/world.ts'
-import { framed, hello } from '../links/ground.ts'
+import { framed, hello } from '../links/fixtures.ts'
 
 /** A node with an agent, and a peer next to it that is no node. */
 async function victim(seed = 1) {

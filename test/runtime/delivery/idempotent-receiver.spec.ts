@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Place } from '../../../protocols/point-to-point/codec.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import { IdempotentReceiver } from '../../../src/runtime/delivery/idempotent-receiver.ts'
 import type { Inbound } from '../../../src/runtime/delivery/inbound.ts'
-import type { Flushable } from '../../../src/runtime/links/turn.ts'
+import type { Flushable } from '../../../src/runtime/links/flush-scheduler.ts'
 import { createMemoryStore } from '../../../src/runtime/storage/memory-store.ts'
 import type { Change, Store } from '../../../src/runtime/storage/types.ts'
 
@@ -21,7 +21,7 @@ class Copy implements Inbound {
   readonly bounded = true
   readonly orphaned = false
   readonly peer: string
-  readonly place: Place
+  readonly place: ProducerSequence
   answers: string[] = []
 
   constructor(peer: string, number: number, floor = 1, epoch = EPOCH) {

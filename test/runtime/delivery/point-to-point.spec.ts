@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { eventsOf, fateOf, gate, withMesh } from '../../agent/ground.ts'
+import { eventsOf, gate, settlementOf, withMesh } from '../../agent/fixtures.ts'
 import { numbers } from '../../kit/numbers.ts'
 
 const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
@@ -15,7 +15,7 @@ describe('messages between nodes', () => {
       }
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
-      const sends = numbers(8).map((i) => fateOf(agent.send('worker', i, ACKNOWLEDGED)))
+      const sends = numbers(8).map((i) => settlementOf(agent.send('worker', i, ACKNOWLEDGED)))
       for (let i = 0; i < 8; i++) {
         await mesh.advance(4_000)
         const passed = next
@@ -38,7 +38,7 @@ describe('messages between nodes', () => {
       const never = () => new Promise(() => {})
       await mesh.run(mesh.nodes[1]!.agent('worker', { receive: never }))
       const agent = await mesh.run(mesh.nodes[0]!.agent('sender'))
-      const sends = numbers(5).map((i) => fateOf(agent.send('worker', i, { ...ACKNOWLEDGED, maxRetries: 10 })))
+      const sends = numbers(5).map((i) => settlementOf(agent.send('worker', i, { ...ACKNOWLEDGED, maxRetries: 10 })))
       await mesh.advance(500)
       await mesh.run(mesh.nodes[2]!.agent('worker', { receive: ({ data }) => void handled.push(data) }))
       mesh.crash(1)
@@ -54,8 +54,8 @@ describe('messages between nodes', () => {
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => void handled++ }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
       mesh.partition([0], [1])
-      const short = fateOf(agent.send('worker', 1, { ...ACKNOWLEDGED, maxRetries: 50 }))
-      const limited = fateOf(agent.send('worker', 2, { ...ACKNOWLEDGED, maxRetries: 1 }))
+      const short = settlementOf(agent.send('worker', 1, { ...ACKNOWLEDGED, maxRetries: 50 }))
+      const limited = settlementOf(agent.send('worker', 2, { ...ACKNOWLEDGED, maxRetries: 1 }))
       await mesh.advance(2_500)
       mesh.heal()
       await mesh.advance(60_000)
@@ -71,7 +71,7 @@ describe('messages between nodes', () => {
       const heard: number[] = []
       await mesh.run(mesh.nodes[0]!.agent('quick', { receive: ({ data }) => void heard.push(data) }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
-      const stuck = numbers(1_900).map(() => fateOf(agent.send('stuck', 0, { delivery: 'at-most-once' })))
+      const stuck = numbers(1_900).map(() => settlementOf(agent.send('stuck', 0, { delivery: 'at-most-once' })))
       await mesh.advance(3_000)
       assert.ok(
         stuck.some(({ code }) => code === 'ERR_BACKPRESSURE') || stuck.every(({ status }) => status !== 'pending')
@@ -87,7 +87,7 @@ describe('messages between nodes', () => {
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => {} }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
       mesh.partition([0], [1])
-      const sends = numbers(30).map((i) => fateOf(agent.send('worker', i, { delivery: 'at-most-once' })))
+      const sends = numbers(30).map((i) => settlementOf(agent.send('worker', i, { delivery: 'at-most-once' })))
       await mesh.advance(3_000)
       assert.ok(sends.every(({ status }) => status === 'fulfilled'))
       const lost = events.reduce((sum, event) => sum + (event.kind === 'dropped' ? event.count : 0), 0)
@@ -101,7 +101,7 @@ describe('messages between nodes', () => {
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: ({ data }) => void heard.push(data) }))
       const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
       for (const i of numbers(10)) void agent.send('worker', i, { delivery: 'at-most-once' })
-      const sends = numbers(10).map((i) => fateOf(agent.send('worker', 10 + i, ACKNOWLEDGED)))
+      const sends = numbers(10).map((i) => settlementOf(agent.send('worker', 10 + i, ACKNOWLEDGED)))
       await mesh.run(mesh.nodes[1]!.stop())
       await mesh.advance(100)
       assert.deepEqual(heard, numbers(20))

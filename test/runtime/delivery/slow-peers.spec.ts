@@ -6,10 +6,10 @@ import { COUNTED } from '../../../protocols/framing/constants.ts'
 import { Kind, PROTOCOL, RequestFlag } from '../../../protocols/request-response/constants.ts'
 import { assemble } from '../../../src/node/assemble.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
-import { Draft } from '../../../src/runtime/delivery/composer.ts'
+import { Draft } from '../../../src/runtime/delivery/message-builder.ts'
 import { World } from '../../../src/testing/world.ts'
-import { fateOf, withMesh } from '../../agent/ground.ts'
-import { framed, hello } from '../links/ground.ts'
+import { settlementOf, withMesh } from '../../agent/fixtures.ts'
+import { framed, hello } from '../links/fixtures.ts'
 
 /** The body of one request, as any client would write it. */
 function requests(type: string, flags = 0): (id: number) => [number, Uint8Array] {
@@ -105,7 +105,7 @@ describe('a peer that stops reading', () => {
       mesh.partition([0], [1])
       const data = randomBytes(30_000)
       const fates = Array.from({ length: 400 }, () =>
-        fateOf(agent.request('worker', data, { type: 'wait', timeout: 1_000 }))
+        settlementOf(agent.request('worker', data, { type: 'wait', timeout: 1_000 }))
       )
       await mesh.advance(1_500)
       // A queue of ours that is full says nothing about the peer: it opens no circuit.

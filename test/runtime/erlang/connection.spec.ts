@@ -5,8 +5,8 @@ import { OURS } from '../../../protocols/distributed-erlang/constants.ts'
 import { readMail } from '../../../protocols/distributed-erlang/mail.ts'
 import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { Atom, Pid, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
-import { Connection } from '../../../src/runtime/erlang/connection.ts'
-import { Turn } from '../../../src/runtime/links/turn.ts'
+import { ErlangConnection } from '../../../src/runtime/erlang/connection.ts'
+import { FlushScheduler } from '../../../src/runtime/links/flush-scheduler.ts'
 import type { Clock } from '../../../src/runtime/ports.ts'
 import { systemClock } from '../../../src/runtime/system/clock.ts'
 import { until } from '../../kit/until.ts'
@@ -19,8 +19,8 @@ function connected(clock: Clock = systemClock) {
   const mail: unknown[] = []
   const ends: (Error | undefined)[] = []
   far.on('error', () => {}).resume()
-  const connection = new Connection({
-    ...{ socket, peer, flags: OURS, clock, turn: new Turn(clock), tickTime: 60_000, messageBytes: 1_000 },
+  const connection = new ErlangConnection({
+    ...{ socket, peer, flags: OURS, clock, turn: new FlushScheduler(clock), tickTime: 60_000, messageBytes: 1_000 },
     signal: (signal, input) => void mail.push(signal.kind === 'send' ? readMail(input) : signal),
     closed: (error) => void ends.push(error)
   })

@@ -6,7 +6,7 @@ import { encodeChanges } from '../../../protocols/gossip/map-codec.ts'
 import type { GossipMessage } from '../../../protocols/gossip/messages.ts'
 import { BatchWriter, openPacket, packetToSign, sealPacket, signatureInput } from '../../../protocols/gossip/packet.ts'
 import { DEFAULT_QUEUE_LIMITS } from '../../../src/core/flow/watermarks.ts'
-import { Gossip } from '../../../src/runtime/gossip/gossip.ts'
+import { GossipDriver } from '../../../src/runtime/gossip/gossip.ts'
 import { sendAll } from '../../../src/runtime/gossip/sender.ts'
 import type { GossipEvent, Rumour } from '../../../src/runtime/gossip/types.ts'
 import type { Links } from '../../../src/runtime/links/types.ts'
@@ -14,7 +14,7 @@ import { createMemoryStore } from '../../../src/runtime/storage/memory-store.ts'
 import { codec, createTestMesh, message, type TestMesh, type TestNode } from '../pubsub/mesh.ts'
 
 interface Gossiper extends TestNode {
-  gossip: Gossip
+  gossip: GossipDriver
   told: GossipEvent[]
   heard: unknown[]
 }
@@ -33,8 +33,8 @@ describe('the gossip of a node', () => {
       const { host, broadcast } = place.network
       const told: GossipEvent[] = []
       const store = createMemoryStore()
-      const gossip = new Gossip({
-        ...{ host, links, broadcast, membership, clock: place.clock, dice: place.dice, codec },
+      const gossip = new GossipDriver({
+        ...{ host, links, broadcast, membership, clock: place.clock, rng: place.rng, codec },
         ...{ store: () => store, emit: (event) => void told.push(event) }
       })
       const heard: unknown[] = []
@@ -239,7 +239,7 @@ describe('the gossip of a node', () => {
     const spread = (bytes: number) => spreader.gossip.spread(TOPIC, new Uint8Array(bytes), 30_000, 3)
     await assert.rejects(spread(65_537), { code: 'ERR_MESSAGE_TOO_LARGE' })
     const noise = async () => {
-      for (;;) await spreader.gossip.spread(TOPIC, spreader.place.dice.bytes(60_000), 30_000, 3)
+      for (;;) await spreader.gossip.spread(TOPIC, spreader.place.rng.bytes(60_000), 30_000, 3)
     }
     await assert.rejects(mesh.world.time.run(noise(), 60_000), { code: 'ERR_QUEUE_FULL', retryable: true })
   })

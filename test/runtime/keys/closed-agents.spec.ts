@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { verifies } from '../../../src/runtime/keys/certificate.ts'
-import { KeyGround } from './ground.ts'
+import { KeysFixture } from './fixtures.ts'
 
 const SECURITY = { rotateAfter: 600_000, overlap: 60_000, clockSkew: 1_000 }
 const TEXT = Buffer.from('text')
 
 describe('keys of an agent that is no longer hosted', () => {
   it('are released from memory, derived again on use and deleted when they expire', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const { services } = await ground.start('a', SECURITY)
     const { keys } = services
     const original = keys.own('task')
@@ -27,7 +27,7 @@ describe('keys of an agent that is no longer hosted', () => {
   })
 
   it('still verify on another node after their host has gone', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const host = (await ground.start('a', SECURITY)).services.keys
     const { keys } = (await ground.start('b', SECURITY)).services
     const [first, second] = [host.own('first'), host.own('second')]

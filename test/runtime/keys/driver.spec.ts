@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { verifies } from '../../../src/runtime/keys/certificate.ts'
-import { KeyGround } from './ground.ts'
+import { KeysFixture } from './fixtures.ts'
 
 const MINUTE = 60_000
 /** Short, because a mesh has much to do in a week. */
@@ -9,7 +9,7 @@ const rotation = { rotateAfter: 2 * MINUTE, overlap: MINUTE, clockSkew: 1_000 }
 describe('keys of agents', () => {
   it('are made on first use, vouched for by their host, and found by others', async () => {
     for (const algorithm of ['ed25519', 'p256'] as const) {
-      const ground = new KeyGround()
+      const ground = new KeysFixture()
       const a = await ground.start('a', { algorithm }, ['worker'])
       const b = await ground.start('b')
       const certificate = await ground.run(b.services.keys.of(a.peer, 'worker'))
@@ -26,14 +26,14 @@ describe('keys of agents', () => {
   })
 
   it('are not made for agents that are not there', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const a = await ground.start('a')
     const b = await ground.start('b')
     await assert.rejects(ground.run(b.services.keys.of(a.peer, 'nobody')), { code: 'ERR_UNTRUSTED' })
   })
 
   it('outlive a crash, on disk and sealed', async () => {
-    const ground = new KeyGround({ disks: {} })
+    const ground = new KeysFixture({ disks: {} })
     const b = await ground.start('b')
     const a = await ground.start('a', {}, ['worker'])
     const { id } = await ground.run(b.services.keys.of(a.peer, 'worker'))
@@ -43,7 +43,7 @@ describe('keys of agents', () => {
   })
 
   it('are renewed in time, beside the former one, which ends', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const a = await ground.start('a', rotation, ['worker'])
     const b = await ground.start('b', rotation)
     const { keys } = a.services
@@ -62,7 +62,7 @@ describe('keys of agents', () => {
   })
 
   it('of a message are found by their id, after a rotation too', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const a = await ground.start('a', rotation, ['worker'])
     const b = await ground.start('b', rotation)
     const { id } = a.services.keys.own('worker').certificate
@@ -75,7 +75,7 @@ describe('keys of agents', () => {
   })
 
   it('that are revoked are refused by everybody, who was away and who starts again too', async () => {
-    const ground = new KeyGround({ disks: {} })
+    const ground = new KeysFixture({ disks: {} })
     const a = await ground.start('a', {}, ['worker'])
     const b = await ground.start('b')
     const c = await ground.start('c')
@@ -101,7 +101,7 @@ describe('keys of agents', () => {
   })
 
   it('are good, or revoked, whether or not a node remembers them', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const a = await ground.start('a', {}, ['worker'])
     const b = await ground.start('b')
     const { certificate } = a.services.keys.own('worker')
@@ -113,7 +113,7 @@ describe('keys of agents', () => {
   })
 
   it('of a host that is revoked are all refused; nobody else may say it', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const a = await ground.start('a', {}, ['worker'])
     const b = await ground.start('b')
     const { blob, id } = await ground.run(b.services.keys.of(a.peer, 'worker'))
@@ -131,7 +131,7 @@ describe('keys of agents', () => {
   })
 
   it('of a host whose clock is far off are refused, and its operator’s neighbours learn why', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     const a = await ground.start('a', {}, ['worker'], 5 * MINUTE)
     const b = await ground.start('b')
     await assert.rejects(ground.run(b.services.keys.of(a.peer, 'worker')), /has not begun: look at the clocks/)
@@ -142,7 +142,7 @@ describe('keys of agents', () => {
   })
 
   it('cost a host nothing whose agents use none', async () => {
-    const ground = new KeyGround()
+    const ground = new KeysFixture()
     await ground.start('a', {}, ['worker'])
     const b = await ground.start('b', {}, ['worker'])
     await ground.advance(MINUTE)

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { KeysExchange } from '../../../src/runtime/keys/exchange.ts'
-import { stations } from '../links/ground.ts'
+import { linkHosts } from '../links/fixtures.ts'
 
 describe('what hosts ask each other about keys', () => {
   it('brings a list of revocations whole, as long as there can be one', async () => {
-    const { a, b, time } = await stations(2, { queueBytes: 8 * 2 ** 20 })
+    const { a, b, time } = await linkHosts(2, { queueBytes: 8 * 2 ** 20 })
     const heard: number[] = []
     const [told] = [a, b].map(({ table, place }) => {
       const nothing = { fingerprint: 0, blobs: [] }

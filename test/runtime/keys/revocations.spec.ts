@@ -4,19 +4,19 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import { signRevocation } from '../../../protocols/keys/signed.ts'
 import { HostKey } from '../../../src/runtime/keys/host-key.ts'
-import { Revocations } from '../../../src/runtime/keys/revocations.ts'
+import { RevocationStore } from '../../../src/runtime/keys/revocations.ts'
 import type { Store } from '../../../src/runtime/storage/types.ts'
-import { Time } from '../../../src/testing/time.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 describe('revocations that peers tell of', () => {
   it('are taken at a pace, so that nobody has a whole mesh check his own without end', async () => {
     const key = await generateKeyPair('Ed25519')
     const [host, peer] = [new HostKey(key.raw.subarray(0, 32)), peerIdFromPrivateKey(key).toString()]
-    const time = new Time()
+    const time = new VirtualTime()
     const clock = time.clock()
     const store = { write: async () => {} } as Partial<Store> as Store
     const yes = (): boolean => true
-    const revocations = new Revocations({
+    const revocations = new RevocationStore({
       ...{ host, clock, store: () => store, mayRevoke: yes, isMember: yes, applied: () => {} }
     })
     const at = clock.now()

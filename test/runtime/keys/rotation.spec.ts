@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { verifies } from '../../../src/runtime/keys/certificate.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
-import { KeyGround, type Resident } from './ground.ts'
+import { seededRng } from '../../../src/testing/random.ts'
+import { KeysFixture, type Resident } from './fixtures.ts'
 
 const SEEDS = 20
 /** ms between two messages, each way. */
@@ -15,13 +15,13 @@ interface Bounds {
 
 /** What is signed here and checked there, and what is sealed there and opened here, each a while later. */
 class Traffic {
-  readonly #ground: KeyGround
+  readonly #ground: KeysFixture
   readonly #agent: Resident
   readonly #other: Resident
   readonly used = new Set<string>()
   arrived = 0
 
-  constructor(ground: KeyGround, agent: Resident, other: Resident) {
+  constructor(ground: KeysFixture, agent: Resident, other: Resident) {
     this.#ground = ground
     this.#agent = agent
     this.#other = other
@@ -52,10 +52,10 @@ class Traffic {
 describe(`rotation under traffic, over ${SEEDS} seeds`, () => {
   it('loses no message that takes less than the overlap, with clocks that differ, and takes no key after its end', async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const { random } = seededDice(`rotation ${seed}`)
+      const { random } = seededRng(`rotation ${seed}`)
       const between = (least: number, most: number): number => Math.floor(least + random() * (most - least))
       const bounds: Bounds = { rotateAfter: between(4_000, 15_000), overlap: between(4_000, 10_000), clockSkew: 1_000 }
-      const ground = new KeyGround({ seed })
+      const ground = new KeysFixture({ seed })
       const a = await ground.start('a', bounds, ['worker'], between(-500, 500))
       const b = await ground.start('b', bounds, [], between(-500, 500))
       const traffic = new Traffic(ground, a, b)

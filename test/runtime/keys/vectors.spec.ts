@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createPublicKey, diffieHellman } from 'node:crypto'
 import { verifies } from '../../../src/runtime/keys/certificate.ts'
 import { HostKey } from '../../../src/runtime/keys/host-key.ts'
-import { createPair, type KeyPair } from '../../../src/runtime/keys/pair.ts'
+import { createPair, type KeyPair } from '../../../src/runtime/keys/key-pair.ts'
 import { privateKeyOf } from '../../../src/runtime/keys/private-key.ts'
 
 /** §7.1, tests 1 to 3. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { BATCH_BYTES, BATCH_FRAMES } from '../../../protocols/framing/constants.ts'
 import { ReceiveCredit, SendCredit } from '../../../src/runtime/links/credit.ts'
-import { LIMITS, stations, text, WORD } from './ground.ts'
+import { LIMITS, linkHosts, text, WORD } from './fixtures.ts'
 
 describe('credit between two ends', () => {
   it('never stalls a sender whose receiver consumes, and never lets it pass the window by more than a batch', () => {
@@ -48,7 +48,7 @@ describe('credit between two ends', () => {
 
 describe('a receiver that consumes nothing', () => {
   it('stops its sender at the window, says so, and lets it go on', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
     let sent = 0
@@ -72,7 +72,7 @@ describe('a receiver that consumes nothing', () => {
   })
 
   it('holds no more than the window of bytes and a batch', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
     let refused = 0
@@ -91,7 +91,7 @@ describe('a receiver that consumes nothing', () => {
   })
 
   it('stops one lane alone', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     b.consuming = false
     for (let i = 0; i < 5_000; i++) a.to(b, 'normal').send(WORD, text('x'), true)
     await time.advance(1_000)
@@ -102,7 +102,7 @@ describe('a receiver that consumes nothing', () => {
   })
 
   it('takes a message larger than its window, one at a time', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     for (let i = 0; i < 3; i++) {
       link.send(WORD, new Uint8Array(900_000), true)

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { Kind } from '../../../protocols/framing/constants.ts'
-import { framed, hello, PROTOCOL, rogue, stations, text, WORD } from './ground.ts'
+import { framed, hello, linkHosts, PROTOCOL, rogue, text, WORD } from './fixtures.ts'
 
 describe('an echo', () => {
   it('tells how long the way there and back takes, whatever waits for credit', async () => {
-    const { time, a, b } = await stations(2, { window: { frames: 1024, bytes: 262_144 } }, { latency: [7, 7] })
+    const { time, a, b } = await linkHosts(2, { window: { frames: 1024, bytes: 262_144 } }, { latency: [7, 7] })
     const link = a.to(b)
     link.send(WORD, text('first'), true)
     await time.advance(100)
@@ -14,7 +14,7 @@ describe('an echo', () => {
   })
 
   it('asked for behind what was sent is answered once that has come', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     for (let i = 0; i < 100; i++) link.send(WORD, text(String(i)), true)
     await time.run(link.echo(true), 60_000)
@@ -22,7 +22,7 @@ describe('an echo', () => {
   })
 
   it('fails with its link, and costs whoever answers one that nobody asked for the stream', async () => {
-    const { world, time, a, b } = await stations(2)
+    const { world, time, a, b } = await linkHosts(2)
     const echo = a.to(b).echo()
     a.to(b).abort(new Error('gone'))
     await assert.rejects(echo, { code: 'ERR_LINK_CLOSED' })
@@ -33,7 +33,7 @@ describe('an echo', () => {
   })
 
   it('that is never answered costs the peer its stream in the end', async () => {
-    const { world, time, a } = await stations(2)
+    const { world, time, a } = await linkHosts(2)
     const { network } = await world.place('mute')
     await network.host.start()
     a.place.network.host.learn(network.host.peer, network.host.addresses())
@@ -56,7 +56,7 @@ describe('a link whose peer has a better way now', () => {
   it('is followed by another, and nothing that goes over that overtakes what went over the first', async () => {
     const transports = ['tcp', 'quic'] as const
     for (let seed = 1; seed <= 20; seed++) {
-      const { time, a, b } = await stations(2, {}, { seed, transports, latency: [1, 50], loss: 0.1 })
+      const { time, a, b } = await linkHosts(2, {}, { seed, transports, latency: [1, 50], loss: 0.1 })
       const said: string[] = []
       const say = (transport: 'quic' | undefined): void => {
         for (let i = 0; i < 20; i++) {

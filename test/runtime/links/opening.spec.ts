@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { MeshError } from '../../../protocols/errors.ts'
-import { PROTOCOL, SIGN, stations, text, WORD } from './ground.ts'
+import { linkHosts, PROTOCOL, SIGN, text, WORD } from './fixtures.ts'
 
 describe('opening and closing links', () => {
   it('closes what is idle, and opens it again when it is needed', async () => {
-    const { time, a, b } = await stations(2, { idleTimeout: 5_000 })
+    const { time, a, b } = await linkHosts(2, { idleTimeout: 5_000 })
     const first = a.to(b)
     first.send(WORD, text('one'), true)
     await time.advance(4_000)
@@ -23,7 +23,7 @@ describe('opening and closing links', () => {
   })
 
   it('keeps an idle link over which something is expected', async () => {
-    const { time, a, b } = await stations(2, { idleTimeout: 5_000 })
+    const { time, a, b } = await linkHosts(2, { idleTimeout: 5_000 })
     a.keptOpen = true
     const link = a.to(b)
     link.send(WORD, text('one'), true)
@@ -32,7 +32,7 @@ describe('opening and closing links', () => {
   })
 
   it('waits longer and longer for a peer that cannot be reached, with jitter, and reaches it at last', async () => {
-    const { world, time, a, b } = await stations(2, {}, { timeout: 100 })
+    const { world, time, a, b } = await linkHosts(2, {}, { timeout: 100 })
     world.cut('a', 'b')
     const delays: number[] = []
     for (let i = 0; i < 14; i++) {
@@ -54,7 +54,7 @@ describe('opening and closing links', () => {
   })
 
   it('tries a patient one for as long as a handshake may take, and sends what has waited', async () => {
-    const { world, time, a, b } = await stations(2, {}, { timeout: 100 })
+    const { world, time, a, b } = await linkHosts(2, {}, { timeout: 100 })
     a.patient = true
     world.cut('a', 'b')
     a.to(b).send(WORD, text('patient'), true)
@@ -71,7 +71,7 @@ describe('opening and closing links', () => {
   })
 
   it('counts links that failed together as one failure', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     const { host } = a.place.network
     const failing: (() => void)[] = []
     host.open = () =>
@@ -91,7 +91,7 @@ describe('opening and closing links', () => {
   })
 
   it('waits no longer for a peer that it hears is reachable', async () => {
-    const { world, time, a, b } = await stations(2, {}, { timeout: 100 })
+    const { world, time, a, b } = await linkHosts(2, {}, { timeout: 100 })
     world.cut('a', 'b')
     const lanes = ['normal', 'bulk'] as const
     for (let i = 0; i < 10; i++) {
@@ -110,7 +110,7 @@ describe('opening and closing links', () => {
   })
 
   it('gives up a stream that does not open, within the handshake’s time', async () => {
-    const { time, a, b } = await stations(2, { handshakeTimeout: 1_000 })
+    const { time, a, b } = await linkHosts(2, { handshakeTimeout: 1_000 })
     const { host } = a.place.network
     host.open = (_peer, _protocol, options) =>
       new Promise((_, reject) => options?.signal?.addEventListener('abort', () => reject(options.signal?.reason)))
@@ -123,7 +123,7 @@ describe('opening and closing links', () => {
   })
 
   it('gives up a peer that takes the stream and says nothing', async () => {
-    const { world, time, a } = await stations(1, { handshakeTimeout: 2_000 })
+    const { world, time, a } = await linkHosts(1, { handshakeTimeout: 2_000 })
     const { host } = (await world.place('mute')).network
     await host.start()
     host.handle(`${PROTOCOL}/normal`, (channel) => {
@@ -140,7 +140,7 @@ describe('opening and closing links', () => {
   })
 
   it('tells both ends when the connection goes, and starts anew', async () => {
-    const { world, time, a, b } = await stations(2, {}, { timeout: 1_000 })
+    const { world, time, a, b } = await linkHosts(2, {}, { timeout: 1_000 })
     const link = a.to(b)
     link.send(WORD, text('one'), true)
     await time.advance(50)
@@ -156,7 +156,7 @@ describe('opening and closing links', () => {
   })
 
   it('opens nothing once it is stopped, and takes nothing', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     a.to(b).send(WORD, text('one'), true)
     await time.advance(50)
     await time.run(a.table.stop(), 10_000)
@@ -168,7 +168,7 @@ describe('opening and closing links', () => {
   })
 
   it('has no link for a protocol that nobody registered', async () => {
-    const { a, b } = await stations(2)
+    const { a, b } = await linkHosts(2)
     assert.throws(() => a.table.to(b.peer, '/unknown/1.0.0', 'normal'), { code: 'ERR_UNSUPPORTED' })
   })
 })

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { COUNTED, Kind } from '../../../protocols/framing/constants.ts'
 import { encodeCredit } from '../../../protocols/framing/messages.ts'
-import { framed, hello, type Rogue, rogue, SIGN, stations, text, WORD } from './ground.ts'
+import { framed, hello, linkHosts, type Rogue, rogue, SIGN, text, WORD } from './fixtures.ts'
 
 /** What a peer that writes these bytes finds. */
 async function offend(bytes: readonly Uint8Array[], wait = 100) {
-  const ground = await stations(2)
+  const ground = await linkHosts(2)
   const { world, time, a, b } = ground
   const peer: Rogue = await rogue(world, a.place, b)
   for (const chunk of bytes) peer.channel.write(chunk)
@@ -48,7 +48,7 @@ describe('what a peer does wrong', () => {
   }
 
   it('sending beyond its credit costs it the stream once the window and a batch are full', async () => {
-    const { time, b, a, world } = await stations(2)
+    const { time, b, a, world } = await linkHosts(2)
     b.consuming = false
     const peer = await rogue(world, a.place, b)
     peer.channel.write(framed(hello()))
@@ -60,7 +60,7 @@ describe('what a peer does wrong', () => {
   })
 
   it('what its protocol calls garbage costs it the stream too', async () => {
-    const { world, time, a, b } = await stations(2)
+    const { world, time, a, b } = await linkHosts(2)
     b.frame = () => {
       throw new RangeError('a mistake of ours')
     }
@@ -71,7 +71,7 @@ describe('what a peer does wrong', () => {
   })
 
   it('more streams than it may have are reset, and the others stay', async () => {
-    const { world, time, a, b } = await stations(2)
+    const { world, time, a, b } = await linkHosts(2)
     const peers: Rogue[] = []
     for (let i = 0; i < 6; i++) peers.push(await rogue(world, a.place, b))
     await time.advance(100)
@@ -86,7 +86,7 @@ describe('what a peer does wrong', () => {
   })
 
   it('a hello that does not come costs it the stream after the handshake’s time, even byte by byte', async () => {
-    const { world, time, a, b } = await stations(2)
+    const { world, time, a, b } = await linkHosts(2)
     const [silent, slow] = [await rogue(world, a.place, b), await rogue(world, a.place, b, 'bulk')]
     const bytes = framed(hello())
     for (const [i] of bytes.entries()) {
@@ -122,7 +122,7 @@ describe('what a peer does wrong', () => {
   })
 
   it('replies that it does not read cost it the stream after the read deadline, those that it reads slowly do not', async () => {
-    const { world, time, a, b } = await stations(2)
+    const { world, time, a, b } = await linkHosts(2)
     const credits = (frames: number): Uint8Array => framed([Kind.credit, encodeCredit({ frames, bytes: 1 << 30 })])
     const [deaf, slow] = [await rogue(world, a.place, b), await rogue(world, a.place, b, 'bulk')]
     for (const { channel } of [deaf, slow]) channel.write(framed(hello({ frames: 0 }), [SIGN, text('?')]))
@@ -158,7 +158,7 @@ describe('what a peer does wrong', () => {
     )
     await fc.assert(
       fc.asyncProperty(fc.array(piece, { maxLength: 12 }), fc.integer(), async (pieces, seed) => {
-        const { world, time, a, b } = await stations(2, {}, { seed, fragmentation: 0.5 })
+        const { world, time, a, b } = await linkHosts(2, {}, { seed, fragmentation: 0.5 })
         const peer = await rogue(world, a.place, b)
         for (const bytes of pieces) if (bytes.length > 0) peer.channel.write(bytes)
         await time.advance(60_000)

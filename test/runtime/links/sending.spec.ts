@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { COUNTED } from '../../../protocols/framing/constants.ts'
-import { SIGN, stations, text, WORD } from './ground.ts'
+import { linkHosts, SIGN, text, WORD } from './fixtures.ts'
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
@@ -10,7 +10,7 @@ const written = (lines: readonly string[], since: number): number =>
 
 describe('sending over links', () => {
   it('keeps what is sent before the stream is open, and its order', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     for (const word of ['one', 'two', 'three']) assert.equal(link.send(WORD, text(word), true), true)
     assert.deepEqual(b.received, [])
@@ -21,7 +21,7 @@ describe('sending over links', () => {
   })
 
   it('sends a lone message in the same turn, and a burst in few writes', async () => {
-    const { world, time, a, b } = await stations(2)
+    const { world, time, a, b } = await linkHosts(2)
     const link = a.to(b)
     link.send(WORD, text('first'), true)
     await time.advance(50)
@@ -41,7 +41,7 @@ describe('sending over links', () => {
   })
 
   it('batches what follows within a turn, and sends it at its end', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     link.send(WORD, text('open'), true)
     await time.advance(50)
@@ -55,7 +55,7 @@ describe('sending over links', () => {
   })
 
   it('carries 16 MiB in one message, and the other lanes past it', async () => {
-    const { time, a, b } = await stations(2, {}, { bandwidth: 10_000_000 })
+    const { time, a, b } = await linkHosts(2, {}, { bandwidth: 10_000_000 })
     const bulk = a.to(b, 'bulk')
     bulk.send(WORD, new Uint8Array(16 * 2 ** 20), true)
     await time.advance(100)
@@ -71,7 +71,7 @@ describe('sending over links', () => {
   })
 
   it('sends an acknowledgement that came in the midst of a large frame right behind it', async () => {
-    const { time, a, b } = await stations(2, { queueBytes: 1 << 24 })
+    const { time, a, b } = await linkHosts(2, { queueBytes: 1 << 24 })
     const link = a.to(b)
     link.send(WORD, text('open'), true)
     await time.advance(50)
@@ -83,7 +83,7 @@ describe('sending over links', () => {
   })
 
   it('lets frames that cost nothing pass what waits for credit', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
     for (let i = 0; i < 3_000; i++) link.send(WORD, text('w'), true)
@@ -101,7 +101,7 @@ describe('sending over links', () => {
   })
 
   it('gathers what comes while nothing can leave, one message a turn, into few batches', async () => {
-    const { world, time, a, b } = await stations(2)
+    const { world, time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
     for (let i = 0; i < 1_500; i++) link.send(WORD, text('w'), true)
@@ -124,7 +124,7 @@ describe('sending over links', () => {
   })
 
   it('refuses what passes its queue, but always takes one more while it is writable', async () => {
-    const { time, a, b } = await stations(2, { queueBytes: 100_000 })
+    const { time, a, b } = await linkHosts(2, { queueBytes: 100_000 })
     b.consuming = false
     const link = a.to(b)
     const body = new Uint8Array(10_000)
@@ -145,7 +145,7 @@ describe('sending over links', () => {
   })
 
   it('takes what is sent in turn by whoever waits for room, however small its queue', async () => {
-    const { time, a, b } = await stations(2, { queueBytes: 1_000 })
+    const { time, a, b } = await linkHosts(2, { queueBytes: 1_000 })
     b.consuming = false
     const link = a.to(b)
     let sent = 0
@@ -160,7 +160,7 @@ describe('sending over links', () => {
   })
 
   it('gives the memory of a large frame back when it has left', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     const body = Buffer.alloc(300_000, 'x')
     const at = link.begin(WORD | COUNTED, body.length)
@@ -177,7 +177,7 @@ describe('sending over links', () => {
   })
 
   it('never throws for a frame that ends something: a peer that reads nothing loses the stream instead', async () => {
-    const { time, a, b } = await stations(2, { queueBytes: 10_000 })
+    const { time, a, b } = await linkHosts(2, { queueBytes: 10_000 })
     b.consuming = false
     const link = a.to(b)
     await time.advance(50)
@@ -197,7 +197,7 @@ describe('sending over links', () => {
   })
 
   it('flushes what is queued when it closes, however full the socket is', async () => {
-    const { time, a, b } = await stations(2, { queueBytes: 1 << 24, window: { frames: 10_000, bytes: 1 << 24 } })
+    const { time, a, b } = await linkHosts(2, { queueBytes: 1 << 24, window: { frames: 10_000, bytes: 1 << 24 } })
     const link = a.to(b)
     link.send(WORD, text('open'), true)
     await time.advance(50)
@@ -215,7 +215,7 @@ describe('sending over links', () => {
   })
 
   it('says what it could not send', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
     for (let i = 0; i < 3_000; i++) link.send(WORD, text('w'), true)
@@ -226,7 +226,7 @@ describe('sending over links', () => {
   })
 
   it('rejects those who wait when it closes', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
     for (let i = 0; i < 2_000; i++) link.send(WORD, text('w'), true)

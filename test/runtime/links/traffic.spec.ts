@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
-import { Traffic } from '../../../src/runtime/links/traffic.ts'
+import { TrafficCounters } from '../../../src/runtime/links/traffic.ts'
 
 describe('the traffic of links', () => {
   const link = { carrier: 'tcp', lane: 'normal', carried: 10, received: 1 } as const
 
   it('is that of all which are open and all which were, by what carried it and by lane', () => {
-    const traffic = new Traffic()
+    const traffic = new TrafficCounters()
     traffic.closed(link)
     traffic.closed({ ...link, carrier: 'quic' })
     const open = [link, { ...link, lane: 'bulk' }] as const

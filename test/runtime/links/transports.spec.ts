@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import type { Link } from '../../../src/runtime/links/types.ts'
 import { seeded } from '../../core/seeded.ts'
-import { PROTOCOL, type Station, stations, text, WORD } from './ground.ts'
+import { type LinkHost, linkHosts, PROTOCOL, text, WORD } from './fixtures.ts'
 
-const over = (from: Station, to: Station, transport?: 'tcp' | 'quic' | 'relay'): Link =>
+const over = (from: LinkHost, to: LinkHost, transport?: 'tcp' | 'quic' | 'relay'): Link =>
   from.table.to(to.peer, PROTOCOL, 'normal', transport)
 
 describe('links and the transports under them', () => {
   it('are one for each transport asked for, beside the one without', async () => {
-    const { time, a, b } = await stations(2, {}, { transports: ['tcp', 'quic'] })
+    const { time, a, b } = await linkHosts(2, {}, { transports: ['tcp', 'quic'] })
     const links = [over(a, b), over(a, b, 'quic'), over(a, b, 'tcp')]
     assert.equal(new Set(links).size, 3)
     assert.deepEqual([over(a, b), over(a, b, 'quic'), over(a, b, 'tcp')], links)
@@ -22,7 +22,7 @@ describe('links and the transports under them', () => {
   })
 
   it('fail alone where their transport cannot be had', async () => {
-    const { time, a, b } = await stations(2, {}, { transports: ['tcp'] })
+    const { time, a, b } = await linkHosts(2, {}, { transports: ['tcp'] })
     over(a, b, 'quic').send(WORD, text('lost'), true)
     over(a, b).send(WORD, text('there'), true)
     await time.advance(200)
@@ -36,7 +36,7 @@ describe('links and the transports under them', () => {
   })
 
   it('go over to a better connection behind what is under way, of which nothing is lost', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     const former = over(a, b)
     for (let i = 0; i < 50; i++) former.send(WORD, text(String(i)), true)
     await time.advance(100)
@@ -58,7 +58,7 @@ describe('links and the transports under them', () => {
   })
 
   it('keep the connection in use while answers are expected over a link that another takes the place of', async () => {
-    const { time, a, b } = await stations(2)
+    const { time, a, b } = await linkHosts(2)
     over(a, b).send(WORD, text('question'), true)
     await time.advance(100)
     a.keptOpen = true
@@ -70,7 +70,7 @@ describe('links and the transports under them', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = seeded(seed)
       const transports = ['relay', 'tcp', 'quic'] as const
-      const { time, a, b } = await stations(
+      const { time, a, b } = await linkHosts(
         2,
         { streamsPerPeer: 64 },
         { seed, latency: [5, 150], loss: 0.02, transports }
@@ -93,7 +93,7 @@ describe('links and the transports under them', () => {
   })
 
   it('wait as long as it takes for a receiver that is slow, and not for a way that is silent', async () => {
-    const { world, time, a, b } = await stations(2, {}, { transports: ['tcp', 'quic'] })
+    const { world, time, a, b } = await linkHosts(2, {}, { transports: ['tcp', 'quic'] })
     const numbers = Array.from({ length: 3_000 }, (_, i) => String(i))
     b.consuming = false
     for (const number of numbers.slice(0, 2_900)) over(a, b).send(WORD, text(number), true)

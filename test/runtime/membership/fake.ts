@@ -3,7 +3,14 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Link, LinkHandler, Links } from '../../../src/runtime/links/types.ts'
 import { createMembership } from '../../../src/runtime/membership/create.ts'
 import type { MembershipDriver, MembershipDriverOptions } from '../../../src/runtime/membership/types.ts'
-import type { Clock, ConnectionTransport, Dice, Host, OpenConnection, Timer } from '../../../src/runtime/ports.ts'
+import type {
+  Clock,
+  ConnectionTransport,
+  Host,
+  OpenConnection,
+  RandomSource,
+  Timer
+} from '../../../src/runtime/ports.ts'
 import { seeded } from '../../core/seeded.ts'
 
 /** A clock that moves when told, and lets promises settle between two of its steps. */
@@ -63,7 +70,7 @@ export class FakeNetwork {
     this.random = seeded(seed)
   }
 
-  get dice(): Dice {
+  get rng(): RandomSource {
     const { random } = this
     return { random, bytes: (length) => Uint8Array.from({ length }, () => Math.floor(random() * 256)) }
   }
@@ -80,7 +87,7 @@ export class FakeNetwork {
       host,
       links: host,
       clock: this.clock,
-      dice: this.dice,
+      rng: this.rng,
       self,
       options,
       report

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { LinkTable } from '../../../src/runtime/links/table.ts'
+import { LinkTable } from '../../../src/runtime/links/link-table.ts'
 import { createMembership } from '../../../src/runtime/membership/create.ts'
 import type { MembershipDriver, MembershipDriverOptions } from '../../../src/runtime/membership/types.ts'
 import { World, type WorldOptions } from '../../../src/testing/world.ts'
@@ -23,20 +23,20 @@ interface Resident {
 
 /** The driver over the links of production, on simulated hosts. */
 async function settle(world: World, label: string, options: MembershipDriverOptions): Promise<Resident> {
-  const { network, clock, dice } = await world.place(label)
+  const { network, clock, rng } = await world.place(label)
   const { host } = network
   const refused: unknown[] = []
   const links = new LinkTable({
     host,
     clock,
-    dice,
+    rng,
     formats: ['messagepack'],
     limits: LIMITS,
     onEvent: (event) => refused.push(event),
     onHeard: (peer) => membership.heard(peer)
   })
   const self = { name: label, region: 'eu', zone: undefined }
-  const membership = createMembership({ host, links, clock, dice, self, options })
+  const membership = createMembership({ host, links, clock, rng, self, options })
   host.onConnect = (peer) => membership.connected(peer)
   host.onDisconnect = (peer) => membership.disconnected(peer)
   await host.start()

@@ -3,11 +3,11 @@ import { encodeGossip, encodeHave, idOf } from '../../../protocols/plumtree/code
 import { FRAME } from '../../../protocols/plumtree/constants.ts'
 import type { Link, Links } from '../../../src/runtime/links/types.ts'
 import { PlumtreeBroadcast } from '../../../src/runtime/overlay/plumtree.ts'
-import { Clockwork } from '../clockwork.ts'
+import { CountingClock } from '../counting-clock.ts'
 
 describe('broadcast over Plumtree', () => {
   it('has one timer, however long payloads go on being announced by one neighbour before another pushes them', () => {
-    const clockwork = new Clockwork()
+    const clockwork = new CountingClock()
     const to = (peer: string) => ({ peer, send: () => {}, consumed: () => {} }) as unknown as Link
     const links = { register: () => {}, to } as unknown as Links
     const broadcast = new PlumtreeBroadcast({ links, clock: clockwork.clock })

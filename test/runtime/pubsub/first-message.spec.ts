@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { seededDice } from '../../../src/testing/dice.ts'
+import { seededRng } from '../../../src/testing/random.ts'
 import { collect, createTestMesh, message, type TestMeshOptions } from './mesh.ts'
 
 const SEEDS =
@@ -9,7 +9,7 @@ const SEEDS =
 
 /** Nodes publish all the time; others subscribe at any moment: from `ready` on each hears everything, each publisher in order. */
 async function scenario(seed: number, options: TestMeshOptions): Promise<{ fences: number; gossip: number }> {
-  const { random } = seededDice(`scenario ${seed}`)
+  const { random } = seededRng(`scenario ${seed}`)
   const mesh = await createTestMesh(7, { seed, latency: [1, 40], rumour: [1, 300], ...options })
   const { nodes, world } = mesh
   const published = new Map<string, number>()

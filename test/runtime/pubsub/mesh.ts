@@ -2,12 +2,12 @@ import assert from 'node:assert/strict'
 import { decode, encode } from '../../../protocols/envelope/index.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Entry, Member, MemberRecord, MembershipEvent } from '../../../src/core/membership/types.ts'
-import { LinkTable } from '../../../src/runtime/links/table.ts'
+import { LinkTable } from '../../../src/runtime/links/link-table.ts'
 import type { Membership } from '../../../src/runtime/membership/types.ts'
 import type { PubSubLimits } from '../../../src/runtime/pubsub/limits.ts'
 import { createPubSub } from '../../../src/runtime/pubsub/pubsub.ts'
 import type { MessageCodec, PubSub, PubSubEvent, Subscription } from '../../../src/runtime/pubsub/types.ts'
-import { type Place, World, type WorldOptions } from '../../../src/testing/world.ts'
+import { type HostLocation, World, type WorldOptions } from '../../../src/testing/world.ts'
 
 export const codec: MessageCodec = {
   encode: (message) => encode(message, 'messagepack'),
@@ -145,7 +145,7 @@ class SpreadMembership implements Membership {
 export interface TestNode {
   name: string
   peer: string
-  place: Place
+  place: HostLocation
   membership: SpreadMembership
   links: LinkTable
   pubsub: PubSub
@@ -169,8 +169,8 @@ export interface TestMeshOptions extends WorldOptions {
 export async function createTestMesh(count: number, options: TestMeshOptions = {}): Promise<TestMesh> {
   const { limits = {}, rumour = [1, 200], window = { frames: 1_024, bytes: 2 ** 20 }, ...conditions } = options
   const world = new World(conditions)
-  const dice = (await world.place('rumours')).dice
-  const rumours = new Rumours(world, () => rumour[0] + dice.random() * (rumour[1] - rumour[0]))
+  const rng = (await world.place('rumours')).rng
+  const rumours = new Rumours(world, () => rumour[0] + rng.random() * (rumour[1] - rumour[0]))
   const nodes: TestNode[] = []
   for (let i = 0; i < count; i++) {
     const name = `node-${i}`
@@ -180,7 +180,7 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
     const links = new LinkTable({
       host,
       clock: place.clock,
-      dice: place.dice,
+      rng: place.rng,
       formats: ['messagepack'],
       limits: {
         ...{ queueBytes: 2 ** 23, window, maxFrame: 2 ** 24, streamsPerPeer: 16 },
@@ -192,7 +192,7 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
     const membership = new SpreadMembership(host.peer, rumours)
     const events: PubSubEvent[] = []
     const emit = (event: PubSubEvent) => void events.push(event)
-    const { clock, dice } = place
+    const { clock, rng } = place
     const overflow = {
       openSpill: () => assert.fail('no disk'),
       closeSpill: () => {},
@@ -200,7 +200,7 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
       dropped: () => {},
       spilled: () => {}
     }
-    const pubsub = createPubSub({ membership, links, broadcast, host, clock, dice, codec, emit, overflow, limits })
+    const pubsub = createPubSub({ membership, links, broadcast, host, clock, rng, codec, emit, overflow, limits })
     nodes.push({ name, peer: host.peer, place, membership, links, pubsub, events })
   }
   await world.time.run(connect(nodes), 60_000)

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import type { Link, Links } from '../../../src/runtime/links/types.ts'
 import { SealedExchange } from '../../../src/runtime/sealed/exchange.ts'
-import { Clockwork } from '../clockwork.ts'
+import { CountingClock } from '../counting-clock.ts'
 
 describe('questions about keys', () => {
   it('have one timer, though those that wait longer are repeated ever later', async () => {
-    const clockwork = new Clockwork()
+    const clockwork = new CountingClock()
     let said = 0
     const links = { register: () => {}, to: () => ({ send: () => said++ }) as unknown as Link } as unknown as Links
     const exchange = new SealedExchange({ clock: clockwork.clock, links, answer: () => Promise.reject() })

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { GROUP_ID_BYTES } from '../../../protocols/sealed/constants.ts'
 import { GroupSecrets } from '../../../src/runtime/sealed/group-secrets.ts'
 import { systemClock } from '../../../src/runtime/system/clock.ts'
-import { systemDice } from '../../../src/runtime/system/dice.ts'
-import { PlainKeys } from '../secure-channel/ground.ts'
+import { systemRng } from '../../../src/runtime/system/random.ts'
+import { PlainKeys } from '../secure-channel/fixtures.ts'
 
 const group = { agent: 'planner', topic: 'orders.new' }
 
@@ -15,7 +15,7 @@ function hosts() {
     const keys = await PlainKeys.create()
     const self = keys.peer
     const secrets = new GroupSecrets({
-      ...{ self, clock: systemClock, dice: systemDice, keys, root: randomBytes(32), rotateAfter: 3_600_000 },
+      ...{ self, clock: systemClock, rng: systemRng, keys, root: randomBytes(32), rotateAfter: 3_600_000 },
       ask: (peer, question) => {
         if (question.kind === 'ask') return all.get(peer)!.give(self, question)
         assert(question.kind === 'leave')

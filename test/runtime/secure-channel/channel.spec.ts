@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { safeguard } from '../../../src/runtime/secure-channel/safeguard.ts'
+import { securitySpec } from '../../../src/runtime/secure-channel/security-spec.ts'
 import { until } from '../../kit/until.ts'
-import { end, type Host, host, wire } from './ground.ts'
+import { end, type Host, host, wire } from './fixtures.ts'
 
 const MODES = { authenticated: 1, signed: 3, encrypted: 5, 'signed and encrypted': 7 }
 const SAID = ['a first word', 'x'.repeat(70_000), 'the last']
@@ -17,7 +17,7 @@ describe('a secure channel', () => {
   })
 
   for (const [name, protection] of Object.entries(MODES)) {
-    const guard = safeguard(protection, 'planner', 'worker')
+    const guard = securitySpec(protection, 'planner', 'worker')
 
     it(`carries what is said both ways: ${name}`, async () => {
       const [near, far] = wire(a, b)

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import type { MeshError } from '../../../protocols/errors.ts'
-import { Half } from '../../../src/runtime/secure-channel/half.ts'
-import { safeguard } from '../../../src/runtime/secure-channel/safeguard.ts'
+import { CipherState } from '../../../src/runtime/secure-channel/cipher-state.ts'
+import { securitySpec } from '../../../src/runtime/secure-channel/security-spec.ts'
 import { until } from '../../kit/until.ts'
-import { end, type Host, host, WireEnd, wire } from './ground.ts'
+import { end, type Host, host, WireEnd, wire } from './fixtures.ts'
 
 const codeOf = (error: Error | undefined): string | undefined => (error as MeshError | undefined)?.code
 
 for (const [name, protection] of Object.entries({ authenticated: 1, signed: 3, encrypted: 5 })) {
-  const guard = safeguard(protection, 'planner', 'worker')
+  const guard = securitySpec(protection, 'planner', 'worker')
 
   describe(`what was said on a secure channel, ${name},`, () => {
     let a: Host
@@ -71,7 +71,7 @@ describe('the handshake of a secure channel', () => {
   it('tells whoever asks for an agent that is not there, and makes no key for it', async () => {
     const [a, b] = [await host(), await host(['worker'])]
     const [near, far] = wire(a, b)
-    const [mine, yours] = [end(a, near, safeguard(1, 'planner', 'nobody')), end(b, far)]
+    const [mine, yours] = [end(a, near, securitySpec(1, 'planner', 'nobody')), end(b, far)]
     mine.channel.write(Buffer.from('x'))
     await until('the end of both', () => mine.closed && yours.closed)
     assert.equal(codeOf(yours.error), 'ERR_NO_RESPONDERS')
@@ -90,11 +90,11 @@ describe('the handshake of a secure channel', () => {
   it('changes keys on the way, at both ends at once', async () => {
     const [a, b] = [await host(), await host()]
     const [near, far] = wire(a, b)
-    const [mine, yours] = [end(a, near, safeguard(5, 'planner', 'worker')), end(b, far)]
+    const [mine, yours] = [end(a, near, securitySpec(5, 'planner', 'worker')), end(b, far)]
     await until('both to have met', () => mine.channel.session !== undefined && yours.channel.session !== undefined)
-    const writer = new Half(mine.channel.session!, true, 3)
-    const reader = new Half(yours.channel.session!, true, 3)
-    const unchanged = new Half(yours.channel.session!, true)
+    const writer = new CipherState(mine.channel.session!, true, 3)
+    const reader = new CipherState(yours.channel.session!, true, 3)
+    const unchanged = new CipherState(yours.channel.session!, true)
     for (let i = 0; i < 10; i++) {
       const sealed = Buffer.concat(writer.seal([Buffer.from(`record ${i}`)]))
       assert.equal(Buffer.from(reader.open(sealed)).toString(), `record ${i}`)

@@ -3,16 +3,16 @@ import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import { SecuredLink } from '../../../src/runtime/secure-channel/secured-link.ts'
 import { systemClock } from '../../../src/runtime/system/clock.ts'
 import { until } from '../../kit/until.ts'
-import { type Host, host, wire } from './ground.ts'
+import { type Host, host, wire } from './fixtures.ts'
 
 describe('a link between agents', () => {
   it('stays open while its keys are good, however many others are shown meanwhile', async () => {
     const [planner, worker] = [await host(), await host()]
     const link = ({ keys, handshake }: Host, to?: string): SecuredLink => {
       const parts = { clock: systemClock, handshake, timeout: 5_000, keys: () => keys, clockSkew: 60_000 }
-      const safeguard =
+      const securitySpec =
         to === undefined ? undefined : { id: to, from: 'planner', to, protection: Protection.authenticated }
-      return new SecuredLink({ ...parts, sourceOf: (peer, agent) => `${peer}/${agent}`, mostInflated: 0 }, safeguard)
+      return new SecuredLink({ ...parts, sourceOf: (peer, agent) => `${peer}/${agent}`, mostInflated: 0 }, securitySpec)
     }
     const [near, far] = wire(planner, worker)
     const ends = [link(planner, 'worker'), link(worker)]

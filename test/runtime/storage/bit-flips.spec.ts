@@ -5,7 +5,7 @@ import { readCheckedFile, writeCheckedFile } from '../../../src/runtime/storage/
 import { repairDisk, verifyDisk } from '../../../src/runtime/storage/integrity.ts'
 import { openStore } from '../../../src/runtime/storage/store.ts'
 import { SimulatedDisk } from '../../../src/testing/disk.ts'
-import { Time } from '../../../src/testing/time.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 const WRITES = [
   ['alice', 'balance 1000'],
@@ -20,7 +20,7 @@ const EXPECTED = { alice: 'balance 5', bob: '\0'.repeat(800), mark: '17' }
 
 /** A store of several segments and a checksummed file. Every write was acknowledged. */
 async function smallStore(closed: boolean): Promise<Disk> {
-  const disk = new SimulatedDisk(() => 0, { syncLatency: [0, 0] }).attach(new Time().clock())
+  const disk = new SimulatedDisk(() => 0, { syncLatency: [0, 0] }).attach(new VirtualTime().clock())
   await writeCheckedFile(disk, 'mark', Buffer.from('17'))
   const store = await openStore(disk, { segmentBytes: 150 })
   for (const [key, text] of WRITES) await store.write([{ key, value: text === undefined ? text : Buffer.from(text) }])

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
 import { HEADER_BYTES, sealRecord } from '../../../src/runtime/storage/record.ts'
-import { LogGround } from './log-ground.ts'
+import { LogFixture } from './log-fixture.ts'
 
 const RECORD = 'x'.repeat(76)
 /** What a file that ends too early is reported with. */
@@ -10,8 +10,8 @@ const END = { bytes: 0 } as const
 const RECORD_BYTES = HEADER_BYTES + RECORD.length
 
 /** All of it is on disk, and nothing says where it ends: as after a crash. */
-async function filled(groups: number, records = 1): Promise<LogGround> {
-  const ground = new LogGround()
+async function filled(groups: number, records = 1): Promise<LogFixture> {
+  const ground = new LogFixture()
   await ground.open()
   for (let i = 0; i < groups; i++) await ground.add(...Array.from({ length: records }, () => RECORD))
   ground.crash()
@@ -23,7 +23,7 @@ function offsetOf(index: number): number {
   return HEADER_BYTES + (index - 1) * RECORD_BYTES
 }
 
-async function indices(ground: LogGround): Promise<number[]> {
+async function indices(ground: LogFixture): Promise<number[]> {
   return (await ground.records()).map(([index]) => index)
 }
 
@@ -69,7 +69,7 @@ describe('a damaged log', () => {
 
   for (const bytes of [0, 10]) {
     it(`needs a repair if a file was cut off to ${bytes} bytes`, async () => {
-      const ground = new LogGround()
+      const ground = new LogFixture()
       await ground.open({ segmentBytes: 1 })
       for (let i = 0; i < 3; i++) await ground.add(RECORD)
       await ground.run(ground.log.close())
@@ -90,7 +90,7 @@ describe('a damaged log', () => {
     ['a file that has a successor', 3]
   ] as const) {
     it(`detects what was cut off between two records at ${what}`, async () => {
-      const ground = new LogGround()
+      const ground = new LogFixture()
       await ground.open()
       for (let life = 0; life < lives; life++) {
         await ground.add(RECORD, RECORD, RECORD)

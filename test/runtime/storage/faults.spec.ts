@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import type { MeshError } from '../../../protocols/errors.ts'
-import { Lives } from './lives.ts'
+import { RestartableStore } from './restartable-store.ts'
 
 function change(key: string, value: string | undefined) {
   return [{ key, value: value === undefined ? undefined : Buffer.from(value) }]
 }
 
-async function lives(seed = 1): Promise<Lives> {
-  const lives = new Lives(seed)
+async function lives(seed = 1): Promise<RestartableStore> {
+  const lives = new RestartableStore(seed)
   await lives.open()
   await lives.run(lives.write(change('a', 'before')))
   return lives

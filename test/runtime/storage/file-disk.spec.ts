@@ -6,17 +6,17 @@ import type { Disk } from '../../../src/runtime/ports.ts'
 import { FileDisk } from '../../../src/runtime/storage/file-disk.ts'
 import { openStore } from '../../../src/runtime/storage/store.ts'
 import { systemClock } from '../../../src/runtime/system/clock.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
 import { SimulatedDisk } from '../../../src/testing/disk.ts'
+import { seededRng } from '../../../src/testing/random.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
-import { WithholdingDisk } from '../../kit/withholding-disk.ts'
+import { VolatileDisk } from '../../kit/volatile-disk.ts'
 
-const simulated = new SimulatedDisk(seededDice('disk').random, { syncLatency: [0, 0] }).attach(systemClock)
+const simulated = new SimulatedDisk(seededRng('disk').random, { syncLatency: [0, 0] }).attach(systemClock)
 
 /** All must do the same as long as nobody is killed. */
 const disks: [string, (path: string) => Disk][] = [
   ['a folder of the operating system', (path) => new FileDisk(path)],
-  ['a folder that gets only what was synced', (path) => new WithholdingDisk(new FileDisk(path))],
+  ['a folder that gets only what was synced', (path) => new VolatileDisk(new FileDisk(path))],
   ['simulated', (path) => simulated.folder(path)]
 ]
 

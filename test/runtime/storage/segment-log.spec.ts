@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { LogGround } from './log-ground.ts'
+import { LogFixture } from './log-fixture.ts'
 
 const SEGMENT = { segmentBytes: 256 }
 
@@ -7,8 +7,8 @@ function numbered(from: number, to: number): (readonly [number, string])[] {
   return Array.from({ length: to - from + 1 }, (_, i) => [from + i, `record ${from + i}`] as const)
 }
 
-async function filled(count: number, options = SEGMENT): Promise<LogGround> {
-  const ground = new LogGround()
+async function filled(count: number, options = SEGMENT): Promise<LogFixture> {
+  const ground = new LogFixture()
   await ground.open(options)
   for (const [, record] of numbered(1, count)) await ground.add(record)
   return ground
@@ -28,7 +28,7 @@ describe('a segment log', () => {
   })
 
   it('gives one fdatasync to all that was appended while another was under way', async () => {
-    const ground = new LogGround()
+    const ground = new LogFixture()
     const log = await ground.open()
     const begun = ground.time.now
     const ended: [number, number][] = []
@@ -72,7 +72,7 @@ describe('a segment log', () => {
   })
 
   it('without durability survives the process, and waits for no disk', async () => {
-    const ground = new LogGround()
+    const ground = new LogFixture()
     const options = { durable: false }
     await ground.open(options)
     const begun = ground.time.now

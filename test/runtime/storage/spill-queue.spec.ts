@@ -3,7 +3,7 @@ import * as fc from 'fast-check'
 import type { Disk } from '../../../src/runtime/ports.ts'
 import { type SpillHost, SpillQueue } from '../../../src/runtime/storage/spill-queue.ts'
 import { SimulatedDisk } from '../../../src/testing/disk.ts'
-import { Time } from '../../../src/testing/time.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 import { seeded } from '../../core/seeded.ts'
 
 interface Item {
@@ -18,7 +18,7 @@ class Life {
   readonly queue: SpillQueue<Item>
   left = 0
 
-  constructor(disk: SimulatedDisk, time: Time, seen = (disk: Disk) => disk) {
+  constructor(disk: SimulatedDisk, time: VirtualTime, seen = (disk: Disk) => disk) {
     const host: SpillHost<Item> = {
       stored: ({ id }) => void this.stored.add(id),
       failed: ({ id }) => void this.failed.add(id),
@@ -52,7 +52,7 @@ describe('a queue on disk', () => {
     )
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 60 }), fc.integer(), async (steps, seed) => {
-        const time = new Time()
+        const time = new VirtualTime()
         const disk = new SimulatedDisk(seeded(seed))
         let life = new Life(disk, time)
         let next = 0
@@ -108,7 +108,7 @@ describe('a queue on disk', () => {
   })
 
   it('says what could not be written, and goes on when it can be again', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const disk = new SimulatedDisk(seeded(1))
     const life = new Life(disk, time)
     await time.advance(50)
@@ -130,7 +130,7 @@ describe('a queue on disk', () => {
   })
 
   it('keeps no file open once it is closed, also where it was read in part', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const open = new Set<object>()
     const watched = (disk: Disk): Disk => {
       const opened = async (name: string) => {
@@ -154,7 +154,7 @@ describe('a queue on disk', () => {
   })
 
   it('leaves what is read as it is closed to whoever has the folder next', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const disk = new SimulatedDisk(seeded(1))
     const life = new Life(disk, time)
     for (let id = 0; id < 10; id++) life.push(id, id > 4)

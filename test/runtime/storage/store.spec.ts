@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { HEADER_BYTES } from '../../../src/runtime/storage/record.ts'
 import type { Change } from '../../../src/runtime/storage/types.ts'
-import { isEqual, Lives, show } from './lives.ts'
+import { isEqual, RestartableStore, show } from './restartable-store.ts'
 
 type Step =
   | { do: 'write'; changes: readonly (readonly [key: number, length: number | undefined])[] }
@@ -34,7 +34,7 @@ const stormy = fc.oneof<fc.WeightedArbitrary<Step>[]>(
 )
 
 async function live(seed: number, steps: readonly Step[]): Promise<void> {
-  const lives = new Lives(seed)
+  const lives = new RestartableStore(seed)
   await lives.open()
   let written = 0
   for (const step of steps) {
@@ -71,7 +71,7 @@ describe('the store on a disk', () => {
     fc.assert(fc.asyncProperty(fc.nat(), steps(stormy), live), { numRuns: RUNS }))
 
   it('makes one record of small batches that come together, of which a value is read alone', async () => {
-    const lives = new Lives(1)
+    const lives = new RestartableStore(1)
     await lives.open()
     const size = (): number => [...lives.disk.files().values()].reduce((sum, bytes) => sum + bytes, 0)
     const before = size()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { WriteBehind } from '../../../src/runtime/storage/write-behind.ts'
-import { Time } from '../../../src/testing/time.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 /** A disk that notes what it is given, and fails as often as it is told. */
 function disk() {
@@ -18,7 +18,7 @@ function disk() {
 
 describe('write-behind', () => {
   it('writes what has changed once, in a while, and at the end', async () => {
-    const [time, to] = [new Time(), disk()]
+    const [time, to] = [new VirtualTime(), disk()]
     const behind = new WriteBehind({ clock: time.clock(), linger: 100, write: to.write })
     for (const key of ['a', 'b', 'a']) behind.changed(key)
     await time.advance(99)
@@ -34,7 +34,7 @@ describe('write-behind', () => {
 
   it('writes again what failed: after a while, or with the next change where nothing else is asked for', async () => {
     for (const retry of [500, undefined]) {
-      const [time, to] = [new Time(), disk()]
+      const [time, to] = [new VirtualTime(), disk()]
       const behind = new WriteBehind({ clock: time.clock(), linger: 100, retry, write: to.write })
       to.failures = 1
       behind.changed('a')

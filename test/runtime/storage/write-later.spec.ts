@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { openStore } from '../../../src/runtime/storage/store.ts'
 import type { Store } from '../../../src/runtime/storage/types.ts'
-import { seededDice } from '../../../src/testing/dice.ts'
 import { SimulatedDisk } from '../../../src/testing/disk.ts'
-import { Time } from '../../../src/testing/time.ts'
+import { seededRng } from '../../../src/testing/random.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 const put = (key: string) => [{ key, value: Buffer.from('value') }]
 
 describe('what is written to a store later', () => {
-  let time: Time
+  let time: VirtualTime
   let disk: SimulatedDisk
   let store: Store
   let crash: () => void
@@ -23,8 +23,8 @@ describe('what is written to a store later', () => {
   }
 
   beforeEach(async () => {
-    time = new Time()
-    disk = new SimulatedDisk(seededDice('later').random, { syncLatency: [1, 1] })
+    time = new VirtualTime()
+    disk = new SimulatedDisk(seededRng('later').random, { syncLatency: [1, 1] })
     await open()
   })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { systemClock } from '../../../src/runtime/system/clock.ts'
-import { systemDice } from '../../../src/runtime/system/dice.ts'
+import { systemRng } from '../../../src/runtime/system/random.ts'
 
 describe('the system clock', () => {
   it('calls once after a wait, and not when cancelled', async () => {
@@ -52,7 +52,7 @@ describe('the system dice', () => {
   it('draws uniformly in [0, 1)', () => {
     const buckets = Array<number>(10).fill(0)
     for (let i = 0; i < 20_000; i++) {
-      const drawn = systemDice.random()
+      const drawn = systemRng.random()
       assert.ok(drawn >= 0 && drawn < 1)
       buckets[Math.floor(drawn * 10)]!++
     }
@@ -61,7 +61,7 @@ describe('the system dice', () => {
   })
 
   it('gives as many bytes as asked, never the same twice', () => {
-    assert.equal(systemDice.bytes(16).length, 16)
-    assert.notDeepEqual(systemDice.bytes(16), systemDice.bytes(16))
+    assert.equal(systemRng.bytes(16).length, 16)
+    assert.notDeepEqual(systemRng.bytes(16), systemRng.bytes(16))
   })
 })

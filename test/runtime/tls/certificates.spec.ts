@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { copyFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { systemClock } from '../../../src/runtime/system/clock.ts'
-import { AUTHORITY, CertificateAuthority } from '../../../src/runtime/tls/authority.ts'
-import { type CertificateEvent, Certificates } from '../../../src/runtime/tls/certificates.ts'
+import { AUTHORITY, CertificateAuthority } from '../../../src/runtime/tls/certificate-authority.ts'
+import { type CertificateEvent, TlsCertificates } from '../../../src/runtime/tls/certificates.ts'
 import type { Credentials } from '../../../src/runtime/tls/credentials.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 import { until } from '../../kit/until.ts'
@@ -14,7 +14,7 @@ describe('certificates of a surface', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let authority: CertificateAuthority
   let files: Required<Credentials>
-  let certificates: Certificates
+  let certificates: TlsCertificates
   let events: CertificateEvent[]
   let ahead = 0
   // Its seconds are short.
@@ -24,7 +24,7 @@ describe('certificates of a surface', () => {
     after: (ms: number, fn: () => void) => systemClock.after(ms / 100, fn)
   }
   const opened = (more: Credentials = {}) =>
-    new Certificates({ ...files, ...more }, 'tls', clock, (event) => events.push(event))
+    new TlsCertificates({ ...files, ...more }, 'tls', clock, (event) => events.push(event))
   const told = (kind: CertificateEvent['kind']) => until(kind, () => events.some((event) => event.kind === kind))
 
   beforeEach(async () => {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { AUTHORITY, CertificateAuthority } from '../../../src/runtime/tls/authority.ts'
-import { Revocations } from '../../../src/runtime/tls/revocations.ts'
+import { AUTHORITY, CertificateAuthority } from '../../../src/runtime/tls/certificate-authority.ts'
+import { RevocationLists } from '../../../src/runtime/tls/revocations.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 
 describe('lists of revoked certificates', () => {
@@ -22,7 +22,7 @@ describe('lists of revoked certificates', () => {
       others.push(new X509Certificate(await read(good.cert)))
       lists.push(await read(join(own, AUTHORITY.crl)))
     }
-    const both = new Revocations(lists)
+    const both = new RevocationLists(lists)
     assert.deepEqual(
       revoked.map((certificate) => both.has(certificate)),
       [true, true]
@@ -32,7 +32,7 @@ describe('lists of revoked certificates', () => {
       [false, false]
     )
     assert.deepEqual(
-      revoked.map((certificate) => new Revocations(lists.slice(1)).has(certificate)),
+      revoked.map((certificate) => new RevocationLists(lists.slice(1)).has(certificate)),
       [false, true]
     )
     assert.ok(both.has({ raw: Buffer.from('3003020101', 'hex') }))

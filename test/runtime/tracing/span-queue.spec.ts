@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import type { ReadableSpan, SpanExporter } from '@opentelemetry/sdk-trace'
 import { SpanQueue } from '../../../src/runtime/tracing/span-queue.ts'
-import { Time } from '../../../src/testing/time.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
 
 const SPAN = {} as ReadableSpan
 
 function queueTo(take: SpanExporter['export']) {
-  const time = new Time()
+  const time = new VirtualTime()
   const it = { time, dropped: 0, closed: 0, batches: [] as number[] }
   const exporter: SpanExporter = {
     export: (spans, done) => {

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { check, type Verdict } from '../../../scripts/simulate/linearizability/check.ts'
 import type { Operation } from '../../../scripts/simulate/linearizability/history.ts'
 import { seeded } from '../../core/seeded.ts'
-import { hasAnOrder, madeUp } from './made-up.ts'
+import { generateHistory, hasAnOrder } from './generate-history.ts'
 
 type Times = readonly [start: number, end: number | null]
 
@@ -107,7 +107,7 @@ describe('histories made up at random', () => {
   it('are linearizable where a register has answered', () => {
     fc.assert(
       fc.property(few, (making) => {
-        const history = madeUp({ ...making, operations: 50 * making.operations }, seeded(making.seed))
+        const history = generateHistory({ ...making, operations: 50 * making.operations }, seeded(making.seed))
         assert.equal(check(history)[0]!.answer, 'linearizable')
       })
     )
@@ -115,9 +115,9 @@ describe('histories made up at random', () => {
 
   it('are judged as every order of every choice judges them, and so are the counter-examples', () => {
     const answers = { linearizable: 0, 'not linearizable': 0, undecided: 0 }
-    const judge = (making: Parameters<typeof madeUp>[0] & { seed: number }): void => {
+    const judge = (making: Parameters<typeof generateHistory>[0] & { seed: number }): void => {
       const random = seeded(making.seed)
-      const history = flipped(madeUp(making, random), random)
+      const history = flipped(generateHistory(making, random), random)
       const { answer, example } = check(history)[0]!
       answers[answer]++
       assert.equal(answer === 'linearizable', hasAnOrder(history))
@@ -131,7 +131,7 @@ describe('histories made up at random', () => {
     let caught = 0
     for (let seed = 1; seed <= 20; seed++) {
       const random = seeded(seed)
-      const history = madeUp({ operations: 300, clients: 5, values: 1e9, unknown: 0.02, cas: 0.2 }, random)
+      const history = generateHistory({ operations: 300, clients: 5, values: 1e9, unknown: 0.02, cas: 0.2 }, random)
       const reads = history.filter(({ op, end, result }) => op === 'read' && end !== null && result !== null)
       const [old, late] = [reads[5]!, reads.at(-5)!]
       const { answer, example } = verdict(...history.map((o) => (o === late ? { ...o, result: old.result } : o)))
@@ -147,7 +147,7 @@ describe('histories made up at random', () => {
       { values: 1e9, unknown: 0.02, cas: 0.2 },
       { values: 5, unknown: 0.02, cas: 0.2 }
     ]) {
-      const history = madeUp({ operations: 10_000, clients: 10, ...making }, seeded(7))
+      const history = generateHistory({ operations: 10_000, clients: 10, ...making }, seeded(7))
       assert.equal(check(history, 100_000)[0]!.answer, 'linearizable')
     }
   })

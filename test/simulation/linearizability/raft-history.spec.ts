@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { Play } from '../../../scripts/simulate/play.ts'
 import { type Command, encode } from '../../../scripts/simulate/scenarios/raft/commands.ts'
 import { History } from '../../../scripts/simulate/scenarios/raft/history.ts'
 import { Register } from '../../../scripts/simulate/scenarios/raft/register.ts'
+import { SimulationRun } from '../../../scripts/simulate/simulation-run.ts'
 import type { Entry } from '../../../src/core/consensus/types.ts'
 
 /** A node, what its clients were told, and a state machine that another test may leave behind. */
@@ -27,7 +27,7 @@ class Told {
   }
 
   judge(): void {
-    this.history.judge(new Play('raft', 1))
+    this.history.judge(new SimulationRun('raft', 1))
   }
 }
 

@@ -5,7 +5,7 @@ import { Latency } from '../../harness/latency.ts'
 import { Stopwatch } from '../../harness/stopwatch.ts'
 import type { Job, Measurement, Solo } from '../../harness/types.ts'
 import { payloads } from '../../payload.ts'
-import { Gate } from '../gate.ts'
+import { ConcurrencyLimit } from '../concurrency-limit.ts'
 import { Cluster } from './cluster.ts'
 
 /** Keys that are written in turn. */
@@ -29,7 +29,7 @@ export class Writing {
   }
 
   async run(messages: number, inFlight: number, latency: (us: number) => void): Promise<void> {
-    const gate = new Gate(inFlight)
+    const gate = new ConcurrencyLimit(inFlight)
     for (let i = 0; i < messages; i++) {
       const at = performance.now()
       gate.pass(this.one(), () => latency((performance.now() - at) * 1_000))
@@ -87,7 +87,7 @@ async function read(
   { inFlight, bytes }: Job,
   latency: (us: number) => void
 ): Promise<void> {
-  const gate = new Gate(inFlight)
+  const gate = new ConcurrencyLimit(inFlight)
   for (let i = 0; i < count; i++) {
     const at = performance.now()
     gate.pass(group.read(keyOf(i), WAIT), (value) => {
@@ -106,7 +106,7 @@ export const eventualReads: Solo = async (job) => {
   await new Writing(cluster.groups, job.bytes).run(KEYS, 256, () => {})
   while ((await group.read(keyOf(KEYS - 1), { consistency: 'eventual' })) === undefined) await delay(1)
   const run = async (count: number): Promise<void> => {
-    const gate = new Gate(job.inFlight)
+    const gate = new ConcurrencyLimit(job.inFlight)
     for (let i = 0; i < count; i++) {
       gate.pass(group.read(keyOf(i), { consistency: 'eventual' }), (value) => checkRead(value, job.bytes))
       if (gate.full) await gate.room()

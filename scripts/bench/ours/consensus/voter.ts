@@ -2,7 +2,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { createNode, type KeyValueGroup, type Node } from '../../../../src/index.ts'
-import { answer } from '../../harness/answer.ts'
+import { serveCalls } from '../../harness/serve-calls.ts'
 
 export interface VoterStart {
   name: string
@@ -38,7 +38,7 @@ export interface VoterCalls {
 let node: Node
 const groups = new Map<string, KeyValueGroup>()
 
-answer<VoterCalls>({
+serveCalls<VoterCalls>({
   async load() {},
 
   async start(options) {

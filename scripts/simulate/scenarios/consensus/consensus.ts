@@ -1,10 +1,10 @@
 import type { Scenario } from '../types.ts'
-import { Council } from './council.ts'
-import { Diarists } from './diarists.ts'
-import { Door } from './door.ts'
-import { meddle } from './ordeals.ts'
+import { ConsensusCluster } from './consensus-cluster.ts'
+import { injectGroupFaults } from './faults.ts'
+import { LedgerWriters } from './ledger-writers.ts'
+import { LockClients } from './lock-clients.ts'
 import { RegisterClients } from './register-clients.ts'
-import { Scribes } from './scribes.ts'
+import { SessionClients } from './session-clients.ts'
 import { Watchers } from './watchers.ts'
 
 /** Clients of the registers: more on one key at a time and a search for an order may take for ever. */
@@ -19,13 +19,13 @@ export const consensus: Scenario = {
   name: 'consensus',
   async play(play) {
     const { chance } = play
-    const council = await Council.open(play)
+    const council = await ConsensusCluster.open(play)
     const { mesh, hosts } = council
     const clients = new RegisterClients(council)
-    const scribes = new Scribes(council)
+    const scribes = new LedgerWriters(council)
     const watchers = new Watchers(council)
-    const diarists = new Diarists(council)
-    const door = new Door(council)
+    const diarists = new SessionClients(council)
+    const door = new LockClients(council)
     const everywhere = [...hosts, ...chance.shuffled(hosts)].slice(0, CLIENTS)
     const some = (count: number): number[] => chance.shuffled(hosts).slice(0, count)
     const working: Promise<void>[] = [
@@ -38,7 +38,7 @@ export const consensus: Scenario = {
     const work = Promise.all(working)
     work.catch(() => {})
     try {
-      await council.trouble(chance.between(4_000, 12_000), () => meddle(council))
+      await council.trouble(chance.between(4_000, 12_000), () => injectGroupFaults(council))
       await mesh.advance(chance.between(0, 3_000))
       await scribes.heal()
       await watchers.judge()

@@ -1,5 +1,5 @@
 import type { StateMachine } from '../../../../src/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 
 export interface Line {
   readonly id: string
@@ -7,11 +7,11 @@ export interface Line {
 
 /** What all replicas of the ledger have to agree on: the entry at each index, as the first of them applied it. */
 export class Truth {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #lines = new Map<number, string>()
   readonly #places = new Map<string, number>()
 
-  constructor(play: Play) {
+  constructor(play: SimulationRun) {
     this.#play = play
   }
 
@@ -56,12 +56,12 @@ export class Truth {
 
 /** A machine of a user's own: it writes down what it is told, and tells how often it was told that. */
 export class Ledger implements StateMachine {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #truth: Truth
   #ids: string[] = []
   #last = 0
 
-  constructor(play: Play, truth: Truth) {
+  constructor(play: SimulationRun, truth: Truth) {
     this.#play = play
     this.#truth = truth
   }

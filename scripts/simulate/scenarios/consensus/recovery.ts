@@ -1,5 +1,5 @@
 import type { Agent, KeyValueGroup, Message } from '../../../../src/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { collect, OperatedGroup } from './operated-group.ts'
 
@@ -30,7 +30,7 @@ export const consensusRecovery: Scenario = {
 }
 
 class RecoveryRun {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #site: OperatedGroup
   readonly #agent: Agent
   readonly #client: KeyValueGroup
@@ -41,7 +41,7 @@ class RecoveryRun {
   readonly #received: Message[] = []
   #highest = 0
 
-  constructor(play: Play, site: OperatedGroup, agent: Agent) {
+  constructor(play: SimulationRun, site: OperatedGroup, agent: Agent) {
     this.#play = play
     this.#site = site
     this.#agent = agent

@@ -2,7 +2,7 @@ import type { KeyValueGroup, MeshError } from '../../../../src/index.ts'
 import { check } from '../../linearizability/check.ts'
 import type { Operation } from '../../linearizability/history.ts'
 import { verdictText } from '../../linearizability/report.ts'
-import { type Council, GONE, type Seat } from './council.ts'
+import { type ClusterHost, type ConsensusCluster, GONE } from './consensus-cluster.ts'
 
 const KEYS = ['a', 'b', 'c']
 
@@ -13,13 +13,13 @@ type Asked = Pick<Operation, 'op' | 'key' | 'value'>
 
 /** Clients of a few registers, each of which asks one thing after the other, and what they saw. */
 export class RegisterClients {
-  readonly #council: Council
+  readonly #council: ConsensusCluster
   readonly #history: Operation[] = []
   /** Counts starts and ends: no two fall together. */
   #time = 0
   #values = 0
 
-  constructor(council: Council) {
+  constructor(council: ConsensusCluster) {
     this.#council = council
   }
 
@@ -46,7 +46,7 @@ export class RegisterClients {
   }
 
   /** What it was told; undefined where it was not. */
-  async #ask(client: string, asked: Asked, { registers, gone }: Seat, timeout: number): Promise<unknown> {
+  async #ask(client: string, asked: Asked, { registers, gone }: ClusterHost, timeout: number): Promise<unknown> {
     const { play, mesh } = this.#council
     const operation = { client, ...asked, start: ++this.#time }
     const call = perform(registers, asked, timeout)

@@ -1,14 +1,14 @@
 import type { WatchedCommand, WatchSnapshot } from '../../../../src/index.ts'
-import { type Council, GONE, type Seat } from './council.ts'
+import { type ClusterHost, type ConsensusCluster, GONE } from './consensus-cluster.ts'
 import type { Line } from './ledger.ts'
 
 /** Those who watch the ledger, and go on where they were when their host comes back. */
 export class Watchers {
-  readonly #council: Council
+  readonly #council: ConsensusCluster
   /** By host: the index that comes next. */
   readonly #next = new Map<number, number>()
 
-  constructor(council: Council) {
+  constructor(council: ConsensusCluster) {
     this.#council = council
   }
 
@@ -19,7 +19,7 @@ export class Watchers {
     }
   }
 
-  async #watch(host: number, { ledger, gone, lives }: Seat): Promise<void> {
+  async #watch(host: number, { ledger, gone, lives }: ClusterHost): Promise<void> {
     const { mesh, play } = this.#council
     const { chance } = play
     const watch = ledger.watch({ from: this.#next.get(host)!, signal: this.#council.ending })

@@ -1,6 +1,6 @@
 import type { MeshError } from '../../../../src/index.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { type Item, type Role, Workload } from './workload.ts'
 
@@ -39,11 +39,11 @@ export const dataFaults: Scenario = {
 
 class Faults {
   readonly cloned = new Set<number>()
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #workload: Workload
 
-  constructor(play: Play, mesh: Mesh, workload: Workload) {
+  constructor(play: SimulationRun, mesh: Mesh, workload: Workload) {
     this.#play = play
     this.#mesh = mesh
     this.#workload = workload

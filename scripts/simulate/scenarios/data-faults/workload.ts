@@ -1,6 +1,6 @@
 import type { Agent, MeshError, NodeEvent, Subscription } from '../../../../src/index.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 
 export type Role = 'sender' | 'receiver'
 
@@ -29,14 +29,14 @@ export class Workload {
   readonly events: { node: number; event: NodeEvent }[] = []
   /** The node that has each role. A clone can take over. */
   readonly nodes: Record<Role, number> = { sender: 0, receiver: 1 }
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #agents = new Map<number, Agent>()
   readonly #shifts = new Map<number, number>()
   /** The latest publication in each wall-clock millisecond. */
   readonly #publishedAt = new Map<number, Item>()
 
-  constructor(play: Play, mesh: Mesh) {
+  constructor(play: SimulationRun, mesh: Mesh) {
     this.#play = play
     this.#mesh = mesh
   }

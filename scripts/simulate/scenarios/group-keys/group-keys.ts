@@ -1,5 +1,5 @@
 import type { Scenario } from '../types.ts'
-import { Newspaper } from './newspaper.ts'
+import { GroupKeysWorkload } from './group-keys-workload.ts'
 
 /** ms after the last fault within which everybody has read everything: several of the longest pauses between questions. */
 const RECOVERY = 120_000
@@ -9,7 +9,7 @@ export const groupKeys: Scenario = {
   name: 'group-keys',
   async play(play) {
     const { chance } = play
-    const paper = new Newspaper(play)
+    const paper = new GroupKeysWorkload(play)
     try {
       for (let step = 0; step < 200; step++) {
         const reader = chance.pick(paper.readers)

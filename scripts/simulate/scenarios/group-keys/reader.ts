@@ -1,5 +1,5 @@
-import { type CallEffect, type CallInput, Calls } from '../../../../src/core/sealed/calls.ts'
-import type { Play } from '../../play.ts'
+import { type CallEffect, type CallInput, RetryingCalls } from '../../../../src/core/sealed/retrying-calls.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 
 export interface Publication {
   /** Of the key that it is sealed with, and its number under that. */
@@ -11,7 +11,7 @@ export interface Publication {
 
 /** The publisher, and the way to it and back. */
 export interface Publisher {
-  readonly play: Play
+  readonly play: SimulationRun
   /** ms. */
   readonly now: number
   after(ms: number, run: () => void): void
@@ -36,7 +36,7 @@ export class Reader {
   /** The publisher was told, or holds it for dead. */
   isKnownToHaveLeft = false
   readonly #paper: Publisher
-  readonly #calls = new Calls()
+  readonly #calls = new RetryingCalls()
   readonly #asked = new Map<number, { id: string } | 'leave'>()
   #last = 0
   #waiting: Publication[] = []

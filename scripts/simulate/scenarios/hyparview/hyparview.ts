@@ -1,4 +1,4 @@
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { Broadcasts } from './broadcasts.ts'
 import { Graph } from './graph.ts'
@@ -74,7 +74,7 @@ export const hyparview: Scenario = {
 }
 
 /** Who is between two neighbours at this moment has a way to the next: a question and its answer. */
-function isOne(play: Play, swarm: Swarm, invariant: string): void {
+function isOne(play: SimulationRun, swarm: Swarm, invariant: string): void {
   let { components } = new Graph(swarm.live)
   for (let ways = 0; ways < 4 && components.length > 1; ways++) {
     swarm.run(50)

@@ -1,4 +1,4 @@
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { Broadcasts, type Reach } from './broadcasts.ts'
 import { Graph } from './graph.ts'
@@ -29,7 +29,7 @@ const SPREAD = 5_000
 export const hyparview10000: Scenario = { name: 'hyparview-10000', play: (play) => compare(play, 10_000) }
 export const hyparview1000: Scenario = { name: 'hyparview-1000', play: (play) => compare(play, 1_000) }
 
-export async function compare(play: Play, size: number): Promise<void> {
+export async function compare(play: SimulationRun, size: number): Promise<void> {
   const began = performance.now()
   const broadcasts = new Broadcasts()
   const swarm = new Swarm(play.chance, broadcasts, OPTIONS)
@@ -48,7 +48,7 @@ export async function compare(play: Play, size: number): Promise<void> {
 }
 
 /** Joins one after the other, each through a node that is there. */
-function fill(play: Play, swarm: Swarm, size: number): void {
+function fill(play: SimulationRun, swarm: Swarm, size: number): void {
   const live = swarm.live
   while (live.length < size) {
     live.push(swarm.start(live.length === 0 ? undefined : play.chance.pick(live)))
@@ -59,13 +59,13 @@ function fill(play: Play, swarm: Swarm, size: number): void {
 }
 
 class Experiment {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #swarm: Swarm
   readonly #broadcasts: Broadcasts
   count = 0
   faults = 0
 
-  constructor(play: Play, swarm: Swarm, broadcasts: Broadcasts) {
+  constructor(play: SimulationRun, swarm: Swarm, broadcasts: Broadcasts) {
     this.#play = play
     this.#swarm = swarm
     this.#broadcasts = broadcasts

@@ -9,7 +9,7 @@ import {
   type TopologyInput,
   type TopologyMember
 } from '../../../../src/core/overlay/topology.ts'
-import type { Chance } from '../../chance.ts'
+import type { SeededRandom } from '../../seeded-random.ts'
 import type { Broadcasts } from './broadcasts.ts'
 
 /** ms of a way between two nodes, at most. Each pair has its own, so that what one sends another stays in order. */
@@ -45,7 +45,7 @@ export interface SwarmNode {
 export class Swarm {
   readonly nodes: SwarmNode[] = []
   readonly #byId = new Map<string, SwarmNode>()
-  readonly #chance: Chance
+  readonly #chance: SeededRandom
   readonly #broadcasts: Broadcasts
   readonly #options: SwarmOptions
   readonly #events: ((() => void)[] | undefined)[] = new Array(HORIZON)
@@ -54,7 +54,7 @@ export class Swarm {
   /** Messages of the overlay, without broadcasts. */
   messages = 0
 
-  constructor(chance: Chance, broadcasts: Broadcasts, options: SwarmOptions = {}) {
+  constructor(chance: SeededRandom, broadcasts: Broadcasts, options: SwarmOptions = {}) {
     this.#chance = chance
     this.#broadcasts = broadcasts
     this.#options = options

@@ -1,13 +1,13 @@
 import type { Snapshot } from '../../../../src/core/consensus/types.ts'
-import { Agenda } from '../../agenda.ts'
-import type { Chance } from '../../chance.ts'
-import type { Play } from '../../play.ts'
-import { Auditor } from './auditor.ts'
+import { EventSchedule } from '../../event-schedule.ts'
+import type { SeededRandom } from '../../seeded-random.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import { type Command, encode } from './commands.ts'
+import { draw, type Setting } from './fault-profile.ts'
 import { History } from './history.ts'
 import { Host, TICK } from './host.ts'
+import { InvariantChecker } from './invariant-checker.ts'
 import { Network } from './network.ts'
-import { draw, type Setting } from './season.ts'
 
 /** Some hosts of a group, some of them not yet in it, and clients that ask whoever they please. */
 export class Cluster {
@@ -16,17 +16,17 @@ export class Cluster {
   faults = 0
   readonly hosts: Host[]
   readonly network: Network
-  readonly auditor: Auditor
+  readonly auditor: InvariantChecker
   readonly history = new History()
   readonly setting: Setting
-  readonly chance: Chance
-  readonly #agenda = new Agenda()
+  readonly chance: SeededRandom
+  readonly #agenda = new EventSchedule()
   #contexts = 0
 
-  constructor(play: Play) {
+  constructor(play: SimulationRun) {
     const { chance } = play
     this.chance = chance
-    this.auditor = new Auditor(play)
+    this.auditor = new InvariantChecker(play)
     this.setting = draw(chance)
     const { season, speeds, options } = this.setting
     const ids = Array.from({ length: this.setting.hosts }, (_, i) => `n${i}`)

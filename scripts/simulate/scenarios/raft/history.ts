@@ -2,7 +2,7 @@ import type { Entry } from '../../../../src/core/consensus/types.ts'
 import { check } from '../../linearizability/check.ts'
 import type { Operation } from '../../linearizability/history.ts'
 import { verdictText } from '../../linearizability/report.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import { asked, type Command } from './commands.ts'
 import type { Applied, Register } from './register.ts'
 
@@ -118,7 +118,7 @@ export class History {
   }
 
   /** Of what is still under way nobody knows the outcome. */
-  judge(play: Play): void {
+  judge(play: SimulationRun): void {
     for (const node of this.#proposed.keys()) this.crashed(node)
     for (const verdict of check(this.#ended, LIMIT)) {
       const story = { verdict: verdictText(verdict) }

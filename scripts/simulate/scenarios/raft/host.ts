@@ -2,18 +2,18 @@ import type { RaftOptions } from '../../../../src/core/consensus/options.ts'
 import { Raft, type RaftEffect, type RaftInput, type Status } from '../../../../src/core/consensus/raft.ts'
 import type { Ready } from '../../../../src/core/consensus/ready.ts'
 import type { Entry, Message, Snapshot } from '../../../../src/core/consensus/types.ts'
-import type { Chance } from '../../chance.ts'
-import type { Auditor } from './auditor.ts'
+import type { SeededRandom } from '../../seeded-random.ts'
 import { Disk, type Pending } from './disk.ts'
 import type { History } from './history.ts'
+import type { InvariantChecker } from './invariant-checker.ts'
 import { Register } from './register.ts'
 
 /** ms between ticks, at least: a node's timer is never early. */
 export const TICK = 10
 
-export interface Surroundings {
-  readonly chance: Chance
-  readonly auditor: Auditor
+export interface HostEnvironment {
+  readonly chance: SeededRandom
+  readonly auditor: InvariantChecker
   readonly history: History
   readonly options: Partial<RaftOptions>
   /** Undefined of a node that is down. */
@@ -37,14 +37,14 @@ export class Host {
   /** Of `raft`, as of the last step. */
   status: Status | undefined
   register: Register
-  readonly #around: Surroundings
+  readonly #around: HostEnvironment
   /** ms on its clock in a true one. */
   readonly #speed: number
   readonly #disk: Disk
   #life = 0
   #writing = false
 
-  constructor(id: string, first: Snapshot, speed: number, around: Surroundings) {
+  constructor(id: string, first: Snapshot, speed: number, around: HostEnvironment) {
     this.id = id
     this.#speed = speed
     this.#around = around

@@ -1,5 +1,5 @@
 import type { Message } from '../../../../src/core/consensus/types.ts'
-import type { Chance } from '../../chance.ts'
+import type { SeededRandom } from '../../seeded-random.ts'
 
 interface Named {
   readonly id: string
@@ -13,14 +13,14 @@ export class Network {
   slowest = 10
   readonly #ids: readonly string[]
   readonly #after: (ms: number, run: () => void) => void
-  readonly #chance: Chance
+  readonly #chance: SeededRandom
   readonly #deliver: (message: Message) => void
   readonly #cut = new Set<string>()
 
   constructor(
     ids: readonly string[],
     after: (ms: number, run: () => void) => void,
-    chance: Chance,
+    chance: SeededRandom,
     deliver: (message: Message) => void
   ) {
     this.#ids = ids

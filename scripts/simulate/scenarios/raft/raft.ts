@@ -1,11 +1,11 @@
 import { isJoint, members } from '../../../../src/core/consensus/configuration.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { Clients } from './clients.ts'
 import { Cluster } from './cluster.ts'
 import type { Host } from './host.ts'
-import { Ordeals } from './ordeals.ts'
-import { Weather } from './weather.ts'
+import { RandomFaults } from './random-faults.ts'
+import { ScriptedFaults } from './scripted-faults.ts'
 
 /** ms of virtual time for a group to agree once the faults have ended: a hundred elections, a guess. */
 const PATIENCE = 20_000
@@ -19,7 +19,7 @@ export const raft: Scenario = {
     const cluster = new Cluster(play)
     try {
       const { season } = cluster.setting
-      const faults = season === 'mixed' ? new Weather(cluster) : new Ordeals(cluster, season)
+      const faults = season === 'mixed' ? new RandomFaults(cluster) : new ScriptedFaults(cluster, season)
       const clients = new Clients(cluster)
       cluster.run(play.chance.between(1_000, 6_000))
       faults.stop()
@@ -34,7 +34,7 @@ export const raft: Scenario = {
 }
 
 /** One leader in the end, that takes a proposal, which every member of its configuration applies; and a read. */
-function settle(play: Play, cluster: Cluster): void {
+function settle(play: SimulationRun, cluster: Cluster): void {
   until(play, cluster, 'a leader is found once the faults have ended', () => leader(cluster) !== undefined)
   let proposed: number | undefined
   let asked = 0
@@ -65,7 +65,7 @@ function leader(cluster: Cluster): Host | undefined {
   return cluster.leaders().sort((a, b) => termOf(b) - termOf(a))[0]
 }
 
-function until(play: Play, cluster: Cluster, invariant: string, holds: () => boolean): void {
+function until(play: SimulationRun, cluster: Cluster, invariant: string, holds: () => boolean): void {
   const last = Math.max(...cluster.hosts.map(({ status }) => status?.last ?? 0))
   const end = cluster.elapsed + PATIENCE + last * PATIENCE_ENTRY
   while (!holds()) {

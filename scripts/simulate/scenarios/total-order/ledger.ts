@@ -1,12 +1,12 @@
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 
 /** Which message each number of a sequence stands for, as whoever hears it first says. */
 export class Ledger {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #messages = new Map<string, string>()
   readonly #numbers = new Map<string, number>()
 
-  constructor(play: Play) {
+  constructor(play: SimulationRun) {
     this.#play = play
   }
 

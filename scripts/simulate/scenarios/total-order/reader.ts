@@ -1,5 +1,5 @@
 import type { MeshError, Message, Subscription } from '../../../../src/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Ledger } from './ledger.ts'
 
 /** One life of a subscription: what it hears of each topic follows without a gap, but for those that it is told. */
@@ -9,14 +9,14 @@ export class Reader {
   /** It was told that it misses something. */
   readonly #deaf: () => boolean
   #ready = false
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #ledger: Ledger
   /** Of each topic the first number heard, and the last that was heard or told to be missing. */
   readonly #first = new Map<string, number>()
   readonly #last = new Map<string, number>()
 
   constructor(
-    play: Play,
+    play: SimulationRun,
     ledger: Ledger,
     name: string,
     subscription: Subscription,

@@ -2,9 +2,9 @@ import type { Agent } from '../../../../src/agent/agent.ts'
 import type { Receipt, SendOptions } from '../../../../src/agent/types.ts'
 import type { KeyValueGroup } from '../../../../src/index.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
-import { type Play, RARE } from '../../play.ts'
-import { Storm } from '../../storm.ts'
-import type { Watched } from '../../watched.ts'
+import { FaultInjector } from '../../fault-injector.ts'
+import { RARE, type SimulationRun } from '../../simulation-run.ts'
+import type { TrackedPromise } from '../../tracked-promise.ts'
 import type { Scenario } from '../types.ts'
 import { Ledger } from './ledger.ts'
 import { Reader } from './reader.ts'
@@ -57,16 +57,16 @@ interface Published {
 
 /** Whoever dies hears of no end. */
 interface Ending<T> {
-  readonly watched: Watched<T>
+  readonly watched: TrackedPromise<T>
   readonly lives: () => boolean
 }
 
 class Company {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #calm: boolean
   readonly #ledger: Ledger
-  readonly #storm: Storm
+  readonly #storm: FaultInjector
   readonly #desks: (Desk | undefined)[] = []
   readonly #readers: Reader[] = []
   readonly #published: Published[] = []
@@ -76,7 +76,7 @@ class Company {
   #failing: number
   #serial = 0
 
-  constructor(play: Play, mesh: Mesh, calm: boolean) {
+  constructor(play: SimulationRun, mesh: Mesh, calm: boolean) {
     const { chance } = play
     this.#play = play
     this.#mesh = mesh
@@ -85,7 +85,7 @@ class Company {
     this.#failing = chance.pick([0, 0.1])
     const all = [...mesh.nodes.keys()]
     const options = { nodes: all.length, victims: calm ? [] : all, together: [] }
-    this.#storm = new Storm(play, mesh, { ...options, revive: (i) => this.host(i) })
+    this.#storm = new FaultInjector(play, mesh, { ...options, revive: (i) => this.host(i) })
   }
 
   /** The agents of a node, also after a restart. */
@@ -262,6 +262,6 @@ class Company {
   }
 }
 
-function living(endings: readonly Ending<unknown>[]): Watched<unknown>[] {
+function living(endings: readonly Ending<unknown>[]): TrackedPromise<unknown>[] {
   return endings.filter(({ lives }) => lives()).map(({ watched }) => watched)
 }

@@ -1,10 +1,10 @@
 import type { Message } from '../../../../src/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Ledger } from './ledger.ts'
 
 /** One life of an agent that is sent messages in total order: of each sequence one at a time, in the order of their numbers. */
 export class Worker {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #ledger: Ledger
   readonly #name: string
   /** Nobody dies, so every number comes. */
@@ -15,7 +15,7 @@ export class Worker {
   readonly #last = new Map<string, number>()
 
   constructor(
-    play: Play,
+    play: SimulationRun,
     ledger: Ledger,
     name: string,
     calm: boolean,

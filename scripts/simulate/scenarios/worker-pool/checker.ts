@@ -1,5 +1,5 @@
 import type { Mesh } from '../../../../src/testing/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 
 /** How long a free slot and a waiting job may coexist. Moving a job takes a few round trips and disk syncs. */
 const IDLE_GRACE_MS = 1_000
@@ -56,10 +56,10 @@ export class PoolChecker {
   readonly jobs: Job[] = []
   readonly handlers: Handler[] = []
   readonly #faults: Fault[] = []
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
 
-  constructor(play: Play, mesh: Mesh) {
+  constructor(play: SimulationRun, mesh: Mesh) {
     this.#play = play
     this.#mesh = mesh
   }

@@ -1,7 +1,7 @@
 import type { Agent } from '../../../../src/agent/agent.ts'
 import type { SendOptions } from '../../../../src/agent/types.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Handler, Job, JobKind, PoolChecker, Process } from './checker.ts'
 
 const TYPE = 'job.run'
@@ -24,13 +24,13 @@ interface Member {
 
 /** The senders and workers of the scenario. They use only the public API and report to the checker. */
 export class Pool {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #checker: PoolChecker
   readonly #members = new Map<number, Member>()
   readonly #cancellers = new Map<Job, () => unknown>()
 
-  constructor(play: Play, mesh: Mesh, checker: PoolChecker) {
+  constructor(play: SimulationRun, mesh: Mesh, checker: PoolChecker) {
     this.#play = play
     this.#mesh = mesh
     this.#checker = checker

@@ -1,5 +1,5 @@
 import type { Mesh } from '../../../../src/testing/index.ts'
-import type { Play } from '../../play.ts'
+import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { describe, type JobKind, PoolChecker } from './checker.ts'
 import { Pool } from './pool.ts'
@@ -24,7 +24,7 @@ export const workerPool: Scenario = {
 }
 
 class Workload {
-  readonly #play: Play
+  readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #checker: PoolChecker
   readonly #pool: Pool
@@ -39,7 +39,7 @@ class Workload {
   readonly #errors: unknown[] = []
   #partitioned = false
 
-  constructor(play: Play, mesh: Mesh, senders: number) {
+  constructor(play: SimulationRun, mesh: Mesh, senders: number) {
     this.#play = play
     this.#mesh = mesh
     this.#checker = new PoolChecker(play, mesh)

@@ -1,6 +1,6 @@
 import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
 import type { Machine, Sink } from '../../machine.ts'
-import { Generations } from './generations.ts'
+import { GenerationalCache } from './generational-cache.ts'
 import { MissingPayloads } from './missing.ts'
 import { PLUMTREE_DEFAULTS, type PlumtreeOptions } from './options.ts'
 
@@ -49,8 +49,8 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   readonly #eager = new Set<string>()
   readonly #lazy = new Set<string>()
   readonly #missing = new MissingPayloads()
-  readonly #seen: Generations<true>
-  readonly #kept: Generations<{ payload: P; hops: number }>
+  readonly #seen: GenerationalCache<true>
+  readonly #kept: GenerationalCache<{ payload: P; hops: number }>
   /** To be announced with the next batch. */
   #announcements: Announcement[] = []
   /** Monotonic ms when that leaves. */
@@ -66,8 +66,8 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   constructor(options: Partial<PlumtreeOptions> = {}) {
     this.#options = { ...PLUMTREE_DEFAULTS, ...options }
     const { memory, keptIds, retention, keptBytes } = this.#options
-    this.#seen = new Generations(memory, keptIds)
-    this.#kept = new Generations(retention, keptBytes)
+    this.#seen = new GenerationalCache(memory, keptIds)
+    this.#kept = new GenerationalCache(retention, keptBytes)
   }
 
   /** Neighbours that payloads are pushed to: our branches of the tree. */

@@ -8,20 +8,20 @@ import {
 import { CONSENSUS, Kind, MAX_WAITING } from '../../../../protocols/consensus/constants.ts'
 import type { Answer, Call } from '../../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
-import { NumberedTable } from '../../../core/delivery/numbered.ts'
+import { IdTable } from '../../../core/delivery/id-table.ts'
 import type { Lane, Link, LinkHandler, Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
-import type { Clock, Dice } from '../../ports.ts'
-import type { Ask } from './ask.ts'
-import { GroupClient, type GroupClientParts } from './group-client.ts'
-import { PeerAsker } from './peer-asker.ts'
-import { type Asker, ConsensusServer } from './server.ts'
+import type { Clock, RandomSource } from '../../ports.ts'
+import { GroupClient, type GroupClientComponents } from './group-client.ts'
+import { PeerRequester } from './peer-requester.ts'
+import type { PendingRequest } from './pending-request.ts'
+import { ConsensusServer, type Requester } from './server.ts'
 import type { LocalReplica } from './types.ts'
 
-export interface ConsensusDriverParts {
+export interface ConsensusDriverComponents {
   readonly self: string
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   readonly links: Links
   readonly membership: Pick<Membership, 'subscribe' | 'member'>
   /** Other hosts that say they are members of a group, and may be. */
@@ -35,21 +35,21 @@ export class ConsensusDriver implements LinkHandler {
   readonly protocol = CONSENSUS
   readonly lanes: readonly Lane[] = ['normal', 'bulk']
   readonly counted = new Set<number>([Kind.call, Kind.answer])
-  readonly #parts: ConsensusDriverParts
+  readonly #components: ConsensusDriverComponents
   readonly #server: ConsensusServer
   readonly #clients = new Map<string, GroupClient>()
   /** What this node asked and nobody has answered. */
-  readonly #asks: NumberedTable<Ask>
-  readonly #askers = new Map<Link, PeerAsker>()
-  readonly #own: Asker
+  readonly #asks: IdTable<PendingRequest>
+  readonly #askers = new Map<Link, PeerRequester>()
+  readonly #own: Requester
   readonly #leave: () => void
   #next = 1
 
-  constructor(parts: ConsensusDriverParts) {
-    this.#parts = parts
-    const { self, clock, dice, links, membership } = parts
-    this.#server = new ConsensusServer(self, clock, parts.refusal)
-    this.#asks = new NumberedTable(Buffer.from(dice.bytes(4)).readInt32LE())
+  constructor(components: ConsensusDriverComponents) {
+    this.#components = components
+    const { self, clock, rng, links, membership } = components
+    this.#server = new ConsensusServer(self, clock, components.refusal)
+    this.#asks = new IdTable(Buffer.from(rng.bytes(4)).readInt32LE())
     this.#own = { peer: self, full: false, answer: (answer) => this.#answered(self, answer), open: new Map() }
     this.#leave = membership.subscribe((event) => {
       if (event.kind === 'member-down') this.#lost(event.member.record.peer)
@@ -58,11 +58,11 @@ export class ConsensusDriver implements LinkHandler {
   }
 
   /** The node takes part in a group, by its replica and as a client. */
-  open(group: string, members: GroupClientParts['members'], replica: LocalReplica): GroupClient {
-    const { self, clock, dice, membership, claimants } = this.#parts
+  open(group: string, members: GroupClientComponents['members'], replica: LocalReplica): GroupClient {
+    const { self, clock, rng, membership, claimants } = this.#components
     this.#server.open(group, replica)
     const client = new GroupClient({
-      ...{ group, self, clock, dice, members, replica },
+      ...{ group, self, clock, rng, members, replica },
       isAlive: (peer) => membership.member(peer) !== undefined,
       claimants: () => claimants(group),
       send: (peer, name, calls) => this.#send(peer, name, calls),
@@ -125,7 +125,7 @@ export class ConsensusDriver implements LinkHandler {
   // ---- asking ------------------------------------------------------------------------------------------------------
 
   #send(peer: string, group: string, calls: readonly Call[]): void {
-    if (peer === this.#parts.self) {
+    if (peer === this.#components.self) {
       for (const call of calls) this.#server.take(group, call, this.#own)
       return
     }
@@ -138,7 +138,7 @@ export class ConsensusDriver implements LinkHandler {
   /** What is answered soon in any case is not worth a word. */
   #cancel(peer: string, { id, op }: Call): void {
     if (op !== 'await' && op !== 'follow') return
-    if (peer === this.#parts.self) {
+    if (peer === this.#components.self) {
       forget(this.#own, id)
       return
     }
@@ -151,7 +151,7 @@ export class ConsensusDriver implements LinkHandler {
   }
 
   #link(peer: string, lane: Lane): Link {
-    return this.#parts.links.to(peer, CONSENSUS, lane)
+    return this.#components.links.to(peer, CONSENSUS, lane)
   }
 
   #answered(peer: string, answer: Answer): void {
@@ -163,7 +163,7 @@ export class ConsensusDriver implements LinkHandler {
     }
     // Of two that answer in parts only the later one is listened to.
     if (answer.rest > 0 && ask.peer !== peer) return
-    const whole = ask.part(answer, this.#parts.clock.monotonic())
+    const whole = ask.part(answer, this.#components.clock.monotonic())
     if (whole === undefined) return
     ask.route.answered(ask, peer)
     ask.resolve(whole)
@@ -175,13 +175,13 @@ export class ConsensusDriver implements LinkHandler {
 
   // ---- answering ---------------------------------------------------------------------------------------------------
 
-  #askerOf(link: Link): PeerAsker {
+  #askerOf(link: Link): PeerRequester {
     let asker = this.#askers.get(link)
-    if (asker === undefined) this.#askers.set(link, (asker = new PeerAsker(link)))
+    if (asker === undefined) this.#askers.set(link, (asker = new PeerRequester(link)))
     return asker
   }
 
-  #take(group: string, call: Call, asker: PeerAsker): void {
+  #take(group: string, call: Call, asker: PeerRequester): void {
     if (asker.waiting < MAX_WAITING) {
       asker.waiting++
       this.#server.take(group, call, asker)
@@ -199,7 +199,7 @@ function laneOf(op: Call['op']): Lane {
 }
 
 /** Whether it was open. */
-function forget({ open }: Asker, id: number): boolean {
+function forget({ open }: Requester, id: number): boolean {
   open.get(id)?.()
   return open.delete(id)
 }

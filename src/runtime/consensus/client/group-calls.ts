@@ -1,20 +1,20 @@
 import type { Call, CallBody, Done } from '../../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import { LeaderSearch } from '../../../core/consensus/leader-search.ts'
-import { Alarm } from '../../delivery/alarm.ts'
-import type { Clock, Dice } from '../../ports.ts'
+import { TimerQueue } from '../../delivery/timer-queue.ts'
+import type { Clock, RandomSource } from '../../ports.ts'
 import { RECOVERY_MESSAGES } from '../recovery.ts'
 import type { RecoveryStatus } from '../types.ts'
-import { Ask, type AskOwner } from './ask.ts'
-import { type Expiring, Pending } from './pending.ts'
-import { Route } from './route.ts'
+import { PendingRequest, type PendingRequestOwner } from './pending-request.ts'
+import { type Expiring, PendingWait } from './pending-wait.ts'
+import { ReplicaRoute } from './replica-route.ts'
 import type { Wait } from './types.ts'
 
-export interface GroupCallsParts {
+export interface GroupCallsComponents {
   readonly group: string
   readonly self: string
   readonly clock: Clock
-  readonly dice: Dice
+  readonly rng: RandomSource
   /** Where the group begins: whom to ask. */
   readonly members: { readonly voters: readonly string[]; readonly learners: readonly string[] }
   /** As the membership has it. */
@@ -32,31 +32,31 @@ export interface GroupCallsParts {
   /** For the next ask. */
   number(): number
   /** Its answers are its own until `settled`. */
-  register(ask: Ask): void
-  settled(ask: Ask): void
+  register(ask: PendingRequest): void
+  settled(ask: PendingRequest): void
 }
 
 /** What is under way of one group's calls, each bounded by its caller's time and signal. */
 export class GroupCalls {
   /** To the leader. */
-  readonly leader: Route
+  readonly leader: ReplicaRoute
   /** To whichever member answers. */
-  readonly anybody: Route
-  readonly #parts: GroupCallsParts
-  readonly #alarm: Alarm<Expiring>
+  readonly anybody: ReplicaRoute
+  readonly #components: GroupCallsComponents
+  readonly #alarm: TimerQueue<Expiring>
   #closed: MeshError | undefined
 
-  constructor(parts: GroupCallsParts) {
-    this.#parts = parts
-    const { group, self, clock, dice, members, isAlive, claimants, send, cancel, told } = parts
-    this.#alarm = new Alarm(clock, (pending) => pending.expire())
+  constructor(components: GroupCallsComponents) {
+    this.#components = components
+    const { group, self, clock, rng, members, isAlive, claimants, send, cancel, told } = components
+    this.#alarm = new TimerQueue(clock, (pending) => pending.expire())
     const known = { self, isAlive, claimants, members: [...members.voters, ...members.learners] }
-    const search = (): LeaderSearch => new LeaderSearch({ ...known, random: () => dice.random() })
+    const search = (): LeaderSearch => new LeaderSearch({ ...known, random: () => rng.random() })
     const changed = (now: readonly string[], by: string): void => {
       this.changed(now)
       if (by !== self) told(now)
     }
-    const route = (): Route => new Route({ group, clock, send, cancel, changed, search: search() })
+    const route = (): ReplicaRoute => new ReplicaRoute({ group, clock, send, cancel, changed, search: search() })
     this.leader = route()
     this.anybody = route()
   }
@@ -82,9 +82,9 @@ export class GroupCalls {
   }
 
   /** What is taken of the answer; rejects with what `take` throws. */
-  call<T>(route: Route, body: CallBody, wait: Wait, take: (done: Done) => T): Promise<T> {
+  call<T>(route: ReplicaRoute, body: CallBody, wait: Wait, take: (done: Done) => T): Promise<T> {
     const late = route === this.leader ? this.noQuorum : lateAnswer
-    const waiting = new CallWait<T>(this.#alarm, this.#parts.clock, wait, late, take)
+    const waiting = new CallWait<T>(this.#alarm, this.#components.clock, wait, late, take)
     if (this.#closed !== undefined) waiting.reject(this.#closed)
     if (waiting.settled) return waiting.promise
     try {
@@ -96,23 +96,23 @@ export class GroupCalls {
     return waiting.promise
   }
 
-  pending<T>(wait: Wait, late: () => MeshError): Pending<T> {
-    const pending = new Pending<T>(this.#alarm, this.#parts.clock, wait, late)
+  pending<T>(wait: Wait, late: () => MeshError): PendingWait<T> {
+    const pending = new PendingWait<T>(this.#alarm, this.#components.clock, wait, late)
     if (this.#closed !== undefined) pending.reject(this.#closed)
     return pending
   }
 
   /** Bounded by whoever asks. `ERR_QUEUE_FULL`. */
-  ask(route: Route, body: CallBody): { ask: Ask; done: Promise<Done> } {
+  ask(route: ReplicaRoute, body: CallBody): { ask: PendingRequest; done: Promise<Done> } {
     const { promise: done, resolve, reject } = Promise.withResolvers<Done>()
-    const owner: AskOwner = { answered: (_, it) => resolve(it), failed: (_, error) => reject(error) }
+    const owner: PendingRequestOwner = { answered: (_, it) => resolve(it), failed: (_, error) => reject(error) }
     return { ask: this.begin(route, body, owner), done }
   }
 
   /** The same for whoever needs no promise. */
-  begin(route: Route, body: CallBody, owner: AskOwner): Ask {
-    const { number, register, settled } = this.#parts
-    const ask = new Ask(route, number(), body, owner, settled)
+  begin(route: ReplicaRoute, body: CallBody, owner: PendingRequestOwner): PendingRequest {
+    const { number, register, settled } = this.#components
+    const ask = new PendingRequest(route, number(), body, owner, settled)
     register(ask)
     try {
       route.ask(ask)
@@ -123,7 +123,7 @@ export class GroupCalls {
     return ask
   }
 
-  drop(ask: Ask, reason: unknown): void {
+  drop(ask: PendingRequest, reason: unknown): void {
     ask.route.drop(ask)
     ask.reject(reason)
   }
@@ -142,10 +142,10 @@ export class GroupCalls {
   }
 
   readonly noQuorum = (): MeshError => {
-    const { group } = this.#parts
-    const cause = this.#parts.ended()
+    const { group } = this.#components
+    const cause = this.#components.ended()
     const text = `no leader of ${group} answered in time`
-    const recovery = this.#parts.recovery()
+    const recovery = this.#components.recovery()
     if (cause === undefined && recovery !== undefined) {
       return new MeshError('ERR_NO_QUORUM', `${text}. ${RECOVERY_MESSAGES[recovery]}`, { details: { group, recovery } })
     }
@@ -156,15 +156,15 @@ export class GroupCalls {
 }
 
 /** A caller's wait for what it takes of one answer. */
-class CallWait<T> extends Pending<T> implements AskOwner {
+class CallWait<T> extends PendingWait<T> implements PendingRequestOwner {
   readonly #take: (done: Done) => T
 
-  constructor(alarm: Alarm<Expiring>, clock: Clock, wait: Wait, late: () => MeshError, take: (done: Done) => T) {
+  constructor(alarm: TimerQueue<Expiring>, clock: Clock, wait: Wait, late: () => MeshError, take: (done: Done) => T) {
     super(alarm, clock, wait, late)
     this.#take = take
   }
 
-  answered(_: Ask, done: Done): void {
+  answered(_: PendingRequest, done: Done): void {
     try {
       this.resolve(this.#take(done))
     } catch (error) {
@@ -172,7 +172,7 @@ class CallWait<T> extends Pending<T> implements AskOwner {
     }
   }
 
-  failed(_: Ask, error: unknown): void {
+  failed(_: PendingRequest, error: unknown): void {
     this.reject(error)
   }
 }

@@ -5,48 +5,48 @@ import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { Timer } from '../../ports.ts'
 import type { RecoveryStatus } from '../types.ts'
-import { GroupCalls, type GroupCallsParts } from './group-calls.ts'
+import { GroupCalls, type GroupCallsComponents } from './group-calls.ts'
 import { GroupReads } from './group-reads.ts'
 import { membersOf } from './members.ts'
-import { type Proposal, Proposals } from './proposals.ts'
+import { ClientProposals, type Proposal } from './proposals.ts'
 import type { Asked, Consistency, LocalReplica, Wait } from './types.ts'
 
-export interface GroupClientParts extends Omit<GroupCallsParts, 'told' | 'ended' | 'recovery'> {
+export interface GroupClientComponents extends Omit<GroupCallsComponents, 'told' | 'ended' | 'recovery'> {
   readonly replica: LocalReplica
 }
 
 /** What this node asks of one group, whether it is a member of it or not. */
 export class GroupClient {
-  readonly #parts: GroupClientParts
+  readonly #components: GroupClientComponents
   readonly #calls: GroupCalls
   readonly #reads: GroupReads
-  readonly #proposals: Proposals
+  readonly #proposals: ClientProposals
   readonly #leave: () => void
   #term = 0
   #member = false
   #lostLeader = false
   /** Whoever leads has said how far the log is, since this was opened: 0 before. */
   #last = 0
-  #members: GroupClientParts['members']
+  #members: GroupClientComponents['members']
   /** The end of the own replica's log when it was told that the members are others: until it goes on, what it says of them is old. */
   #outdated: number | undefined
   #probe: Timer | undefined
   /** While it is asked who a stranger is. */
   #asking: Timer | undefined
 
-  constructor(parts: GroupClientParts) {
-    this.#parts = parts
-    const { dice, members, replica } = parts
+  constructor(components: GroupClientComponents) {
+    this.#components = components
+    const { rng, members, replica } = components
     this.#members = members
     this.#calls = new GroupCalls({
-      ...parts,
+      ...components,
       told: (now) => replica.vouchFor(now),
       ended: () => replica.ended,
       recovery: () => this.recovery
     })
     this.#reads = new GroupReads(this.#calls, replica, (left) => this.#leftOut(left))
-    this.#proposals = new Proposals({
-      nonce: () => Buffer.from(dice.bytes(16)).toString('base64url'),
+    this.#proposals = new ClientProposals({
+      nonce: () => Buffer.from(rng.bytes(16)).toString('base64url'),
       propose: (command, owner) => this.#calls.begin(this.#calls.leader, { op: 'propose', command }, owner)
     })
     const leave = [replica.onChange(() => this.#changed()), replica.onStranger(() => this.#askWhoSpeaks())]
@@ -67,7 +67,7 @@ export class GroupClient {
    */
   get next(): number | undefined {
     if (!this.#member || this.#last === 0) return undefined
-    return Math.max(this.#last, this.seen, this.#parts.replica.applied) + 1
+    return Math.max(this.#last, this.seen, this.#components.replica.applied) + 1
   }
 
   get closed(): boolean {
@@ -75,7 +75,7 @@ export class GroupClient {
   }
 
   /** As this client was told last. */
-  get members(): GroupClientParts['members'] {
+  get members(): GroupClientComponents['members'] {
     return this.#members
   }
 
@@ -86,7 +86,7 @@ export class GroupClient {
 
   /** A restore does not affect a node that is only a client. */
   get recovery(): RecoveryStatus | undefined {
-    const { recovery } = this.#parts.replica
+    const { recovery } = this.#components.replica
     return this.#member || recovery === 'fenced' ? recovery : undefined
   }
 
@@ -207,7 +207,7 @@ export class GroupClient {
   }
 
   #changed(): void {
-    const { replica, self } = this.#parts
+    const { replica, self } = this.#components
     if (this.closed) return
     const { leader, term, configuration, last } = replica.status()
     const members = membersOf(replica)
@@ -222,24 +222,24 @@ export class GroupClient {
   }
 
   /** Of those whom it asks it is one itself, or not any more. */
-  #told(configuration: GroupClientParts['members'], members: readonly string[]): void {
+  #told(configuration: GroupClientComponents['members'], members: readonly string[]): void {
     this.#members = configuration
     this.#calls.changed(members)
   }
 
   /** Others lead, and this node is no member any more. */
-  #leftOut(members: GroupClientParts['members']): void {
-    this.#outdated = this.#parts.replica.status().last
+  #leftOut(members: GroupClientComponents['members']): void {
+    this.#outdated = this.#components.replica.status().last
     this.#member = false
     this.#members = members
     const everybody = [...members.voters, ...members.learners]
-    this.#parts.replica.vouchFor(everybody)
+    this.#components.replica.vouchFor(everybody)
     this.#calls.changed(everybody)
   }
 
   /** A member that hears of no leader may have been left out. */
   #askSoon(): void {
-    const { clock, replica } = this.#parts
+    const { clock, replica } = this.#components
     this.#probe ??= clock.after(LEADERLESS, () => {
       this.#probe = undefined
       if (this.closed || !this.#member || replica.status().leader !== undefined) return
@@ -249,7 +249,7 @@ export class GroupClient {
 
   /** The members whom this node knows can tell who a stranger is, which may be of a configuration that has not come here yet. */
   #askWhoSpeaks(): void {
-    this.#asking ??= this.#parts.clock.after(STRANGER, async () => {
+    this.#asking ??= this.#components.clock.after(STRANGER, async () => {
       if (!this.closed) await this.#askOthers()
       this.#asking = undefined
     })

@@ -2,19 +2,19 @@ import type { Done } from '../../../../protocols/consensus/messages.ts'
 import { cloneData } from '../../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
 import { type MeshError, meshErrorOf, toRemoteShape } from '../../../../protocols/errors.ts'
-import type { Ask } from './ask.ts'
-import { type GroupCalls, type GroupCallsParts, lateAnswer } from './group-calls.ts'
-import { aborted } from './pending.ts'
+import { type GroupCalls, type GroupCallsComponents, lateAnswer } from './group-calls.ts'
+import type { PendingRequest } from './pending-request.ts'
+import { aborted } from './pending-wait.ts'
 import type { Consistency, LocalReplica, Wait } from './types.ts'
 
 /** ms that a read waits for this node's own replica. A guess: an election. */
 const PATIENCE = 1_000
 
-type Members = GroupCallsParts['members']
+type Members = GroupCallsComponents['members']
 
 /** Strong reads that wait for one index. */
 interface IndexRead {
-  readonly ask: Ask
+  readonly ask: PendingRequest
   readonly done: Promise<Done>
   readers: number
 }

@@ -2,7 +2,7 @@ import { POLL } from '../../../../protocols/consensus/constants.ts'
 import type { CallBody } from '../../../../protocols/consensus/messages.ts'
 import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
 import type { Clock } from '../../ports.ts'
-import { muchWaits } from './long-polls.ts'
+import { tooManyWaiters } from './long-polls.ts'
 import type { LocalReplica } from './types.ts'
 
 type Read = Extract<CallBody, { op: 'read' }>
@@ -100,7 +100,7 @@ export class LeaderReads {
 /** What the state has now; `ERR_QUEUE_FULL` for who does not take what it asked for before. */
 export function respond(replica: LocalReplica, read: Read, reader: Reader): void {
   if (reader.full) {
-    reader.failed(muchWaits())
+    reader.failed(tooManyWaiters())
     return
   }
   let value: Uint8Array

@@ -2,10 +2,10 @@ import { FOLLOW_BYTES, POLL } from '../../../../protocols/consensus/constants.ts
 import type { CallBody, FollowedEntry } from '../../../../protocols/consensus/messages.ts'
 import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { Due } from '../../../core/delivery/deadlines.ts'
+import type { Due } from '../../../core/delivery/deadline-heap.ts'
 import { lockAsked, lockChanged } from '../../../core/replicated/lock-changes.ts'
 import { partOfSnapshot } from '../../../core/replicated/replicated-state.ts'
-import { Alarm } from '../../delivery/alarm.ts'
+import { TimerQueue } from '../../delivery/timer-queue.ts'
 import type { Clock } from '../../ports.ts'
 import type { Applied, Followed } from '../types.ts'
 import type { LocalReplica } from './types.ts'
@@ -36,7 +36,7 @@ interface Open extends Due {
 export class LongPolls {
   readonly #replica: LocalReplica
   readonly #clock: Clock
-  readonly #alarm: Alarm<Open>
+  readonly #alarm: TimerQueue<Open>
   readonly #open = new Set<Open>()
   readonly #leave: () => void
   /** While somebody awaits a change. */
@@ -45,7 +45,7 @@ export class LongPolls {
   constructor(replica: LocalReplica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
-    this.#alarm = new Alarm(clock, (open) => this.#over(open))
+    this.#alarm = new TimerQueue(clock, (open) => this.#over(open))
     this.#leave = replica.onChange(() => this.#look())
   }
 
@@ -122,7 +122,7 @@ export class LongPolls {
   #changed({ waiter }: Open, { part, question, known }: Await): boolean {
     try {
       if (this.#replica.status().role !== 'leader') throw new MeshError('ERR_NOT_LEADER', 'this replica does not lead')
-      if (waiter.full) throw muchWaits()
+      if (waiter.full) throw tooManyWaiters()
       const value = pack(this.#replica.query(part, unpack(question)))
       if (Buffer.compare(value, known) === 0) return false
       waiter.done(this.#replica.applied, value)
@@ -136,7 +136,7 @@ export class LongPolls {
     if (!this.#open.has(open)) return
     const { waiter } = open
     try {
-      if (waiter.full) throw muchWaits()
+      if (waiter.full) throw tooManyWaiters()
       if ('snapshot' in followed) {
         const { index, snapshot } = followed
         waiter.done(index + 1, pack([[index, partOfSnapshot(snapshot, part)]]))
@@ -156,7 +156,7 @@ export class LongPolls {
 const NOTHING = pack([null])
 
 /** It is asked again. */
-export function muchWaits(): MeshError {
+export function tooManyWaiters(): MeshError {
   return new MeshError('ERR_QUEUE_FULL', 'large answers wait already')
 }
 

@@ -3,7 +3,7 @@ import { unpack } from '../../../../protocols/envelope/messagepack.ts'
 import { MeshError, meshErrorOf } from '../../../../protocols/errors.ts'
 import { MAX_COMMAND_BYTES } from '../../../../protocols/raft/constants.ts'
 import { encodeCommand } from '../../../core/replicated/command.ts'
-import type { Ask, AskOwner } from './ask.ts'
+import type { PendingRequest, PendingRequestOwner } from './pending-request.ts'
 import { SessionNumbers } from './session-numbers.ts'
 import type { Asked } from './types.ts'
 
@@ -15,7 +15,7 @@ export interface Proposal {
   resolve(asked: Asked): void
   reject(error: unknown): void
   settled: boolean
-  ask: Ask | undefined
+  ask: PendingRequest | undefined
 }
 
 /** A proposal with the number that it was given. */
@@ -25,24 +25,24 @@ interface Sent {
   readonly proposal: Proposal
 }
 
-export interface ProposalsParts {
+export interface ClientProposalsComponents {
   /** A nonce for a session: the same one opens the same session. */
   nonce(): string
   /** Asks the leader; `ERR_QUEUE_FULL`. The owner is told once it is answered or dropped. */
-  propose(command: Uint8Array, owner: AskOwner): Ask
+  propose(command: Uint8Array, owner: PendingRequestOwner): PendingRequest
 }
 
 /** Proposals that wait for a session, or for room in its window. A guess. */
-const MOST_WAITING = 16_384
+const MAX_WAITING = 16_384
 
 /**
  * What this node proposes to one group, in one session (thesis 6.3): each command has its number, so that it is applied
  * once however often it is sent.
  */
-export class Proposals {
-  readonly #parts: ProposalsParts
+export class ClientProposals {
+  readonly #components: ClientProposalsComponents
   #session: SessionNumbers | undefined
-  #opening: Ask | undefined
+  #opening: PendingRequest | undefined
   #nonce: string | undefined
   /** The peer that answered last. */
   #leader: string | undefined
@@ -50,15 +50,15 @@ export class Proposals {
   /** Callers that gave up since those were looked through. */
   #dropped = 0
 
-  constructor(parts: ProposalsParts) {
-    this.#parts = parts
+  constructor(components: ClientProposalsComponents) {
+    this.#components = components
   }
 
   /** `ERR_QUEUE_FULL`, `ERR_UNREPRESENTABLE`. */
   propose(proposal: Proposal): void {
     if (this.#session !== undefined && this.#waiting.length === 0 && this.#send(this.#session, proposal)) return
-    if (this.#waiting.length >= MOST_WAITING) {
-      throw new MeshError('ERR_QUEUE_FULL', `${MOST_WAITING} proposals wait already`)
+    if (this.#waiting.length >= MAX_WAITING) {
+      throw new MeshError('ERR_QUEUE_FULL', `${MAX_WAITING} proposals wait already`)
     }
     this.#open()
     this.#waiting.push(proposal)
@@ -91,10 +91,10 @@ export class Proposals {
 
   #open(): void {
     if (this.#session !== undefined || this.#opening !== undefined) return
-    this.#nonce ??= this.#parts.nonce()
+    this.#nonce ??= this.#components.nonce()
     const body = { open: this.#nonce }
     const command = encodeCommand({ session: 0, number: 0, oldest: 0, part: 'sessions', body })
-    this.#opening = this.#parts.propose(command, {
+    this.#opening = this.#components.propose(command, {
       answered: (ask, answer) => {
         this.#leader = ask.peer
         this.#opening = undefined
@@ -141,7 +141,7 @@ export class Proposals {
     try {
       const command = encodeCommand({ session: session.session, number, oldest: session.oldest, part, body })
       checkSize(command)
-      const ask = this.#parts.propose(command, this.#ownerOf({ session, number, proposal }))
+      const ask = this.#components.propose(command, this.#ownerOf({ session, number, proposal }))
       proposal.ask = ask
     } catch (error) {
       session.settle(number)
@@ -150,7 +150,7 @@ export class Proposals {
     return true
   }
 
-  #ownerOf(sent: Sent): AskOwner {
+  #ownerOf(sent: Sent): PendingRequestOwner {
     return {
       answered: (ask, answer) => {
         this.#leader = ask.peer
@@ -169,7 +169,7 @@ export class Proposals {
     if (this.#waiting.length > 0) this.#pump()
   }
 
-  #answered({ session, number, proposal }: Sent, ask: Ask, answer: Done): void {
+  #answered({ session, number, proposal }: Sent, ask: PendingRequest, answer: Done): void {
     const [ok, value, message] = outcomeOf(answer)
     if (ok) {
       const { index, term } = answer

@@ -10,7 +10,7 @@ import { membersOf } from './members.ts'
 import type { LocalReplica } from './types.ts'
 
 /** Where answers go: a peer's stream, or this node's own client. */
-export interface Asker {
+export interface Requester {
   /** PeerId. */
   readonly peer: string
   /** Much that it asked for has not left yet: what may be large is not worked out for it, it is to ask again. */
@@ -54,7 +54,7 @@ export class ConsensusServer {
     this.#groups.clear()
   }
 
-  take(name: string, call: Call, asker: Asker): void {
+  take(name: string, call: Call, asker: Requester): void {
     const served = this.#groups.get(name)
     if (served === undefined) {
       asker.answer(failure(call.id, new MeshError('ERR_NO_CONSENSUS', `${this.#self} has no group ${name}`), undefined))
@@ -77,7 +77,7 @@ export class ConsensusServer {
     this.#dispatch(served, call, asker, refused)
   }
 
-  #dispatch(served: Served, call: Call, asker: Asker, refused: () => MeshError | undefined): void {
+  #dispatch(served: Served, call: Call, asker: Requester, refused: () => MeshError | undefined): void {
     const { replica, polls } = served
     if (call.op === 'await') polls.await(call, waiterOf(call.id, asker, replica, refused))
     else if (call.op === 'follow') polls.follow(call, waiterOf(call.id, asker, replica, refused))
@@ -139,7 +139,7 @@ function indexSeenBy(call: Call): number {
 }
 
 /** `refused`: asked again, since other rules may hold by the time that something happens. */
-function waiterOf(id: number, asker: Asker, replica: LocalReplica, refused: () => MeshError | undefined): Waiter {
+function waiterOf(id: number, asker: Requester, replica: LocalReplica, refused: () => MeshError | undefined): Waiter {
   return {
     get full() {
       return asker.full
@@ -157,7 +157,7 @@ function waiterOf(id: number, asker: Asker, replica: LocalReplica, refused: () =
   }
 }
 
-function readerOf(id: number, asker: Asker, replica: LocalReplica): Reader {
+function readerOf(id: number, asker: Requester, replica: LocalReplica): Reader {
   return {
     get full() {
       return asker.full
@@ -168,14 +168,14 @@ function readerOf(id: number, asker: Asker, replica: LocalReplica): Reader {
 }
 
 /** Bytes fit `MAX_MESSAGE_BYTES` however they are encoded. */
-const MOST_MESSAGE = 1_024
+const MAX_MESSAGE = 1_024
 
 function failure(id: number, error: unknown, replica: LocalReplica | undefined): Answer {
   const shape = toRemoteShape(error)
   // What has befallen this replica is no reason for others not to answer.
   const code = replica?.ended === undefined ? shape.code : 'ERR_STOPPED'
   const { message } = shape
-  const answer = { id, code: code.slice(0, 64), message: message.slice(0, MOST_MESSAGE).toWellFormed() }
+  const answer = { id, code: code.slice(0, 64), message: message.slice(0, MAX_MESSAGE).toWellFormed() }
   if (code !== 'ERR_NOT_LEADER' || replica === undefined) return { ...answer, leader: undefined, members: undefined }
   return { ...answer, leader: replica.status().leader, members: membersOf(replica) }
 }

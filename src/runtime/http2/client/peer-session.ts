@@ -6,7 +6,7 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { MAX_FRAME_BYTES, MAX_STREAMS, PROTOCOLS } from '../../../../protocols/http2/constants.ts'
 import { gatedConnect } from '../../gated-connect.ts'
 import type { Gatekeeper } from '../../ports.ts'
-import type { Certificates } from '../../tls/certificates.ts'
+import type { TlsCertificates } from '../../tls/certificates.ts'
 
 /** Flow-control windows in bytes, the same as the server's. */
 const STREAM_WINDOW = 2 ** 20
@@ -29,7 +29,7 @@ export class PeerSession {
   /** Rejects with `ERR_PEER_UNREACHABLE` or `ERR_FORBIDDEN`. Calls `gone` when the connection becomes unusable. */
   static async open(
     origin: string,
-    certificates: Certificates,
+    certificates: TlsCertificates,
     timeout: number,
     gate: Gatekeeper | undefined,
     gone: (session: PeerSession) => void

@@ -2,17 +2,17 @@
 
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
-import type { Clock, Dice, Gatekeeper } from '../../ports.ts'
-import type { Certificates } from '../../tls/certificates.ts'
+import type { Clock, Gatekeeper, RandomSource } from '../../ports.ts'
+import type { TlsCertificates } from '../../tls/certificates.ts'
 import { PeerSession } from './peer-session.ts'
-import { Pool } from './pool.ts'
-import { brokenOff, Response } from './response.ts'
+import { HttpResponse, interruptedError } from './response.ts'
+import { SessionPool } from './session-pool.ts'
 
 export interface Http2PeerOptions {
   /** `https://host:port` */
   origin: string
   /** The client certificate and trusted authorities. Must be started. */
-  certificates: Certificates
+  certificates: TlsCertificates
   /** Added to every request. */
   headers: OutgoingHttpHeaders
   /** Timeout in ms for connecting and for pings. */
@@ -20,7 +20,7 @@ export interface Http2PeerOptions {
   gate?: Gatekeeper | undefined
 }
 
-export interface Ask {
+export interface HttpRequest {
   /** Must include `:method` and `:path`. */
   headers: OutgoingHttpHeaders
   body: Uint8Array | string | AsyncIterable<readonly Uint8Array[]>
@@ -39,18 +39,18 @@ const BACKOFF_MAX_MS = 5_000
 export class Http2Peer {
   readonly #options: Http2PeerOptions
   readonly #clock: Clock
-  readonly #dice: Dice
-  readonly #pool: Pool
+  readonly #rng: RandomSource
+  readonly #pool: SessionPool
   /** Consecutive connection failures, the last error, and the monotonic time at which the backoff ends. */
   #failures = 0
   #failure: unknown
   #until = 0
 
-  constructor(options: Http2PeerOptions, clock: Clock, dice: Dice) {
+  constructor(options: Http2PeerOptions, clock: Clock, rng: RandomSource) {
     this.#options = options
     this.#clock = clock
-    this.#dice = dice
-    this.#pool = new Pool({ open: (gone) => this.#open(gone), after: (ms, fn) => clock.after(ms, fn) })
+    this.#rng = rng
+    this.#pool = new SessionPool({ open: (gone) => this.#open(gone), after: (ms, fn) => clock.after(ms, fn) })
   }
 
   /** Fails fast with the last error during backoff, so that callers can try another peer. */
@@ -62,7 +62,7 @@ export class Http2Peer {
       this.#failures = 0
       return session
     } catch (error) {
-      const wait = Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures++) * this.#dice.random()
+      const wait = Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures++) * this.#rng.random()
       this.#until = this.#clock.monotonic() + wait
       this.#failure = error
       throw error
@@ -73,7 +73,7 @@ export class Http2Peer {
    * Resolves when the response headers arrive. `ERR_PEER_UNREACHABLE` and `ERR_BACKPRESSURE` mean that nothing was
    * sent. Also rejects with `ERR_LINK_CLOSED`, `ERR_TIMEOUT`, `ERR_ABORTED` or the body iterator's error.
    */
-  async ask({ headers, body, timeout, transfer = false, cancellable }: Ask): Promise<Response> {
+  async ask({ headers, body, timeout, transfer = false, cancellable }: HttpRequest): Promise<HttpResponse> {
     let wanted = true
     cancellable?.(() => {
       wanted = false
@@ -86,8 +86,8 @@ export class Http2Peer {
     const stream = this.#request(session, transfer, { ...this.#options.headers, ...headers }, body === '')
     const { promise, resolve, reject } = Promise.withResolvers<IncomingHttpHeaders>()
     stream.on('response', resolve)
-    stream.on('error', (cause) => reject(brokenOff(cause)))
-    stream.on('close', () => reject(brokenOff()))
+    stream.on('error', (cause) => reject(interruptedError(cause)))
+    stream.on('close', () => reject(interruptedError()))
     const end = (error: unknown): void => {
       reject(error)
       stream.close(constants.NGHTTP2_CANCEL)
@@ -98,7 +98,7 @@ export class Http2Peer {
     stream.on(transfer ? 'response' : 'close', () => timer?.cancel())
     if (typeof body === 'object' && Symbol.asyncIterator in body) write(stream, body).catch(end)
     else if (body !== '') stream.end(body)
-    return new Response(stream, await promise)
+    return new HttpResponse(stream, await promise)
   }
 
   /** The session may have closed since checkout. */

@@ -1,10 +1,10 @@
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
-import { Inflow } from '../inflow.ts'
+import { BodyReader } from '../body-reader.ts'
 import { own, receive, resume } from '../owned-stream.ts'
 
 /** An HTTP/2 response whose body can be buffered or streamed. */
-export class Response {
+export class HttpResponse {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly #stream: ClientHttp2Stream
@@ -32,7 +32,7 @@ export class Response {
   /** Streams the body. Throws `ERR_LINK_CLOSED` if it is truncated. */
   chunks(): AsyncIterable<Uint8Array> {
     const stream = this.#stream
-    const inflow = new Inflow({ brokenOff, resume: () => resume(stream) })
+    const inflow = new BodyReader({ brokenOff: interruptedError, resume: () => resume(stream) })
     own(stream, inflow)
     receive(stream)
     return inflow
@@ -43,6 +43,6 @@ export class Response {
   }
 }
 
-export function brokenOff(cause?: unknown): MeshError {
+export function interruptedError(cause?: unknown): MeshError {
   return new MeshError('ERR_LINK_CLOSED', 'The peer closed the stream before the response was complete', { cause })
 }

@@ -3,12 +3,12 @@
 import { BlockList, isIPv6 } from 'node:net'
 
 /** Either field may be unknown at the current stage of a connection. */
-export interface Who {
+export interface PeerOrigin {
   readonly peer?: string | undefined
   readonly ip?: string | undefined
 }
 
-export class Listed {
+export class PeerList {
   readonly #peers = new Set<string>()
   readonly #subnets = new BlockList()
   #hasSubnets = false
@@ -25,13 +25,13 @@ export class Listed {
     }
   }
 
-  has({ peer, ip }: Who): boolean {
+  has({ peer, ip }: PeerOrigin): boolean {
     if (peer !== undefined && this.#peers.has(peer)) return true
     return ip !== undefined && this.#hasSubnets && this.#subnets.check(ip, isIPv6(ip) ? 'ipv6' : 'ipv4')
   }
 
   /** Whether the list could still match once the missing field is known. */
-  mayHave(who: Who): boolean {
+  mayHave(who: PeerOrigin): boolean {
     if (this.has(who)) return true
     return (who.peer === undefined && this.#peers.size > 0) || (who.ip === undefined && this.#hasSubnets)
   }

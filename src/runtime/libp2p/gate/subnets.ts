@@ -4,7 +4,7 @@ import { isIP, type Socket } from 'node:net'
 import { parseIPv4, parseIPv6 } from '@chainsafe/is-ip/parse'
 import type { Connection, MultiaddrConnection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import type { Subnet } from '../../../core/admission/admission.ts'
+import type { Subnet } from '../../../core/admission/connection-admission.ts'
 
 /** Prefix of IPv4-mapped IPv6 addresses (RFC 4291 §2.5.5.2). */
 const MAPPED = '00000000000000000000ffff'

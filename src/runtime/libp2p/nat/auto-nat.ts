@@ -7,9 +7,9 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import type { Reachability } from '../../ports.ts'
 import { transportOf } from '../transports.ts'
 import type { NatComponents } from './components.ts'
-import type { DialsHeard } from './dial-back.ts'
-import { DIAL_REQUEST, Dialled, Exchange, Response, readResponse, requestFields } from './messages.ts'
-import { hostOf, withoutPeer } from './sightings.ts'
+import type { ReceivedDialBacks } from './dial-back.ts'
+import { DIAL_REQUEST, Dialled, NatStream, Response, readResponse, requestFields } from './messages.ts'
+import { hostOf, withoutPeer } from './observed-addresses.ts'
 
 /** Longer than the server's 8 s timeout. */
 const TIMEOUT_MS = 10_000
@@ -24,7 +24,7 @@ const REPROBE_MS = 900_000
 export class AutoNat {
   onVerdict: (verdict: Reachability) => void = () => {}
   readonly #components: NatComponents
-  readonly #heard: DialsHeard
+  readonly #heard: ReceivedDialBacks
   /** The addresses that each peer could dial. */
   readonly #answers = new Map<string, readonly string[]>()
   /** Peers with a completed or pending probe. */
@@ -35,7 +35,7 @@ export class AutoNat {
   #reported = ''
   #timer: NodeJS.Timeout | undefined
 
-  constructor(components: NatComponents, heard: DialsHeard) {
+  constructor(components: NatComponents, heard: ReceivedDialBacks) {
     this.#components = components
     this.#heard = heard
     components.events.addEventListener('peer:identify', ({ detail: { connection, protocols, observedAddr } }) => {
@@ -107,7 +107,7 @@ export class AutoNat {
     const nonce = randomBytes(8).readBigUInt64LE()
     this.#heard.expect(nonce)
     try {
-      const exchange = new Exchange(await connection.newStream(DIAL_REQUEST, { signal }), signal)
+      const exchange = new NatStream(await connection.newStream(DIAL_REQUEST, { signal }), signal)
       await exchange.write(requestFields([address], nonce))
       const response = readResponse(await exchange.read())
       await exchange.close()

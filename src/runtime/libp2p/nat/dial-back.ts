@@ -9,13 +9,13 @@ import {
   DIAL_REQUEST,
   Dialled,
   type DialResponse,
-  Exchange,
+  NatStream,
   nonceOf,
   Response,
   readRequest,
   responseFields
 } from './messages.ts'
-import { hostOf } from './sightings.ts'
+import { hostOf } from './observed-addresses.ts'
 
 /** Covers a whole request, including the dial. */
 const TIMEOUT_MS = 8_000
@@ -42,7 +42,7 @@ export class DialBack {
 
   async #asked(stream: Stream, connection: Connection): Promise<void> {
     const signal = AbortSignal.timeout(TIMEOUT_MS)
-    const exchange = new Exchange(stream, signal)
+    const exchange = new NatStream(stream, signal)
     this.#asking++
     try {
       await exchange.write(responseFields(await this.#answer(exchange, connection, signal)))
@@ -54,7 +54,7 @@ export class DialBack {
     }
   }
 
-  async #answer(exchange: Exchange, connection: Connection, signal: AbortSignal): Promise<DialResponse> {
+  async #answer(exchange: NatStream, connection: Connection, signal: AbortSignal): Promise<DialResponse> {
     const none = { index: 0, dialled: Dialled.unused }
     const request = readRequest(await exchange.read())
     if (request === undefined || this.#asking > MAX_CONCURRENT_REQUESTS) return { status: Response.rejected, ...none }
@@ -75,7 +75,7 @@ export class DialBack {
       return Dialled.failed
     }
     try {
-      const exchange = new Exchange(await connection.newStream(DIAL_BACK, { signal }), signal)
+      const exchange = new NatStream(await connection.newStream(DIAL_BACK, { signal }), signal)
       await exchange.write([[1, nonce]])
       await exchange.read()
       return Dialled.ok
@@ -88,7 +88,7 @@ export class DialBack {
 }
 
 /** Receives the dial-backs that this host requested. The nonce proves that a dial came from the peer that was asked. */
-export class DialsHeard {
+export class ReceivedDialBacks {
   readonly #expected = new Set<bigint>()
   readonly #components: NatComponents
 
@@ -114,7 +114,7 @@ export class DialsHeard {
   }
 
   async #dialled(stream: Stream): Promise<void> {
-    const exchange = new Exchange(stream, AbortSignal.timeout(TIMEOUT_MS))
+    const exchange = new NatStream(stream, AbortSignal.timeout(TIMEOUT_MS))
     try {
       this.#expected.delete(nonceOf(await exchange.read(), 1))
       // Status 0 (OK) encodes as an empty message.

@@ -8,9 +8,9 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { transportOf } from '../transports.ts'
 import type { NatComponents } from './components.ts'
 import { dial } from './dial.ts'
-import { Door } from './door.ts'
-import { DCUTR, Exchange, MOST_ADDRESSES, Punch, type PunchMessage, punchFields, readPunch } from './messages.ts'
-import type { Sightings } from './sightings.ts'
+import { DCUTR, MAX_ADDRESSES, NatStream, Punch, type PunchMessage, punchFields, readPunch } from './messages.ts'
+import type { ObservedAddresses } from './observed-addresses.ts'
+import { Pinhole } from './pinhole.ts'
 
 /** Per attempt. Covers TCP's SYN retransmissions at 1, 3 and 7 s. */
 const TIMEOUT_MS = 8_000
@@ -25,14 +25,14 @@ const BACKOFF_MS = { first: 2_000, most: 600_000 } as const
  */
 export class HolePunching {
   readonly #components: NatComponents
-  readonly #observed: Sightings
+  readonly #observed: ObservedAddresses
   readonly #stopping = new AbortController()
   /** Peers with an upgrade in progress that this host started. */
   readonly #busy = new Set<string>()
   /** Peers with an upgrade in progress that they started. */
   readonly #asking = new Set<string>()
 
-  constructor(components: NatComponents, observed: Sightings) {
+  constructor(components: NatComponents, observed: ObservedAddresses) {
     this.#components = components
     this.#observed = observed
     // The inbound side starts, once identify shows that the peer supports DCUtR.
@@ -89,16 +89,16 @@ export class HolePunching {
     const open = addresses
       .map(({ multiaddr }) => multiaddr)
       .filter(isPublic)
-      .slice(0, MOST_ADDRESSES)
+      .slice(0, MAX_ADDRESSES)
     await this.#first(open.map((address) => dial(this.#components, peer, address, { signal: this.#deadline() })))
   }
 
   async #begin(relayed: Connection): Promise<void> {
     const signal = this.#deadline()
     const stream = await relayed.newStream(DCUTR, { signal, runOnLimitedConnection: true })
-    const exchange = new Exchange(stream, signal)
+    const exchange = new NatStream(stream, signal)
     const tcp = this.#observed.last('tcp')
-    const pinhole = await Door.create(this.#components, this.#observed.last())
+    const pinhole = await Pinhole.create(this.#components, this.#observed.last())
     try {
       const begun = performance.now()
       const own = [tcp?.address, pinhole?.address].filter((address) => address !== undefined)
@@ -131,7 +131,7 @@ export class HolePunching {
     }
     this.#asking.add(peer)
     const signal = this.#deadline()
-    const exchange = new Exchange(stream, signal)
+    const exchange = new NatStream(stream, signal)
     try {
       const { addresses } = expect(Punch.connect, readPunch(await exchange.read()))
       const tcp = this.#observed.last('tcp')

@@ -14,7 +14,7 @@ export const DIAL_BACK = '/libp2p/autonat/2/dial-back'
 /** The message size limit in the DCUtR specification. */
 const MAX_MESSAGE_BYTES = 4_096
 /** Addresses accepted per message. Each may cost a dial. */
-export const MOST_ADDRESSES = 8
+export const MAX_ADDRESSES = 8
 
 export const Punch = { connect: 100, sync: 300 } as const
 
@@ -34,7 +34,7 @@ export interface DialResponse {
 }
 
 /** A stream of length-prefixed messages with a size limit and a deadline. */
-export class Exchange {
+export class NatStream {
   readonly #stream: Stream
   readonly #messages: ReturnType<typeof lpStream>
   readonly #signal: AbortSignal
@@ -119,7 +119,7 @@ function inner(fields: readonly Field[], wanted: number): Field[] | undefined {
 function addressesOf(fields: readonly Field[], wanted: number): Multiaddr[] {
   const found: Multiaddr[] = []
   for (const [number, value] of fields) {
-    if (number !== wanted || !(value instanceof Uint8Array) || found.length === MOST_ADDRESSES) continue
+    if (number !== wanted || !(value instanceof Uint8Array) || found.length === MAX_ADDRESSES) continue
     try {
       found.push(multiaddr(value))
     } catch {}

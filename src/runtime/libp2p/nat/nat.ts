@@ -2,9 +2,9 @@ import type { Startable } from '@libp2p/interface'
 import type { Reachability } from '../../ports.ts'
 import { AutoNat } from './auto-nat.ts'
 import type { NatComponents } from './components.ts'
-import { DialBack, DialsHeard } from './dial-back.ts'
+import { DialBack, ReceivedDialBacks } from './dial-back.ts'
 import { HolePunching } from './hole-punching.ts'
-import { Sightings } from './sightings.ts'
+import { ObservedAddresses } from './observed-addresses.ts'
 
 /** The NAT traversal service, which combines AutoNAT reachability checks with hole punching. */
 export class Nat {
@@ -12,10 +12,10 @@ export class Nat {
 
   /** The libp2p service factory. */
   readonly service = (components: NatComponents): Startable => {
-    const heard = new DialsHeard(components)
+    const heard = new ReceivedDialBacks(components)
     const dialBack = new DialBack(components)
     const autoNat = new AutoNat(components, heard)
-    const holePunching = new HolePunching(components, new Sightings(components.events))
+    const holePunching = new HolePunching(components, new ObservedAddresses(components.events))
     autoNat.onVerdict = (verdict) => this.onVerdict(verdict)
     const parts = [heard, dialBack, autoNat, holePunching]
     return {

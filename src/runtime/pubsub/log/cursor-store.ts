@@ -4,19 +4,19 @@ import { ByteReader, ByteWriter } from '../../../../protocols/envelope/bytes.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { LogCheckpoint } from '../../../core/pubsub/log-reader.ts'
 import type { Change, Store } from '../../storage/types.ts'
-import type { From } from './from.ts'
+import type { LogStart } from './log-start.ts'
 
 /** The stored state of a durable subscription. */
-export interface Remembered {
+export interface StoredCursor {
   pattern: string
   /** Creation time in wall-clock ms. */
   created: number
-  from: From
+  from: LogStart
   /** The position in each publisher's log. */
-  positions: Map<string, RememberedPosition>
+  positions: Map<string, StoredPosition>
 }
 
-export interface RememberedPosition extends LogCheckpoint {
+export interface StoredPosition extends LogCheckpoint {
   /** When the publisher was last known to be alive, in wall-clock ms. Absent in older records. */
   lived: number | undefined
 }
@@ -36,7 +36,7 @@ export class CursorStore {
   }
 
   /** Rejects with `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_MALFORMED`. */
-  async load(): Promise<Remembered | undefined> {
+  async load(): Promise<StoredCursor | undefined> {
     const value = await this.#store.get(this.#key)
     if (value === undefined) return undefined
     const from = new ByteReader(value)
@@ -44,7 +44,7 @@ export class CursorStore {
     const created = from.number()
     const beginning = { kind: KINDS[from.number(KINDS.length - 1)]!, value: from.number() }
     const publisher = from.text(MAX_PEER_BYTES)
-    const positions = new Map<string, RememberedPosition>()
+    const positions = new Map<string, StoredPosition>()
     const below = `${this.#key}/`
     for await (const [key, bytes] of this.#store.entries(below)) {
       const position = new ByteReader(bytes)
@@ -59,7 +59,7 @@ export class CursorStore {
   }
 
   /** Builds the record of a new subscription. */
-  made({ pattern, created, from }: Omit<Remembered, 'positions'>): Change {
+  made({ pattern, created, from }: Omit<StoredCursor, 'positions'>): Change {
     const writer = new ByteWriter(64).text(pattern).number(created)
     writer.number(KINDS.indexOf(from.kind)).number(from.value)
     return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }

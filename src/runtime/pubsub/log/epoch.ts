@@ -1,6 +1,6 @@
 import type { Disk } from '../../ports.ts'
 import { readCheckedFile, writeCheckedFile } from '../../storage/checked-file.ts'
-import { corruptError, pathOf, storageError } from '../../storage/failure.ts'
+import { corruptError, pathOf, storageError } from '../../storage/errors.ts'
 
 const NAME = 'epoch'
 const BYTES = 8

@@ -1,21 +1,21 @@
 /** Reads one publisher's log for one subscription, falling back to peers' replicas. */
 
 import type { Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
-import type { Brought, LogPosition, LogReader, Room } from '../../../core/pubsub/log-reader.ts'
-import type { RecentLimits } from '../../../core/pubsub/recent.ts'
+import type { FetchCapacity, FetchResult, LogPosition, LogReader } from '../../../core/pubsub/log-reader.ts'
+import type { LogTailLimits } from '../../../core/pubsub/log-tail.ts'
 import { mayHaveHeard } from '../../../core/pubsub/witness.ts'
 import type { Clock, Timer } from '../../ports.ts'
-import { Replica } from './replica.ts'
+import { LogReplica } from './log-replica.ts'
 
 export interface FollowedLogComponents {
   clock: Clock
   /** Undefined if no replica is kept. */
-  replica: RecentLimits | undefined
+  replica: LogTailLimits | undefined
   ask(peer: string, fetch: Fetch): void
   /** The live peers. */
   others(): Iterable<string>
-  room(): Room
-  brought(log: FollowedLog, brought: Brought): void
+  room(): FetchCapacity
+  brought(log: FollowedLog, brought: FetchResult): void
   /** Called when no peer has further entries. */
   nobody?(): void
   /** The publisher is gone and no peer holds these entries. */
@@ -40,7 +40,7 @@ const MAX_SEARCHES = 11
  */
 export class FollowedLog {
   readonly reader: LogReader
-  readonly replica: Replica | undefined
+  readonly replica: LogReplica | undefined
   /** Resolves on the first response, when the publisher leaves, or on stop. */
   readonly answered = Promise.withResolvers<void>()
   readonly #c: FollowedLogComponents
@@ -72,7 +72,7 @@ export class FollowedLog {
     this.#c = components
     this.#livedAt = components.clock.now()
     this.#absentSince = components.clock.monotonic()
-    this.replica = components.replica && new Replica(components.replica)
+    this.replica = components.replica && new LogReplica(components.replica)
   }
 
   get publisher(): string {
@@ -205,7 +205,7 @@ export class FollowedLog {
     this.#c.brought(this, brought)
   }
 
-  settled(epoch: number, sequence: number, room: Room, time?: number): void {
+  settled(epoch: number, sequence: number, room: FetchCapacity, time?: number): void {
     this.reader.settle(epoch, sequence, room, time)
     if (this.#source === undefined || !this.reader.due(this.#c.room())) return
     this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.room())))

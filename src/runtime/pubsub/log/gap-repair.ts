@@ -1,10 +1,10 @@
 /** Fetches the log entries that one subscription missed on an at-least-once stream. */
 
 import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
-import { type Brought, LogReader, type Room } from '../../../core/pubsub/log-reader.ts'
+import { type FetchCapacity, type FetchResult, LogReader } from '../../../core/pubsub/log-reader.ts'
 import type { Clock } from '../../ports.ts'
-import type { AssuredSubscription } from '../assured-subscription.ts'
-import type { LogPlace } from '../types.ts'
+import type { ReliableSubscription } from '../reliable-subscription.ts'
+import type { LogOffset } from '../types.ts'
 import { FollowedLog } from './followed-log.ts'
 
 /** A range of a publisher's log that its stream did not deliver. */
@@ -25,7 +25,7 @@ export interface LogGap {
 export interface GapRepairComponents {
   clock: Clock
   gap: LogGap
-  subscription: AssuredSubscription
+  subscription: ReliableSubscription
   /** Assigns the reader ID that responses are routed by. */
   register(make: (id: number) => FollowedLog): FollowedLog
   ask(peer: string, fetch: Fetch): void
@@ -81,7 +81,7 @@ export class GapRepair {
     return []
   }
 
-  #room(): Room {
+  #room(): FetchCapacity {
     return this.#c.subscription.room
   }
 
@@ -114,7 +114,7 @@ export class GapRepair {
     else this.#reached(gap.to ?? this.at)
   }
 
-  #deliver({ after, entries, restarted }: Brought): void {
+  #deliver({ after, entries, restarted }: FetchResult): void {
     const { subscription, gap } = this.#c
     const { publisher, epoch, known } = gap
     const to = gap.to ?? Number.POSITIVE_INFINITY
@@ -151,7 +151,7 @@ export class GapRepair {
   }
 
   /** Returns the credit of a settled message. `bytes` is undefined for a gap notice. */
-  settled({ epoch, sequence }: LogPlace, bytes: number | undefined): void {
+  settled({ epoch, sequence }: LogOffset, bytes: number | undefined): void {
     if (this.#stopped) return
     this.#idlePolls = 0
     const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }

@@ -4,19 +4,19 @@ import { MeshError } from '../../../../protocols/errors.ts'
 import { MAX_DEPARTED } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { DepartedLog, DepartedLogs, Entries, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
 import type { QueueLimits } from '../../../core/flow/watermarks.ts'
-import { covers } from '../../../core/pubsub/pattern.ts'
+import { covers } from '../../../core/pubsub/topic-pattern.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { Clock, Timer } from '../../ports.ts'
 import type { Store } from '../../storage/types.ts'
-import type { AssuredSubscription } from '../assured-subscription.ts'
 import type { LogLimits } from '../limits.ts'
+import type { ReliableSubscription } from '../reliable-subscription.ts'
 import type { PubSubEvent, SubscribeOptions } from '../types.ts'
 import { CursorStore } from './cursor-store.ts'
 import type { FollowedLog } from './followed-log.ts'
-import { fromOf } from './from.ts'
 import { GapRepair, type LogGap } from './gap-repair.ts'
 import { LogFeed } from './log-feed.ts'
-import { Replicas } from './replicas.ts'
+import { LogReplicas } from './log-replicas.ts'
+import { logStartOf } from './log-start.ts'
 import type { Feed, ReadableLog } from './types.ts'
 
 export interface LogClientComponents {
@@ -33,7 +33,7 @@ export class LogClient {
   readonly #unsubscribe: () => void
   readonly #feeds = new Set<LogFeed | GapRepair>()
   readonly #readers = new Map<number, FollowedLog>()
-  readonly #replicas = new Replicas()
+  readonly #replicas = new LogReplicas()
   /** The agent and name of each open durable subscription. */
   readonly #names = new Set<string>()
   #store: Store | undefined
@@ -72,14 +72,14 @@ export class LogClient {
   }
 
   /** Starts the feed of a subscription that has passed `check`. */
-  feed(subscription: AssuredSubscription, options: SubscribeOptions, limits: QueueLimits): Feed {
+  feed(subscription: ReliableSubscription, options: SubscribeOptions, limits: QueueLimits): Feed {
     const { pattern, owner } = subscription
     const { clock, ask, emit, membership } = this.#c
     const { durable, name } = options
     const cursors = durable ? new CursorStore(this.#store!, owner, name!) : undefined
     const feed = new LogFeed({
       ...{ clock, ask, emit, limits: this.#c.limits, pattern, cursors, subscription },
-      from: fromOf(options.from),
+      from: logStartOf(options.from),
       room: limits.maxQueue,
       members: () => [membership.self.peer, ...this.#others()],
       register: (make) => this.#register(make),
@@ -134,7 +134,7 @@ export class LogClient {
   }
 
   /** Repairs a gap. Resolves with the position reached once the gap is filled, reported as lost or abandoned. */
-  repair(subscription: AssuredSubscription, gap: LogGap): Promise<number> {
+  repair(subscription: ReliableSubscription, gap: LogGap): Promise<number> {
     const { clock, ask, emit } = this.#c
     const { promise, resolve } = Promise.withResolvers<number>()
     const end = () => {

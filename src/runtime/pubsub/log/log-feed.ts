@@ -3,28 +3,28 @@
 import { MeshError } from '../../../../protocols/errors.ts'
 import { ANY_PUBLISHER } from '../../../../protocols/publish-subscribe/constants.ts'
 import type { DepartedLog, DepartedLogs, Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
-import { Departed } from '../../../core/pubsub/departed.ts'
-import { type Brought, type LogCheckpoint, LogReader, type Room } from '../../../core/pubsub/log-reader.ts'
+import { CursorExpiry } from '../../../core/pubsub/cursor-expiry.ts'
+import { type FetchCapacity, type FetchResult, type LogCheckpoint, LogReader } from '../../../core/pubsub/log-reader.ts'
 import { mayHaveHeard } from '../../../core/pubsub/witness.ts'
 import type { Clock } from '../../ports.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
-import type { AssuredSubscription } from '../assured-subscription.ts'
 import type { LogLimits } from '../limits.ts'
-import type { LogPlace, PubSubEvent } from '../types.ts'
+import type { ReliableSubscription } from '../reliable-subscription.ts'
+import type { LogOffset, PubSubEvent } from '../types.ts'
 import type { CursorStore } from './cursor-store.ts'
 import { FollowedLog } from './followed-log.ts'
-import { beginningWith, type From } from './from.ts'
+import { beginningWith, type LogStart } from './log-start.ts'
 
 export interface LogFeedComponents {
   clock: Clock
   limits: LogLimits
   pattern: string
-  from: From
+  from: LogStart
   /** The subscription's capacity, shared by all publishers. */
-  room: Room
+  room: FetchCapacity
   /** Undefined unless the subscription is durable. */
   cursors: CursorStore | undefined
-  subscription: AssuredSubscription
+  subscription: ReliableSubscription
   /** Assigns the reader ID that responses are routed by. */
   register(make: (id: number) => FollowedLog): FollowedLog
   unregister(log: FollowedLog): void
@@ -43,10 +43,10 @@ export class LogFeed {
   readonly #c: LogFeedComponents
   readonly #logs = new Map<string, FollowedLog>()
   readonly #live = new Set<string>()
-  readonly #departed: Departed
+  readonly #departed: CursorExpiry
   /** Batches the cursor writes of a durable subscription. */
   readonly #cursorWriter: WriteBehind | undefined
-  #from: From
+  #from: LogStart
   #created: number
   #started = false
   /** Wall-clock ms when it resumed from stored positions; undefined for a new subscription. */
@@ -62,7 +62,7 @@ export class LogFeed {
     this.pattern = components.pattern
     this.#from = components.from
     this.#created = Math.floor(components.clock.now())
-    this.#departed = new Departed(components.limits.retention.age)
+    this.#departed = new CursorExpiry(components.limits.retention.age)
     const { clock, cursors, limits } = components
     const write = cursors && ((publishers: readonly string[]) => this.#write(cursors, publishers))
     this.#cursorWriter = write && new WriteBehind({ clock, linger: limits.cursor, retry: RETRY_MS, write })
@@ -158,7 +158,7 @@ export class LogFeed {
   }
 
   /** Divides the capacity among live publishers. Departed ones supply too little to need a share. */
-  #creditShare(): Room {
+  #creditShare(): FetchCapacity {
     const { messages, bytes } = this.#c.room
     const share = (whole: number) => Math.max(1, Math.floor(whole / Math.max(1, this.#live.size)))
     return { messages: share(messages), bytes: share(bytes) }
@@ -236,7 +236,7 @@ export class LogFeed {
     }
   }
 
-  #deliver(log: FollowedLog, { after, entries, missing, restarted }: Brought): void {
+  #deliver(log: FollowedLog, { after, entries, missing, restarted }: FetchResult): void {
     const { subscription, emit } = this.#c
     const { publisher, reader } = log
     const { epoch } = reader.received!
@@ -254,7 +254,7 @@ export class LogFeed {
   }
 
   /** Advances the cursor and returns credit. `bytes` is undefined for a gap notice. */
-  settled({ publisher, epoch, sequence, time }: LogPlace, bytes: number | undefined): void {
+  settled({ publisher, epoch, sequence, time }: LogOffset, bytes: number | undefined): void {
     if (this.#closed) return
     const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
     this.#logs.get(publisher)?.settled(epoch, sequence, room, time)

@@ -3,7 +3,7 @@
 import { FRAME } from '../../../../protocols/publish-subscribe/constants.ts'
 import { EntriesWriter, markEntries } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { Fetch, LogEntry, LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
-import { matches } from '../../../core/pubsub/pattern.ts'
+import { matches } from '../../../core/pubsub/topic-pattern.ts'
 import { findDivergence } from './divergence.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 import { Watches } from './watches.ts'

@@ -3,7 +3,7 @@
 import { decodeRecord, encodeRecord } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
 import { fingerprint } from '../../../core/fingerprint.ts'
-import { Recent } from '../../../core/pubsub/recent.ts'
+import { LogTail } from '../../../core/pubsub/log-tail.ts'
 import { Retention } from '../../../core/pubsub/retention.ts'
 import type { Clock, Disk, Timer } from '../../ports.ts'
 import { openLog } from '../../storage/open-log.ts'
@@ -11,7 +11,7 @@ import type { SegmentLog } from '../../storage/segment-log.ts'
 import type { StorageReport } from '../../storage/types.ts'
 import type { LogLimits } from '../limits.ts'
 import { readEpoch } from './epoch.ts'
-import { DiskScan, RecentScan } from './scan.ts'
+import { DiskScan, TailScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 
 /** Estimated size of a record's header and topic. */
@@ -39,7 +39,7 @@ export interface PublicationLogComponents {
  */
 export class PublicationLog implements ReadableLog {
   readonly #c: PublicationLogComponents
-  readonly #recent: Recent
+  readonly #recent: LogTail
   readonly #retention: Retention
   #disk: SegmentLog | undefined
   epoch: number
@@ -63,7 +63,7 @@ export class PublicationLog implements ReadableLog {
   constructor(components: PublicationLogComponents) {
     this.#c = components
     this.epoch = components.epoch
-    this.#recent = new Recent(components.limits.recent)
+    this.#recent = new LogTail(components.limits.recent)
     this.#retention = new Retention(components.limits.retention)
   }
 
@@ -206,7 +206,7 @@ export class PublicationLog implements ReadableLog {
   }
 
   scan(after: number): LogScan {
-    const recent = new RecentScan(this, this.#recent, after)
+    const recent = new TailScan(this, this.#recent, after)
     return this.#disk === undefined ? recent : new DiskScan(this, this.#recent, this.#disk, recent)
   }
 

@@ -2,17 +2,17 @@
 
 import { decodeRecord } from '../../../../protocols/publish-subscribe/log-codec.ts'
 import type { LogEntry } from '../../../../protocols/publish-subscribe/messages.ts'
-import type { Recent } from '../../../core/pubsub/recent.ts'
+import type { LogTail } from '../../../core/pubsub/log-tail.ts'
 import type { SegmentLog } from '../../storage/segment-log.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
 /** Scans the in-memory tail, skipping entries that have been evicted. */
-export class RecentScan implements LogScan {
+export class TailScan implements LogScan {
   readonly #log: Pick<ReadableLog, 'last'>
-  readonly #recent: Recent
+  readonly #recent: LogTail
   at: number
 
-  constructor(log: Pick<ReadableLog, 'last'>, recent: Recent, after: number) {
+  constructor(log: Pick<ReadableLog, 'last'>, recent: LogTail, after: number) {
     this.#log = log
     this.#recent = recent
     this.at = after
@@ -38,15 +38,15 @@ export class RecentScan implements LogScan {
  */
 export class DiskScan implements LogScan {
   readonly #log: ReadableLog
-  readonly #recent: Recent
+  readonly #recent: LogTail
   readonly #disk: SegmentLog
-  readonly #memory: RecentScan
+  readonly #memory: TailScan
   #records: AsyncGenerator<readonly [number, Uint8Array]> | undefined
   /** An entry after a gap, saved for the next chunk. */
   #ahead: LogEntry | undefined
   #closed = false
 
-  constructor(log: ReadableLog, recent: Recent, disk: SegmentLog, memory: RecentScan) {
+  constructor(log: ReadableLog, recent: LogTail, disk: SegmentLog, memory: TailScan) {
     this.#log = log
     this.#recent = recent
     this.#disk = disk

@@ -3,7 +3,7 @@
 import { ByteReader } from '../../../../protocols/envelope/bytes.ts'
 import { readBatch } from '../../../../protocols/publish-subscribe/codec.ts'
 import type { LogEntry, NumberedBatch } from '../../../../protocols/publish-subscribe/messages.ts'
-import type { RecentLimits } from '../../../core/pubsub/recent.ts'
+import type { LogTailLimits } from '../../../core/pubsub/log-tail.ts'
 import type { Chunk, LogScan, ReadableLog } from './types.ts'
 
 interface Kept {
@@ -16,7 +16,7 @@ interface Kept {
  * Derives an epoch that no real log uses. Streamed sequence numbers are valid for one incarnation only, because a crash
  * may lose the latest entries.
  */
-export function epochOfLife(life: number): number {
+export function epochOfIncarnation(life: number): number {
   return 2 * life + 1
 }
 
@@ -27,7 +27,7 @@ export function epochOfLife(life: number): number {
  */
 export class StreamReplica {
   readonly epoch: number
-  readonly #limits: RecentLimits
+  readonly #limits: LogTailLimits
   readonly #batches: Kept[] = []
   /** For each announcement number, the sequence number from which the publisher honoured it. */
   readonly #interests: { interest: number; base: number }[] = []
@@ -35,9 +35,9 @@ export class StreamReplica {
   base: number
   last: number
 
-  constructor(limits: RecentLimits, life: number, base: number) {
+  constructor(limits: LogTailLimits, life: number, base: number) {
     this.#limits = limits
-    this.epoch = epochOfLife(life)
+    this.epoch = epochOfIncarnation(life)
     this.base = this.last = base
   }
 

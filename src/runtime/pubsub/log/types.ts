@@ -1,7 +1,7 @@
 /** Interfaces shared by publication logs, their replicas and their readers. */
 
 import type { LogEntry, LogMark } from '../../../../protocols/publish-subscribe/messages.ts'
-import type { LogPlace } from '../types.ts'
+import type { LogOffset } from '../types.ts'
 
 /** All entries in `(after, to]`. */
 export interface Chunk {
@@ -41,7 +41,7 @@ export interface Feed {
   readonly ready: Promise<void>
   /** The number of entries known to be in publishers' logs and not yet fetched. */
   unfetched(): number
-  settled(place: LogPlace, bytes: number | undefined): void
+  settled(place: LogOffset, bytes: number | undefined): void
   close(): Promise<void>
   /**
    * Deletes the stored cursors after `closed`, reserving the name until then. Rejects with `ERR_STORAGE`, or

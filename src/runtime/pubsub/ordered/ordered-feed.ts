@@ -1,20 +1,20 @@
 /** Feeds one flow-controlled subscription from the logs of consensus groups and tracks its cursors. */
 
-import { Progress } from '../../../core/ordering/progress.ts'
+import { CompletionCursor } from '../../../core/ordering/completion-cursor.ts'
 import type { Missing } from '../../../core/ordering/sequence-cursor.ts'
-import { matches } from '../../../core/pubsub/pattern.ts'
+import { matches } from '../../../core/pubsub/topic-pattern.ts'
 import { markOf, type Sequenced, type SequenceMark, SequenceReader } from '../../ordering/sequence-reader.ts'
 import { topicOf } from '../../ordering/sequences.ts'
 import type { Clock } from '../../ports.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import { gapError, gapEvent } from '../gaps.ts'
-import type { LogPlace } from '../types.ts'
+import type { LogOffset } from '../types.ts'
 import type { OrderedCursors } from './cursors.ts'
 import type { OrderedSubscription, Settling } from './ordered-subscription.ts'
-import { patiently } from './patience.ts'
 import type { OrderedEvent, PublicationOrdering } from './types.ts'
+import { waitReady } from './wait-ready.ts'
 
-export interface OrderedFeedParts {
+export interface OrderedFeedComponents {
   readonly clock: Clock
   readonly ordering: PublicationOrdering
   readonly subscription: OrderedSubscription
@@ -28,22 +28,22 @@ export interface OrderedFeedParts {
 }
 
 export class OrderedFeed implements Settling {
-  readonly #c: OrderedFeedParts
+  readonly #c: OrderedFeedComponents
   readonly #readers = new Map<string, SequenceReader | undefined>()
-  readonly #progress = new Map<string, Progress>()
+  readonly #progress = new Map<string, CompletionCursor>()
   /** The last publication read from each group. */
   readonly #marks = new Map<string, SequenceMark | undefined>()
   /** Batches durable cursor writes. A failed write is retried on the next acknowledgement and on close. */
   readonly #cursorWriter: WriteBehind | undefined
   #closed = false
 
-  constructor(parts: OrderedFeedParts) {
-    this.#c = parts
-    const { clock, cursors, linger } = parts
+  constructor(components: OrderedFeedComponents) {
+    this.#c = components
+    const { clock, cursors, linger } = components
     const at = (group: string) => [group, this.#progress.get(group)!.position, this.#marks.get(group)] as const
     const write = cursors && ((groups: readonly string[]) => cursors.write(groups.map(at)))
     this.#cursorWriter = write && new WriteBehind({ clock, linger, write })
-    parts.subscription.onRoom = () => {
+    components.subscription.onRoom = () => {
       for (const reader of this.#readers.values()) reader?.pump()
     }
   }
@@ -74,7 +74,7 @@ export class OrderedFeed implements Settling {
       },
       open: () => !subscription.full,
       begins: (next) => {
-        this.#progress.set(group, new Progress(next))
+        this.#progress.set(group, new CompletionCursor(next))
         this.#cursorWriter?.changed(group)
       },
       hand: (sequenced) => {
@@ -89,7 +89,7 @@ export class OrderedFeed implements Settling {
     })
     this.#readers.set(group, reader)
     const { owner, pattern } = subscription
-    await patiently(reader.ready, clock, () => this.#c.emit({ kind: 'sequence-unread', group, owner, pattern }))
+    await waitReady(reader.ready, clock, () => this.#c.emit({ kind: 'sequence-unread', group, owner, pattern }))
     await this.#cursorWriter?.flush()
   }
 
@@ -115,7 +115,7 @@ export class OrderedFeed implements Settling {
     subscription.gapOrdered(() => gapError(group, missing), placeOf(group, index), this)
   }
 
-  settled({ publisher: group, sequence: index }: LogPlace): void {
+  settled({ publisher: group, sequence: index }: LogOffset): void {
     this.#progress.get(group)?.settled(index)
     this.#cursorWriter?.changed(group)
   }
@@ -135,6 +135,6 @@ export class OrderedFeed implements Settling {
   }
 }
 
-function placeOf(group: string, index: number): LogPlace {
+function placeOf(group: string, index: number): LogOffset {
   return { publisher: group, epoch: 0, sequence: index, time: 0 }
 }

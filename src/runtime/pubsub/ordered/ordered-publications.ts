@@ -9,15 +9,15 @@ import type { Clock } from '../../ports.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Acknowledgements } from '../acknowledgements.ts'
-import type { AssuredSubscription } from '../assured-subscription.ts'
 import type { InterestView } from '../interest.ts'
 import type { PubSubLimits } from '../limits.ts'
-import type { LocalSubscriptions } from '../local.ts'
-import type { Outbound } from '../outbound.ts'
+import type { LocalSubscriptions } from '../local-subscriptions.ts'
 import type { Publisher } from '../publisher.ts'
+import type { PublisherLinks } from '../publisher-links.ts'
+import type { ReliableSubscription } from '../reliable-subscription.ts'
 import type { PubSubStats } from '../stats.ts'
 import type { LocalSubscription } from '../subscription.ts'
-import type { Evidence, PublishOptions, PubSubEvent, SubscribeOptions } from '../types.ts'
+import type { PublishOptions, PublishResult, PubSubEvent, SubscribeOptions } from '../types.ts'
 import { OrderedPublisher } from './ordered-publisher.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
 import { OrderedSubscriptions } from './ordered-subscriptions.ts'
@@ -26,14 +26,14 @@ import type { PublicationOrdering } from './types.ts'
 /** A subscription is announced after this delay even if a group has not supplied its start position. */
 const MAX_ANNOUNCE_DELAY_MS = 500
 
-interface OrderedPublicationsParts {
+interface OrderedPublicationsComponents {
   readonly self: string
   readonly clock: Clock
   readonly ordering: PublicationOrdering
   readonly local: LocalSubscriptions<LocalSubscription>
-  readonly assuredLocal: LocalSubscriptions<AssuredSubscription>
+  readonly reliableLocal: LocalSubscriptions<ReliableSubscription>
   readonly acknowledgements: Acknowledgements
-  readonly outbound: Outbound
+  readonly outbound: PublisherLinks
   readonly publisher: Publisher
   readonly stats: PubSubStats
   readonly limits: PubSubLimits
@@ -46,16 +46,16 @@ interface OrderedPublicationsParts {
 /** Publications are appended to a consensus group's log, from which all subscribers read them. */
 export class OrderedPublications {
   readonly publisher: OrderedPublisher
-  readonly #parts: OrderedPublicationsParts
+  readonly #components: OrderedPublicationsComponents
   readonly #subscriptions: OrderedSubscriptions
 
-  constructor(parts: OrderedPublicationsParts) {
-    this.#parts = parts
-    const { self, clock, ordering, local, assuredLocal, stats, limits, emit } = parts
+  constructor(components: OrderedPublicationsComponents) {
+    this.#components = components
+    const { self, clock, ordering, local, reliableLocal, stats, limits, emit } = components
     this.publisher = new OrderedPublisher(self, ordering, (topic, group) => this.#tellUnread(topic, group))
     this.#subscriptions = new OrderedSubscriptions({
       ...{ clock, ordering, local, stats, emit, linger: limits.log.cursor },
-      count: (topic) => local.matching(topic).length + assuredLocal.matching(topic).length,
+      count: (topic) => local.matching(topic).length + reliableLocal.matching(topic).length,
       acknowledge: (publisher, token, subscribers) => this.#acknowledge(publisher, token, subscribers)
     })
   }
@@ -65,8 +65,8 @@ export class OrderedPublications {
   }
 
   /** Resolves once the publication is committed. */
-  async publish(message: Message, options: PublishOptions): Promise<Evidence> {
-    const { publisher, stats } = this.#parts
+  async publish(message: Message, options: PublishOptions): Promise<PublishResult> {
+    const { publisher, stats } = this.#components
     const publication = publisher.encode(message)
     const sequence = await this.publisher.publish(message, publication, 0, options)
     stats.published++
@@ -87,7 +87,7 @@ export class OrderedPublications {
     const reading = this.#subscriptions.join(subscription, options)
     if (reading === undefined) return announce()
     const { promise: soon, resolve } = Promise.withResolvers<void>()
-    const timer = this.#parts.clock.after(MAX_ANNOUNCE_DELAY_MS, resolve)
+    const timer = this.#components.clock.after(MAX_ANNOUNCE_DELAY_MS, resolve)
     const announced = Promise.race([reading, soon]).then(announce)
     try {
       await Promise.all([announced, reading])
@@ -110,9 +110,9 @@ export class OrderedPublications {
 
   /** Reports subscribers that will miss the publication because they have not opened the group. */
   #tellUnread(topic: string, group: string): void {
-    const { view, membership, coalescer, emit } = this.#parts
+    const { view, membership, coalescer, emit } = this.#components
     const entry = groupEntry(group)
-    for (const { peer } of [...view.table.match(topic), ...view.assuredOf(topic)]) {
+    for (const { peer } of [...view.table.match(topic), ...view.reliableOf(topic)]) {
       if (membership.member(peer)?.entries.has(entry) !== false) continue
       coalescer.note(`unread ${group} ${peer}`, 0, (frames) =>
         emit({ kind: 'undelivered', peer, reason: `the peer has not opened the group ${group}`, frames })
@@ -121,7 +121,7 @@ export class OrderedPublications {
   }
 
   #acknowledge(publisher: string, token: number, subscribers: number): void {
-    const { self, acknowledgements, outbound } = this.#parts
+    const { self, acknowledgements, outbound } = this.#components
     if (publisher === self) acknowledgements.answer(self, token, subscribers)
     else outbound.signal(publisher, FRAME.acknowledgement, encodeAcknowledgement({ token, subscribers }))
   }

@@ -1,6 +1,6 @@
 import type { MeshError } from '../../../../protocols/errors.ts'
 import type { Feed } from '../log/types.ts'
-import type { LogPlace } from '../types.ts'
+import type { LogOffset } from '../types.ts'
 
 /** The interface that a subscription offers to total-order readers. */
 export interface OrderedSubscription {
@@ -12,11 +12,11 @@ export interface OrderedSubscription {
   /** Called when the subscription is no longer full. */
   onRoom: (() => void) | undefined
   /** Returns true if the subscription will report the message to `feed` once it is settled. */
-  offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogPlace, feed: Settling): boolean
+  offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed: Settling): boolean
   /** Whether a gap fails its loops in addition to emitting an event. */
   readonly tellsGaps: boolean
 
-  gapOrdered(gap: () => MeshError, place: LogPlace, feed: Settling): void
+  gapOrdered(gap: () => MeshError, place: LogOffset, feed: Settling): void
 }
 
 export type Settling = Pick<Feed, 'settled'>

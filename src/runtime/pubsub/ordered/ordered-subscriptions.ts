@@ -6,17 +6,17 @@ import { topicOf } from '../../ordering/sequences.ts'
 import type { Clock } from '../../ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { gapEvent } from '../gaps.ts'
-import type { LocalSubscriptions } from '../local.ts'
+import type { LocalSubscriptions } from '../local-subscriptions.ts'
 import type { PubSubStats } from '../stats.ts'
 import type { LocalSubscription } from '../subscription.ts'
 import type { SubscribeOptions } from '../types.ts'
 import { OrderedCursors } from './cursors.ts'
 import { OrderedFeed } from './ordered-feed.ts'
 import type { OrderedSubscription } from './ordered-subscription.ts'
-import { patiently } from './patience.ts'
 import type { OrderedEvent, PublicationOrdering } from './types.ts'
+import { waitReady } from './wait-ready.ts'
 
-export interface OrderedSubscriptionsParts {
+export interface OrderedSubscriptionsComponents {
   readonly clock: Clock
   readonly ordering: PublicationOrdering
   readonly local: LocalSubscriptions<LocalSubscription>
@@ -34,14 +34,14 @@ export interface OrderedSubscriptionsParts {
  * else. Groups are read only while subscriptions exist.
  */
 export class OrderedSubscriptions {
-  readonly #c: OrderedSubscriptionsParts
+  readonly #c: OrderedSubscriptionsComponents
   readonly #shared = new Map<string, SequenceReader>()
   readonly #feeds = new Map<OrderedSubscription, OrderedFeed>()
   readonly #all = new Set<OrderedSubscription>()
   #store: Store | undefined
   #stopped = false
 
-  constructor(parts: OrderedSubscriptionsParts) {
+  constructor(parts: OrderedSubscriptionsComponents) {
     this.#c = parts
     parts.ordering.groups.onOpened((group) => this.#opened(group))
   }
@@ -66,7 +66,7 @@ export class OrderedSubscriptions {
     const { paced, owner, pattern } = subscription
     // The shared reader is always needed, because it sends the acknowledgements for all subscriptions.
     const reading = [...ordering.groups.names].flatMap((group) => [
-      patiently(this.#share(group).ready, clock, () => {
+      waitReady(this.#share(group).ready, clock, () => {
         if (!paced) emit({ kind: 'sequence-unread', group, owner, pattern })
       }),
       this.#feeds.get(subscription)?.read(group)

@@ -1,12 +1,12 @@
 import type { OrderingGroups } from '../../ordering/types.ts'
-import type { Admission } from '../admission.ts'
+import type { TopicAuthorizer } from '../topic-authorizer.ts'
 
 /** The dependencies of totally ordered publish-subscribe. */
 export interface PublicationOrdering {
   readonly groups: OrderingGroups
   /** Returns a copy of the encoded message with its sequence number added. */
   number(bytes: Uint8Array, number: number): Uint8Array
-  readonly admission: Pick<Admission, 'hears'>
+  readonly admission: Pick<TopicAuthorizer, 'hears'>
 }
 
 export type OrderedEvent =

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict'
 import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
-import { Deliveries, lockOf } from '../../../../src/core/replicated/deliveries.ts'
+import { DeliveryLog, lockOf } from '../../../../src/core/replicated/delivery-log.ts'
 import { Locks } from '../../../../src/core/replicated/locks.ts'
 import { LongPolls } from '../../../../src/runtime/consensus/client/long-polls.ts'
 import type { LocalReplica } from '../../../../src/runtime/consensus/client/types.ts'
 import type { Followed } from '../../../../src/runtime/consensus/types.ts'
-import { Time } from '../../../../src/testing/time.ts'
+import { VirtualTime } from '../../../../src/testing/time.ts'
 
 /** A leader's locks and deliveries, those who wait for a change, and how many questions that cost. */
 function ground() {
   const locks = new Locks()
-  const parts = { locks, deliveries: new Deliveries(locks) }
+  const parts = { locks, deliveries: new DeliveryLog(locks) }
   const cost = { questions: 0 }
   const told: string[] = []
   let index = 0
@@ -30,7 +30,7 @@ function ground() {
       return parts[part].query(question)
     }
   } as Partial<Record<keyof LocalReplica, unknown>> as LocalReplica
-  const polls = new LongPolls(replica, new Time().clock(0))
+  const polls = new LongPolls(replica, new VirtualTime().clock(0))
   const apply = (part: keyof typeof parts, body: object): unknown => {
     const value = parts[part].apply(body, { index: ++index, term: 1 })
     follower?.({ applied: [{ index, term: 1, part, body, outcome: { ok: true, value } }], index })

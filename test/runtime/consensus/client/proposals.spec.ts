@@ -4,20 +4,20 @@ import { pack } from '../../../../protocols/envelope/messagepack.ts'
 import { keyValue } from '../../../../src/core/replicated/key-value.ts'
 import { ReplicatedState } from '../../../../src/core/replicated/replicated-state.ts'
 import { MAX_SESSIONS } from '../../../../src/core/replicated/sessions.ts'
-import { Ask } from '../../../../src/runtime/consensus/client/ask.ts'
-import { type Proposal, Proposals } from '../../../../src/runtime/consensus/client/proposals.ts'
+import { PendingRequest } from '../../../../src/runtime/consensus/client/pending-request.ts'
+import { ClientProposals, type Proposal } from '../../../../src/runtime/consensus/client/proposals.ts'
 import type { Asked } from '../../../../src/runtime/consensus/client/types.ts'
 
 /** A leader that applies what it is sent when it is told to, as often as it is told to. */
 class Leader {
   readonly state = new ReplicatedState({ machine: keyValue() })
-  readonly sent: { command: Uint8Array; ask: Ask }[] = []
+  readonly sent: { command: Uint8Array; ask: PendingRequest }[] = []
   #index = 0
-  readonly proposals = new Proposals({
+  readonly proposals = new ClientProposals({
     nonce: () => `nonce ${this.#nonces++}`,
     propose: (command, owner) => {
       const route = { answered: () => {}, failed: () => {}, drop: () => {} }
-      const ask = new Ask(route, this.sent.length, { op: 'propose', command }, owner, () => {})
+      const ask = new PendingRequest(route, this.sent.length, { op: 'propose', command }, owner, () => {})
       ask.sent('leader', 0)
       this.sent.push({ command, ask })
       return ask
@@ -61,7 +61,7 @@ function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }
 
-describe('Proposals', () => {
+describe('ClientProposals', () => {
   it('opens a session for the first, and numbers them all in it', async () => {
     const leader = new Leader()
     const all = [1, 2, 3].map((value) => leader.put('x', value))

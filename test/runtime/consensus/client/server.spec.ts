@@ -4,7 +4,7 @@ import type { Answer, Call } from '../../../../protocols/consensus/messages.ts'
 import { pack } from '../../../../protocols/envelope/messagepack.ts'
 import { keyValue } from '../../../../src/core/replicated/key-value.ts'
 import { ReplicatedState } from '../../../../src/core/replicated/replicated-state.ts'
-import { PeerAsker } from '../../../../src/runtime/consensus/client/peer-asker.ts'
+import { PeerRequester } from '../../../../src/runtime/consensus/client/peer-requester.ts'
 import { ConsensusServer } from '../../../../src/runtime/consensus/client/server.ts'
 import type { LocalReplica } from '../../../../src/runtime/consensus/client/types.ts'
 import type { Followed } from '../../../../src/runtime/consensus/types.ts'
@@ -60,7 +60,7 @@ describe('what answers calls to replicas', () => {
     } as unknown as Link
     const server = new ConsensusServer('a', clock)
     server.open('g', replica)
-    const asker = new PeerAsker(link)
+    const asker = new PeerRequester(link)
     const ask = async () => {
       for (const call of calls) server.take('g', call, asker)
       await settled()

@@ -6,11 +6,11 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { loadIdentity } from '../../../../src/runtime/libp2p/identity.ts'
 import { AutoNat } from '../../../../src/runtime/libp2p/nat/auto-nat.ts'
 import type { NatComponents } from '../../../../src/runtime/libp2p/nat/components.ts'
-import type { DialsHeard } from '../../../../src/runtime/libp2p/nat/dial-back.ts'
+import type { ReceivedDialBacks } from '../../../../src/runtime/libp2p/nat/dial-back.ts'
 import {
   DIAL_REQUEST,
   Dialled,
-  Exchange,
+  NatStream,
   Response,
   responseFields
 } from '../../../../src/runtime/libp2p/nat/messages.ts'
@@ -21,7 +21,7 @@ async function witness(dialled: number = Dialled.ok, ready = async () => {}): Pr
   const { peerId: remotePeer } = await loadIdentity()
   const newStream = async () => {
     const [near, far] = await streamPair()
-    const exchange = new Exchange(far, AbortSignal.timeout(5_000))
+    const exchange = new NatStream(far, AbortSignal.timeout(5_000))
     void exchange
       .read()
       .then(ready)
@@ -53,7 +53,7 @@ describe('a host that asks whether it can be dialled', () => {
     for (let port = 50_000; port < 50_020; port++) seen.addObservedAddr(multiaddr(`/ip4/55.0.0.1/udp/${port}/quic-v1`))
     const transportManager = { getAddrs: () => [multiaddr('/ip4/192.168.1.5/tcp/4001')] }
     const components = { events, addressManager, transportManager } as unknown as NatComponents
-    autoNat = new AutoNat(components, { expect: () => {}, settle: () => true } as unknown as DialsHeard)
+    autoNat = new AutoNat(components, { expect: () => {}, settle: () => true } as unknown as ReceivedDialBacks)
     autoNat.start()
     const meet = async (from: string): Promise<Connection> => {
       const connection = await witness()
@@ -77,7 +77,7 @@ describe('a host that asks whether it can be dialled', () => {
     const { addressManager } = ((await loopback.start()).libp2p as unknown as { components: NatComponents }).components
     const transportManager = { getAddrs: () => [multiaddr('/ip4/192.168.1.5/tcp/4001')] }
     const components = { events, addressManager, transportManager } as unknown as NatComponents
-    autoNat = new AutoNat(components, { expect: () => {}, settle: () => true } as unknown as DialsHeard)
+    autoNat = new AutoNat(components, { expect: () => {}, settle: () => true } as unknown as ReceivedDialBacks)
     autoNat.start()
     const verdicts: boolean[] = []
     autoNat.onVerdict = ({ reachable }) => verdicts.push(reachable)

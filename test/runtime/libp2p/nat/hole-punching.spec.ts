@@ -6,8 +6,8 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 import { loadIdentity } from '../../../../src/runtime/libp2p/identity.ts'
 import type { NatComponents } from '../../../../src/runtime/libp2p/nat/components.ts'
 import { HolePunching } from '../../../../src/runtime/libp2p/nat/hole-punching.ts'
-import { DCUTR, Exchange, MOST_ADDRESSES, Punch, punchFields } from '../../../../src/runtime/libp2p/nat/messages.ts'
-import { Sightings } from '../../../../src/runtime/libp2p/nat/sightings.ts'
+import { DCUTR, MAX_ADDRESSES, NatStream, Punch, punchFields } from '../../../../src/runtime/libp2p/nat/messages.ts'
+import { ObservedAddresses } from '../../../../src/runtime/libp2p/nat/observed-addresses.ts'
 import { until } from '../loopback.ts'
 
 const victims = Array.from({ length: 50 }, (_, i) => multiaddr(`/ip4/55.0.0.${i + 1}/tcp/22`))
@@ -41,7 +41,7 @@ describe('making relayed connections direct', () => {
         }
       }
     } as unknown as NatComponents
-    punching = new HolePunching(components, new Sightings(components.events))
+    punching = new HolePunching(components, new ObservedAddresses(components.events))
     await punching.start()
   })
   afterEach(() => punching.stop())
@@ -51,7 +51,7 @@ describe('making relayed connections direct', () => {
   async function ask(connection: Connection): Promise<Stream> {
     const [near, far] = await streamPair()
     void handler(far, connection)
-    const exchange = new Exchange(near, AbortSignal.timeout(5_000))
+    const exchange = new NatStream(near, AbortSignal.timeout(5_000))
     const said = (async () => {
       await exchange.write(punchFields(Punch.connect, victims))
       await exchange.read()
@@ -65,7 +65,7 @@ describe('making relayed connections direct', () => {
     await ask(relayed)
     await until(() => dialled.length > 0)
     assert.equal((await ask(relayed)).status, 'aborted')
-    assert.equal(dialled.length, MOST_ADDRESSES)
+    assert.equal(dialled.length, MAX_ADDRESSES)
   })
 
   it('dials nowhere for who is connected directly', async () => {
@@ -79,6 +79,6 @@ describe('making relayed connections direct', () => {
     events.dispatchEvent(new CustomEvent('peer:identify', { detail }))
     await until(() => dialled.length > 0)
     await turn()
-    assert.equal(dialled.length, MOST_ADDRESSES)
+    assert.equal(dialled.length, MAX_ADDRESSES)
   })
 })

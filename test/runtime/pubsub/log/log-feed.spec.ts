@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import type { Fetch } from '../../../../protocols/publish-subscribe/messages.ts'
-import type { AssuredSubscription } from '../../../../src/runtime/pubsub/assured-subscription.ts'
 import { DEFAULT_LIMITS } from '../../../../src/runtime/pubsub/limits.ts'
-import type { From } from '../../../../src/runtime/pubsub/log/from.ts'
 import { LogFeed } from '../../../../src/runtime/pubsub/log/log-feed.ts'
-import { Time } from '../../../../src/testing/time.ts'
+import type { LogStart } from '../../../../src/runtime/pubsub/log/log-start.ts'
+import type { ReliableSubscription } from '../../../../src/runtime/pubsub/reliable-subscription.ts'
+import { VirtualTime } from '../../../../src/testing/time.ts'
 
 /** A subscription among three members, and what it asks them. */
-function feedOf(time: Time, from: From): { feed: LogFeed; asked: [string, Fetch][]; forgotten: string[] } {
+function feedOf(time: VirtualTime, from: LogStart): { feed: LogFeed; asked: [string, Fetch][]; forgotten: string[] } {
   const forgotten: string[] = []
   const asked: [string, Fetch][] = []
   let id = 0
@@ -18,7 +18,7 @@ function feedOf(time: Time, from: From): { feed: LogFeed; asked: [string, Fetch]
     from,
     room: { messages: 120, bytes: 1_200 },
     cursors: undefined,
-    subscription: {} as AssuredSubscription,
+    subscription: {} as ReliableSubscription,
     register: (make) => make(++id),
     unregister: ({ publisher }) => forgotten.push(publisher),
     ask: (peer, fetch) => fetch.turn > 0 && asked.push([peer, fetch]),
@@ -30,7 +30,7 @@ function feedOf(time: Time, from: From): { feed: LogFeed; asked: [string, Fetch]
 
 describe('what a subscription has room for', () => {
   it('is shared by the publishers that live, however many have gone', async () => {
-    const { feed, asked } = feedOf(new Time(), { kind: 'start', value: 0, publisher: undefined })
+    const { feed, asked } = feedOf(new VirtualTime(), { kind: 'start', value: 0, publisher: undefined })
     const rooms = () => asked.splice(0).map(([peer, { messages, bytes }]) => [peer, messages, bytes])
     void feed.start()
     await new Promise(setImmediate)
@@ -57,7 +57,7 @@ describe('what a subscription has room for', () => {
 
 describe('a publisher that is gone', () => {
   it('is forgotten once nothing can be had of it any more, and is somebody new when it comes back', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const { feed, asked, forgotten } = feedOf(time, { kind: 'now', value: 0, publisher: undefined })
     void feed.start()
     await new Promise(setImmediate)
@@ -89,7 +89,7 @@ describe('what others have of publishers that are gone', () => {
   const gone = Array.from({ length: 50 }, (_, i) => ({ publisher: `gone-${i}`, epoch: 1, sequence: 7 }))
 
   it('is asked ever more seldom, and again when one comes that may have heard them', async () => {
-    const time = new Time()
+    const time = new VirtualTime()
     const { feed, asked } = feedOf(time, { kind: 'time', value: 0, publisher: undefined, after: gone })
     void feed.start()
     await new Promise(setImmediate)

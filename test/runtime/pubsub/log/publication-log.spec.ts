@@ -3,15 +3,15 @@ import type { Disk, DiskFile } from '../../../../src/runtime/ports.ts'
 import { DEFAULT_LIMITS, type LogLimits } from '../../../../src/runtime/pubsub/limits.ts'
 import { PublicationLog } from '../../../../src/runtime/pubsub/log/publication-log.ts'
 import { repairDisk } from '../../../../src/runtime/storage/integrity.ts'
-import { seededDice } from '../../../../src/testing/dice.ts'
 import { SimulatedDisk } from '../../../../src/testing/disk.ts'
-import { Time } from '../../../../src/testing/time.ts'
+import { seededRng } from '../../../../src/testing/random.ts'
+import { VirtualTime } from '../../../../src/testing/time.ts'
 
 const small: Partial<LogLimits> = { recent: { messages: 10, bytes: 10_000 } }
 
 class Bench {
-  readonly time = new Time()
-  readonly disk = new SimulatedDisk(seededDice('disk').random)
+  readonly time = new VirtualTime()
+  readonly disk = new SimulatedDisk(seededRng('disk').random)
   readonly told: unknown[] = []
   /** Files that were opened and not closed. */
   readonly open = new Set<DiskFile>()

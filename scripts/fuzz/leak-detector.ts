@@ -1,0 +1,29 @@
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+
+/** MiB that may be held beyond what was held before: all decoders together take 2. A guess. */
+const BOUND = 32
+
+setFlagsFromString('--expose-gc')
+const collect = runInNewContext('gc') as () => void
+
+/** Notices that more and more is held. */
+export class LeakDetector {
+  #held = heldMiB()
+
+  /** MiB that came to be held since it was made or last said so; 0 where that is within bounds. */
+  look(): number {
+    // Garbage is collected only where it looks bad: that takes a while.
+    if (heldMiB() - this.#held <= BOUND) return 0
+    collect()
+    const before = this.#held
+    this.#held = heldMiB()
+    const grown = this.#held - before
+    return grown > BOUND ? grown : 0
+  }
+}
+
+function heldMiB(): number {
+  const { heapUsed, arrayBuffers } = process.memoryUsage()
+  return (heapUsed + arrayBuffers) / 2 ** 20
+}

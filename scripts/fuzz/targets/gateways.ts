@@ -1,0 +1,162 @@
+import { AtomCache } from '../../../protocols/distributed-erlang/atom-cache.ts'
+import * as epmd from '../../../protocols/distributed-erlang/epmd.ts'
+import { FrameSplitter } from '../../../protocols/distributed-erlang/frame-splitter.ts'
+import { decodeHandshake, encodeHandshake } from '../../../protocols/distributed-erlang/handshake.ts'
+import { readMail } from '../../../protocols/distributed-erlang/mail.ts'
+import type { HandshakeMessage } from '../../../protocols/distributed-erlang/messages.ts'
+import { readSignal } from '../../../protocols/distributed-erlang/signal-reader.ts'
+import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
+import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
+import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { Media } from '../../../protocols/http2/constants.ts'
+import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
+import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
+import { readerFor, writerFor } from '../../../protocols/http2/parts.ts'
+import { errorOf } from '../../../protocols/http2/problem.ts'
+import { resourceOf } from '../../../protocols/http2/resources.ts'
+import { type Target, target } from './target.ts'
+
+const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
+
+/** Headers as lines, an empty one, and the body. */
+function readRequest(input: Uint8Array): { headers: Headers; body: Uint8Array } {
+  const end = Buffer.from(input).indexOf('\n\n')
+  const lines = Buffer.from(input.subarray(0, end < 0 ? input.length : end))
+    .toString('latin1')
+    .split('\n')
+  const headers = Object.fromEntries(lines.map((line) => [line.split(':', 1)[0]!, line.slice(line.indexOf(':') + 1)]))
+  return { headers, body: end < 0 ? new Uint8Array(0) : input.subarray(end + 2) }
+}
+
+function request(headers: Record<string, string>, body: string): Uint8Array {
+  const lines = Object.entries(headers).map(([name, value]) => `${name}:${value}`)
+  return Buffer.from(`${lines.join('\n')}\n\n${body}`)
+}
+
+const event = { specversion: '1.0', id: '1', source: '/a', type: 't', time: '2024-02-29T23:59:59Z', data: { a: [1] } }
+const binary = { 'ce-specversion': '1.0', 'ce-id': '1', 'ce-source': '/a', 'ce-type': 't' }
+const json = 'application/json'
+
+/** `isRead`: as it was written. A line is read as it stands, and written with tagged forms. */
+function partsOf(medium: string, isRead: boolean): Target {
+  const writer = writerFor(medium, 1)
+  const write = (values: unknown[]) => Buffer.concat(values.flatMap((value) => writer.write(value)))
+  return target({
+    name: `HTTP parts as ${medium}`,
+    read(input) {
+      const reader = readerFor(medium, 1 << 16)
+      return [...reader.push(input), ...reader.end()]
+    },
+    write: isRead ? write : undefined,
+    inputs: [write([1, 'a\nb', { a: [1, null] }])],
+    codes: ['ERR_MALFORMED', 'ERR_PROTOCOL', 'ERR_MESSAGE_TOO_LARGE', 'ERR_HTTP']
+  })
+}
+
+const pid = new Pid('a@b', 1, 0, 1)
+const reference = new Reference('a@b', 1, [1, 2, 3])
+const said = new Tuple([new Atom('$gen_call'), new Tuple([pid, reference]), new Tuple([new Atom('add'), 5])])
+
+function signal(elements: Term[], message?: Term): Uint8Array {
+  return Buffer.concat([
+    encodeTerm(new Tuple(elements)),
+    message === undefined ? new Uint8Array(0) : encodeTerm(message)
+  ])
+}
+
+const identity = { node: 'phoenix@127.0.0.1', flags: 0xd07df7fbdn, creation: 7 }
+const digest = Buffer.alloc(16, 7)
+
+function handshake(challenged: boolean, values: readonly HandshakeMessage[]): Target {
+  return target({
+    name: `Erlang handshake, ${challenged ? 'called' : 'calling'}`,
+    read: (input) => decodeHandshake(Buffer.from(input), challenged),
+    write: (message) => encodeHandshake(message, 2).subarray(2),
+    values
+  })
+}
+
+/** What those say who are outside the mesh: HTTP and CloudEvents, and Erlang's own protocol. */
+export const gateways: readonly Target[] = [
+  target({
+    name: 'HTTP events',
+    read(input) {
+      const { headers, body } = readRequest(input)
+      return fromHttp(headers, body, 1_700_000_000_000)
+    },
+    inputs: [
+      request({ ...binary, 'content-type': json }, '{"a":1}'),
+      request({ ...binary, 'ce-subject': 'caf%C3%A9', 'content-type': 'text/plain' }, 'text'),
+      request({ ...binary, 'content-type': json, 'ce-phoenixdata': 'tagged' }, '{"$date":"1970-01-01T00:00:00.007Z"}'),
+      request({ 'content-type': Media.event }, JSON.stringify(event)),
+      request({ 'content-type': 'application/cloudevents-batch+json' }, JSON.stringify([event]))
+    ],
+    codes: ['ERR_MALFORMED', 'ERR_INVALID_MESSAGE', 'ERR_UNSUPPORTED', 'ERR_LIMIT', 'ERR_MESSAGE_TOO_LARGE']
+  }),
+  partsOf(Media.parts, true),
+  partsOf(Media.lines, false),
+  target({
+    name: 'HTTP problem',
+    read: (input) => errorOf(500, input) instanceof MeshError,
+    inputs: [Buffer.from('{"code":"ERR_LIMIT","detail":"too much","title":"LimitError","retryable":true}')]
+  }),
+  target({
+    name: 'HTTP event id',
+    read: (input) => parseProgress(text(input)),
+    write: (progress) => Buffer.from(formatProgress(progress)),
+    values: [{ since: 1_700, places: [{ publisher: 'peer', epoch: 3, sequence: 9 }] }]
+  }),
+  target({
+    name: 'HTTP path',
+    read: (input) => resourceOf(text(input)),
+    inputs: [Buffer.from('/agents/a%20b/requests')]
+  }),
+  handshake(false, [
+    { kind: 'name', ...identity },
+    { kind: 'status', status: 'ok' },
+    { kind: 'reply', challenge: 7, digest }
+  ]),
+  handshake(true, [
+    { kind: 'challenge', challenge: 9, ...identity },
+    { kind: 'acknowledgement', digest }
+  ]),
+  target({
+    name: 'Erlang signals',
+    read(input) {
+      const found: unknown[] = []
+      new FrameSplitter(4, 1 << 16).push(Buffer.from(input), (bytes, from, to) => {
+        const terms = new TermInput()
+        terms.open(bytes, from, to)
+        const signal = readSignal(terms, false)
+        found.push(signal.kind === 'send' ? { ...signal, mail: readMail(terms, 'a@b') } : signal)
+      })
+      return found
+    },
+    inputs: [
+      signal([6, pid, new Atom(''), new Atom('planner')], said),
+      signal([22, pid, pid], new Tuple([reference, 5])),
+      signal([19, pid, new Atom('planner'), reference]),
+      signal([28, pid, pid, reference], new Atom('gone')),
+      signal([35, 7, pid, pid])
+    ].map((body) => Buffer.concat([Buffer.from([0, 0, body.length >> 8, body.length]), body]))
+  }),
+  target({
+    name: 'Erlang atoms',
+    read: (input) => new AtomCache().read(new TermInput(input)),
+    inputs: [Uint8Array.of(2, 0x88, 0, 10, 1, 97, 5, 1, 98), Uint8Array.of(1, 0x18, 7, 0, 2, 0xc3, 0xa9)]
+  }),
+  target({
+    name: 'Erlang port mapper',
+    read(input) {
+      const reply = Buffer.from(input.subarray(1))
+      return [epmd.decodeAlive, epmd.decodePort, epmd.decodeNames][(input[0] ?? 0) % 3]!(reply)
+    },
+    inputs: [
+      Buffer.from('00760000000007', 'hex'),
+      Buffer.from('017700a1b24d00000600060004', 'hex'),
+      Buffer.from('\x02\0\0\x11\x11name shop at port 4000\n')
+    ],
+    codes: ['ERR_PROTOCOL', 'ERR_LISTEN']
+  })
+]

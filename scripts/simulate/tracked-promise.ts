@@ -1,0 +1,35 @@
+/** What became of a promise, and when: virtual ms. */
+export class TrackedPromise<T> {
+  readonly what: string
+  readonly began: number
+  ended: number | undefined
+  value: T | undefined
+  /** What it was rejected with. */
+  error: (Error & { code?: string }) | undefined
+
+  constructor(what: string, promise: Promise<T>, now: () => number, told: (end: string) => void) {
+    this.what = what
+    this.began = now()
+    promise.then(
+      (value) => {
+        this.ended = now()
+        this.value = value
+        told('resolved')
+      },
+      (error: Error & { code?: string }) => {
+        this.ended = now()
+        this.error = error
+        told(error.code ?? String(error))
+      }
+    )
+  }
+
+  /** Virtual ms until it ended, to the µs: moments are sums of fractions, which do not come out even. */
+  get took(): number {
+    return Math.round((this.ended! - this.began) * 1_000) / 1_000
+  }
+
+  get resolved(): boolean {
+    return this.ended !== undefined && this.error === undefined
+  }
+}

@@ -1,0 +1,68 @@
+import { cloneData } from '../../protocols/envelope/clone.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import type { AgentNode } from './agent-port.ts'
+import { fanOut } from './fan-out.ts'
+import { checkMessage, checkSendOptions } from './options.ts'
+import { orderedOverrides, overridesOf } from './overrides.ts'
+import { scheduleOf } from './schedule-options.ts'
+import type { Template, Templates } from './templates.ts'
+import type { Receipt, SendOptions, Target } from './types.ts'
+
+/** Implements `agent.send()`: resolves the options and picks the send path, for one instance or all. */
+export class AgentSender {
+  readonly #node: AgentNode
+  readonly #templates: Templates
+
+  constructor(node: AgentNode, templates: Templates) {
+    this.#node = node
+    this.#templates = templates
+  }
+
+  /** The CloudEvents source of the agent's messages. */
+  get source(): string {
+    return this.#templates.source
+  }
+
+  /** `place` is the total-order number of a `to: 'all'` send. */
+  one(target: Target, data: unknown, options: SendOptions, place?: number): Promise<Receipt> {
+    checkSendOptions(options)
+    const template = this.#templates.for(target, options)
+    const overrides =
+      template.group === undefined
+        ? overridesOf(this.#node, template, options)
+        : orderedOverrides(this.#node, template, options, place)
+    if (options.signal?.aborted)
+      throw new MeshError('ERR_ABORTED', 'the caller aborted', { cause: options.signal.reason })
+    if (isScheduled(options)) {
+      return this.#node.schedule(template, data, overrides, scheduleOf(options, this.#node.wallClock()))
+    }
+    return template.delivery === 'at-most-once'
+      ? this.#node.post(template, data, overrides)
+      : this.#node.ship(template, data, overrides)
+  }
+
+  all(target: Target, data: unknown, options: SendOptions): Promise<Receipt[]> {
+    // The recipients of a scheduled message are chosen when it is due, so there is only one receipt.
+    if (isScheduled(options)) return this.one(target, data, options).then((receipt) => [receipt])
+    const { to: _, ...rest } = options
+    checkMessage(options)
+    const template = this.#templates.for(target, rest)
+    if (template.group === undefined) {
+      return fanOut(this.#node, target, options, (member) => this.one(member, data, rest))
+    }
+    const kept = cloneData(data)
+    const place = (): Promise<number> => this.#placeForAll(template, options)
+    return fanOut(this.#node, target, options, (member, number) => this.one(member, kept, rest, number), place)
+  }
+
+  /** Obtains one sequence number for all copies. */
+  #placeForAll(template: Template, options: SendOptions): Promise<number> {
+    const { id, key = '', timeout = Number.POSITIVE_INFINITY, signal } = options
+    const place = this.#node.place(template, id, key, Math.min(timeout, template.timeout))
+    return this.#node.bounded(place, { signal })
+  }
+}
+
+function isScheduled({ delay, at }: SendOptions): boolean {
+  return delay !== undefined || at !== undefined
+}

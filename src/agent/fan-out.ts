@@ -1,0 +1,76 @@
+/** Implements `send()` with `to: 'all'`. */
+
+import { isErrorCode, MeshError } from '../../protocols/errors.ts'
+import type { AgentNode } from './agent-port.ts'
+import { partsOf } from './options.ts'
+import type { Receipt, Target, WaitOptions } from './types.ts'
+
+interface Instance {
+  readonly peer: string
+  readonly instance?: string | undefined
+}
+
+/**
+ * Sends to every known instance. `place` obtains the total-order number that all copies share. Rejects with
+ * `ERR_NO_RESPONDERS`, or as `receiptsOf` does.
+ */
+export async function fanOut(
+  node: Pick<AgentNode, 'members' | 'resolve'>,
+  target: Target,
+  wait: WaitOptions,
+  send: (member: Target, number: number | undefined) => Promise<Receipt>,
+  place?: () => Promise<number>
+): Promise<Receipt[]> {
+  const { name } = partsOf(target)
+  // Avoid an await if possible, so the data is encoded before the caller can modify it.
+  if (node.members(name).length === 0) await node.resolve(name, wait)
+  const members = matchingMembers(node, target)
+  const number = place === undefined ? undefined : await place()
+  // `async` keeps a synchronous throw from preventing the other sends.
+  const results = members.map(async ({ peer, instance }) => send({ name, peer, instance }, number))
+  return receiptsOf(members, await Promise.allSettled(results))
+}
+
+/** The known instances that match the target. Throws `ERR_NO_RESPONDERS` if there are none. */
+export function matchingMembers(node: Pick<AgentNode, 'members'>, target: Target): Instance[] {
+  const { name, peer, instance } = partsOf(target)
+  const members = node
+    .members(name)
+    .filter((one) => (peer ?? one.peer) === one.peer && (instance ?? one.instance) === one.instance)
+  if (members.length === 0) {
+    throw new MeshError(
+      'ERR_NO_RESPONDERS',
+      `No known instance of agent "${name}" matches the target. Check its "peer" and "instance".`,
+      {
+        details: { agent: name }
+      }
+    )
+  }
+  return members
+}
+
+/**
+ * Returns the receipts if every send succeeded, and throws the first error if none did. After a partial failure, the
+ * error lists `details.receipts` and `details.refused`, so the caller can retry only the failures.
+ */
+function receiptsOf(members: readonly Instance[], results: readonly PromiseSettledResult<Receipt>[]): Receipt[] {
+  const receipts: Receipt[] = []
+  const refused: (Instance & { code: string; message: string })[] = []
+  let first: { error: unknown; code: string; message: string } | undefined
+  for (const [i, end] of results.entries()) {
+    if (end.status === 'fulfilled') receipts.push(end.value)
+    else {
+      const { peer, instance } = members[i]!
+      const { code, message } = end.reason as MeshError
+      first ??= { error: end.reason, code, message }
+      refused.push({ peer, instance, code, message })
+    }
+  }
+  if (first === undefined) return receipts
+  if (receipts.length === 0) throw first.error
+  throw new MeshError(
+    isErrorCode(first.code) ? first.code : 'ERR_HANDLER',
+    `The send failed for ${refused.length} of ${results.length} instances. First error: ${first.message}`,
+    { cause: first.error, details: { receipts, refused } }
+  )
+}

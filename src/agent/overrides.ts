@@ -1,0 +1,53 @@
+/** Extracts the send options that apply to a single message and are not part of its template. */
+
+import type { SendOverrides } from '../node/delivery/send-policy.ts'
+import type { AgentNode } from './agent-port.ts'
+import { checkMessage } from './options.ts'
+import type { Template } from './templates.ts'
+import type { SendOptions } from './types.ts'
+
+type Sender = Pick<AgentNode, 'parent' | 'wallClock'>
+
+/** Returns undefined if there are none, which is the common fast path. */
+export function overridesOf(node: Sender, template: Template, options: SendOptions): SendOverrides | undefined {
+  const parent = node.parent(options.trace)
+  const { id, key, ttl, timeout, signal, time, extensions } = options
+  const pinned = template.peer !== undefined || template.instance !== undefined
+  const urgent = template.lane === 'control' && template.ordering === 'none'
+  if (
+    parent === undefined &&
+    id === undefined &&
+    key === undefined &&
+    ttl === undefined &&
+    timeout === undefined &&
+    signal === undefined &&
+    time === undefined &&
+    extensions === undefined &&
+    !pinned &&
+    !urgent
+  ) {
+    return undefined
+  }
+  checkMessage(options)
+  const deadline = ttl === undefined ? undefined : node.wallClock() + ttl
+  const plain = key === undefined && deadline === undefined && extensions === undefined
+  const extra = plain ? undefined : { key, deadline, extensions }
+  const { peer, instance } = template
+  const constraints = key === undefined && !pinned && !urgent ? undefined : { key, peer, instance, urgent }
+  return { id, time, parent, extra, key, constraints, ttl, timeout, signal }
+}
+
+/**
+ * In total order, messages without a key share the key `''` and so go to one instance. `place` is the sequence number
+ * of a `to: 'all'` send.
+ */
+export function orderedOverrides(
+  node: Sender,
+  template: Template,
+  options: SendOptions,
+  place: number | undefined
+): SendOverrides | undefined {
+  const overrides = overridesOf(node, template, options.key === undefined ? { ...options, key: '' } : options)!
+  if (place === undefined) return overrides
+  return { ...overrides, extra: { ...overrides.extra, sequence: place, series: 'all' } }
+}

@@ -1,0 +1,142 @@
+/** Storage backends for agent state: the node's local store, or a consensus group. */
+
+import { MeshError } from '../../protocols/errors.ts'
+import type { CommitRetry, Inbound } from '../runtime/delivery/inbound.ts'
+import type { Clock, Coordinator, DeliveryLock, SharedValue } from '../runtime/ports.ts'
+import type { Change, Store } from '../runtime/storage/types.ts'
+import { isRetryableWrite, WRITE_RETRY_MS } from '../runtime/storage/write-retry.ts'
+
+/** How long a message's commit is retried on a disk that refuses it, before its handler is told. */
+const COMMIT_RETRY_MS = 30_000
+
+export type StateBackend = LocalStateBackend | ReplicatedStateBackend
+
+interface Backend {
+  get(key: string): Promise<Uint8Array | undefined>
+  /** Resolves once everything readable so far is on disk. Resolves with false if one of those writes failed. */
+  settled(): Promise<boolean>
+  /**
+   * Stores the changes if every key in `reads` still has its version. The same atomic write marks `inbound` as handled,
+   * and it is then acknowledged.
+   *
+   * Fails with `ERR_CONFLICT` (synchronously if `ordered`), `ERR_STORAGE` or, if replicated,
+   * `ERR_COORDINATION_TIMEOUT`.
+   */
+  store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Inbound | undefined): Promise<void>
+}
+
+/** Keeps state in the node's store, alongside the delivery records. One instance serves all agents of a node. */
+export class LocalStateBackend implements Backend {
+  /** Writes are visible immediately and reach the disk in order. If one fails, so do all that follow it. */
+  readonly ordered = true
+  readonly #store: Store
+  readonly #clock: Clock
+  /** The latest write. Once it is on disk, so are all earlier ones. */
+  #last: Promise<void> | undefined
+
+  constructor(store: Store, clock: Clock) {
+    this.#clock = clock
+    this.#store = store
+  }
+
+  get(key: string): Promise<Uint8Array | undefined> {
+    return this.#store.get(key)
+  }
+
+  version(key: string): number {
+    return this.#store.version(key)
+  }
+
+  entries(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
+    return this.#store.entries(prefix)
+  }
+
+  store(reads: ReadonlyMap<string, number>, changes: readonly Change[], inbound: Inbound | undefined): Promise<void> {
+    for (const [key, version] of reads)
+      if (this.#store.version(key) !== version) {
+        throw new MeshError('ERR_CONFLICT', `${key} has changed since it was read`, { details: { key } })
+      }
+    // A request is not delivered again, and its caller is waiting for the error.
+    if (inbound === undefined) return (this.#last = this.#store.write(changes))
+    const retry: CommitRetry = (write) => this.#retry(write, reads, changes)
+    return inbound.commit?.(changes, retry) ?? retry(() => this.#store.write(changes)).then(() => inbound.done())
+  }
+
+  /** Repeats a failed write while every key that the commit read or writes is as it was before the first attempt. */
+  async #retry(
+    write: () => Promise<void>,
+    reads: ReadonlyMap<string, number>,
+    changes: readonly Change[]
+  ): Promise<void> {
+    const store = this.#store
+    const before = changes.map(({ key }) => store.version(key))
+    for (let waited = 0; ; waited += WRITE_RETRY_MS) {
+      try {
+        this.#last = write()
+        return await this.#last
+      } catch (error) {
+        if (!isRetryableWrite(error) || waited >= COMMIT_RETRY_MS) throw error
+        await new Promise<void>((resolve) => void this.#clock.after(WRITE_RETRY_MS, resolve))
+        // An empty value is the marker of added or removed keys, which unrelated commits share.
+        const isCurrent = (): boolean =>
+          changes.every(({ key, value }, i) => value?.length === 0 || store.version(key) === before[i]) &&
+          [...reads].every(([key, version]) => store.version(key) === version)
+        // Another write that is about to fail must not count as a change.
+        if (!isCurrent()) await this.settled()
+        if (!isCurrent()) throw error
+      }
+    }
+  }
+
+  async settled(): Promise<boolean> {
+    const last = this.#last
+    try {
+      await last
+      return true
+    } catch {
+      if (this.#last === last) this.#last = undefined
+      return false
+    }
+  }
+}
+
+/** Keeps state in a consensus group. With `delivery` and `lock`, a commit also records that delivery. */
+export class ReplicatedStateBackend implements Backend {
+  readonly ordered = false
+  readonly #coordinator: Coordinator
+  readonly #delivery: string | undefined
+  readonly #lock: DeliveryLock | undefined
+
+  constructor(coordinator: Coordinator, delivery?: string, lock?: DeliveryLock) {
+    this.#coordinator = coordinator
+    this.#delivery = delivery
+    this.#lock = lock
+  }
+
+  read(key: string): Promise<SharedValue> {
+    return this.#coordinator.read(key, this.#lock)
+  }
+
+  /** A consistent snapshot, in key order. */
+  list(prefix: string): Promise<(readonly [key: string, shared: SharedValue])[]> {
+    return this.#coordinator.list(prefix, this.#lock)
+  }
+
+  async get(key: string): Promise<Uint8Array | undefined> {
+    return (await this.read(key)).value
+  }
+
+  /** Reads only ever return committed values. */
+  async settled(): Promise<boolean> {
+    return true
+  }
+
+  async store(
+    reads: ReadonlyMap<string, number>,
+    changes: readonly Change[],
+    inbound: Inbound | undefined
+  ): Promise<void> {
+    await this.#coordinator.record({ delivery: this.#delivery, lock: this.#lock, reads, changes })
+    inbound?.done()
+  }
+}

@@ -1,0 +1,104 @@
+/** Tracks the message being handled, so that messages sent by its handler continue its trace. */
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Message, TraceContext } from '../../protocols/envelope/message.ts'
+import { checkAttributes } from '../../protocols/envelope/validate.ts'
+
+/**
+ * Costs about 0.3 µs per call, so it is used only for asynchronous handlers. A handler that has never returned a
+ * promise uses just `enter` and `leave`.
+ */
+const storage = new AsyncLocalStorage<Followed>()
+let running: Followed | undefined
+
+/** The parent of messages sent in the current context. */
+type Followed = Pick<Message, 'trace' | 'routing'>
+
+/** The process's OpenTelemetry context, in which a handler may open its own spans. */
+export interface AmbientContext {
+  active(): TraceContext | undefined
+  within<T>(trace: TraceContext, run: () => T): T
+}
+
+let surroundings: AmbientContext | undefined
+
+/** From now on, a span active in `given` takes precedence over the message being handled. */
+export function setAmbientContext(given: AmbientContext): void {
+  surroundings = given
+}
+
+export function hasAmbientContext(): boolean {
+  return surroundings !== undefined
+}
+
+/** Returns what `leave` restores. */
+export function enter(message: Followed): Followed | undefined {
+  const before = running
+  running = message
+  return before
+}
+
+export function leave(before: Followed | undefined): void {
+  running = before
+}
+
+export function within<T>(message: Message, run: () => T): T {
+  return storage.run(message, run)
+}
+
+/** Makes `trace` the parent of everything that `run` sends, including after awaits. */
+export function following<T>(trace: TraceContext, run: () => T): T {
+  const from = { trace, routing: (running ?? storage.getStore())?.routing }
+  if (surroundings !== undefined) return surroundings.within(trace, () => followed(from, run))
+  return followed(from, run)
+}
+
+function followed<T>(from: Followed, run: () => T): T {
+  const before = enter(from)
+  try {
+    return storage.run(from, run)
+  } finally {
+    leave(before)
+  }
+}
+
+/** The name of the agent whose handler is running this code. */
+export function currentAgent(): string | undefined {
+  return (running ?? storage.getStore())?.routing?.target
+}
+
+/** The trace of the message being handled, or of a span that was opened since; undefined outside any handler. */
+export function currentTrace(): TraceContext | undefined {
+  return surroundings?.active() ?? (running ?? storage.getStore())?.trace
+}
+
+/**
+ * Returns the given trace, or else the current one. A carrier without `traceparent`, which is what a tracer with no
+ * open span produces, counts as not given. Throws `ERR_INVALID_MESSAGE`.
+ */
+export function parentOf(named: Partial<TraceContext> | undefined): TraceContext | undefined {
+  if (named === undefined) return currentTrace()
+  if (typeof named !== 'object' || named === null) checkAttributes({ trace: named })
+  const { traceparent, tracestate } = named
+  if (traceparent === undefined) return currentTrace()
+  const trace = tracestate === undefined ? { traceparent } : { traceparent, tracestate }
+  checkAttributes({ trace })
+  return trace
+}
+
+/**
+ * Whether the handler is an `async` function or a generator. Callers detect other asynchronous handlers by their
+ * result.
+ */
+export function isAsynchronous(handler: (...parameters: never[]) => unknown): boolean {
+  const kind: unknown = Object.getPrototypeOf(handler)
+  return kind === ASYNC_FUNCTION || kind === ASYNC_GENERATOR || kind === GENERATOR
+}
+
+const ASYNC_FUNCTION: unknown = Object.getPrototypeOf(async () => {})
+const ASYNC_GENERATOR: unknown = Object.getPrototypeOf(async function* () {})
+const GENERATOR: unknown = Object.getPrototypeOf(function* () {})
+
+export function isThenable(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function'
+}

@@ -1,0 +1,69 @@
+import type { DialScheduler } from './dial-scheduler.ts'
+import type { MembershipView } from './view.ts'
+
+/** Tracks how much of this node's state its peers have acknowledged. Joining, registering and leaving wait on it. */
+export class AnnouncementTracker {
+  readonly #view: MembershipView
+  readonly #dialer: DialScheduler
+  /** The first join attempt has ended: views were exchanged with every peer reached through bootstrap. */
+  #joined = false
+  /** Deadline of the first join attempt, in monotonic ms. */
+  #joinBy = Number.POSITIVE_INFINITY
+
+  constructor(view: MembershipView, dialer: DialScheduler) {
+    this.#view = view
+    this.#dialer = dialer
+  }
+
+  /** Starts the first join attempt. Called once the local record is signed. */
+  begin(): void {
+    this.#joinBy = this.#view.now + this.#view.options.failureTimeout
+  }
+
+  /** Checks whether the first join attempt has ended. */
+  look(): void {
+    const { contacts, sink, now, ready } = this.#view
+    if (this.#joined || !ready) return
+    const told = [...contacts.values()].every((contact) => contact.exchanged || contact.declined || contact.hungUp)
+    if (now < this.#joinBy && (this.#dialer.joining || !told)) return
+    this.#joined = true
+    sink.push({ kind: 'progress' })
+  }
+
+  /**
+   * The number of contacts with a completed two-way view exchange. In a sparse overlay it also counts the members
+   * learned through them.
+   */
+  get exchanged(): number {
+    let count = 0
+    for (const contact of this.#view.contacts.values()) if (contact.exchanged) count++
+    return count > 0 && this.#view.sparse ? Math.max(count, this.#view.live) : count
+  }
+
+  /**
+   * The highest local version that every live member has acknowledged. It is 0 during the first join attempt, and
+   * infinite if there is no member to wait for.
+   *
+   * A new, unconnected member holds it at 0 for one failure timeout, because a connection is expected. After that,
+   * other members are relied on to inform it.
+   */
+  get version(): number {
+    const { known, contacts, now, options, ready, sparse } = this.#view
+    if (ready && !this.#joined) return 0
+    let version = Number.POSITIVE_INFINITY
+    for (const member of known.values()) {
+      if (!member.isLive) continue
+      const contact = contacts.get(member.peer)
+      if (contact === undefined) {
+        if (!sparse && now - member.since < options.failureTimeout) return 0
+      } else if (!contact.declined && !contact.hungUp) version = Math.min(version, contact.acked)
+    }
+    return version
+  }
+
+  /** True once every contact has acknowledged the leave notice. */
+  get hasLeft(): boolean {
+    const { contacts, leaving } = this.#view
+    return leaving && [...contacts.values()].every((contact) => contact.confirmed || contact.hungUp)
+  }
+}

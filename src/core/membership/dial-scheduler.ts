@@ -1,0 +1,227 @@
+/** Decides which members and bootstrap addresses to dial, and when. */
+
+import { watch } from './liveness.ts'
+import type { MemberEntry } from './member-entry.ts'
+import type { MembershipView } from './view.ts'
+
+/** Past peers kept for redialling after all connections are lost. */
+const MAX_REMEMBERED = 128
+/** Bootstrap addresses dialled in one attempt. */
+const MAX_BOOTSTRAP = 16
+/**
+ * Initial delays in multiples of `dialBackoff`: to let the other peer dial first, and before dialling a dead member.
+ */
+const SECOND_DIALER_DELAY = 8
+const DEAD_MEMBER_DELAY = 20
+/**
+ * Bootstrap intervals between probe dials to unconnected members: while the view contains a dead member, and otherwise.
+ * Each dial costs both sides a handshake.
+ */
+const PROBE_INTERVALS = 2
+const IDLE_PROBE_INTERVALS = 30
+/** Event-loop lag above which dials run one at a time. About the CPU time of two handshakes. */
+const BUSY_LAG_MS = 40
+
+/** Backoff state of one target. It uses steady time, so that a local stall does not make all targets due at once. */
+interface Attempt {
+  at: number
+  failures: number
+  inFlight: boolean
+}
+
+/**
+ * At most one dial per target and `maxDials` in total are in flight. Every delay is jittered, so nodes that start
+ * together do not dial together. While the event loop lags, dials run one at a time, because handshakes that compete
+ * for a CPU time out and waste their work.
+ */
+export class DialScheduler {
+  readonly #view: MembershipView
+  readonly #attempts = new Map<string, Attempt>()
+  /** The PeerId found at each bootstrap address. */
+  readonly #reached = new Map<string, string>()
+  /** Previously connected peers, most recent last. */
+  readonly #remembered = new Set<string>()
+  #inFlight = 0
+  /** The current limit on concurrent dials. */
+  #dials = 1
+  /** Addresses of the first bootstrap attempt that are still being dialled. Undefined before it starts. */
+  #first: Set<string> | undefined
+  #bootstrapAt = 0
+  #bootstrapFailures = 0
+  /** Start of the current interval between probe dials, in steady ms. `#jitter` scales its length. */
+  #probedAt: number | undefined
+  #jitter = 1
+
+  constructor(view: MembershipView) {
+    this.#view = view
+  }
+
+  /** True until the first bootstrap attempt is over. */
+  get joining(): boolean {
+    return this.#first === undefined || this.#first.size > 0
+  }
+
+  /** `lag` is how late the tick was, in ms. */
+  tick(lag: number): void {
+    const view = this.#view
+    if (view.leaving || !view.ready) return
+    this.#dials = lag > BUSY_LAG_MS ? 1 : view.options.maxDials
+    if (view.steady >= this.#bootstrapAt) {
+      this.#bootstrapAt = view.steady + this.#bootstrapWait()
+      view.sink.push({ kind: 'read-bootstrap' })
+    }
+    this.#probeRandomMember()
+    this.#dialWanted()
+    for (const [target, attempt] of this.#attempts) {
+      if (!attempt.inFlight && view.steady - attempt.at > 2 * view.options.maxDialBackoff) this.#attempts.delete(target)
+    }
+  }
+
+  #dialWanted(): void {
+    for (const target of this.#wanted()) {
+      if (this.#inFlight >= this.#dials) return
+      this.#dialWhenDue(target)
+    }
+  }
+
+  /** Dials several bootstrap addresses while the node is isolated, and otherwise one that is not connected. */
+  bootstrap(addresses: readonly string[]): void {
+    const view = this.#view
+    const ours = view.own.record.addresses
+    const open = addresses.filter((address) => {
+      if (ours.some((own) => own === address || own.startsWith(`${address}/p2p/`))) return false
+      const peer = peerOf(address) ?? this.#reached.get(address)
+      if (peer === undefined) return true
+      // In a sparse overlay, skip live members. Otherwise every node would stay connected to the bootstrap peers.
+      const known = view.sparse && view.contacts.size > 0 && view.known.get(peer)?.isLive === true
+      return peer !== view.own.peer && !view.contacts.has(peer) && !known
+    })
+    const count = view.contacts.size === 0 ? MAX_BOOTSTRAP : 1
+    const begun = new Set<string>()
+    for (let i = 0; i < count && open.length > 0; i++) {
+      const [address] = open.splice(Math.floor(view.random() * open.length), 1)
+      const attempt = this.#attempt(address!, 0)
+      this.#dial(address!, attempt, this.#view.options.maxDials)
+      if (attempt.inFlight) begun.add(address!)
+    }
+    this.#first ??= begun
+  }
+
+  dialled(target: string, reached: string | undefined): void {
+    this.#first?.delete(target)
+    const attempt = this.#attempts.get(target)
+    if (attempt === undefined || !attempt.inFlight) return
+    attempt.inFlight = false
+    this.#inFlight--
+    // Back off after a success too, until the peer becomes a contact: it may not support our protocol.
+    attempt.failures++
+    attempt.at = this.#view.steady + this.#backoff(attempt.failures)
+    const member = this.#view.known.get(target)
+    if (reached === undefined && this.#view.sparse && member !== undefined) watch(this.#view, member)
+    if (reached !== undefined && reached !== target) {
+      if (this.#reached.size < MAX_REMEMBERED) this.#reached.set(target, reached)
+    }
+    if (this.#view.ready && !this.#view.leaving) this.#dialWanted()
+  }
+
+  connected(peer: string): void {
+    this.#bootstrapFailures = 0
+    this.#settle(peer)
+    this.#remembered.delete(peer)
+    this.#remembered.add(peer)
+    if (this.#remembered.size > MAX_REMEMBERED) this.#remembered.delete(this.#remembered.keys().next().value!)
+  }
+
+  disconnected(peer: string): void {
+    this.#settle(peer)
+    if (this.#view.contacts.size === 0) this.#bootstrapAt = this.#view.steady
+  }
+
+  #settle(peer: string): void {
+    const attempt = this.#attempts.get(peer)
+    if (attempt === undefined) return
+    if (attempt.inFlight) attempt.failures = 0
+    else this.#attempts.delete(peer)
+  }
+
+  /**
+   * In a sparse overlay, nobody notices a member that dies together with all its neighbours. Each node therefore dials
+   * one random member per interval, as a SWIM probe. Each member is probed about once per interval at any mesh size.
+   * Some of the dead neighbours would be noticed, so the interval is long while no death is known.
+   */
+  #probeRandomMember(): void {
+    const { sparse, steady, known, contacts, options, random } = this.#view
+    if (!sparse) return
+    const intervals = known.values().some(({ state }) => state === 'dead') ? PROBE_INTERVALS : IDLE_PROBE_INTERVALS
+    this.#probedAt ??= steady
+    if (steady - this.#probedAt < intervals * options.bootstrapInterval * this.#jitter) return
+    this.#probedAt = steady
+    this.#jitter = 0.75 + 0.5 * random()
+    const others = [...known.values()].filter((member) => member.isLive && !contacts.has(member.peer))
+    const chosen = others[Math.floor(random() * others.length)]
+    if (chosen !== undefined) this.#dial(chosen.peer, this.#attempt(chosen.peer, 0), this.#dials)
+  }
+
+  *#wanted(): Generator<string> {
+    const { contacts, known, options, sparse } = this.#view
+    if (sparse ? contacts.size === 0 : contacts.size < options.fullMeshLimit) {
+      for (const member of known.values()) if (this.#isWanted(member)) yield member.peer
+    }
+    if (contacts.size === 0) for (const peer of this.#remembered) if (!known.has(peer)) yield peer
+  }
+
+  /** Skips members without an address: failed dials would only build up backoff before a relay provides one. */
+  #isWanted(member: MemberEntry): boolean {
+    return member.state !== 'left' && member.record.addresses.length > 0 && !this.#view.contacts.has(member.peer)
+  }
+
+  #dialWhenDue(target: string): void {
+    const { own, steady, known, options } = this.#view
+    const first = dialsFirst(own.peer, target) ? 0 : SECOND_DIALER_DELAY * options.dialBackoff
+    const dead = known.get(target)?.isLive === false ? DEAD_MEMBER_DELAY * options.dialBackoff : 0
+    const attempt = this.#attempt(target, first + dead)
+    if (attempt.at <= steady) this.#dial(target, attempt, this.#dials)
+  }
+
+  #attempt(target: string, wait: number): Attempt {
+    let attempt = this.#attempts.get(target)
+    if (attempt === undefined) {
+      const jitter = this.#view.random() * this.#view.options.dialBackoff
+      attempt = { at: this.#view.steady + wait + jitter, failures: 0, inFlight: false }
+      this.#attempts.set(target, attempt)
+    }
+    return attempt
+  }
+
+  #dial(target: string, attempt: Attempt, limit: number): void {
+    if (attempt.inFlight || this.#inFlight >= limit) return
+    attempt.inFlight = true
+    this.#inFlight++
+    this.#view.sink.push({ kind: 'dial', target })
+  }
+
+  /** Exponential backoff, jittered between 10% and 100%. */
+  #backoff(failures: number): number {
+    const { dialBackoff, maxDialBackoff } = this.#view.options
+    const ceiling = Math.min(maxDialBackoff, dialBackoff * 2 ** Math.min(failures, 20))
+    return ceiling * (0.1 + 0.9 * this.#view.random())
+  }
+
+  #bootstrapWait(): number {
+    const { contacts, options, random } = this.#view
+    if (contacts.size > 0) return options.bootstrapInterval * (0.75 + 0.5 * random())
+    return this.#backoff(this.#bootstrapFailures++)
+  }
+}
+
+/** Picks which of two peers dials first. Both sides agree, and each peer is first for about half of the others. */
+function dialsFirst(own: string, other: string): boolean {
+  const even = (own.charCodeAt(own.length - 1) + other.charCodeAt(other.length - 1)) % 2 === 0
+  return even === own < other
+}
+
+/** The PeerId that a multiaddr ends in. */
+function peerOf(address: string): string | undefined {
+  const at = address.lastIndexOf('/p2p/')
+  return at === -1 ? undefined : address.slice(at + 5).split('/')[0]
+}

@@ -1,0 +1,88 @@
+/** SWIM status transitions: raising, confirming, refuting and expiring suspicions. */
+
+import type { Claim } from '../../../protocols/overlay/messages.ts'
+import { isLive, outranks } from './claim.ts'
+import { answered, hearsDirectly, STAGE } from './liveness.ts'
+import type { MemberEntry } from './member-entry.ts'
+import { suspicionTimeout } from './suspicion.ts'
+import type { MembershipView } from './view.ts'
+
+/** Additional accusers needed to reach the shortest suspicion timeout (memberlist: multiplier 4, minus 2). */
+const CONFIRMATIONS = 2
+
+/** Adopts a claim that outranks the member's current status. */
+function adoptClaim(view: MembershipView, member: MemberEntry, claim: Claim, accuser: string): void {
+  const wasLive = member.isLive
+  const accusedByUs = member.suspicion?.accusers.has(view.own.peer) === true
+  member.refutation = claim.refutation
+  member.suspicion = undefined
+  if (!isLive(claim.state)) {
+    if (wasLive) view.remove(member, claim.state === 'left' ? 'left' : 'dead')
+    member.state = claim.state
+    return
+  }
+  member.state = claim.state
+  if (claim.state === 'alive') answered(view, member, accusedByUs)
+  if (!wasLive && !view.revive(member)) return
+  if (claim.state === 'suspect') {
+    member.suspicion = { since: view.steady, accusers: new Set([accuser]) }
+    view.emit({ kind: 'member-suspect', member })
+  }
+}
+
+/** Applies a received claim about a member. */
+export function applyClaim(
+  view: MembershipView,
+  member: MemberEntry,
+  claim: Claim,
+  accuser: string | undefined,
+  from: string
+): void {
+  if (claim.state === 'suspect') confirm(view, member, claim, accuser ?? from, from)
+  if (!outranks(claim, member)) return
+  // A reported death of a member that we still hear becomes a suspicion, which it can refute. The member's own leave
+  // notice is accepted as it is.
+  const doubted = !isLive(claim.state) && from !== member.peer && hearsDirectly(view, member)
+  const believed: Claim = doubted ? { ...claim, state: 'suspect' } : claim
+  if (!outranks(believed, member)) return
+  adoptClaim(view, member, believed, accuser ?? from)
+  view.tell(member.peer, { from, accuser })
+}
+
+function confirm(view: MembershipView, member: MemberEntry, claim: Claim, accuser: string, from: string): void {
+  const { suspicion } = member
+  if (suspicion === undefined || claim.refutation !== member.refutation) return
+  if (suspicion.accusers.has(accuser) || suspicion.accusers.size > CONFIRMATIONS) return
+  suspicion.accusers.add(accuser)
+  view.tell(member.peer, { from, accuser })
+}
+
+/** Suspects a member, or confirms an existing suspicion if that still shortens its timeout. */
+export function accuse(view: MembershipView, member: MemberEntry): void {
+  const { suspicion } = member
+  const own = view.own.peer
+  if (suspicion !== undefined) {
+    if (suspicion.accusers.has(own) || suspicion.accusers.size > CONFIRMATIONS) return
+    suspicion.accusers.add(own)
+  } else {
+    adoptClaim(view, member, { incarnation: member.incarnation, refutation: member.refutation, state: 'suspect' }, own)
+  }
+  view.tell(member.peer, { from: own, accuser: own, everybody: true })
+}
+
+/** Declares a member dead when its suspicion expires. If its frames still arrive, the suspicion restarts instead. */
+export function judge(view: MembershipView, member: MemberEntry): void {
+  const { suspicion } = member
+  if (suspicion === undefined) return
+  const unit = view.options.failureTimeout
+  const expected = Math.min(CONFIRMATIONS, view.live - 1)
+  const wait = suspicionTimeout(suspicion.accusers.size - 1, expected, STAGE.shortest * unit, STAGE.longest * unit)
+  if (view.steady - suspicion.since < wait) return
+  if (hearsDirectly(view, member)) suspicion.since = view.steady
+  else {
+    const { incarnation, refutation } = member
+    adoptClaim(view, member, { incarnation, refutation, state: 'dead' }, view.own.peer)
+    if (view.contacts.has(member.peer)) view.sink.push({ kind: 'hang-up', peer: member.peer })
+  }
+  view.tell(member.peer, { from: view.own.peer, accuser: view.own.peer })
+}

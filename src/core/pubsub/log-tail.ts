@@ -1,0 +1,201 @@
+/** The in-memory tail of a publication log. */
+
+import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
+
+export interface LogTailLimits {
+  messages: number
+  bytes: number
+}
+
+/** The tail is evicted one block at a time, so a full tail holds 15/16 to 16/16 of its limits. */
+const STEPS = 16
+
+/**
+ * Consecutive entries in columnar form, with all payloads in one buffer. An object per entry would cost more in garbage
+ * collection than publishing does.
+ */
+class Block {
+  /** The most bytes that it takes. The arrays grow on demand, because many logs only ever hold a few entries. */
+  readonly capacity: number
+  readonly #maxMessages: number
+  #bytes = new Uint8Array(0)
+  /** The end offset of each payload. */
+  readonly #ends: number[] = [0]
+  readonly #sequences: number[] = [0]
+  readonly #times: number[] = [0]
+  readonly #topics: string[] = ['']
+  length = 0
+
+  constructor(messages: number, bytes: number) {
+    this.capacity = bytes
+    this.#maxMessages = messages
+  }
+
+  /** The size of the first `count` payloads. */
+  used(count: number): number {
+    return count === 0 ? 0 : this.#ends[count - 1]!
+  }
+
+  /** The highest sequence number. */
+  get last(): number {
+    return this.#sequences[this.length - 1]!
+  }
+
+  fits(bytes: number): boolean {
+    return this.length < this.#maxMessages && this.used(this.length) + bytes <= this.capacity
+  }
+
+  add(sequence: number, time: number, topic: string, bytes: Uint8Array): void {
+    const from = this.used(this.length)
+    if (from + bytes.length > this.#bytes.length) this.#grow(from + bytes.length)
+    this.#bytes.set(bytes, from)
+    const i = this.length++
+    this.#ends[i] = from + bytes.length
+    this.#sequences[i] = sequence
+    this.#times[i] = time
+    this.#topics[i] = topic
+  }
+
+  #grow(needed: number): void {
+    const grown = new Uint8Array(Math.min(this.capacity, Math.max(needed, 2 * this.#bytes.length)))
+    grown.set(this.#bytes)
+    this.#bytes = grown
+  }
+
+  sequence(i: number): number {
+    return this.#sequences[i]!
+  }
+
+  time(i: number): number {
+    return this.#times[i]!
+  }
+
+  /** Returns a copy, because blocks are reused. */
+  at(i: number): LogEntry {
+    const bytes = this.#bytes.slice(this.used(i), this.#ends[i])
+    return { sequence: this.#sequences[i]!, time: this.#times[i]!, topic: this.#topics[i]!, bytes }
+  }
+
+  /** The index of the first entry above `sequence`. */
+  behind(sequence: number): number {
+    let low = 0
+    let high = this.length
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#sequences[middle]! > sequence) high = middle
+      else low = middle + 1
+    }
+    return low
+  }
+}
+
+/**
+ * Log tail. Invariants: it holds every entry above `base` in order, and no block is empty. The limits hold unless a
+ * single entry exceeds `bytes`.
+ */
+export class LogTail {
+  readonly #limits: LogTailLimits
+  readonly #blockMessages: number
+  readonly #blockBytes: number
+  readonly #blocks: Block[] = []
+  /** An evicted block, kept for reuse. */
+  #spare: Block | undefined
+  #messages = 0
+  /** The total capacity of the blocks. */
+  #bytes = 0
+  base: number
+
+  constructor(limits: LogTailLimits, base = 0) {
+    this.#limits = limits
+    this.#blockMessages = Math.ceil(limits.messages / STEPS)
+    this.#blockBytes = Math.ceil(limits.bytes / STEPS)
+    this.base = base
+  }
+
+  /** The most that its blocks can take in memory. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Discards all entries and continues after `last`. */
+  clear(last: number): void {
+    this.#blocks.length = 0
+    this.#spare = undefined
+    this.#messages = this.#bytes = 0
+    this.base = last
+  }
+
+  /** Copies `bytes`. */
+  push(sequence: number, time: number, topic: string, bytes: Uint8Array): void {
+    let block = this.#blocks.at(-1)
+    if (!block?.fits(bytes.length)) this.#blocks.push((block = this.#fresh(bytes.length)))
+    block.add(sequence, time, topic, bytes)
+    this.#messages++
+    while (this.#blocks.length > 1 && (this.#messages > this.#limits.messages || this.#bytes > this.#limits.bytes)) {
+      this.#drop()
+    }
+  }
+
+  #fresh(bytes: number): Block {
+    const size = Math.max(bytes, this.#blockBytes)
+    const spare = this.#spare?.capacity === size ? this.#spare : new Block(this.#blockMessages, size)
+    this.#spare = undefined
+    spare.length = 0
+    this.#bytes += size
+    return spare
+  }
+
+  #drop(): void {
+    const oldest = this.#blocks.shift()!
+    this.#messages -= oldest.length
+    this.#bytes -= oldest.capacity
+    this.base = oldest.last
+    this.#spare = oldest
+  }
+
+  /** Removes the entries above `last`, after a failed write. */
+  truncate(last: number): void {
+    for (let block = this.#blocks.at(-1); block !== undefined; block = this.#blocks.at(-1)) {
+      const kept = block.behind(last)
+      this.#messages -= block.length - kept
+      block.length = kept
+      if (kept > 0) break
+      this.#blocks.pop()
+      this.#bytes -= block.capacity
+    }
+    this.base = Math.min(this.base, last)
+  }
+
+  /** Returns entries in `(after, to]` until their size reaches `bytes`. `after` must be at least `base`. */
+  between(after: number, to: number, bytes: number): LogEntry[] {
+    const found: LogEntry[] = []
+    let size = 0
+    for (const block of this.#blocks) {
+      if (block.last <= after) continue
+      for (let i = block.behind(after); i < block.length && size < bytes; i++) {
+        if (block.sequence(i) > to) return found
+        const entry = block.at(i)
+        found.push(entry)
+        size += entry.bytes.length
+      }
+      if (size >= bytes) break
+    }
+    return found
+  }
+
+  timeOf(sequence: number): number | undefined {
+    const block = this.#blocks.find(({ last }) => last >= sequence)
+    const i = block?.behind(sequence - 1) ?? 0
+    return block?.sequence(i) === sequence ? block.time(i) : undefined
+  }
+
+  /** The size of the entries above `last`, plus `overhead` for each. */
+  sizeAbove(last: number, overhead: number): number {
+    let size = 0
+    for (const block of this.#blocks) {
+      const first = block.behind(last)
+      size += block.used(block.length) - block.used(first) + (block.length - first) * overhead
+    }
+    return size
+  }
+}

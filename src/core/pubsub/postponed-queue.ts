@@ -1,0 +1,59 @@
+import type { Lease, LeaseQueue } from './lease-queue.ts'
+import type { FetchCapacity } from './log-reader.ts'
+import { ShedCounts } from './shedding.ts'
+
+/**
+ * Side queue for publishers whose messages cannot be decrypted yet. It preserves their order without blocking other
+ * publishers. Its items use no capacity in the main queue.
+ */
+export class PostponedQueue<T> {
+  readonly #queue: LeaseQueue<T>
+  readonly #room: FetchCapacity
+  readonly #leases = new Map<string, Lease<T>[]>()
+  /** Counts the messages that did not fit. */
+  readonly shed = new ShedCounts()
+  #messages = 0
+  #bytes = 0
+
+  constructor(queue: LeaseQueue<T>, room: FetchCapacity) {
+    this.#queue = queue
+    this.#room = room
+  }
+
+  /** Starts postponing the publisher's messages. */
+  begin(publisher: string): void {
+    if (!this.#leases.has(publisher)) this.#leases.set(publisher, [])
+  }
+
+  has(publisher: string): boolean {
+    return this.#leases.has(publisher)
+  }
+
+  /** Whether no publisher is postponed. */
+  get idle(): boolean {
+    return this.#leases.size === 0
+  }
+
+  /** Applies the main queue's limits. Needed for sources without flow control. */
+  fits({ bytes }: Lease<T>): boolean {
+    return this.#messages < this.#room.messages && this.#bytes + bytes <= this.#room.bytes
+  }
+
+  add(publisher: string, lease: Lease<T>): void {
+    this.#leases.get(publisher)!.push(lease)
+    this.#queue.setAside(lease)
+    this.#messages++
+    this.#bytes += lease.bytes
+  }
+
+  /** Moves the publisher's messages back to the front of the main queue. */
+  end(publisher: string): void {
+    for (const lease of this.#leases.get(publisher) ?? []) {
+      this.#queue.putBack(lease)
+      this.#messages--
+      this.#bytes -= lease.bytes
+    }
+    this.#leases.delete(publisher)
+    this.shed.delete(publisher)
+  }
+}

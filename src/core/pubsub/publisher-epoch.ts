@@ -1,0 +1,23 @@
+/**
+ * Tracks which epoch of a publisher is accepted. An epoch is a start time, so a restart after the clock was set back
+ * produces a lower one. Publications do not reveal such a restart, but membership does: the incarnation changes with
+ * each restart, although it can fall if the mesh had forgotten the publisher.
+ */
+export class PublisherEpoch {
+  #epoch = Number.NEGATIVE_INFINITY
+  #highest = Number.NEGATIVE_INFINITY
+  #incarnation: number | undefined
+
+  /** Whether `epoch` belongs to an earlier run. `incarnation` is the publisher's current one, if known. */
+  isOver(epoch: number, incarnation: number | undefined): boolean {
+    if (epoch === this.#epoch || epoch > this.#highest) return false
+    return incarnation === undefined || this.#incarnation === undefined || incarnation === this.#incarnation
+  }
+
+  /** Accepts an epoch for which `isOver` is false. */
+  hear(epoch: number, incarnation: number | undefined): void {
+    this.#epoch = epoch
+    this.#highest = Math.max(this.#highest, epoch)
+    this.#incarnation = incarnation ?? this.#incarnation
+  }
+}

@@ -1,0 +1,25 @@
+/**
+ * Wraps an async generator so that `return()` interrupts a pending `next()`. A plain generator can only return between
+ * elements, and the next one may never come. The signal passed to `start` aborts on `return()` or with `signal`.
+ */
+export function cancellableIterable<T>(
+  signal: AbortSignal | undefined,
+  start: (signal: AbortSignal) => AsyncGenerator<T, void>
+): AsyncIterableIterator<T, void> {
+  const left = new AbortController()
+  const elements = start(signal === undefined ? left.signal : AbortSignal.any([signal, left.signal]))
+  return {
+    next: () =>
+      elements.next().catch((error: unknown) => {
+        if (left.signal.aborted) return { done: true, value: undefined }
+        throw error
+      }),
+    return: () => {
+      left.abort()
+      return elements.return()
+    },
+    [Symbol.asyncIterator]() {
+      return this
+    }
+  }
+}

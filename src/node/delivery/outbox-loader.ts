@@ -1,0 +1,57 @@
+import type { OutboxStore } from './outbox-store.ts'
+import type { TrackedSend } from './tracked-send.ts'
+
+/** An attempt whose turn has come and whose record is being read, or one of those that wait behind it. */
+interface Reading {
+  readonly trackedSend: TrackedSend
+  state: 'reading' | 'ready' | 'failed'
+}
+
+/** Reads what is only on disk before its attempt, in the order of turns: who need not be read does not overtake who must. */
+export class OutboxLoader {
+  readonly #outboxStore: OutboxStore
+  readonly #go: (trackedSend: TrackedSend) => void
+  readonly #failed: (trackedSend: TrackedSend, error: unknown) => void
+  readonly #line: Reading[] = []
+
+  constructor(
+    outboxStore: OutboxStore,
+    go: (trackedSend: TrackedSend) => void,
+    failed: (trackedSend: TrackedSend, error: unknown) => void
+  ) {
+    this.#outboxStore = outboxStore
+    this.#go = go
+    this.#failed = failed
+  }
+
+  get idle(): boolean {
+    return this.#line.length === 0
+  }
+
+  add(trackedSend: TrackedSend): void {
+    const reading: Reading = { trackedSend, state: 'ready' }
+    this.#line.push(reading)
+    if (trackedSend.draft !== undefined) return
+    reading.state = 'reading'
+    this.#outboxStore
+      .load(trackedSend.record)
+      .then(
+        (draft) => {
+          trackedSend.draft = draft
+          reading.state = 'ready'
+        },
+        (error: unknown) => {
+          reading.state = 'failed'
+          this.#failed(trackedSend, error)
+        }
+      )
+      .then(() => this.#advance())
+  }
+
+  #advance(): void {
+    while (this.#line.length > 0 && this.#line[0]!.state !== 'reading') {
+      const { trackedSend, state } = this.#line.shift()!
+      if (state === 'ready' && trackedSend.state === 'in-flight') this.#go(trackedSend)
+    }
+  }
+}

@@ -1,0 +1,39 @@
+import type { HostKey } from '../runtime/keys/host-key.ts'
+import type { Clock, Datagrams, Disk, Network, RandomSource } from '../runtime/ports.ts'
+import type { BackupResult, DataOptions } from '../runtime/storage/types.ts'
+import type { WatchedFile } from '../runtime/system/watched-file.ts'
+import type { Tracer } from '../runtime/tracing/types.ts'
+import type { LogConfig } from './event-log.ts'
+import type { NodeEvent } from './events.ts'
+import type { Gateway } from './gateway/gateway.ts'
+
+/** The injected platform of a node: network, clock, randomness and disk, either real or simulated. */
+export interface Platform {
+  network: Network
+  /** The node's identity key, which certifies its agents' keys. */
+  identity: HostKey
+  /** Omitted if the platform has no UDP. */
+  datagrams?: Datagrams | undefined
+  clock: Clock
+  rng: RandomSource
+  /** Persistent storage. Omitted for an in-memory node. */
+  disk?: Disk | undefined
+  /** Separate storage for markers that reveal a lost or rolled-back `disk`. */
+  marks?: Disk | undefined
+  /** Locks the data folder while the node runs. Rejects with `ERR_CONFIG` if another process holds the lock. */
+  claim?: (() => Promise<AsyncDisposable>) | undefined
+  /** Archives the data folder. A simulated disk has no backups. */
+  backup?: ((path: string, options: DataOptions) => Promise<BackupResult>) | undefined
+  /** The process's cumulative busy time in ms. Omitted in simulations. */
+  busy?: (() => number) | undefined
+  /** The watched access rules file, if one is configured. */
+  rules?: WatchedFile | undefined
+  /** Gateways to systems outside the mesh. */
+  gateways?: readonly Gateway[] | undefined
+  /** Present if tracing is configured. */
+  tracer?: Tracer | undefined
+  /** Where events are logged. A simulated node has none, and logs only to a configured logger. */
+  logging?: LogConfig | undefined
+  /** Observes every event synchronously, for tests. */
+  log?: ((event: NodeEvent) => void) | undefined
+}

@@ -1,0 +1,187 @@
+/** Handles the signals that arrive from one Erlang node: messages, calls, monitors and links. */
+
+import {
+  type Client,
+  type Mail,
+  readMail,
+  replyTo,
+  type Said,
+  writeReply
+} from '../../../protocols/distributed-erlang/mail.ts'
+import type { Addressee, Signal } from '../../../protocols/distributed-erlang/messages.ts'
+import { writeSendHead } from '../../../protocols/distributed-erlang/signal-writer.ts'
+import { MAX_ATOM } from '../../../protocols/envelope/erlang-term/constants.ts'
+import type { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
+import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
+import { ImproperList, Pid, Reference } from '../../../protocols/envelope/erlang-term/terms.ts'
+import { toRemoteShape } from '../../../protocols/errors.ts'
+import type { ErlangConnection } from './connection.ts'
+import { MonitorTable } from './monitor-table.ts'
+import type { OutboundSignals } from './outbound-signals.ts'
+import type { Processes } from './processes.ts'
+
+/** The mesh's agents, as seen by an Erlang node. */
+export interface LocalAgents {
+  has(agent: string): boolean
+  /** Resolves when there is capacity for more. Reports lost and undecodable messages itself. */
+  tell(agent: string, said: Said): Promise<unknown>
+  /** Resolves with the agent's reply. */
+  ask(agent: string, said: Said, signal: AbortSignal): Promise<unknown>
+}
+
+/** Reading pauses when this many of a node's messages are in flight. */
+const MAX_IN_FLIGHT = 1_024
+/** The process that answers `net_adm:ping`. */
+const KERNEL = 'net_kernel'
+
+interface InboundSignalsComponents {
+  connection: ErlangConnection
+  residents: LocalAgents
+  processes: Processes
+  correspondence: OutboundSignals
+}
+
+export class InboundSignals {
+  readonly #components: InboundSignalsComponents
+  readonly #monitors = new MonitorTable()
+  #inFlight = 0
+
+  constructor(components: InboundSignalsComponents) {
+    this.#components = components
+  }
+
+  /** For a 'send' signal, `input` is positioned at the message. Throws `ERR_MALFORMED`. */
+  signal(signal: Signal, input: TermInput): void {
+    const { correspondence } = this.#components
+    switch (signal.kind) {
+      case 'send':
+        this.#sent(signal.to, input)
+        break
+      case 'monitor':
+        this.#monitored(signal)
+        break
+      case 'demonitor':
+        this.#monitors.demonitor(signal.reference)
+        break
+      case 'down':
+        correspondence.down(signal.reference, signal.reason)
+        break
+      case 'link':
+        this.#linked(signal)
+        break
+      case 'unlink':
+        this.#monitors.unlink(signal.from, signal.to)
+        this.#components.connection.signals.unlinked(signal.id, signal.to, signal.from)
+        break
+      case 'exit':
+        this.#monitors.unlink(signal.from, signal.to)
+        break
+    }
+  }
+
+  /** Replies arrive only at pids and aliases. A message to a registered name always goes to the agent. */
+  #sent(to: Addressee, input: TermInput): void {
+    const { processes, correspondence } = this.#components
+    const mail = readMail(input, typeof to === 'string' ? undefined : processes.self.node)
+    if (mail.kind === 'reply') correspondence.replied(mail.reference, mail.data)
+    else this.#mail(to instanceof Pid ? processes.name(to) : to, mail)
+  }
+
+  #mail(to: string | Reference | undefined, mail: Exclude<Mail, { kind: 'reply' }>): void {
+    if (typeof to !== 'string') return
+    if (to === KERNEL) this.#kernel(mail)
+    else if (mail.kind === 'call') void this.#called(to, mail.client, mail)
+    else this.#told(to, mail.kind === 'cast' ? mail : { type: undefined, data: mail.data })
+  }
+
+  /** `{is_auth, Node}` asks whether the cookies match, which the handshake has already proved. */
+  #kernel(mail: Mail): void {
+    if (mail.kind === 'call') this.#answer(mail.client, mail.type === 'is_auth' ? { $atom: 'yes' } : { $atom: 'error' })
+  }
+
+  #told(agent: string, said: Said): void {
+    this.#enter()
+    void this.#components.residents.tell(agent, said).finally(() => this.#leave())
+  }
+
+  async #called(agent: string, client: Client, said: Said): Promise<void> {
+    const gone = new AbortController()
+    const reference = referenceOf(client)
+    if (reference !== undefined) this.#monitors.called(reference, () => gone.abort())
+    this.#enter()
+    try {
+      this.#answer(client, await this.#components.residents.ask(agent, said, gone.signal))
+    } catch (error) {
+      if (gone.signal.aborted) return
+      this.#answer(client, failure(error))
+    } finally {
+      if (reference !== undefined) this.#monitors.called(reference, undefined)
+      this.#leave()
+    }
+  }
+
+  #answer(client: Client, data: unknown): void {
+    const { connection, processes } = this.#components
+    const out = new TermOutput()
+    out.begin()
+    writeSendHead(out, connection.flags, processes.self, replyTo(client))
+    const start = connection.begin(out.end())
+    try {
+      writeReply(connection.out, client, data)
+    } catch (error) {
+      connection.cut(start)
+      throw error
+    }
+    connection.end(start)
+  }
+
+  /** Keeps reading while a reply is expected. A busy agent may be waiting for it, and pausing would deadlock. */
+  #enter(): void {
+    const { connection, correspondence } = this.#components
+    if (++this.#inFlight >= MAX_IN_FLIGHT && !correspondence.waits) connection.pause()
+  }
+
+  #leave(): void {
+    if (--this.#inFlight === MAX_IN_FLIGHT >> 1) this.#components.connection.resume()
+  }
+
+  #monitored({ from, to, reference }: Extract<Signal, { kind: 'monitor' | 'demonitor' }>): void {
+    const agent = this.#agentName(to)
+    if (agent !== undefined && this.#monitors.monitor(agent, from, to, reference)) return
+    this.#components.connection.signals.down(to, from, reference, agent === undefined ? 'noproc' : 'system_limit')
+  }
+
+  #linked({ from, to }: { from: Pid; to: Pid }): void {
+    const agent = this.#agentName(to)
+    if (agent !== undefined && this.#monitors.link(agent, from, to)) return
+    this.#components.connection.signals.exit(to, from, agent === undefined ? 'noproc' : 'system_limit')
+  }
+
+  #agentName(process: Pid | string): string | undefined {
+    const name = process instanceof Pid ? this.#components.processes.name(process) : process
+    return name !== undefined && (name === KERNEL || this.#components.residents.has(name)) ? name : undefined
+  }
+
+  /** Called when the last instance of an agent has left the mesh. */
+  gone(agent: string): void {
+    this.#monitors.gone(agent, () => this.#components.connection.signals)
+  }
+
+  close(): void {
+    this.#monitors.close()
+  }
+}
+
+/** Converts any error to an encodable `{error, {Code, Message}}`. */
+function failure(error: unknown): unknown {
+  const { code, message } = toRemoteShape(error)
+  const name = code.slice(0, MAX_ATOM).toWellFormed()
+  return { $tuple: [{ $atom: 'error' }, { $tuple: [{ $atom: name }, message.toWellFormed()] }] }
+}
+
+/** Extracts the monitor reference from a `gen_server:call` tag, which may wrap it in an alias. */
+function referenceOf({ tag }: Client): Reference | undefined {
+  const inner = Array.isArray(tag) ? tag[0] : tag
+  const reference = inner instanceof ImproperList ? inner.tail : inner
+  return reference instanceof Reference ? reference : undefined
+}

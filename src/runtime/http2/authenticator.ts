@@ -1,0 +1,54 @@
+/** Authenticates HTTP clients by bearer token or client certificate. */
+
+import { createHash, timingSafeEqual } from 'node:crypto'
+import type { TLSSocket } from 'node:tls'
+
+export interface AuthenticatorOptions {
+  /** Tokens by caller name. */
+  tokens: Readonly<Record<string, string>>
+  /** The name for clients without credentials. Undefined rejects them. */
+  anonymous: string | undefined
+}
+
+/** Subject alternative name types in order of preference. URI is first because SPIFFE ids are URIs. */
+const KINDS = ['URI', 'DNS', 'email', 'IP Address']
+/** Node.js quotes names that contain separator characters. */
+const NAMES = /(URI|DNS|email|IP Address):("(?:[^"\\]|\\.)*"|[^,]+)/g
+
+/** A token takes precedence over a certificate. */
+export class Authenticator {
+  readonly #tokens: readonly (readonly [name: string, digest: Buffer])[]
+  readonly #anonymous: string | undefined
+
+  constructor({ tokens, anonymous }: AuthenticatorOptions) {
+    this.#tokens = Object.entries(tokens).map(([name, token]) => [name, digestOf(token)])
+    this.#anonymous = anonymous
+  }
+
+  /** Returns undefined if authentication fails. */
+  nameOf(authorization: string | undefined, socket: Pick<TLSSocket, 'authorized' | 'getPeerX509Certificate'>) {
+    if (authorization !== undefined) return this.#byToken(authorization)
+    return (
+      (socket.authorized ? certifiedName(socket.getPeerX509Certificate()?.subjectAltName) : undefined) ??
+      this.#anonymous
+    )
+  }
+
+  /** Compares against every token in constant time. */
+  #byToken(authorization: string): string | undefined {
+    const given = digestOf(/^Bearer +(.*)$/i.exec(authorization)?.[1] ?? '')
+    let found: string | undefined
+    for (const [name, digest] of this.#tokens) if (timingSafeEqual(digest, given)) found = name
+    return found
+  }
+}
+
+function digestOf(token: string): Buffer {
+  return createHash('sha256').update(token).digest()
+}
+
+export function certifiedName(subjectAltName: string | undefined): string | undefined {
+  const names = Array.from(subjectAltName?.matchAll(NAMES) ?? [], ([, kind, name]) => ({ kind: kind!, name: name! }))
+  const [best] = names.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
+  return best?.name.startsWith('"') ? undefined : best?.name
+}

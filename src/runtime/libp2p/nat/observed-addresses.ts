@@ -1,0 +1,51 @@
+/** Tracks this host's public addresses, as peers observe them on outbound connections. */
+
+import type { Socket } from 'node:net'
+import type { Connection } from '@libp2p/interface'
+import { isPrivate } from '@libp2p/utils'
+import type { Multiaddr } from '@multiformats/multiaddr'
+import { transportOf } from '../transports.ts'
+import type { NatComponents } from './components.ts'
+
+export interface ObservedAddress {
+  /** Public, without a PeerId. */
+  readonly address: Multiaddr
+  readonly transport: 'tcp' | 'quic'
+  /** The local port, if the transport exposes it. */
+  readonly port: number | undefined
+}
+
+export class ObservedAddresses {
+  readonly #seen = new Map<string, ObservedAddress>()
+
+  constructor(events: NatComponents['events']) {
+    events.addEventListener('peer:identify', ({ detail: { connection, observedAddr } }) => {
+      if (observedAddr === undefined || connection.direction !== 'outbound' || connection.status !== 'open') return
+      const transport = transportOf(connection.remoteAddr.toString())
+      if (transport !== 'tcp' && transport !== 'quic') return
+      const address = withoutPeer(observedAddr)
+      if (!isPrivate(address)) this.#seen.set(connection.id, { address, transport, port: portOf(connection) })
+    })
+    events.addEventListener('connection:close', ({ detail }) => this.#seen.delete(detail.id))
+  }
+
+  /** The latest observation, optionally for one transport. */
+  last(transport?: 'tcp' | 'quic'): ObservedAddress | undefined {
+    return [...this.#seen.values()].findLast((seen) => transport === undefined || seen.transport === transport)
+  }
+}
+
+export function hostOf(address: Multiaddr): string {
+  return address.getComponents()[0]?.value ?? ''
+}
+
+export function withoutPeer(address: Multiaddr): Multiaddr {
+  return address.getComponents().at(-1)?.name === 'p2p' ? address.decapsulateCode(P2P) : address
+}
+
+const P2P = 421
+
+/** Reads a socket that libp2p does not expose. */
+function portOf(connection: Connection): number | undefined {
+  return (connection as { maConn?: { socket?: Socket } }).maConn?.socket?.localPort
+}

@@ -1,0 +1,33 @@
+/** Limits the total memory of a node's log replicas. */
+
+import type { LogReplica } from './log-replica.ts'
+
+const MAX_REPLICA_BYTES = 16 * 2 ** 20
+
+/** Every durable subscription has a replica of every publisher that it reads, so per-replica limits are not enough. */
+export class LogReplicas {
+  /** The size of each replica, least recently extended first. */
+  readonly #sizes = new Map<LogReplica, number>()
+  readonly #maxBytes: number
+  #bytes = 0
+
+  constructor(maxBytes = MAX_REPLICA_BYTES) {
+    this.#maxBytes = maxBytes
+  }
+
+  extended(replica: LogReplica): void {
+    this.forget(replica)
+    this.#sizes.set(replica, replica.bytes)
+    this.#bytes += replica.bytes
+    for (const oldest of this.#sizes.keys()) {
+      if (this.#bytes <= this.#maxBytes) return
+      this.forget(oldest)
+      oldest.clear()
+    }
+  }
+
+  forget(replica: LogReplica): void {
+    this.#bytes -= this.#sizes.get(replica) ?? 0
+    this.#sizes.delete(replica)
+  }
+}

@@ -1,0 +1,83 @@
+import type { SecurityContext } from '../../../protocols/envelope/message.ts'
+import type { Proven, WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { branchOf, encodeProof, HASH_BYTES, leafOfMessage, statementOf } from '../../../protocols/proof/index.ts'
+import { Protection } from '../../../protocols/secure-channel/constants.ts'
+import type { Session } from './session.ts'
+
+/** What the signature of a record is of. */
+interface Signed {
+  readonly context: Uint8Array
+  readonly signature: Uint8Array
+  readonly leaves: Buffer
+}
+
+/** What was checked of the messages that came in one record. */
+export class VerifiedRecord implements Proven {
+  readonly protection: number
+  readonly #session: Session
+  readonly #number: number
+  readonly #time: number
+  readonly #signed: Signed | undefined
+  /** Where the hash stands that was found last: as a rule the next wanted is the same, or the one behind it. */
+  #last = 0
+
+  /** `number`: of the record on its channel. */
+  constructor(session: Session, number: number, time: number, signed: Signed | undefined) {
+    this.protection = session.protection
+    this.#session = session
+    this.#number = number
+    this.#time = time
+    this.#signed = signed
+  }
+
+  /** The agent's certificate. */
+  get sender(): Session['peer'] {
+    return this.#session.peer
+  }
+
+  of(message: WireMessage): SecurityContext {
+    const { peer, transcript, protection } = this.#session
+    const find = (): number => this.#placeOf(message)
+    const prove = (at: number): Uint8Array | undefined => (at < 0 ? undefined : this.#proofOf(message, at))
+    let proof: Uint8Array | undefined
+    return {
+      agent: peer.agent,
+      key: peer.id,
+      time: this.#time,
+      nonce: `${Buffer.from(transcript).toString('base64url')}.${this.#number}`,
+      // Who signs what proves nothing has not signed it.
+      get signed(): boolean {
+        return find() >= 0
+      },
+      authenticated: true,
+      encrypted: (protection & Protection.encrypted) !== 0,
+      get proof(): Uint8Array | undefined {
+        return (proof ??= prove(find()))
+      }
+    }
+  }
+
+  proves(message: WireMessage): boolean {
+    return this.#placeOf(message) >= 0
+  }
+
+  /** Which of the hashes that were signed is the message's; -1 where it was not signed, or its sender wrote another: then nothing proves it to others. */
+  #placeOf(message: WireMessage): number {
+    if (this.#signed === undefined) return -1
+    const { leaves } = this.#signed
+    const leaf = leafOfMessage(message.outgoing())
+    let at = leaves.indexOf(leaf, this.#last)
+    if (at < 0) at = leaves.indexOf(leaf)
+    while (at >= 0 && at % HASH_BYTES !== 0) at = leaves.indexOf(leaf, at + 1)
+    if (at < 0) return -1
+    this.#last = at
+    return at / HASH_BYTES
+  }
+
+  #proofOf(message: WireMessage, index: number): Uint8Array {
+    const { leaves, context, signature } = this.#signed!
+    const tree = { size: leaves.length / HASH_BYTES, index, branch: branchOf(leaves, index) }
+    const { blob: certificate } = this.#session.peer
+    return encodeProof({ certificate, context, signature, ...tree, statement: statementOf(message.outgoing()) })
+  }
+}

@@ -1,0 +1,74 @@
+import type { Spilled, SpillHost, SpillQueue } from './spill-queue.ts'
+
+/** What whoever spills needs of its place on disk. */
+export type Spill<T> = Pick<SpillQueue<T>, 'length' | 'active' | 'push' | 'take' | 'abandon' | 'discard' | 'close'>
+
+/** Opens what somebody has left. */
+type Open = <T>(host: SpillHost<T>) => SpillQueue<T>
+
+/** A queue on disk with all that others of its name have left, which is handed out first: it waits for longer. */
+export class ChainedSpillQueue<T> implements Spill<T> {
+  readonly #own: SpillQueue<T>
+  readonly #host: SpillHost<T>
+  readonly #left = new Map<SpillQueue<T>, () => void>()
+
+  constructor(own: SpillQueue<T>, host: SpillHost<T>) {
+    this.#own = own
+    this.#host = host
+  }
+
+  /** `drained` is called with what was opened, once nothing of it is left. */
+  inherit(open: Open, drained: (queue: Pick<SpillQueue<T>, 'close'>) => void): void {
+    const end = (): void => {
+      if (this.#left.delete(queue)) drained(queue)
+    }
+    const queue = open<T>({
+      ...{ stored: () => {}, failed: () => {}, lost: (records, error) => this.#host.lost(records, error) },
+      opened: (left) => {
+        if (left === 0) end()
+        else this.#host.opened(left)
+      },
+      broken: (error) => {
+        end()
+        this.#host.broken(error)
+      }
+    })
+    this.#left.set(queue, end)
+  }
+
+  get length(): number {
+    let { length } = this.#own
+    for (const queue of this.#left.keys()) length += queue.length
+    return length
+  }
+
+  get active(): boolean {
+    return this.#own.active || this.length > 0
+  }
+
+  push(bytes: Uint8Array, item: T, guarded: boolean): boolean {
+    return this.#own.push(bytes, item, guarded)
+  }
+
+  async take(count: number, bytes: number): Promise<Spilled<T>[]> {
+    for (const [queue, end] of this.#left) {
+      if (queue.length === 0) continue
+      const taken = await queue.take(count, bytes)
+      if (queue.length === 0) end()
+      if (taken.length > 0) return taken
+    }
+    return this.#own.take(count, bytes)
+  }
+
+  abandon(): T[] {
+    return this.#own.abandon()
+  }
+
+  async discard(): Promise<void> {
+    for (const queue of [...this.#left.keys(), this.#own]) await queue.discard()
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#left.keys(), this.#own].map((queue) => queue.close()))
+  }
+}

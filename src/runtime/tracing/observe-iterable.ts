@@ -1,0 +1,30 @@
+/**
+ * The same items. `ended` hears how that ended, once: with the error where it broke; `within` runs each step, as it is
+ * where it is left out.
+ */
+export function observeIterable<T>(
+  items: AsyncIterable<T>,
+  ended: (error?: unknown) => void,
+  within: <R>(step: () => R) => R = (step) => step()
+): AsyncIterableIterator<T, void> {
+  const iterator = items[Symbol.asyncIterator]()
+  const heard = (result: IteratorResult<T>): IteratorResult<T, void> => {
+    if (result.done === true) ended()
+    return result
+  }
+  const broke = (error: unknown): never => {
+    ended(error)
+    throw error
+  }
+  return {
+    next: () => within(() => iterator.next()).then(heard, broke),
+    return: async () => {
+      ended()
+      await within(() => iterator.return?.())
+      return { done: true, value: undefined }
+    },
+    [Symbol.asyncIterator]() {
+      return this
+    }
+  }
+}

@@ -1,0 +1,67 @@
+import assert from 'node:assert/strict'
+import { type HostProcess, hostProcess } from '../kit/host-process.ts'
+import { until } from '../kit/until.ts'
+
+type Scripts = typeof import('./many-nodes.ts')
+
+const script = new URL('./many-nodes.ts', import.meta.url)
+/** `npm run test:large-mesh` has a hundred; so many handshakes take a minute and more of two busy processors. */
+const NODES = Number(process.env['NODES'] ?? 16)
+const PROCESSES = 4
+const EACH = NODES / PROCESSES
+/** Small enough that the mesh outgrows it soon. ms that a busy machine may take are no failure. */
+const limits = { fullMesh: 8, failureTimeout: 30_000, resolveTimeout: 15_000, requestTimeout: 30_000 }
+/** ms that bound a failure, and nothing else. */
+const PATIENCE = NODES * 10_000
+
+describe(`${NODES} nodes in ${PROCESSES} processes`, function () {
+  this.timeout(2 * PATIENCE)
+  let hosts: HostProcess<Scripts>[]
+
+  const overlays = async () => (await Promise.all(hosts.map((host) => host.call('overlays')))).flat()
+  const news = async () => (await Promise.all(hosts.map((host) => host.call('news')))).flat()
+
+  before(async () => {
+    const first = await hostProcess<Scripts>(script, { name: 'host-0', limits })
+    const options = { bootstrap: first.addresses, limits }
+    const names = Array.from({ length: PROCESSES - 1 }, (_, i) => `host-${i + 1}`)
+    hosts = [first, ...(await Promise.all(names.map((name) => hostProcess<Scripts>(script, { name, ...options }))))]
+    // Through the first of each process: all through one would wait for that one.
+    const populated = hosts.map((host) => host.call('populate', EACH, { bootstrap: host.addresses, limits }))
+    await Promise.all(populated)
+  })
+  after(() => Promise.all(hosts.map((host) => host.kill())))
+
+  it('join, and go over to HyParView once they are too many for a full mesh', async () => {
+    const settled = async () =>
+      (await overlays()).every(
+        ({ members, type, neighbours }) =>
+          members === NODES - 1 && type === 'hyparview' && neighbours >= 3 && neighbours <= 8
+      )
+    await until('everybody knows everybody and has a few neighbours', settled, PATIENCE)
+  })
+
+  it('talk: an agent is found from everywhere, and a publication reaches everybody once', async () => {
+    const home = await hosts[1]!.call('residents')
+    await hosts[1]!.call('register', EACH - 1, 'oracle')
+    // A node on a busy machine may refuse a request, which is then asked again.
+    for (const host of hosts) {
+      const found = async () => (await host.call('ask', 0, 'oracle')) === home[EACH - 1]!.peerId
+      await until('an answer of the oracle', found, PATIENCE)
+    }
+    await Promise.all(hosts.map((host) => host.call('listen', 'news')))
+    for (let i = 0; i < 10; i++) await hosts[i % PROCESSES]!.call('publish', 'news', i)
+    await until('ten publications everywhere', async () => (await news()).every((all) => all.length >= 10), PATIENCE)
+    for (const all of await news()) assert.deepEqual(all.toSorted(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
+  })
+
+  it('leave, and cut nobody off', async () => {
+    const leaving = Math.ceil(EACH / 4)
+    await Promise.all(hosts.map((host) => host.call('leave', leaving)))
+    const rest = NODES - PROCESSES * leaving
+    const noticed = async () => (await overlays()).every(({ members }) => members === rest - 1)
+    await until('those who stay know that the others have left', noticed, PATIENCE)
+    await hosts[2]!.call('publish', 'news', 'last')
+    await until('news for all who stay', async () => (await news()).every((all) => all.includes('last')), PATIENCE)
+  })
+})

@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict'
+import { type HostProcess, hostProcess } from '../kit/host-process.ts'
+import { ShapedLink } from '../kit/shaped-link.ts'
+import { until } from '../kit/until.ts'
+import type { TransportMode } from './transport-choice-script.ts'
+
+type Host = HostProcess<typeof import('./transport-choice-script.ts')>
+
+const SCRIPT = new URL('./transport-choice-script.ts', import.meta.url)
+/**
+ * `npm run test:transport-choice` has more of both. A packet that is lost makes a request four times as long, which half of the rounds of
+ * twelve are spared: their means scatter by a quarter, those of sixty by a tenth.
+ */
+const ROUNDS = Number(process.env['TRANSPORT_ROUNDS'] ?? 9)
+const REQUESTS = Number(process.env['TRANSPORT_REQUESTS'] ?? 12)
+const ROADS = ['chosen', 'tcp', 'quic'] as const
+const WORSE = 1.1
+
+describe('the transport between two hosts', function () {
+  this.timeout(120_000 + ROUNDS * (10_000 + REQUESTS * 500))
+  const stack = new AsyncDisposableStack()
+  let link: ShapedLink
+  let near: Host
+
+  before(async function () {
+    if (!(await ShapedLink.allowed())) this.skip()
+    link = stack.use(await ShapedLink.create())
+    const start = async (host: 0 | 1): Promise<Host> =>
+      stack.use(await hostProcess(SCRIPT, {}, undefined, link.namespace(host)))
+    const [one, far] = await Promise.all([start(0), start(1)])
+    near = one
+    for (const road of [...ROADS, 'another'] as const) {
+      const addresses = await far.call('open', road, link.address(1), [])
+      await far.call('serve', road)
+      await near.call('open', road, link.address(0), addresses)
+    }
+  })
+  after(() => stack.disposeAsync())
+
+  /** Talks until that is what carries requests; returns why. */
+  async function takes(road: TransportMode, transport: string): Promise<string> {
+    let choice = { transport: '', reason: '' }
+    await until(
+      `requests over ${transport}`,
+      async () => {
+        await near.call('ask', road, 5)
+        choice = await near.call('choice', road, 10)
+        return choice.transport === transport
+      },
+      90_000
+    )
+    return choice.reason
+  }
+
+  it('changes where packets are lost', async () => {
+    await takes('another', 'tcp')
+    await link.shape({ loss: 0.08 })
+    assert.match(await takes('another', 'quic'), /ms round trip/)
+  })
+
+  it('changes with the distance, and what is large has its own', async () => {
+    await link.shape({})
+    await takes('chosen', 'tcp')
+    await link.shape({ delay: 25 })
+    // Where the machine is so busy that answers come late, that is taken for loss.
+    assert.match(await takes('chosen', 'quic'), /^(far away|packets are lost).*ms round trip/)
+    assert.match((await near.call('choice', 'chosen', 10)).others.join(), /tcp: .*ms round trip/)
+    assert.equal((await near.call('choice', 'chosen', 100_000)).transport, 'tcp')
+  })
+
+  it('is not worse than the best other, where packets are lost', async () => {
+    await link.shape({ delay: 15, loss: 0.03 })
+    const means: Record<(typeof ROADS)[number], number[]> = { chosen: [], tcp: [], quic: [] }
+    for (let round = 0; round < ROUNDS; round++) {
+      // Each begins as often as the others.
+      for (const i of ROADS.keys()) {
+        const road = ROADS[(round + i) % ROADS.length]!
+        const taken = await near.call('ask', road, REQUESTS)
+        means[road].push(taken.reduce((sum, ms) => sum + ms, 0) / REQUESTS)
+      }
+    }
+    const best = median(means.tcp) < median(means.quic) ? 'tcp' : 'quic'
+    const ratios = means.chosen.map((mean, round) => mean / means[best][round]!)
+    const [low, high] = interval(ratios)
+    const { transport } = await near.call('choice', 'chosen', 10)
+    console.log(
+      `    ${transport}, chosen, takes ${median(ratios).toFixed(2)} times as long as ${best} alone (${low.toFixed(2)} to ${high.toFixed(2)}, ${ROUNDS} pairs)`
+    )
+    // On a busy machine single rounds say little: it fails where they agree that another is better.
+    assert.ok(low <= WORSE, ratios.join(' '))
+  })
+})
+
+function median(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[values.length >> 1]!
+}
+
+/** Where the median lies with 95 % certainty at least, whatever the distribution: a sign test turned round. */
+function interval(values: readonly number[]): [low: number, high: number] {
+  const sorted = values.toSorted((a, b) => a - b)
+  const outside = Math.max(0, Math.floor(values.length / 2 - 0.98 * Math.sqrt(values.length)))
+  return [sorted[outside]!, sorted[values.length - 1 - outside]!]
+}

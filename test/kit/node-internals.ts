@@ -1,0 +1,36 @@
+import type { Node, NodeOptions } from '../../src/index.ts'
+import { resolveConfig } from '../../src/node/config/config.ts'
+import { MeshNode } from '../../src/node/mesh-node.ts'
+import { Services } from '../../src/node/services.ts'
+import { HostKey } from '../../src/runtime/keys/host-key.ts'
+import { loadIdentity, seedOf } from '../../src/runtime/libp2p/identity.ts'
+import { createLibp2pNetwork } from '../../src/runtime/libp2p/network.ts'
+import { systemClock } from '../../src/runtime/system/clock.ts'
+import { systemRng } from '../../src/runtime/system/random.ts'
+
+/** A node over libp2p, and its parts: for those who attack from within. */
+export interface NodeInternals extends AsyncDisposable {
+  readonly node: Node
+  readonly services: Services
+  readonly peer: string
+  readonly host: HostKey
+  /** ms that its wall clock is ahead of the machine's. */
+  readonly clock: { ahead: number }
+}
+
+export async function openInternals(options: NodeOptions = {}): Promise<NodeInternals> {
+  const config = resolveConfig(options)
+  const identity = await loadIdentity()
+  const network = await createLibp2pNetwork({ identity, listen: config.listen })
+  const host = new HostKey(seedOf(identity))
+  const clock = { ...systemClock, ahead: 0, now: () => systemClock.now() + clock.ahead }
+  const services = new Services(config, { network, identity: host, clock, rng: systemRng })
+  const node = new MeshNode(config, services, network.libp2p)
+  const insides: NodeInternals = {
+    ...{ node, services, host, peer: identity.peer, clock },
+    [Symbol.asyncDispose]: () => node.stop({ drain: false })
+  }
+  await node.start()
+  if (config.bootstrap.length > 0) await node.ready({ peers: 1, timeout: 60_000 })
+  return insides
+}
