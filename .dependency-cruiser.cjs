@@ -25,14 +25,14 @@ module.exports = {
       name: 'core-reads-types-only-from-protocols',
       comment: 'Floor 1 may import protocol messages, constants and errors, nothing that reads or writes bytes.',
       severity: 'error',
-      from: { path: '^src/core', pathNot: '^src/core/replicated' },
+      from: { path: '^src/core', pathNot: '^src/consensus/core/state' },
       to: { path: '^protocols/', pathNot: '^protocols/(errors|[^/]+/(messages?|constants))\\.ts$' }
     },
     {
       name: 'replicated-state-is-bytes-too',
       comment: 'Replicas agree on bytes: what they hold may read and write MessagePack and message ids.',
       severity: 'error',
-      from: { path: '^src/core/replicated' },
+      from: { path: '^src/consensus/core/state' },
       to: {
         path: '^protocols/',
         pathNot: '^protocols/(errors|[^/]+/(messages?|constants)|envelope/(messagepack|id))\\.ts$'

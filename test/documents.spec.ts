@@ -19,10 +19,10 @@ import { ENTRY_PREFIX as RATE_PREFIX, Kind as RateLimits } from '../protocols/ra
 import { Kind as RequestResponse } from '../protocols/request-response/constants.ts'
 import { Kind as Sealed } from '../protocols/sealed/constants.ts'
 import { Kind as SecureChannel } from '../protocols/secure-channel/constants.ts'
-import { candidateKey } from '../src/node/placement/placement-record.ts'
-import { agentKey } from '../src/node/routing/route-sync.ts'
-import { groupEntry } from '../src/runtime/ordering/sequences.ts'
-import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../src/runtime/pubsub/interest.ts'
+import { candidateKey } from '../src/consensus/placement-record.ts'
+import { groupEntry } from '../src/consensus/total-order/sequences.ts'
+import { CHANNELS_KEY, QUEUES_KEY, SUBSCRIPTION_PREFIX } from '../src/pubsub/interest.ts'
+import { agentKey } from '../src/routing/route-sync.ts'
 import { readRepositoryFile, rows } from './kit/markdown.ts'
 
 const ROOT = join(import.meta.dirname, '..')

@@ -1,7 +1,7 @@
 /** Tracks a node's running asynchronous message handlers, so they can be aborted. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { IntrusiveSet } from '../core/delivery/intrusive-set.ts'
+import { IntrusiveSet } from '../base/core/intrusive-set.ts'
 import type { ReceiveContext } from './context.ts'
 
 /** The answer to a cancelled message. The code is final, so a total order moves on. */

@@ -1,10 +1,10 @@
 import type { Message } from '../../protocols/envelope/message.ts'
-import type { AgentCallOptions } from '../node/calls/outgoing-request.ts'
-import type { Schedule } from '../node/delivery/scheduled-send.ts'
-import type { SendOverrides } from '../node/delivery/send-policy.ts'
-import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
-import type { DelegateHolder, DelegateOptions } from './delegate.ts'
-import type { Template } from './templates.ts'
+import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
+import type { Schedule } from '../delivery/sender/scheduled-send.ts'
+import type { SendOverrides } from '../delivery/sender/send-policy.ts'
+import type { Template } from '../messaging/templates.ts'
+import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../pubsub/types.ts'
+import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { MessageOptions, Receipt, WaitOptions } from './types.ts'
 
 /** The node operations that an `Agent` depends on. */

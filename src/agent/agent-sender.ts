@@ -1,11 +1,11 @@
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { checkMessage, checkSendOptions } from '../messaging/options.ts'
+import type { Template, Templates } from '../messaging/templates.ts'
 import type { AgentNode } from './agent-port.ts'
 import { fanOut } from './fan-out.ts'
-import { checkMessage, checkSendOptions } from './options.ts'
 import { orderedOverrides, overridesOf } from './overrides.ts'
 import { scheduleOf } from './schedule-options.ts'
-import type { Template, Templates } from './templates.ts'
 import type { Receipt, SendOptions, Target } from './types.ts'
 
 /** Implements `agent.send()`: resolves the options and picks the send path, for one instance or all. */

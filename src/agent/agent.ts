@@ -1,14 +1,7 @@
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { AgentCallOptions } from '../node/calls/outgoing-request.ts'
-import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../runtime/pubsub/types.ts'
-import type { AgentNode } from './agent-port.ts'
-import { AgentSender } from './agent-sender.ts'
-import type { DelegateHolder, DelegateOptions } from './delegate.ts'
-import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
-import { DRAIN_TIMEOUT_MS } from './handler-queue.ts'
-import type { Inbox } from './inbox.ts'
+import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import {
   checkMessage,
   checkProtection,
@@ -17,10 +10,17 @@ import {
   checkWaitKeys,
   invalidOption,
   isExactlyOnce
-} from './options.ts'
+} from '../messaging/options.ts'
+import type { Template, Templates } from '../messaging/templates.ts'
+import { currentAgent } from '../messaging/trace-context.ts'
+import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../pubsub/types.ts'
+import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
+import type { AgentNode } from './agent-port.ts'
+import { AgentSender } from './agent-sender.ts'
+import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
+import { DRAIN_TIMEOUT_MS } from './handler-queue.ts'
+import type { Inbox } from './inbox.ts'
 import { overridesOf } from './overrides.ts'
-import type { Template, Templates } from './templates.ts'
-import { currentAgent } from './trace-context.ts'
 import type {
   AgentState,
   CloseOptions,

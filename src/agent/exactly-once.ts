@@ -2,8 +2,8 @@
 
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Random } from '../core/machine.ts'
-import type { Coordinator, DeliveryLock } from '../runtime/ports.ts'
+import type { Random } from '../base/core/machine.ts'
+import type { Coordinator, DeliveryLock } from '../base/ports.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
 import { ReplicatedStateBackend } from './state-backend.ts'
 import { Transaction } from './transaction.ts'

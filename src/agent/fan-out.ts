@@ -1,8 +1,8 @@
 /** Implements `send()` with `to: 'all'`. */
 
 import { isErrorCode, MeshError } from '../../protocols/errors.ts'
+import { partsOf } from '../messaging/options.ts'
 import type { AgentNode } from './agent-port.ts'
-import { partsOf } from './options.ts'
 import type { Receipt, Target, WaitOptions } from './types.ts'
 
 interface Instance {

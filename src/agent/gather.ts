@@ -3,11 +3,11 @@
 import { setMaxListeners } from 'node:events'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { aborted } from '../node/calls/bounded-wait.ts'
-import { cancellableIterable } from '../node/cancellable-iterable.ts'
+import { aborted } from '../base/bounded-wait.ts'
+import { cancellableIterable } from '../base/cancellable-iterable.ts'
+import { checkMessage, checkRequestOptions, partsOf } from '../messaging/options.ts'
 import type { AgentNode } from './agent-port.ts'
 import { matchingMembers } from './fan-out.ts'
-import { checkMessage, checkRequestOptions, partsOf } from './options.ts'
 import type { MessageOptions, Target } from './types.ts'
 
 /** `timeout` applies to each instance. Default: `limits.requestTimeout`. */

@@ -1,15 +1,15 @@
 /** Dispatches the messages and requests of one agent instance to its handlers, by type. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { BoundedQueue } from '../core/flow/bounded-queue.ts'
-import type { AgentStats } from '../node/observability/agent-metrics.ts'
-import type { Inbound } from '../runtime/delivery/inbound.ts'
-import type { ServedCall } from '../runtime/delivery/served-call.ts'
+import { BoundedQueue } from '../base/core/bounded-queue.ts'
+import type { Inbound } from '../messaging/inbound.ts'
+import { invalidOption } from '../messaging/options.ts'
+import type { ServedCall } from '../messaging/served-call.ts'
+import { DEFAULT_TYPE } from '../messaging/templates.ts'
+import type { AgentStats } from '../telemetry/agent-metrics.ts'
 import type { Job } from './job.ts'
-import { invalidOption } from './options.ts'
 import { type ReceiverHost, ReceiverQueue } from './receivers.ts'
 import { type ResponderHost, ResponderQueue } from './responders.ts'
-import { DEFAULT_TYPE } from './templates.ts'
 import type { HandlerOptions, MailboxOptions, Receiver, RequestHandler } from './types.ts'
 
 export interface InboxHost extends ReceiverHost, ResponderHost {

@@ -1,7 +1,7 @@
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Inbound } from '../runtime/delivery/inbound.ts'
-import type { ServedCall } from '../runtime/delivery/served-call.ts'
+import type { Inbound } from '../messaging/inbound.ts'
+import type { ServedCall } from '../messaging/served-call.ts'
 
 /** A message or request that has arrived for a handler. */
 export type Job = Inbound | ServedCall

@@ -1,10 +1,10 @@
 /** Validates a handler's mailbox options and fills in the defaults. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { queueLimitsOf } from '../core/flow/queue-options.ts'
-import type { QueueLimits } from '../core/flow/watermarks.ts'
-import type { MailboxLimits } from '../node/config/limits.ts'
-import { partsOf } from './options.ts'
+import { queueLimitsOf } from '../base/core/queue-options.ts'
+import type { QueueLimits } from '../base/core/watermarks.ts'
+import type { MailboxLimits } from '../base/limits.ts'
+import { partsOf } from '../messaging/options.ts'
 import type { HandlerOptions, MailboxOptions, MailboxOverflow } from './types.ts'
 
 /** The target of redirected messages. An undefined `name` means another instance of the same agent. */

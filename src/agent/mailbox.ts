@@ -1,9 +1,9 @@
 /** The bounded message queue of one handler, with backpressure and overflow strategies. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { BoundedQueue } from '../core/flow/bounded-queue.ts'
-import type { Inbound } from '../runtime/delivery/inbound.ts'
-import { PausedSenders } from '../runtime/delivery/paused-senders.ts'
+import { BoundedQueue } from '../base/core/bounded-queue.ts'
+import type { Inbound } from '../messaging/inbound.ts'
+import { PausedSenders } from '../messaging/paused-senders.ts'
 import type { MailboxPlan, MailboxRedirect } from './mailbox-options.ts'
 import { MailboxSpill, type MailboxSpillHost } from './mailbox-spill.ts'
 import type { MailboxOverflow } from './types.ts'

@@ -1,9 +1,9 @@
 /** Extracts the send options that apply to a single message and are not part of its template. */
 
-import type { SendOverrides } from '../node/delivery/send-policy.ts'
+import type { SendOverrides } from '../delivery/sender/send-policy.ts'
+import { checkMessage } from '../messaging/options.ts'
+import type { Template } from '../messaging/templates.ts'
 import type { AgentNode } from './agent-port.ts'
-import { checkMessage } from './options.ts'
-import type { Template } from './templates.ts'
 import type { SendOptions } from './types.ts'
 
 type Sender = Pick<AgentNode, 'parent' | 'wallClock'>

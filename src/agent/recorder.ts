@@ -1,9 +1,9 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { isSampled } from '../../protocols/envelope/trace.ts'
-import { observeIterable } from '../runtime/tracing/observe-iterable.ts'
-import type { Operation, Span, Tracer } from '../runtime/tracing/types.ts'
+import { following, hasAmbientContext, isThenable } from '../messaging/trace-context.ts'
+import { observeIterable } from '../telemetry/observe-iterable.ts'
+import type { Operation, Span, Tracer } from '../telemetry/types.ts'
 import { streamOf } from './reply-stream.ts'
-import { following, hasAmbientContext, isThenable } from './trace-context.ts'
 import type { Context } from './types.ts'
 
 type Handler<C extends Context> = (message: Message, context: C) => unknown

@@ -1,6 +1,6 @@
 import { isDate } from 'node:util/types'
-import type { Schedule } from '../node/delivery/scheduled-send.ts'
-import { invalidOption, isDuration } from './options.ts'
+import type { Schedule } from '../delivery/sender/scheduled-send.ts'
+import { invalidOption, isDuration } from '../messaging/options.ts'
 import type { SendOptions } from './types.ts'
 
 /** Validates `delay` and `at`, of which at least one is given. Throws `ERR_CONFIG` naming the option. */

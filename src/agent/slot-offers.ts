@@ -4,9 +4,9 @@ import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { parseReservation } from '../../protocols/jobs/reservation.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
-import type { Prefetch } from '../core/delivery/prefetch.ts'
-import type { ServedCall } from '../runtime/delivery/served-call.ts'
-import type { Clock, Timer } from '../runtime/ports.ts'
+import type { Clock, Timer } from '../base/ports.ts'
+import type { Prefetch } from '../delivery/core/prefetch.ts'
+import type { ServedCall } from '../messaging/served-call.ts'
 import { isAddressed, isCausal, isMovable, isReturnable, type Job, RETURNED, refuse } from './job.ts'
 
 /** How long offered slots are kept for their sender. */

@@ -1,5 +1,5 @@
 import type { Payload } from '../../protocols/envelope/message.ts'
-import type { Inbound } from '../runtime/delivery/inbound.ts'
+import type { Inbound } from '../messaging/inbound.ts'
 import type { AgentStateStore } from './state.ts'
 import type { StateBackend } from './state-backend.ts'
 import type { AgentState, StateChange } from './types.ts'

@@ -1,6 +1,6 @@
 /** Computes the rates that `phoenix top` shows from two snapshots of a node's metrics. */
 
-import type { Metric, Sample } from '../node/observability/metric.ts'
+import type { Metric, Sample } from '../telemetry/metric.ts'
 
 /** Rates are per second and times are in ms. */
 export interface Activity {

@@ -1,12 +1,12 @@
 /** Control operations behind `phoenix auth`. */
 
 import * as v from 'valibot'
-import type { DelegateOptions } from '../agent/delegate.ts'
-import { explainAccess } from '../core/authority/explain.ts'
-import { ACTIONS, type Rule } from '../core/authority/types.ts'
-import { openRules, rulesIn } from '../node/authority/rules.ts'
 import type { Node } from '../node/node.ts'
-import type { Operations } from '../runtime/control/types.ts'
+import { explainAccess } from '../security/authorization/core/explain.ts'
+import { ACTIONS, type Rule } from '../security/authorization/core/types.ts'
+import type { DelegateOptions } from '../security/authorization/delegate.ts'
+import { openRules, rulesIn } from '../security/authorization/rules.ts'
+import type { Operations } from '../system/control/types.ts'
 import { parseParameters } from './parameters.ts'
 
 const text = v.optional(v.string())

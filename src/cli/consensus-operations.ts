@@ -2,9 +2,9 @@
 
 import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
-import type { ConsensusGroup } from '../node/consensus/types.ts'
+import type { ConsensusGroup } from '../consensus/types.ts'
 import type { Node } from '../node/node.ts'
-import type { Operations } from '../runtime/control/types.ts'
+import type { Operations } from '../system/control/types.ts'
 import { parseParameters } from './parameters.ts'
 
 const shape = v.object({ group: v.optional(v.string()), to: v.optional(v.string()) })

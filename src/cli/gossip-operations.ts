@@ -1,7 +1,7 @@
 import * as v from 'valibot'
 import { toJson } from '../../protocols/envelope/json.ts'
 import type { Node } from '../node/node.ts'
-import type { Operations } from '../runtime/control/types.ts'
+import type { Operations } from '../system/control/types.ts'
 import { parseParameters } from './parameters.ts'
 import { toPlainMessage } from './plain-message.ts'
 

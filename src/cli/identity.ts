@@ -5,8 +5,8 @@ import { lstat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { publicKeyToProtobuf } from '@libp2p/crypto/keys'
 import { MeshError } from '../../protocols/errors.ts'
+import { IDENTITY_FILE, type Identity, loadIdentity, readIdentity } from '../network/identity.ts'
 import { resolveConfig } from '../node/config/config.ts'
-import { IDENTITY_FILE, type Identity, loadIdentity, readIdentity } from '../runtime/libp2p/identity.ts'
 
 export type KeyFormat = 'pem' | 'protobuf'
 

@@ -1,6 +1,6 @@
 import * as v from 'valibot'
 import type { Node } from '../node/node.ts'
-import type { Operations } from '../runtime/control/types.ts'
+import type { Operations } from '../system/control/types.ts'
 import { parseParameters } from './parameters.ts'
 
 const agent = v.object({ agent: v.string() })

@@ -1,7 +1,7 @@
 /** Prints command results and errors as text or JSON. */
 
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
-import { escapeControls } from '../runtime/telemetry/escape.ts'
+import { escapeControls } from '../telemetry/escape.ts'
 import type { Cli } from './cli.ts'
 
 /** CLI-specific hints appended to error messages, by code. */

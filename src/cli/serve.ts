@@ -1,6 +1,6 @@
 import type { Node } from '../node/node.ts'
-import { type ControlServer, serveControl } from '../runtime/control/server.ts'
-import type { Operations } from '../runtime/control/types.ts'
+import { type ControlServer, serveControl } from '../system/control/server.ts'
+import type { Operations } from '../system/control/types.ts'
 import { operationsOf } from './operations.ts'
 
 /**

@@ -1,8 +1,8 @@
 import { parseText } from '../../protocols/envelope/json.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { bootstrapFile } from '../membership/bootstrap.ts'
 import type { Node } from '../node/node.ts'
-import { connectControl } from '../runtime/control/client.ts'
-import { bootstrapFile } from '../runtime/membership/bootstrap.ts'
+import { connectControl } from '../system/control/client.ts'
 import type { Cli } from './cli.ts'
 import { operationsOf } from './operations.ts'
 

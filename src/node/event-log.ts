@@ -1,5 +1,5 @@
 import { MeshError, propertyOf, toRemoteShape } from '../../protocols/errors.ts'
-import type { Clock, Timer } from '../runtime/ports.ts'
+import type { Clock, Timer } from '../base/ports.ts'
 import {
   jsonLogger,
   LOG_LEVELS,
@@ -8,7 +8,7 @@ import {
   serializeError,
   textLogger,
   truncate
-} from '../runtime/telemetry/log.ts'
+} from '../telemetry/log.ts'
 import type { NodeConfig } from './config/config.ts'
 import type { NodeEvent } from './events.ts'
 import { fieldsOf, levelOf, messageOf } from './log-entries.ts'

@@ -1,5 +1,5 @@
-import type { GateRules } from '../core/admission/options.ts'
-import type { Gatekeeper } from '../runtime/ports.ts'
+import type { Gatekeeper } from '../base/ports.ts'
+import type { GateRules } from '../network/core/options.ts'
 import { resolveConfig } from './config/config.ts'
 import type { ConnectionOptions } from './config/connections.ts'
 

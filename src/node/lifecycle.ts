@@ -1,11 +1,11 @@
 /** Starts, drains and stops a node's services in dependency order. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { bounded } from './calls/bounded-wait.ts'
-import { CONTROL_PLANE } from './consensus/groups.ts'
+import { bounded } from '../base/bounded-wait.ts'
+import { CONTROL_PLANE } from '../consensus/groups.ts'
+import type { GatewayComponents } from '../gateways/gateway.ts'
 import { isAgentChange } from './events.ts'
-import type { GatewayComponents } from './gateway/gateway.ts'
-import { metricsOf } from './observability/metrics.ts'
+import { metricsOf } from './metrics/metrics.ts'
 import type { Services } from './services.ts'
 
 /** How long a drain waits for peers to confirm that its agents are withdrawn. A dead peer never does. */

@@ -1,5 +1,5 @@
 import { describeThrown } from '../../protocols/errors.ts'
-import type { Logger } from '../runtime/telemetry/log.ts'
+import type { Logger } from '../telemetry/log.ts'
 import type { NodeEvent } from './events.ts'
 
 /** The log level of each event kind. Kinds that are not listed are warnings, which the default log shows. */

@@ -1,5 +1,5 @@
-import type { OverlayOptions, OverlayType } from '../core/overlay/options.ts'
-import type { OverlayDriver } from '../runtime/overlay/overlay.ts'
+import type { OverlayOptions, OverlayType } from '../overlay/core/options.ts'
+import type { OverlayDriver } from '../overlay/overlay.ts'
 import { resolveConfig } from './config/config.ts'
 
 /** `node.overlay`: reads and changes the overlay topology at run time. */

@@ -1,11 +1,11 @@
-import type { HostKey } from '../runtime/keys/host-key.ts'
-import type { Clock, Datagrams, Disk, Network, RandomSource } from '../runtime/ports.ts'
-import type { BackupResult, DataOptions } from '../runtime/storage/types.ts'
-import type { WatchedFile } from '../runtime/system/watched-file.ts'
-import type { Tracer } from '../runtime/tracing/types.ts'
+import type { Clock, Datagrams, Disk, Network, RandomSource } from '../base/ports.ts'
+import type { Gateway } from '../gateways/gateway.ts'
+import type { HostKey } from '../security/keys/host-key.ts'
+import type { BackupResult, DataOptions } from '../storage/types.ts'
+import type { WatchedFile } from '../system/watched-file.ts'
+import type { Tracer } from '../telemetry/types.ts'
 import type { LogConfig } from './event-log.ts'
 import type { NodeEvent } from './events.ts'
-import type { Gateway } from './gateway/gateway.ts'
 
 /** The injected platform of a node: network, clock, randomness and disk, either real or simulated. */
 export interface Platform {

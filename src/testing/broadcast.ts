@@ -1,7 +1,7 @@
 /** Simulated epidemic broadcast, standing in for gossipsub. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import type { Broadcast } from '../runtime/ports.ts'
+import type { Broadcast } from '../base/ports.ts'
 import type { HostEnvironment, SimulatedHost } from './host.ts'
 
 /** The latest incarnation of each host's broadcast service, by PeerId and by label. */

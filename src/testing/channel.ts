@@ -1,7 +1,7 @@
 /** A simulated byte stream with backpressure, multiplexed over a simulated connection. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import type { Channel } from '../runtime/ports.ts'
+import type { Channel } from '../base/ports.ts'
 
 /** `write` signals backpressure above this many unread bytes. Equals the Yamux window. */
 const HIGH_WATER = 256 * 1_024

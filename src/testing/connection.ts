@@ -1,7 +1,7 @@
 /** A simulated connection between two hosts: one pipe per direction, with channels multiplexed over them. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import type { ConnectionTransport, Timer } from '../runtime/ports.ts'
+import type { ConnectionTransport, Timer } from '../base/ports.ts'
 import { type Carrier, SimulatedChannel } from './channel.ts'
 import type { Medium } from './medium.ts'
 import { Pipe } from './pipe.ts'

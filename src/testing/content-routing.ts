@@ -1,8 +1,8 @@
 /** A simulated DHT, standing in for Kademlia. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { abortable } from '../runtime/abortable.ts'
-import type { ContentRouting, WaitOptions } from '../runtime/ports.ts'
+import { abortable } from '../base/abortable.ts'
+import type { ContentRouting, WaitOptions } from '../base/ports.ts'
 import type { HostEnvironment, SimulatedHost } from './host.ts'
 
 /** How many hosts keep a record: Kademlia's k (Maymounkov and Mazières, 2002). */

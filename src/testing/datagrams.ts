@@ -2,7 +2,7 @@
 
 import { MAX_BYTES } from '../../protocols/datagram/constants.ts'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
-import type { DatagramSocket, Datagrams } from '../runtime/ports.ts'
+import type { DatagramSocket, Datagrams } from '../base/ports.ts'
 import type { SimulatedHost } from './host.ts'
 import type { Medium } from './medium.ts'
 

@@ -1,6 +1,6 @@
 /** A simulated file whose unsynced writes can be lost or torn in a crash. */
 
-import type { Random } from '../core/machine.ts'
+import type { Random } from '../base/core/machine.ts'
 
 /** The disk's unit of atomic writing, in bytes. */
 const SECTOR = 512

@@ -1,7 +1,7 @@
 /** A simulated disk with latency, I/O errors, limited capacity and power loss. */
 
-import type { Random } from '../core/machine.ts'
-import type { Clock, Disk, DiskFile } from '../runtime/ports.ts'
+import type { Random } from '../base/core/machine.ts'
+import type { Clock, Disk, DiskFile } from '../base/ports.ts'
 import { FileContents } from './disk-file.ts'
 
 export interface DiskConditions {

@@ -1,6 +1,6 @@
 import { generateKeyPairFromSeed } from '@libp2p/crypto/keys'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
-import type { RandomSource } from '../runtime/ports.ts'
+import type { RandomSource } from '../base/ports.ts'
 
 /** The identity of a simulated host. It survives crashes. */
 export interface Identity {

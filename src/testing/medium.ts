@@ -1,7 +1,7 @@
 /** The simulated network's latency, loss, bandwidth and partitions. */
 
-import type { Random } from '../core/machine.ts'
-import type { ConnectionTransport } from '../runtime/ports.ts'
+import type { Random } from '../base/core/machine.ts'
+import type { ConnectionTransport } from '../base/ports.ts'
 import type { VirtualTime } from './time.ts'
 import type { Trace } from './trace.ts'
 

@@ -1,12 +1,12 @@
 /** `createMesh`: runs real nodes in a deterministic simulation and injects faults. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { markRestored } from '../consensus/replica/restore-marker.ts'
 import { assemble } from '../node/assemble.ts'
 import { type NodeOptions, resolveConfig } from '../node/config/config.ts'
 import type { Node } from '../node/node.ts'
-import { openTracer } from '../node/tracing/open-tracer.ts'
-import { markRestored } from '../runtime/consensus/restore-marker.ts'
-import { repairDisk } from '../runtime/storage/integrity.ts'
+import { openTracer } from '../node/open-tracer.ts'
+import { repairDisk } from '../storage/integrity.ts'
 import type { DiskConditions, DiskSnapshot, SimulatedDisk } from './disk.ts'
 import type { NetworkConditions } from './medium.ts'
 import { checkDuration, checkMeshOptions } from './options.ts'

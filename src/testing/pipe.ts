@@ -1,4 +1,4 @@
-import type { ConnectionTransport } from '../runtime/ports.ts'
+import type { ConnectionTransport } from '../base/ports.ts'
 import type { Medium } from './medium.ts'
 
 interface Segment {

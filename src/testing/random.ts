@@ -1,4 +1,4 @@
-import type { RandomSource } from '../runtime/ports.ts'
+import type { RandomSource } from '../base/ports.ts'
 
 /**
  * A seeded random source: sfc32 (Chris Doty-Humphrey, PractRand). It passes BigCrush and uses only 32-bit integers, so

@@ -2,8 +2,8 @@
 
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { MeshError } from '../../protocols/errors.ts'
-import { ROOT_SCOPE } from '../runtime/async-scope.ts'
-import type { Clock, Timer } from '../runtime/ports.ts'
+import { ROOT_SCOPE } from '../base/async-scope.ts'
+import type { Clock, Timer } from '../base/ports.ts'
 import { EventQueue, type Scheduled } from './event-queue.ts'
 
 /** The wall-clock time at which every simulation starts. */

@@ -1,10 +1,10 @@
 import type { Agent } from '../agent/agent.ts'
 import type { Receipt } from '../agent/types.ts'
-import type { Election, KeyValueGroup, OpenConsensus } from '../node/consensus/types.ts'
-import type { Gossip } from '../node/gossip/api-types.ts'
+import type { Election, KeyValueGroup, OpenConsensus } from '../consensus/types.ts'
+import type { Gossip } from '../gossip/api-types.ts'
+import type { GossipMap } from '../gossip/types.ts'
 import type { Node } from '../node/node.ts'
-import type { Pipeline } from '../node/pipeline/pipeline.ts'
-import type { GossipMap } from '../runtime/gossip/types.ts'
+import type { Pipeline } from '../pipeline/pipeline.ts'
 import type { WaitKind, Waits } from './waits.ts'
 
 type Follow = <T>(kind: WaitKind, promise: Promise<T>) => Promise<T>

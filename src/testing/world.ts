@@ -1,7 +1,7 @@
 /** The simulated environment below the nodes: hosts, network, disks and virtual time. */
 
-import { HostKey } from '../runtime/keys/host-key.ts'
-import type { Clock, ConnectionTransport, Datagrams, Disk, Network, RandomSource } from '../runtime/ports.ts'
+import type { Clock, ConnectionTransport, Datagrams, Disk, Network, RandomSource } from '../base/ports.ts'
+import { HostKey } from '../security/keys/host-key.ts'
 import { type Broadcasts, SimulatedBroadcast } from './broadcast.ts'
 import type { SimulatedConnection } from './connection.ts'
 import { SimulatedRouting, type Tables } from './content-routing.ts'

@@ -5,7 +5,7 @@ import { type AddressInfo, connect as connectTcp, createServer, type Socket } fr
 import { join } from 'node:path'
 import { type ConnectionOptions, connect } from 'node:tls'
 import { createNode, type Node, type NodeEvent } from '../../src/index.ts'
-import { AUTHORITY, CertificateAuthority } from '../../src/runtime/tls/certificate-authority.ts'
+import { AUTHORITY, CertificateAuthority } from '../../src/system/tls/certificate-authority.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { over } from '../kit/http2-node.ts'

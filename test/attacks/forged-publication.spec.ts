@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { sourceOf } from '../../src/agent/source.ts'
 import type { Node } from '../../src/index.ts'
+import { sourceOf } from '../../src/messaging/source.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type Insider, insiderAmong } from '../kit/insider.ts'
 import { type Mesh, meshOf } from '../kit/mesh.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
+import type { Channel } from '../../src/base/ports.ts'
 import { createNode, type Node } from '../../src/index.ts'
-import type { Channel } from '../../src/runtime/ports.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { type NodeInternals, openInternals } from '../kit/node-internals.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { verifies } from '../../src/runtime/keys/certificate.ts'
+import { verifies } from '../../src/security/keys/certificate.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Message } from '../../src/index.ts'
-import { SigningEncoder } from '../../src/runtime/secure-channel/signing-codec.ts'
+import { SigningEncoder } from '../../src/security/channel/signing-codec.ts'
 import { withHonestTraffic } from '../kit/honest-traffic.ts'
 import { openInternals } from '../kit/node-internals.ts'
 import { record } from '../kit/record.ts'

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { loadIdentity } from '../../src/runtime/libp2p/identity.ts'
-import { createLibp2pNetwork, type NetworkOptions } from '../../src/runtime/libp2p/network.ts'
-import type { Network } from '../../src/runtime/ports.ts'
+import type { Network } from '../../src/base/ports.ts'
+import { loadIdentity } from '../../src/network/identity.ts'
+import { createLibp2pNetwork, type NetworkOptions } from '../../src/network/network.ts'
 import { World, type WorldOptions } from '../../src/testing/world.ts'
 
 /** Networks that know each other's addresses, and the way to wait where they live. */

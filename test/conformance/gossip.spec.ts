@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
+import type { GossipMap, Rumour } from '../../src/gossip/types.ts'
 import type { Node } from '../../src/node/node.ts'
-import type { GossipMap, Rumour } from '../../src/runtime/gossip/types.ts'
 import type { SimulatedNodeOptions } from '../../src/testing/mesh.ts'
 import { type MeshBackend, meshes } from './meshes.ts'
 

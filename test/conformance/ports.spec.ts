@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Host } from '../../src/runtime/ports.ts'
+import type { Host } from '../../src/base/ports.ts'
 import { type Ear, listen, text } from '../testing/hosts.ts'
 import { type Backend, backends } from './backends.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Host } from '../../src/runtime/ports.ts'
+import type { Host } from '../../src/base/ports.ts'
 import { type Ear, listen, text } from '../testing/hosts.ts'
 import { type Backend, crossings } from './backends.ts'
 

@@ -16,7 +16,7 @@ if (cluster.isPrimary) {
   process.stdout.write(JSON.stringify({ shared, results: results.flat().sort() }))
 } else {
   const { createNode } = await import('../../src/index.ts')
-  const { serveControl } = await import('../../src/runtime/control/server.ts')
+  const { serveControl } = await import('../../src/system/control/server.ts')
   const { cert, key } = await (await authority()).issue(LOOPBACK)
   const listen = '127.0.0.1:0'
   const erlang = epmdPort === undefined ? {} : { erlang: { cookie: 'cluster-test', epmdPort: Number(epmdPort) } }

@@ -7,7 +7,7 @@ import { createNode, type Node } from '../../src/index.ts'
 import { authority, LOOPBACK } from '../kit/certificates.ts'
 import { startPortMapper } from '../kit/port-mapper.ts'
 import { until } from '../kit/until.ts'
-import { Loopback } from '../runtime/libp2p/loopback.ts'
+import { Loopback } from '../network/loopback.ts'
 
 const LOCAL = ['127.0.0.0/8', '::1']
 const PRIVATE_KEY = `/key/swarm/psk/1.0.0/\n/base16/\n${'ab'.repeat(32)}`

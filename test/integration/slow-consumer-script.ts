@@ -1,6 +1,6 @@
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Node } from '../../src/index.ts'
-import type { Subscription } from '../../src/runtime/pubsub/types.ts'
+import type { Subscription } from '../../src/pubsub/types.ts'
 
 /** Messages that are published before the next are; a guess that keeps the publisher from ever being idle. */
 const TOGETHER = 64

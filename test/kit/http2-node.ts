@@ -1,7 +1,7 @@
 import type { EventEmitter } from 'node:events'
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2'
+import type { Http2Options } from '../../src/gateways/http2/config.ts'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
-import type { Http2Options } from '../../src/node/http2/config.ts'
 import { type Authority, authority, LOOPBACK } from './certificates.ts'
 
 /** A node that serves HTTP/2 on loopback, and whose certificate `trust.ca` vouches for. */

@@ -1,12 +1,12 @@
 import type { Node, NodeOptions } from '../../src/index.ts'
+import { loadIdentity, seedOf } from '../../src/network/identity.ts'
+import { createLibp2pNetwork } from '../../src/network/network.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { MeshNode } from '../../src/node/mesh-node.ts'
 import { Services } from '../../src/node/services.ts'
-import { HostKey } from '../../src/runtime/keys/host-key.ts'
-import { loadIdentity, seedOf } from '../../src/runtime/libp2p/identity.ts'
-import { createLibp2pNetwork } from '../../src/runtime/libp2p/network.ts'
-import { systemClock } from '../../src/runtime/system/clock.ts'
-import { systemRng } from '../../src/runtime/system/random.ts'
+import { HostKey } from '../../src/security/keys/host-key.ts'
+import { systemClock } from '../../src/system/clock.ts'
+import { systemRng } from '../../src/system/random.ts'
 
 /** A node over libp2p, and its parts: for those who attack from within. */
 export interface NodeInternals extends AsyncDisposable {

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { PortMapper } from '../../src/runtime/erlang/port-mapper.ts'
+import { PortMapper } from '../../src/gateways/erlang/port-mapper.ts'
 import { until } from './until.ts'
 
 interface TestMapper extends AsyncDisposable {

@@ -1,4 +1,4 @@
-import type { Disk, DiskFile } from '../../src/runtime/ports.ts'
+import type { Disk, DiskFile } from '../../src/base/ports.ts'
 import { VolatileFile } from './volatile-file.ts'
 
 export interface DiskFaults {

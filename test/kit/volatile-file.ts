@@ -1,4 +1,4 @@
-import type { DiskFile } from '../../src/runtime/ports.ts'
+import type { DiskFile } from '../../src/base/ports.ts'
 
 /** Bytes written somewhere, or the file cut to a size. */
 type Deed = { readonly bytes: Uint8Array; readonly at: number } | { readonly size: number }

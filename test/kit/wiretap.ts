@@ -1,4 +1,4 @@
-import type { Channel, Host } from '../../src/runtime/ports.ts'
+import type { Channel, Host } from '../../src/base/ports.ts'
 
 /** Puts somebody between a host and those that it opens secure channels to: `tap` sees each write, and says what goes on. */
 export function tapSecure(host: Host, tap: (bytes: Uint8Array, channel: Channel) => Uint8Array[]): void {

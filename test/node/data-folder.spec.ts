@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Disk } from '../../src/base/ports.ts'
 import { openControlSocket } from '../../src/cli/serve.ts'
 import { createNode, type KeyValueGroup } from '../../src/index.ts'
 import { createNodeOn } from '../../src/node/create.ts'
-import type { Disk } from '../../src/runtime/ports.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { hostProcess } from '../kit/host-process.ts'
 

@@ -6,13 +6,13 @@ import { pino } from 'pino'
 import { createNode, type Logger } from '../../src/index.ts'
 import { EventLog } from '../../src/node/event-log.ts'
 import { EventHub, type NodeEvent } from '../../src/node/events.ts'
-import { FileDisk } from '../../src/runtime/storage/file-disk.ts'
-import { openStore } from '../../src/runtime/storage/store.ts'
-import { jsonLogger, textLogger } from '../../src/runtime/telemetry/log.ts'
+import { FileDisk } from '../../src/storage/file-disk.ts'
+import { openStore } from '../../src/storage/store.ts'
+import { jsonLogger, textLogger } from '../../src/telemetry/log.ts'
+import { CountingClock } from '../base/counting-clock.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { recordingLogger } from '../kit/logger.ts'
 import { until } from '../kit/until.ts'
-import { CountingClock } from '../runtime/counting-clock.ts'
 
 function failure(error: unknown, agent = 'worker'): NodeEvent {
   return { kind: 'handler-failed', at: 0, agent, type: 'job', id: '1', attempt: 1, error }

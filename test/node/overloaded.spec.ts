@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
+import type { Clock } from '../../src/base/ports.ts'
 import type { Receipt } from '../../src/index.ts'
 import { assemble } from '../../src/node/assemble.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
-import type { Clock } from '../../src/runtime/ports.ts'
 import { World } from '../../src/testing/world.ts'
 
 /** ms by which the event loop of an overloaded node is late: more than `OVERLOAD` lets pass. */

@@ -1,4 +1,4 @@
-import type { Channel } from '../../src/runtime/ports.ts'
+import type { Channel } from '../../src/base/ports.ts'
 import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
 /** What happened at one end of a channel. */

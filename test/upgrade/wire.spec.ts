@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { readFixture, writeFiles } from '../../scripts/upgrade/fixtures.ts'
 import { decodeStream, framesOf, serve, type WireFixture } from '../../scripts/upgrade/wire.ts'
 import { createNode } from '../../src/index.ts'
-import { loadIdentity } from '../../src/runtime/libp2p/identity.ts'
+import { loadIdentity } from '../../src/network/identity.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 import { ROOT } from '../kit/project.ts'
 import { until } from '../kit/until.ts'
-import { Loopback, record } from '../runtime/libp2p/loopback.ts'
+import { Loopback, record } from '../network/loopback.ts'
 import { rewindClock } from './clock.ts'
 
 /** On these protocols the client's frames do not depend on the server's answers, so they can be replayed. */

@@ -1,6 +1,6 @@
 import { quic } from '@chainsafe/libp2p-quic'
-import { defaultHostLimits } from '../../../src/runtime/libp2p/limits.ts'
-import { quicTransport } from '../../../src/runtime/libp2p/quic/transport.ts'
+import { defaultHostLimits } from '../../../src/network/limits.ts'
+import { quicTransport } from '../../../src/network/quic/transport.ts'
 import { batchedFrames } from './frames.ts'
 import { wireOver } from './libp2p-wire.ts'
 import { loop } from './loop.ts'

@@ -1,5 +1,5 @@
-import { Policy } from '../../../src/core/authority/policy.ts'
-import type { Principal, Rule } from '../../../src/core/authority/types.ts'
+import { Policy } from '../../../src/security/authorization/core/policy.ts'
+import type { Principal, Rule } from '../../../src/security/authorization/core/types.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
 

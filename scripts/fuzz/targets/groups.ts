@@ -10,7 +10,7 @@ import { BatchWriter, openPacket, packetToSign, readRumours, sealPacket } from '
 import * as raft from '../../../protocols/raft/codec.ts'
 import { MAX_BEATS } from '../../../protocols/raft/constants.ts'
 import type { Configuration, GroupMessage } from '../../../protocols/raft/messages.ts'
-import { decodeRecovery, encodeRecovery } from '../../../src/runtime/consensus/records.ts'
+import { decodeRecovery, encodeRecovery } from '../../../src/consensus/replica/records.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)

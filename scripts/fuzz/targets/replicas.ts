@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util'
-import { encodeCommand } from '../../../src/core/replicated/command.ts'
-import { DeliveryLog, lockOf } from '../../../src/core/replicated/delivery-log.ts'
-import { keyValue } from '../../../src/core/replicated/key-value.ts'
-import { Locks } from '../../../src/core/replicated/locks.ts'
-import { MemberRegistry } from '../../../src/core/replicated/member-registry.ts'
-import { ReplicatedState } from '../../../src/core/replicated/replicated-state.ts'
-import { Sequences } from '../../../src/core/replicated/sequences.ts'
+import { encodeCommand } from '../../../src/consensus/core/state/command.ts'
+import { DeliveryLog, lockOf } from '../../../src/consensus/core/state/delivery-log.ts'
+import { keyValue } from '../../../src/consensus/core/state/key-value.ts'
+import { Locks } from '../../../src/consensus/core/state/locks.ts'
+import { MemberRegistry } from '../../../src/consensus/core/state/member-registry.ts'
+import { ReplicatedState } from '../../../src/consensus/core/state/replicated-state.ts'
+import { Sequences } from '../../../src/consensus/core/state/sequences.ts'
 import { type Target, target, Unequal } from './target.ts'
 
 function replica(): ReplicatedState {

@@ -11,8 +11,8 @@ import type { SealedMessage } from '../../../protocols/sealed/messages.ts'
 import { decodeProtection, encodeProtection } from '../../../protocols/sealed/protection.ts'
 import * as secureChannel from '../../../protocols/secure-channel/codec.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
-import { RecordReader, RecordWriter } from '../../../src/runtime/secure-channel/records.ts'
-import type { Session } from '../../../src/runtime/secure-channel/session.ts'
+import { RecordReader, RecordWriter } from '../../../src/security/channel/records.ts'
+import type { Session } from '../../../src/security/channel/session.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 const bytes = (length: number): Uint8Array => new Uint8Array(length).fill(7)

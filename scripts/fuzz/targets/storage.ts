@@ -1,7 +1,7 @@
-import { decodeAttemptState, encodeAttemptState } from '../../../src/runtime/delivery/attempt-record.ts'
-import { ArchiveReader, packArchive } from '../../../src/runtime/storage/archive.ts'
-import { encodeBatch, salvageKeys } from '../../../src/runtime/storage/batch.ts'
-import { classifyTail } from '../../../src/runtime/storage/torn-write.ts'
+import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/sender/attempt-record.ts'
+import { ArchiveReader, packArchive } from '../../../src/storage/archive.ts'
+import { encodeBatch, salvageKeys } from '../../../src/storage/batch.ts'
+import { classifyTail } from '../../../src/storage/torn-write.ts'
 import { type Target, target } from './target.ts'
 
 const archive: Uint8Array[] = []

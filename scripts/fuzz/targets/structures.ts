@@ -3,8 +3,7 @@ import { newestHostRecord } from '../../../protocols/directory/host-record.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { parsePipelineStats, parseProcessReply } from '../../../protocols/pipeline/messages.ts'
 import { readRateEntry } from '../../../protocols/rate-limits/codec.ts'
-import { readChannels, readInterest } from '../../../src/core/pubsub/interest.ts'
-import { decodeCommand, encodeCommand } from '../../../src/core/replicated/command.ts'
+import { decodeCommand, encodeCommand } from '../../../src/consensus/core/state/command.ts'
 import {
   Punch,
   punchFields,
@@ -12,8 +11,9 @@ import {
   readRequest,
   readResponse,
   requestFields
-} from '../../../src/runtime/libp2p/nat/messages.ts'
-import { decodeFields, encodeFields, type Field } from '../../../src/runtime/libp2p/nat/protobuf.ts'
+} from '../../../src/network/nat/messages.ts'
+import { decodeFields, encodeFields, type Field } from '../../../src/network/nat/protobuf.ts'
+import { readChannels, readInterest } from '../../../src/pubsub/core/interest.ts'
 import { frame, framed, type Target, target } from './target.ts'
 
 /** What reads a value that came as MessagePack. */

@@ -9,7 +9,7 @@ export const causalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/causality/causal-buffer.ts',
+    file: 'src/causality/core/causal-buffer.ts',
     find: `if (stamp.previous > source.passed) return 'wait'
     if (source.highest > source.passed && source.before(number) > source.passed) return 'wait'
     const aside = stamp.repeats && stamp.elsewhere`,
@@ -19,7 +19,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'a message does not wait for the one before it from the same node',
     promise,
     scenario,
-    file: 'src/core/causality/causal-buffer.ts',
+    file: 'src/causality/core/causal-buffer.ts',
     find: "if (stamp.previous > source.passed) return 'wait'",
     replace: ''
   },
@@ -28,7 +28,7 @@ export const causalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/causality/transitive-dependencies.ts',
+    file: 'src/causality/core/transitive-dependencies.ts',
     find: 'for (let i = 0; i < count; i++) {\n      const heard',
     replace: 'for (let i = 1; i < count; i++) {\n      const heard'
   },
@@ -36,7 +36,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'what a message that was handed out at once follows is forgotten',
     promise,
     scenario,
-    file: 'src/core/causality/causal-buffer.ts',
+    file: 'src/causality/core/causal-buffer.ts',
     find: 'else if (count > 0) stamp.elsewhere = this.#transitive.inherit(stamp.changes, count, now)',
     replace: ''
   },
@@ -44,7 +44,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'what a message that has waited follows is forgotten',
     promise,
     scenario,
-    file: 'src/core/causality/causal-buffer.ts',
+    file: 'src/causality/core/causal-buffer.ts',
     find: 'this.#transitive.inherit(what.told, what.told.length, now)',
     replace: ''
   },
@@ -53,7 +53,7 @@ export const causalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/causality/transitive-dependencies.ts',
+    file: 'src/causality/core/transitive-dependencies.ts',
     find: 'changes: [...changes.slice(0, count), itself], count: count + 1, told: count + 1',
     replace: 'changes: changes.slice(0, count), count, told: count'
   },
@@ -61,7 +61,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'what waits goes on when the first that it waits for has come',
     promise,
     scenario,
-    file: 'src/core/causality/causal-buffer.ts',
+    file: 'src/causality/core/causal-buffer.ts',
     find: 'if (unmet !== undefined) this.#enlist(next, unmet, now)\n        else this.#go(next, now, sink)',
     replace: 'this.#go(next, now, sink)'
   },
@@ -69,7 +69,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'what a node has published is not in its own past',
     promise,
     scenario,
-    file: 'src/core/causality/causal-sender.ts',
+    file: 'src/causality/core/causal-sender.ts',
     find: 'this.past.hold(own, number, now)',
     replace: ''
   },
@@ -77,7 +77,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'what a node has sent is not in its own past',
     promise,
     scenario,
-    file: 'src/core/causality/causal-sender.ts',
+    file: 'src/causality/core/causal-sender.ts',
     find: 'this.past.hold(target.own, number, now)',
     replace: ''
   },
@@ -85,7 +85,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'of a publication that goes two ways one is waited for',
     promise,
     scenario,
-    file: 'src/core/causality/transitive-dependencies.ts',
+    file: 'src/causality/core/transitive-dependencies.ts',
     find: 'if (heard.role === Role.twofold && (this.#neededToo(heard)?.passed ?? heard.number) < heard.number) return false',
     replace: ''
   },
@@ -93,7 +93,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'who hears a publication by one way does not know that it goes another',
     promise,
     scenario,
-    file: 'src/runtime/pubsub/publisher.ts',
+    file: 'src/pubsub/publisher.ts',
     find: 'publicationKind(once ? route.wide : undefined, keeps)',
     replace: 'publicationKind(once ? route.wide : undefined, keeps && !once)'
   },
@@ -101,7 +101,7 @@ export const causalOrder: readonly Mutant[] = [
     name: 'what a message sent again told first is not told again',
     promise,
     scenario,
-    file: 'src/core/causality/causal-sender.ts',
+    file: 'src/causality/core/causal-sender.ts',
     find: 'stamp.again = [...told, ...others]',
     replace: 'stamp.again = others'
   }

@@ -10,7 +10,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario: 'consensus-late-disks',
     seed: 1,
-    file: 'src/runtime/consensus/persistence.ts',
+    file: 'src/consensus/replica/persistence.ts',
     find: 'const pending = { number: write?.number, messages, snapshot',
     replace:
       'for (const message of messages) this.#components.send(message)\n    const pending = { number: write?.number, messages: [], snapshot'
@@ -20,7 +20,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 8,
-    file: 'src/runtime/consensus/persistence.ts',
+    file: 'src/consensus/replica/persistence.ts',
     find: 'const made = write === undefined || !write.sync',
     replace: 'const made = true'
   },
@@ -29,7 +29,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 3,
-    file: 'src/runtime/consensus/raft-store.ts',
+    file: 'src/consensus/replica/raft-store.ts',
     find: 'if (!isNews()) return false\n    const parts',
     replace: `if (!isNews()) return false
     const gone = this.#kept.filter((last) => last <= snapshot.index).length
@@ -41,7 +41,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 20,
-    file: 'src/core/replicated/session.ts',
+    file: 'src/consensus/core/state/session.ts',
     find: 'return [this.number, this.nonce, this.used, this.#oldest, outcomes]',
     replace: 'return [this.number, this.nonce, this.used, this.#oldest, []]'
   },
@@ -50,7 +50,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 12,
-    file: 'src/runtime/consensus/client/proposals.ts',
+    file: 'src/consensus/client/proposals.ts',
     find: 'proposal.ask = ask',
     replace: `proposal.ask = ask
     const first = (ask.call as { command: Uint8Array }).command
@@ -67,7 +67,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 9,
-    file: 'src/node/consensus/lock-lease.ts',
+    file: 'src/consensus/lock-lease.ts',
     find: 'return new LockLease({ client, clock, name, token: value, ttl, sentAt })',
     replace: 'return new LockLease({ client, clock, name, token: value, ttl, sentAt: clock.monotonic() })'
   },
@@ -76,7 +76,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 10,
-    file: 'src/node/consensus/lock-lease.ts',
+    file: 'src/consensus/lock-lease.ts',
     find: 'if (value === true) this.#renewed(sentAt)',
     replace: 'if (value === true) this.#renewed(clock.monotonic() + 0 * sentAt)'
   },
@@ -85,7 +85,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 8,
-    file: 'src/runtime/consensus/client/group-reads.ts',
+    file: 'src/consensus/client/group-reads.ts',
     find: '!this.isLeftOut(done) && this.#soon(done.index)',
     replace: '!this.isLeftOut(done)'
   },
@@ -94,7 +94,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 9,
-    file: 'src/runtime/consensus/client/group-reads.ts',
+    file: 'src/consensus/client/group-reads.ts',
     find: 'waiting !== undefined && waiting.ask.attempts === 0 && !waiting.ask.settled',
     replace: 'waiting !== undefined && !waiting.ask.settled'
   },
@@ -103,7 +103,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 191,
-    file: 'src/runtime/consensus/client/leader-reads.ts',
+    file: 'src/consensus/client/leader-reads.ts',
     find: 'value !== undefined && at >= index',
     replace: 'value !== undefined && at >= 0 * index'
   },
@@ -112,7 +112,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 2,
-    file: 'src/runtime/consensus/client/group-reads.ts',
+    file: 'src/consensus/client/group-reads.ts',
     find: "if (consistency === 'eventual' || this.#replica.applied >= this.#seen) return true",
     replace: "if (consistency !== 'strong') return true"
   },
@@ -121,7 +121,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 1,
-    file: 'src/runtime/consensus/client/long-polls.ts',
+    file: 'src/consensus/client/long-polls.ts',
     find: 'waiter.done(next, pack([null, ...entries]))',
     replace: 'waiter.done(next, pack([null, ...entries.slice(0, 1)]))'
   },
@@ -130,7 +130,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 12,
-    file: 'src/runtime/consensus/applier.ts',
+    file: 'src/consensus/replica/applier.ts',
     find: 'this.history.restart(index + 1)',
     replace: ''
   },
@@ -139,7 +139,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 1,
-    file: 'src/runtime/consensus/client/lease-expirer.ts',
+    file: 'src/consensus/client/lease-expirer.ts',
     find: 'at: now + ttl, slot: -1',
     replace: 'at: now + ttl / 2, slot: -1'
   },
@@ -148,7 +148,7 @@ export const consensus: readonly Mutant[] = [
     promise,
     scenario,
     seed: 36,
-    file: 'src/runtime/consensus/raft-store.ts',
+    file: 'src/consensus/replica/raft-store.ts',
     find: 'const value = encodeLogRecord({ hardState, entries })',
     replace: 'const value = encodeLogRecord({ hardState: entries.length > 0 ? hardState : undefined, entries })'
   }

@@ -6,7 +6,7 @@ export const dataFaults: readonly Mutant[] = [
   {
     ...common,
     name: 'a running clone is never detected',
-    file: 'src/core/membership/identity-conflict.ts',
+    file: 'src/membership/core/identity-conflict.ts',
     find: 'const proven = theirs !== undefined &&',
     replace: 'const proven = theirs === -1 &&'
   },
@@ -14,56 +14,56 @@ export const dataFaults: readonly Mutant[] = [
     ...common,
     name: 'an earlier process is taken for a running clone',
     soon: true,
-    file: 'src/core/membership/identity-conflict.ts',
+    file: 'src/membership/core/identity-conflict.ts',
     find: '    if (!proven || now - this.#reportedAt',
     replace: '    if (now - this.#reportedAt'
   },
   {
     ...common,
     name: 'a restored sender believes every duplicate answer',
-    file: 'src/node/delivery/collisions.ts',
+    file: 'src/delivery/sender/collisions.ts',
     find: 'if (claim === undefined || trackedSend.gone)',
     replace: 'if (claim !== null)'
   },
   {
     ...common,
     name: 'a restart forgets which numbers are unverified',
-    file: 'src/core/delivery/sequence-history.ts',
+    file: 'src/delivery/core/sequence-history.ts',
     find: 'stored?.unverified ?? []',
     replace: '[]'
   },
   {
     ...common,
     name: 'a refused write runs the handler again',
-    file: 'src/runtime/delivery/producer.ts',
+    file: 'src/delivery/receiver/producer.ts',
     find: 'if (isRetryableWrite(error))',
     replace: 'if (error === null)'
   },
   {
     ...common,
     name: 'a refused commit is recorded without its changes',
-    file: 'src/runtime/delivery/producer.ts',
+    file: 'src/delivery/receiver/producer.ts',
     find: '(retry === undefined ? write() : retry(write))',
     replace: 'write().catch(() => this.record(delivery))'
   },
   {
     ...common,
     name: 'a retried commit stores its changes and still refuses the message',
-    file: 'src/runtime/delivery/producer.ts',
+    file: 'src/delivery/receiver/producer.ts',
     find: '(retry === undefined ? write() : retry(write))',
     replace: 'write().catch((error) => retry(() => this.#host.write([], changes)).then(() => Promise.reject(error)))'
   },
   {
     ...common,
     name: 'repair does not report what it dropped',
-    file: 'src/runtime/storage/integrity.ts',
+    file: 'src/storage/integrity.ts',
     find: 'return repaired',
     replace: 'return []'
   },
   {
     ...common,
     name: 'a restored publication log is taken for the original',
-    file: 'src/runtime/pubsub/log/divergence.ts',
+    file: 'src/pubsub/log/divergence.ts',
     find: 'if (mark.sequence < log.first)',
     replace: 'if (mark.sequence >= 0)'
   }

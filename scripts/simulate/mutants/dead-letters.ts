@@ -9,7 +9,7 @@ export const deadLetters: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/node/delivery/dead-letter-store.ts',
+    file: 'src/delivery/sender/dead-letter-store.ts',
     find: 'this.putBack({ id, record, body, agent, name: nameOf(Draft.of(message.outgoing())), claim, peer, coordinated })',
     replace: ''
   },
@@ -17,7 +17,7 @@ export const deadLetters: readonly Mutant[] = [
     name: 'a letter takes the place of one of a former life',
     promise,
     scenario,
-    file: 'src/node/delivery/dead-letter-store.ts',
+    file: 'src/delivery/sender/dead-letter-store.ts',
     find: 'this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))',
     replace: ''
   },
@@ -26,7 +26,7 @@ export const deadLetters: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/node/delivery/dead-letter-store.ts',
+    file: 'src/delivery/sender/dead-letter-store.ts',
     find: 'changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })',
     replace: 'changes.push(...others)'
   },
@@ -34,7 +34,7 @@ export const deadLetters: readonly Mutant[] = [
     name: 'a message leaves the outbox before it is a letter',
     promise,
     scenario,
-    file: 'src/node/delivery/dead-letters.ts',
+    file: 'src/delivery/sender/dead-letters.ts',
     find: "const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]",
     replace:
       "if (record !== '') await this.#components.store().write([{ key: record, value: undefined }])\n      const others: Change[] = []"
@@ -43,7 +43,7 @@ export const deadLetters: readonly Mutant[] = [
     name: 'a replay takes the letter off the disk before the message is on it',
     promise,
     scenario,
-    file: 'src/node/delivery/dead-letters.ts',
+    file: 'src/delivery/sender/dead-letters.ts',
     find: 'if (template.durable) trackedSend.replaces = deletionOf(lying)',
     replace: 'if (template.durable) void store().write(deletionOf(lying))'
   },
@@ -52,7 +52,7 @@ export const deadLetters: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/node/delivery/dispatcher.ts',
+    file: 'src/delivery/sender/dispatcher.ts',
     find: 'void this.#components.bury(trackedSend, final, why)',
     replace: 'this.#components.numbers.release(trackedSend)\n    void this.#components.bury(trackedSend, final, why)'
   }

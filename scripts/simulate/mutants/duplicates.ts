@@ -9,7 +9,7 @@ export const duplicates: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/runtime/delivery/delivery-record.ts',
+    file: 'src/delivery/receiver/delivery-record.ts',
     find: 'if (young === undefined) return',
     replace: 'if (young === undefined || young.length > 0) return'
   },
@@ -18,7 +18,7 @@ export const duplicates: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/runtime/delivery/idempotent-receiver.ts',
+    file: 'src/delivery/receiver/idempotent-receiver.ts',
     find: 'const all = [...changes, ...records]',
     replace: 'const all = changes.length > 0 ? [...changes] : records'
   },
@@ -26,7 +26,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'a commit writes the delivery after the state, not with it',
     promise,
     scenario,
-    file: 'src/runtime/delivery/idempotent-receiver.ts',
+    file: 'src/delivery/receiver/idempotent-receiver.ts',
     find: 'const stored = this.store.write(all)',
     replace: 'if (changes.length > 0) await this.store.write(changes)\n      const stored = this.store.write(records)'
   },
@@ -34,7 +34,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'each life of a sender has an epoch of its own',
     promise,
     scenario,
-    file: 'src/node/delivery/producer-sequences.ts',
+    file: 'src/delivery/sender/producer-sequences.ts',
     find: 'if (known === undefined) {',
     replace: 'if (known === undefined || known.length > 0) {'
   },
@@ -42,7 +42,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'a message of a former life is sent under another number',
     promise,
     scenario,
-    file: 'src/node/delivery/delivery-service.ts',
+    file: 'src/delivery/sender/delivery-service.ts',
     find: 'if (peer !== undefined && number > 0) {',
     replace: 'if (peer !== undefined && number < 0) {'
   },
@@ -50,7 +50,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'a message that may have been handled goes to another member',
     promise,
     scenario,
-    file: 'src/node/delivery/tracked-send.ts',
+    file: 'src/delivery/sender/tracked-send.ts',
     find: "return this.transmitted && this.claim !== undefined && this.template.delivery === 'exactly-once'",
     replace: "return this.attempts > 1e9 && this.template.delivery === 'exactly-once'"
   },
@@ -58,7 +58,7 @@ export const duplicates: readonly Mutant[] = [
     name: 'a copy is handled beside the one under way',
     promise,
     scenario,
-    file: 'src/core/delivery/dedup-window.ts',
+    file: 'src/delivery/core/dedup-window.ts',
     find: 'if (this.#underWay.size > 0 && this.#underWay.get(number) !== undefined) return',
     replace: 'if (number < 0) return'
   },
@@ -67,7 +67,7 @@ export const duplicates: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/delivery/dedup-window.ts',
+    file: 'src/delivery/core/dedup-window.ts',
     find: 'this.#floor = floor\n      this.#done.dropBelow(floor)',
     replace: 'this.#floor = floor\n      this.#done.clear()'
   },
@@ -84,7 +84,7 @@ export const duplicates: readonly Mutant[] = [
     promise,
     scenario: 'real-time',
     soon: true,
-    file: 'src/runtime/datagram/association.ts',
+    file: 'src/datagram/association.ts',
     find: 'if (this.#had.has(number)) return',
     replace: ''
   }

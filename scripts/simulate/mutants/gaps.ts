@@ -9,7 +9,7 @@ export const gaps: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/pubsub/log-cursor.ts',
+    file: 'src/pubsub/core/log-cursor.ts',
     find: 'return lowest === undefined ? this.#scanned : lowest.sequence - 1',
     replace: 'return lowest === undefined ? this.#scanned : this.#scanned'
   },
@@ -18,7 +18,7 @@ export const gaps: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/runtime/pubsub/log/cursor-store.ts',
+    file: 'src/pubsub/log/cursor-store.ts',
     find: '.number(epoch).number(sequence).number(lived)',
     replace: '.number(epoch).number(sequence + 1).number(lived)'
   },
@@ -26,7 +26,7 @@ export const gaps: readonly Mutant[] = [
     name: 'of what comes together the first is left out',
     promise,
     scenario,
-    file: 'src/core/pubsub/log-reader.ts',
+    file: 'src/pubsub/core/log-reader.ts',
     find: 'return { after, entries, missing, restarted }',
     replace: 'return { after, entries: entries.length > 1 ? entries.slice(1) : entries, missing, restarted }'
   },
@@ -34,7 +34,7 @@ export const gaps: readonly Mutant[] = [
     name: 'a reader that is opened again begins as it began at first',
     promise,
     scenario,
-    file: 'src/core/pubsub/log-reader.ts',
+    file: 'src/pubsub/core/log-reader.ts',
     find: "this.#fetch(this.#received === undefined ? this.#begin.beginning : 'position')",
     replace: 'this.#fetch(this.#begin.beginning)'
   },
@@ -42,7 +42,7 @@ export const gaps: readonly Mutant[] = [
     name: 'where a subscription stopped is not read at its next start',
     promise,
     scenario,
-    file: 'src/runtime/pubsub/log/cursor-store.ts',
+    file: 'src/pubsub/log/cursor-store.ts',
     find: 'positions.set(key.slice(below.length), ',
     replace: 'void ('
   },
@@ -50,7 +50,7 @@ export const gaps: readonly Mutant[] = [
     name: 'what belongs to a former turn is taken',
     promise,
     scenario,
-    file: 'src/core/pubsub/log-reader.ts',
+    file: 'src/pubsub/core/log-reader.ts',
     find: 'if (turn !== this.#turn) return undefined',
     replace: ''
   }

@@ -8,7 +8,7 @@ export const gossip: readonly Mutant[] = [
     promise,
     scenario: 'gossip',
     soon: true,
-    file: 'src/core/gossip/machine.ts',
+    file: 'src/gossip/core/machine.ts',
     find: 'if (message.sum !== this.#rumours.sum(this.#now)) this.#askBack(from)',
     replace: 'if (message.sum < 0) this.#askBack(from)'
   },
@@ -16,7 +16,7 @@ export const gossip: readonly Mutant[] = [
     name: 'each packet says that all before it are over',
     promise,
     scenario: 'gossip',
-    file: 'src/runtime/gossip/outbox.ts',
+    file: 'src/gossip/outbox.ts',
     find: 'oldest: living(life).oldest ?? number',
     replace: 'oldest: number'
   },
@@ -24,7 +24,7 @@ export const gossip: readonly Mutant[] = [
     name: 'what was heard of is forgotten with the next one',
     promise,
     scenario: 'gossip',
-    file: 'src/core/gossip/rumour-store.ts',
+    file: 'src/gossip/core/rumour-store.ts',
     find: 'state.heard.add(packet.number)',
     replace: 'state.heard.clear()\n    state.heard.add(packet.number)'
   },
@@ -32,7 +32,7 @@ export const gossip: readonly Mutant[] = [
     name: 'who begins to listen is told nothing of what lives',
     promise,
     scenario: 'gossip',
-    file: 'src/runtime/gossip/gossip.ts',
+    file: 'src/gossip/gossip.ts',
     find: 'const living = [...this.#machine.living(this.#c.clock.monotonic())]',
     replace: 'const living: never[] = []'
   },
@@ -40,7 +40,7 @@ export const gossip: readonly Mutant[] = [
     name: 'a map keeps what others have deleted',
     promise,
     scenario: 'gossip-maps',
-    file: 'src/core/gossip/observed-remove-map.ts',
+    file: 'src/gossip/core/observed-remove-map.ts',
     find: '|| !theirs.get(cell.writer)?.has(cell.number)) continue',
     replace: '|| theirs.size >= 0) continue'
   },
@@ -49,7 +49,7 @@ export const gossip: readonly Mutant[] = [
     promise,
     scenario: 'gossip-maps',
     soon: true,
-    file: 'src/core/gossip/observed-remove-map.ts',
+    file: 'src/gossip/core/observed-remove-map.ts',
     find: 'const over = this.standing(key).map(',
     replace: 'const over = this.standing(key).slice(1).map('
   },
@@ -57,7 +57,7 @@ export const gossip: readonly Mutant[] = [
     name: 'replicas rank writes by who was heard last',
     promise,
     scenario: 'gossip-maps',
-    file: 'src/core/gossip/observed-remove-map.ts',
+    file: 'src/gossip/core/observed-remove-map.ts',
     find: 'new LastWriterWins(outranks)',
     replace: 'new LastWriterWins(() => true)'
   },
@@ -65,7 +65,7 @@ export const gossip: readonly Mutant[] = [
     name: 'a write to a map does not reach its disk',
     promise,
     scenario: 'gossip-maps',
-    file: 'src/runtime/gossip/shared-map.ts',
+    file: 'src/gossip/shared-map.ts',
     find: 'this.#store?.touch(key)',
     replace: ''
   }

@@ -9,7 +9,7 @@ export const keyOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/delivery/key-order.ts',
+    file: 'src/delivery/core/key-order.ts',
     find: 'if (item.order === undefined) return true',
     replace: 'if (item.order !== null) return true'
   },
@@ -17,7 +17,7 @@ export const keyOrder: readonly Mutant[] = [
     name: 'last in, first out',
     promise,
     scenario,
-    file: 'src/core/delivery/key-order.ts',
+    file: 'src/delivery/core/key-order.ts',
     find: 'lane.line.push(item)',
     replace: 'lane.line.unshift(item)'
   },
@@ -25,7 +25,7 @@ export const keyOrder: readonly Mutant[] = [
     name: 'the outbox of a former life is taken up from its end',
     promise,
     scenario,
-    file: 'src/node/delivery/delivery-service.ts',
+    file: 'src/delivery/sender/delivery-service.ts',
     find: 'trackedSends.push(trackedSend)',
     replace: 'trackedSends.unshift(trackedSend)'
   },
@@ -33,7 +33,7 @@ export const keyOrder: readonly Mutant[] = [
     name: 'the outbox sorts its records as texts',
     promise,
     scenario,
-    file: 'src/node/delivery/outbox-store.ts',
+    file: 'src/delivery/sender/outbox-store.ts',
     find: "n.toString(16).padStart(2, '0')",
     replace: 'n.toString(16)'
   },
@@ -42,7 +42,7 @@ export const keyOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/node/delivery/tracked-send-factory.ts',
+    file: 'src/delivery/sender/tracked-send-factory.ts',
     find: 'const { key } = draft.extra ?? {}',
     replace: 'const key = undefined'
   },
@@ -50,7 +50,7 @@ export const keyOrder: readonly Mutant[] = [
     name: 'a message that waits for its receiver lets the next one go',
     promise,
     scenario,
-    file: 'src/core/delivery/send-scheduler.ts',
+    file: 'src/delivery/core/send-scheduler.ts',
     find: 'const former = this.#leave(item)',
     replace:
       'const former = this.#leave(item)\n    const next = this.#order.ended(item)\n    if (next !== undefined) this.#ready(next)'
@@ -60,7 +60,7 @@ export const keyOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/delivery/keyed-serial-queue.ts',
+    file: 'src/delivery/core/keyed-serial-queue.ts',
     find: 'if (this.#busy.has(key)) {',
     replace: 'if (this.#busy.size < 0) {'
   }

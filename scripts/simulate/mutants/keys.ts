@@ -9,7 +9,7 @@ export const keys: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/runtime/keys/exchange.ts',
+    file: 'src/security/keys/exchange.ts',
     find: 'this.tell(peer, blobs)',
     replace: 'void blobs'
   },
@@ -17,7 +17,7 @@ export const keys: readonly Mutant[] = [
     name: 'of a list of revocations only the first is told',
     promise,
     scenario,
-    file: 'src/runtime/keys/exchange.ts',
+    file: 'src/security/keys/exchange.ts',
     find: 'blobs.slice(i, i + MAX_REVOCATIONS)',
     replace: 'blobs.slice(i, i + 1)'
   },
@@ -26,7 +26,7 @@ export const keys: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/runtime/keys/driver.ts',
+    file: 'src/security/keys/driver.ts',
     find: 'if (own !== undefined) this.#own.replace(own)',
     replace: 'void own'
   },
@@ -35,7 +35,7 @@ export const keys: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/keys/revocations.ts',
+    file: 'src/security/keys/core/revocations.ts',
     find: 'if (said.size >= MAX_OF_ISSUER)',
     replace: 'if (said.size >= 1)'
   },
@@ -43,7 +43,7 @@ export const keys: readonly Mutant[] = [
     name: 'a node that starts again has forgotten what was revoked',
     promise,
     scenario,
-    file: 'src/runtime/keys/revocations.ts',
+    file: 'src/security/keys/revocations.ts',
     find: 'this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === OF_STRANGERS }, () => {})',
     replace: 'void blob'
   }

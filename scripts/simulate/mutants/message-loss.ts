@@ -8,7 +8,7 @@ export const messageLoss: readonly Mutant[] = [
     promise,
     scenario: 'durable',
     soon: true,
-    file: 'src/runtime/storage/segment-log.ts',
+    file: 'src/storage/segment-log.ts',
     find: 'await file.write(bytes, at)\n  await file.sync()',
     replace: 'await file.write(bytes, at)\n  file.sync().catch(() => {})'
   },
@@ -16,7 +16,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'an fdatasync that fails counts as one',
     promise,
     scenario: 'durable',
-    file: 'src/runtime/storage/segment-log.ts',
+    file: 'src/storage/segment-log.ts',
     find: 'await file.write(bytes, at)\n  await file.sync()',
     replace: 'await file.write(bytes, at)\n  await file.sync().catch(() => {})'
   },
@@ -25,7 +25,7 @@ export const messageLoss: readonly Mutant[] = [
     promise,
     scenario: 'durable',
     soon: true,
-    file: 'src/runtime/storage/segment.ts',
+    file: 'src/storage/segment.ts',
     find: 'await disk.rename(name + NEW, name)\n    await disk.sync()',
     replace: 'await disk.rename(name + NEW, name)'
   },
@@ -33,7 +33,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'recovery drops the records that no later one vouches for',
     promise,
     scenario: 'durable',
-    file: 'src/runtime/storage/recovery.ts',
+    file: 'src/storage/recovery.ts',
     find: 'return { synced: this.#synced, tail, doubtful }',
     replace: 'return { synced: this.#synced, tail: [], doubtful }'
   },
@@ -41,7 +41,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'a message is called stored before it is',
     promise,
     scenario: 'durable',
-    file: 'src/node/delivery/write-ahead.ts',
+    file: 'src/delivery/sender/write-ahead.ts',
     find: 'trackedSend.writing = true\n    trackedSend.writes++\n',
     replace: 'trackedSend.writing = true\n    trackedSend.writes++\n    trackedSend.kept()\n'
   },
@@ -49,7 +49,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'a message leaves the outbox when it is sent',
     promise,
     scenario: 'durable',
-    file: 'src/node/delivery/attempt-runner.ts',
+    file: 'src/delivery/sender/attempt-runner.ts',
     find: 'trackedSend.transmitted = true\n      const freight',
     replace:
       'trackedSend.transmitted = true\n      void this.#components.store().write(this.#components.outboxStore.removal(trackedSend)).catch(() => {})\n      const freight'
@@ -58,7 +58,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'what a former life left in the outbox is not taken up',
     promise,
     scenario: 'durable',
-    file: 'src/node/delivery/delivery-service.ts',
+    file: 'src/delivery/sender/delivery-service.ts',
     find: 'this.#dispatcher.resume(trackedSends)',
     replace: 'this.#dispatcher.resume([])'
   },
@@ -66,7 +66,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'the outbox gives the keys of a former life away again',
     promise,
     scenario: 'durable',
-    file: 'src/node/delivery/outbox-store.ts',
+    file: 'src/delivery/sender/outbox-store.ts',
     find: 'this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))',
     replace: ''
   },
@@ -74,7 +74,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'a receiver acknowledges before its record is on disk',
     promise,
     scenario: 'exactly-once',
-    file: 'src/runtime/delivery/idempotent-receiver.ts',
+    file: 'src/delivery/receiver/idempotent-receiver.ts',
     find: 'await stored\n',
     replace: 'stored.catch(() => {})\n'
   },
@@ -82,7 +82,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'a delivery whose record failed stays done in memory',
     promise,
     scenario: 'exactly-once',
-    file: 'src/runtime/delivery/producer.ts',
+    file: 'src/delivery/receiver/producer.ts',
     find: 'this.#deliveries!.undone(delivery)',
     replace: ''
   },
@@ -91,7 +91,7 @@ export const messageLoss: readonly Mutant[] = [
     promise,
     scenario: 'durable',
     soon: true,
-    file: 'src/node/delivery/producer-sequences.ts',
+    file: 'src/delivery/sender/producer-sequences.ts',
     find: 'changes.push({ key: PREFIX + peer, value: numeral(bound) })',
     replace: ''
   },
@@ -99,7 +99,7 @@ export const messageLoss: readonly Mutant[] = [
     name: 'the floor passes what is outstanding',
     promise,
     scenario: 'durable',
-    file: 'src/core/delivery/sequence-allocator.ts',
+    file: 'src/delivery/core/sequence-allocator.ts',
     find: 'return Math.min(this.#restored.next, this.#taken[this.#first]?.at ?? this.#next)',
     replace: 'return this.#next'
   }

@@ -2,8 +2,8 @@ import type { Mutant } from './types.ts'
 
 const promise = 'an overlay is one'
 const scenario = 'hyparview'
-const hyparview = 'src/core/overlay/hyparview/hyparview.ts'
-const plumtree = 'src/core/overlay/plumtree/plumtree.ts'
+const hyparview = 'src/overlay/core/hyparview/hyparview.ts'
+const plumtree = 'src/overlay/core/plumtree/plumtree.ts'
 
 export const overlay: readonly Mutant[] = [
   {
@@ -44,7 +44,7 @@ export const overlay: readonly Mutant[] = [
     name: 'whoever has to make room is left to nobody, as in the paper',
     promise,
     scenario,
-    file: 'src/core/overlay/hyparview/views.ts',
+    file: 'src/overlay/core/hyparview/views.ts',
     find: 'this.#disconnect(peer, true, heir)',
     replace: 'this.#disconnect(peer, true, undefined)'
   },

@@ -8,7 +8,7 @@ export const protection: readonly Mutant[] = [
     promise,
     scenario: 'group-keys',
     soon: true,
-    file: 'src/core/sealed/group-keys.ts',
+    file: 'src/security/sealed/core/group-keys.ts',
     find: 'if (this.#current.get(group)?.readers.has(nameOf(reader))) this.#current.delete(group)',
     replace: 'void group'
   },
@@ -17,7 +17,7 @@ export const protection: readonly Mutant[] = [
     promise,
     scenario: 'group-keys',
     soon: true,
-    file: 'src/core/sealed/retrying-calls.ts',
+    file: 'src/security/sealed/core/retrying-calls.ts',
     find: 'else if (call.due <= now) this.#say(name, call, now, sink)',
     replace: 'else call.due = Number.POSITIVE_INFINITY'
   },
@@ -25,7 +25,7 @@ export const protection: readonly Mutant[] = [
     name: 'a key goes out before it is known who has it',
     promise,
     scenario: 'group-keys',
-    file: 'src/core/sealed/group-keys.ts',
+    file: 'src/security/sealed/core/group-keys.ts',
     find: 'if (current?.id === id) current.readers.set(nameOf(reader), reader)',
     replace: 'if (current?.id === id && current.readers.size === 0) current.readers.set(nameOf(reader), reader)'
   },
@@ -34,7 +34,7 @@ export const protection: readonly Mutant[] = [
     promise,
     scenario: 'protected-topics',
     soon: true,
-    file: 'src/core/pubsub/replay-window.ts',
+    file: 'src/pubsub/core/replay-window.ts',
     find: 'return time >= Math.max(this.#floor, now - this.#validity) && time <= now + this.#lead',
     replace: 'return time <= now + this.#lead'
   },
@@ -42,7 +42,7 @@ export const protection: readonly Mutant[] = [
     name: 'a node that starts again has forgotten how far ahead publishers were',
     promise,
     scenario: 'protected-topics',
-    file: 'src/core/pubsub/replay-window.ts',
+    file: 'src/pubsub/core/replay-window.ts',
     find: 'this.#floor = Math.max(this.#floor, now + lead)',
     replace: 'this.#floor = Math.max(this.#floor, now)'
   },
@@ -50,7 +50,7 @@ export const protection: readonly Mutant[] = [
     name: 'two agents keep their secret though their keys have changed',
     promise,
     scenario: 'protected-messages',
-    file: 'src/runtime/secure-channel/shared-secrets.ts',
+    file: 'src/security/channel/shared-secrets.ts',
     find: 'return this.#keep(this.#made, pair,',
     replace: 'return this.#keep(this.#made, peer.agent + peer.peer,'
   },
@@ -58,7 +58,7 @@ export const protection: readonly Mutant[] = [
     name: 'a channel outlives the keys that it began with',
     promise,
     scenario: 'protected-messages',
-    file: 'src/runtime/secure-channel/secured-link.ts',
+    file: 'src/security/channel/secured-link.ts',
     find: "if (session === undefined) return 'good'",
     replace: "return 'good'"
   }

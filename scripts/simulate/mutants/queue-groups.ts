@@ -2,7 +2,7 @@ import type { Mutant } from './types.ts'
 
 const promise = 'a queue group shares its publications'
 const scenario = 'queue-groups'
-const file = 'src/core/pubsub/queue-group.ts'
+const file = 'src/pubsub/core/queue-group.ts'
 const reclaim = "if (member.delivery === 'at-least-once') this.#requeue(jobs)"
 
 export const queueGroups: readonly Mutant[] = [
@@ -26,7 +26,7 @@ export const queueGroups: readonly Mutant[] = [
     name: 'a busy queue member keeps unstarted jobs',
     promise,
     scenario,
-    file: 'src/core/pubsub/queue-worker.ts',
+    file: 'src/pubsub/core/queue-worker.ts',
     find: "if (this.#canReturn(task)) this.settle(task, 'returned')",
     replace: "if (this.state === 'closed') this.settle(task, 'returned')"
   }

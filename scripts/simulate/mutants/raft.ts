@@ -9,7 +9,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 457,
-    file: 'src/core/consensus/election.ts',
+    file: 'src/consensus/core/raft/election.ts',
     find: "state.send(from, { kind: 'vote-reply', pre, granted })",
     replace: "state.sendAtOnce(from, { kind: 'vote-reply', pre, granted })"
   },
@@ -18,7 +18,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 65,
-    file: 'src/core/consensus/state.ts',
+    file: 'src/consensus/core/raft/state.ts',
     find: 'this.vote = hardState.vote',
     replace: 'this.vote = undefined'
   },
@@ -27,7 +27,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 72,
-    file: 'src/core/consensus/election.ts',
+    file: 'src/consensus/core/raft/election.ts',
     find: 'state.becomeCandidate()\n  request(state, false, force)',
     replace: 'state.becomeCandidate()\n  state.votes.set(state.id, true)\n  request(state, false, force)\n  poll(state)'
   },
@@ -36,7 +36,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 107,
-    file: 'src/core/consensus/commit.ts',
+    file: 'src/consensus/core/raft/commit.ts',
     find: 'if (index <= state.commit || state.log.term(index) !== state.term) return',
     replace: 'if (index <= state.commit) return'
   },
@@ -45,7 +45,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 2,
-    file: 'src/core/consensus/replication.ts',
+    file: 'src/consensus/core/raft/replication.ts',
     find: 'if (!log.matches(prevIndex, prevTerm)) {',
     replace: 'if (log.last < prevIndex) {'
   },
@@ -54,7 +54,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 2,
-    file: 'src/core/consensus/log.ts',
+    file: 'src/consensus/core/raft/log.ts',
     find: 'if (entry.index <= this.#offset || term === entry.term) continue',
     replace: 'if (entry.index <= this.#offset) continue'
   },
@@ -63,7 +63,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 19,
-    file: 'src/core/consensus/snapshot.ts',
+    file: 'src/consensus/core/raft/snapshot.ts',
     find: 'if (meta.index <= state.commit) {',
     replace: 'if (meta.index < 0) {'
   },
@@ -72,7 +72,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 16,
-    file: 'src/core/consensus/replication.ts',
+    file: 'src/consensus/core/raft/replication.ts',
     find: "state.send(from, { kind: 'append-reply', index: last, rejected: undefined })",
     replace: "state.sendAtOnce(from, { kind: 'append-reply', index: last, rejected: undefined })"
   },
@@ -81,7 +81,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 25,
-    file: 'src/core/consensus/state.ts',
+    file: 'src/consensus/core/raft/state.ts',
     find: 'id === this.id ? this.log.writes.stable :',
     replace: 'id === this.id ? this.log.last :'
   },
@@ -90,7 +90,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 121,
-    file: 'src/core/consensus/quorum.ts',
+    file: 'src/consensus/core/raft/quorum.ts',
     find: 'return Math.min(majorityReached(voters, reached), majorityReached(outgoing, reached))',
     replace: 'return Math.min(majorityReached(voters, reached), majorityReached(outgoing, () => Infinity))'
   },
@@ -99,7 +99,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 832,
-    file: 'src/core/consensus/quorum.ts',
+    file: 'src/consensus/core/raft/quorum.ts',
     find: 'const results = [majorityVote(configuration.voters, votes), majorityVote(configuration.outgoing, votes)]',
     replace: 'const results = [majorityVote(configuration.voters, votes)]'
   },
@@ -108,7 +108,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 34,
-    file: 'src/core/consensus/configuration.ts',
+    file: 'src/consensus/core/raft/configuration.ts',
     find: 'outgoing: same ? [] : current.voters',
     replace: 'outgoing: same || current.voters.length > 0 ? [] : current.voters'
   },
@@ -117,7 +117,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 7,
-    file: 'src/core/consensus/quorum.ts',
+    file: 'src/consensus/core/raft/quorum.ts',
     find: 'const { voters, outgoing } = configuration',
     replace: 'const { outgoing } = configuration\n  const voters = [...configuration.voters, ...configuration.learners]'
   },
@@ -126,7 +126,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 3,
-    file: 'src/core/consensus/log.ts',
+    file: 'src/consensus/core/raft/log.ts',
     find: 'this.configurations.cutFrom(index)',
     replace: ''
   },
@@ -135,7 +135,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 8,
-    file: 'src/core/consensus/read-index.ts',
+    file: 'src/consensus/core/raft/read-index.ts',
     find: 'reads.wait(context, state.commit)',
     replace: 'reads.confirm(context, state.commit)'
   },
@@ -144,7 +144,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 2,
-    file: 'src/core/consensus/read-index.ts',
+    file: 'src/consensus/core/raft/read-index.ts',
     find: 'if (!knowsCommit(state)) {',
     replace: 'if (state.commit < 0) {'
   },
@@ -153,7 +153,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 8,
-    file: 'src/core/consensus/transfer.ts',
+    file: 'src/consensus/core/raft/transfer.ts',
     find: 'state.forced = true',
     replace: ''
   },
@@ -162,7 +162,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 8,
-    file: 'src/core/consensus/raft.ts',
+    file: 'src/consensus/core/raft/raft.ts',
     find: 'if (!asks) state.becomeFollower(message.term, undefined)',
     replace: "if (!asks && state.role !== 'leader') state.becomeFollower(message.term, undefined)"
   },
@@ -171,7 +171,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 2,
-    file: 'src/core/consensus/log.ts',
+    file: 'src/consensus/core/raft/log.ts',
     find: 'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.last)',
     replace: 'return lastTerm >= this.lastTerm || lastIndex >= this.last'
   },
@@ -180,7 +180,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 2,
-    file: 'src/core/consensus/snapshot.ts',
+    file: 'src/consensus/core/raft/snapshot.ts',
     find: 'if (offset === incoming.received) {',
     replace: 'if (offset >= 0) {'
   },
@@ -189,7 +189,7 @@ export const raft: readonly Mutant[] = [
     promise,
     scenario,
     seed: 194,
-    file: 'src/core/consensus/write-tracker.ts',
+    file: 'src/consensus/core/raft/write-tracker.ts',
     find: 'for (const batch of this.#underWay) batch.last = Math.min(batch.last, index - 1)',
     replace: ''
   }

@@ -9,7 +9,7 @@ export const recovery: readonly Mutant[] = [
     promise,
     scenario,
     seed: 1,
-    file: 'src/core/consensus/recovery-guard.ts',
+    file: 'src/consensus/core/raft/recovery-guard.ts',
     find: "if (kind === 'vote') return this.#admitCandidate(message)",
     replace:
       "if (kind === 'vote' && !message.force) return true\n    if (kind === 'vote') return this.#admitCandidate(message)"
@@ -18,7 +18,7 @@ export const recovery: readonly Mutant[] = [
     name: "a restart ends a restored voter's abstention",
     promise,
     scenario,
-    file: 'src/runtime/consensus/load.ts',
+    file: 'src/consensus/replica/load.ts',
     find: 'restored: record.restored || newlyRestored',
     replace: 'restored: newlyRestored'
   },
@@ -26,7 +26,7 @@ export const recovery: readonly Mutant[] = [
     name: 'a restored voter trusts a leader elected before the restore',
     promise,
     scenario,
-    file: 'src/core/consensus/recovery-guard.ts',
+    file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'term > (this.#challenged.get(from) ?? Infinity)',
     replace: 'term > 0'
   },
@@ -34,7 +34,7 @@ export const recovery: readonly Mutant[] = [
     name: 'a copied-back folder is not noticed',
     promise,
     scenario,
-    file: 'src/core/consensus/recovery-guard.ts',
+    file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'return message.commit > log.last',
     replace: 'return false'
   },
@@ -42,7 +42,7 @@ export const recovery: readonly Mutant[] = [
     name: 'restored voters continue from the oldest backup',
     promise,
     scenario,
-    file: 'src/core/consensus/recovery-guard.ts',
+    file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'id < peer : lead > 0',
     replace: 'id < peer : lead < 0'
   },
@@ -50,7 +50,7 @@ export const recovery: readonly Mutant[] = [
     name: 'a former member ignores the fence',
     promise,
     scenario,
-    file: 'src/core/consensus/recovery-guard.ts',
+    file: 'src/consensus/core/raft/recovery-guard.ts',
     find: 'if (known || isRival) this.#enterEpoch(epoch, from)',
     replace: ''
   },
@@ -58,7 +58,7 @@ export const recovery: readonly Mutant[] = [
     name: 'a fence is not stored',
     promise,
     scenario,
-    file: 'src/runtime/consensus/recovery.ts',
+    file: 'src/consensus/replica/recovery.ts',
     find: 'this.#save().catch(',
     replace: 'if (!this.#guard.fenced) this.#save().catch('
   },
@@ -66,7 +66,7 @@ export const recovery: readonly Mutant[] = [
     name: 'one backup restored twice gives the same epoch',
     promise,
     scenario,
-    file: 'src/core/consensus/epoch.ts',
+    file: 'src/consensus/core/raft/epoch.ts',
     find: 'usable ? fromClock : highest + EPOCH_STEP',
     replace: 'highest + EPOCH_STEP'
   },
@@ -74,7 +74,7 @@ export const recovery: readonly Mutant[] = [
     name: 'sequence numbers are reused in a new epoch',
     promise,
     scenario,
-    file: 'src/runtime/consensus/raft-driver.ts',
+    file: 'src/consensus/replica/raft-driver.ts',
     find: 'state.startEpoch?.(epoch)',
     replace: ''
   },
@@ -82,7 +82,7 @@ export const recovery: readonly Mutant[] = [
     name: 'the last commit index is not stored',
     promise,
     scenario,
-    file: 'src/runtime/consensus/raft-driver.ts',
+    file: 'src/consensus/replica/raft-driver.ts',
     find: 'if (write?.sync === false) this.#saveCommitSoon()',
     replace: ''
   }

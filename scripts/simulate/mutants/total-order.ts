@@ -9,7 +9,7 @@ export const totalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/ordering/hold-back.ts',
+    file: 'src/consensus/total-order/core/hold-back.ts',
     find: 'else if (item.number === line.next && line.running === 0) {',
     replace: 'else if (line.running === 0) {'
   },
@@ -17,7 +17,7 @@ export const totalOrder: readonly Mutant[] = [
     name: 'the next is handed out while the one before is at work',
     promise,
     scenario,
-    file: 'src/core/ordering/hold-back.ts',
+    file: 'src/consensus/total-order/core/hold-back.ts',
     find: 'while (line.running === 0 && line.held[0]?.number === line.next) {',
     replace: 'while (line.held[0]?.number === line.next || line.held[0]?.number === line.running + 1) {'
   },
@@ -26,7 +26,7 @@ export const totalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/core/ordering/hold-back.ts',
+    file: 'src/consensus/total-order/core/hold-back.ts',
     find: 'if (over) this.#pass(line, number + 1, sink)',
     replace: 'this.#pass(line, number + 1, sink)'
   },
@@ -34,7 +34,7 @@ export const totalOrder: readonly Mutant[] = [
     name: 'what was given up is handed out all the same',
     promise,
     scenario,
-    file: 'src/core/ordering/hold-back.ts',
+    file: 'src/consensus/total-order/core/hold-back.ts',
     find: "else if (item.number < line.next) sink.push({ kind: 'refuse', item, reason: 'void' })",
     replace: "else if (item.number < line.next) sink.push({ kind: 'deliver', item })"
   },
@@ -43,7 +43,7 @@ export const totalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/node/ordering/sequencer-client.ts',
+    file: 'src/delivery/sender/sequencer-client.ts',
     find: 'settled: Math.min(known, extra.sequence - 1)',
     replace: 'settled: extra.sequence - 1'
   },
@@ -51,7 +51,7 @@ export const totalOrder: readonly Mutant[] = [
     name: 'whose number was given up asks for the same again',
     promise,
     scenario,
-    file: 'src/node/ordering/sequencer-client.ts',
+    file: 'src/delivery/sender/sequencer-client.ts',
     find: "voids === 0 ? ''",
     replace: "voids >= 0 ? ''"
   },
@@ -59,7 +59,7 @@ export const totalOrder: readonly Mutant[] = [
     name: 'a publication that is said again gets another number',
     promise,
     scenario,
-    file: 'src/core/replicated/sequences.ts',
+    file: 'src/consensus/core/state/sequences.ts',
     find: 'if (known !== undefined) return { again: known }',
     replace: ''
   },
@@ -68,7 +68,7 @@ export const totalOrder: readonly Mutant[] = [
     promise,
     scenario,
     soon: true,
-    file: 'src/runtime/ordering/sequence-reader.ts',
+    file: 'src/consensus/total-order/sequence-reader.ts',
     find: 'cursor.read(next)',
     replace: 'cursor.read(next + 1)'
   },
@@ -76,7 +76,7 @@ export const totalOrder: readonly Mutant[] = [
     name: 'a subscription is ready before it is known where it begins',
     promise,
     scenario,
-    file: 'src/runtime/ordering/sequence-reader.ts',
+    file: 'src/consensus/total-order/sequence-reader.ts',
     find: 'return new SequenceCursor(last + 1, true)',
     replace: 'return new SequenceCursor(last + 2, true)'
   }

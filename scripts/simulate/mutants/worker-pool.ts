@@ -56,7 +56,7 @@ export const workerPool: readonly Mutant[] = [
   {
     ...POOL,
     name: 'jobs of one key leave in reverse order',
-    file: 'src/core/delivery/key-order.ts',
+    file: 'src/delivery/core/key-order.ts',
     find: 'lane.line.push(item)',
     replace: 'lane.line.unshift(item)'
   },

@@ -1,5 +1,5 @@
 import type { Receipt, SendOptions } from '../../../src/agent/types.ts'
-import { ROUTING_DEFAULTS } from '../../../src/core/routing/settings.ts'
+import { ROUTING_DEFAULTS } from '../../../src/routing/core/settings.ts'
 import type { MeshOptions } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import type { SeededRandom } from '../seeded-random.ts'

@@ -1,5 +1,5 @@
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { Subscription } from '../../../src/runtime/pubsub/types.ts'
+import type { Subscription } from '../../../src/pubsub/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 

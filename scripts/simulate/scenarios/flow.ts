@@ -1,5 +1,5 @@
 import { INITIAL_CREDIT } from '../../../protocols/framing/constants.ts'
-import type { LimitOptions } from '../../../src/node/config/limits.ts'
+import type { LimitOptions } from '../../../src/base/limits.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { RARE, type SimulationRun } from '../simulation-run.ts'

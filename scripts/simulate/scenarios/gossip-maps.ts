@@ -1,4 +1,4 @@
-import type { GossipMap } from '../../../src/runtime/gossip/types.ts'
+import type { GossipMap } from '../../../src/gossip/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import type { SimulationRun } from '../simulation-run.ts'

@@ -1,5 +1,5 @@
 import type { Receipt } from '../../../src/agent/types.ts'
-import type { OverlayOptions } from '../../../src/core/overlay/options.ts'
+import type { OverlayOptions } from '../../../src/overlay/core/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { RARE, type SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'

@@ -1,5 +1,5 @@
 import type { MeshError } from '../../../protocols/errors.ts'
-import type { StageOptions } from '../../../src/node/pipeline/options.ts'
+import type { StageOptions } from '../../../src/pipeline/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import type { SeededRandom } from '../seeded-random.ts'

@@ -1,5 +1,5 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
-import { declaredProtection, protectionOf } from '../../../src/core/security/protection.ts'
+import { declaredProtection, protectionOf } from '../../../src/base/core/protection.ts'
 import { isAccepted } from './durable.ts'
 import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'
 import { anyProtection } from './protected-topics.ts'

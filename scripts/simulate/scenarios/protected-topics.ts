@@ -1,4 +1,4 @@
-import type { ProtectionOptions } from '../../../src/core/security/protection.ts'
+import type { ProtectionOptions } from '../../../src/base/core/protection.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { RARE, type SimulationRun } from '../simulation-run.ts'

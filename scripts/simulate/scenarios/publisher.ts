@@ -1,5 +1,5 @@
 import type { Agent } from '../../../src/agent/agent.ts'
-import type { ProtectionOptions } from '../../../src/core/security/protection.ts'
+import type { ProtectionOptions } from '../../../src/base/core/protection.ts'
 import type { Node } from '../../../src/node/node.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'

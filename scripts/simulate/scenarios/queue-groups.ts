@@ -1,4 +1,4 @@
-import type { Subscription } from '../../../src/runtime/pubsub/types.ts'
+import type { Subscription } from '../../../src/pubsub/types.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import { RARE } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'

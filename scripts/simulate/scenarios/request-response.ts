@@ -1,5 +1,5 @@
 import type { Latency } from '../../../protocols/envelope/message.ts'
-import { ROUTING_DEFAULTS } from '../../../src/core/routing/settings.ts'
+import { ROUTING_DEFAULTS } from '../../../src/routing/core/settings.ts'
 import type { Mesh, MeshOptions } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import type { SimulationRun } from '../simulation-run.ts'

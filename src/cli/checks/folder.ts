@@ -3,10 +3,10 @@
 import { access, constants, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { MeshError } from '../../../protocols/errors.ts'
+import { IDENTITY_FILE, readIdentity } from '../../network/identity.ts'
 import { verifyData } from '../../node/data-folder.ts'
-import { controlPath } from '../../runtime/control/path.ts'
-import { IDENTITY_FILE, readIdentity } from '../../runtime/libp2p/identity.ts'
-import { looseMode } from '../../runtime/system/private-file.ts'
+import { controlPath } from '../../system/control/path.ts'
+import { looseMode } from '../../system/private-file.ts'
 import { type Check, failure, ok, reasonOf, warning } from './types.ts'
 
 export const dataFolder: Check = async ({ dataDir }) => {

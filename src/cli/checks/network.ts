@@ -4,10 +4,10 @@ import { createSocket } from 'node:dgram'
 import { createServer } from 'node:net'
 import { multiaddr } from '@multiformats/multiaddr'
 import { MeshError } from '../../../protocols/errors.ts'
+import type { Reachability } from '../../base/ports.ts'
+import { bootstrapFile } from '../../membership/bootstrap.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
-import { connectControl } from '../../runtime/control/client.ts'
-import { bootstrapFile } from '../../runtime/membership/bootstrap.ts'
-import type { Reachability } from '../../runtime/ports.ts'
+import { connectControl } from '../../system/control/client.ts'
 import { type Check, type Finding, failure, ok, reasonOf, warning } from './types.ts'
 
 /** Per bootstrap peer. */

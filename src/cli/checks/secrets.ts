@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
+import { COOKIE_FILE } from '../../gateways/erlang/secrets.ts'
 import type { NodeConfig } from '../../node/config/config.ts'
-import { COOKIE_FILE } from '../../runtime/erlang/secrets.ts'
-import { isPem } from '../../runtime/system/pem.ts'
+import { isPem } from '../../system/pem.ts'
 import { type Check, type Finding, ok, warning } from './types.ts'
 
 /**

@@ -1,7 +1,7 @@
 /** `phoenix keys list`, `rotate` and `revoke`: manage the agent keys of a running node. */
 
 import type { Command } from 'commander'
-import type { AgentKey, RevokedKey } from '../../node/agents/keys.ts'
+import type { AgentKey, RevokedKey } from '../../agent/host/keys.ts'
 import type { Cli } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output, table } from '../output.ts'

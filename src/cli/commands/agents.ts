@@ -1,6 +1,6 @@
 /** `phoenix agents`: lists agent instances and their hosts. */
 
-import type { AgentLocation } from '../../node/routing/route-sync.ts'
+import type { AgentLocation } from '../../routing/route-sync.ts'
 import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
 import { Output, table } from '../output.ts'

@@ -1,8 +1,8 @@
 /** `phoenix auth`: lists and tests access rules, and issues delegations. */
 
 import { Argument, type Command, Option } from 'commander'
-import type { AuthorityExplanation } from '../../core/authority/explain.ts'
-import { ACTIONS, type Rule } from '../../core/authority/types.ts'
+import type { AuthorityExplanation } from '../../security/authorization/core/explain.ts'
+import { ACTIONS, type Rule } from '../../security/authorization/core/types.ts'
 import type { Cli, Register } from '../cli.ts'
 import { count, withSession } from '../options.ts'
 import { Output, table } from '../output.ts'

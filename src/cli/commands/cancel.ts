@@ -1,7 +1,7 @@
 /** `phoenix cancel`: cancels a message that was sent with `phoenix send`. */
 
 import { MeshError } from '../../../protocols/errors.ts'
-import { escapeControls } from '../../runtime/telemetry/escape.ts'
+import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'

@@ -24,7 +24,7 @@ export const certificates: Register = (program, cli) => {
     .option('--name <name>', "the authority's common name", 'phoenix')
     .addHelpText('after', '\nExample:\n  $ phoenix certificates create --folder ./certificates')
     .action(async (flags: Flags) => {
-      const { AUTHORITY, CertificateAuthority } = await import('../../runtime/tls/certificate-authority.ts')
+      const { AUTHORITY, CertificateAuthority } = await import('../../system/tls/certificate-authority.ts')
       await CertificateAuthority.create(flags.folder, flags.name, flags.days)
       const { cert, crl } = AUTHORITY
       new Output(cli, flags).value({ folder: flags.folder, cert, crl }, `${flags.folder}: ${cert}, ${crl}`)
@@ -36,7 +36,7 @@ export const certificates: Register = (program, cli) => {
     .action(async (file: string, names: string[], flags: Flags) => {
       if (!/^[\w.-]+$/.test(file))
         throw new MeshError('ERR_USAGE', `${file} is not a valid file name. Use letters, digits, ".", "_" and "-".`)
-      const { CertificateAuthority } = await import('../../runtime/tls/certificate-authority.ts')
+      const { CertificateAuthority } = await import('../../system/tls/certificate-authority.ts')
       const issued = await (await CertificateAuthority.open(flags.folder)).issue(file, names, flags.days)
       new Output(cli, flags).value(issued, `${issued.cert}\n${issued.key}`)
     })
@@ -44,7 +44,7 @@ export const certificates: Register = (program, cli) => {
     .argument('<certificate>', 'the certificate file')
     .addHelpText('after', '\nExample:\n  $ phoenix certificates revoke ./certificates/shop.crt')
     .action(async (certificate: string, flags: Flags) => {
-      const { CertificateAuthority } = await import('../../runtime/tls/certificate-authority.ts')
+      const { CertificateAuthority } = await import('../../system/tls/certificate-authority.ts')
       const serial = await (await CertificateAuthority.open(flags.folder)).revoke(certificate)
       new Output(cli, flags).value({ serial }, `revoked ${serial}`)
     })

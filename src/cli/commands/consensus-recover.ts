@@ -3,7 +3,7 @@
 import { createInterface } from 'node:readline'
 import type { Command } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { RecoverySummary } from '../../runtime/consensus/recovery-plan.ts'
+import type { RecoverySummary } from '../../consensus/replica/recovery-plan.ts'
 import type { Cli } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'
@@ -34,7 +34,7 @@ export function consensusRecover(parent: Command, cli: Cli): void {
 
 async function recover(cli: Cli, group: string, flags: Flags): Promise<void> {
   const { showIdentity } = await import('../identity.ts')
-  const { withRecoveryPlan } = await import('../../runtime/consensus/offline.ts')
+  const { withRecoveryPlan } = await import('../../consensus/replica/offline.ts')
   const output = new Output(cli, flags)
   const data = dataOf(cli, flags)
   const { peerId } = await showIdentity(data, cli.env.PHOENIX_PASSPHRASE || undefined)

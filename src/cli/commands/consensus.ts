@@ -1,7 +1,7 @@
 /** `phoenix consensus`: inspects and administers a node's Raft groups. */
 
 import { type Command, Option } from 'commander'
-import type { ConsensusStatus } from '../../node/consensus/types.ts'
+import type { ConsensusStatus } from '../../consensus/types.ts'
 import type { Cli, Register } from '../cli.ts'
 import { withSession } from '../options.ts'
 import { Output, table } from '../output.ts'

@@ -1,7 +1,7 @@
 /** `phoenix data`: backs up, restores, verifies and repairs a data folder. */
 
 import type { DamageReport, MaintenanceOptions } from '../../node/data-folder.ts'
-import { escapeControls } from '../../runtime/telemetry/escape.ts'
+import { escapeControls } from '../../telemetry/escape.ts'
 import type { Cli, Register } from '../cli.ts'
 import { withData } from '../options.ts'
 import { Output } from '../output.ts'

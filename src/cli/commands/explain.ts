@@ -2,7 +2,7 @@
 
 import { Option } from 'commander'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Choice } from '../../core/selection/choice.ts'
+import type { Choice } from '../../base/core/choice.ts'
 import type { Explanation, PublicationExplanation } from '../../node/explain/types.ts'
 import type { Register } from '../cli.ts'
 import { count, guarantee, priorities, withSession, withTarget } from '../options.ts'

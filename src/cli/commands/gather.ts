@@ -1,7 +1,7 @@
 /** `phoenix gather`: sends a request to every instance of an agent. */
 
 import { meshErrorOf } from '../../../protocols/errors.ts'
-import { escapeControls } from '../../runtime/telemetry/escape.ts'
+import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
 import { duration, withSession } from '../options.ts'
 import { Output } from '../output.ts'

@@ -12,7 +12,7 @@ export function keysSwarm(group: Command, cli: Cli): void {
       '\nExample:\n  $ (umask 077; phoenix keys swarm > swarm.key)\n  $ PHOENIX_PRIVATE_NETWORK=./swarm.key phoenix start'
     )
     .action(async (flags: { json?: boolean }) => {
-      const { makeSwarmKey } = await import('../../runtime/libp2p/private-network.ts')
+      const { makeSwarmKey } = await import('../../network/private-network.ts')
       const key = makeSwarmKey()
       new Output(cli, flags).value({ key }, key.trimEnd())
     })

@@ -71,7 +71,7 @@ async function run(
   if (config.dataDir === undefined) throw new MeshError('ERR_NO_DATA_DIR', 'phoenix start needs a data folder: --data')
   await using control = await openControlSocket(config.dataDir)
   const { createNode } = await import('../../node/create.ts')
-  const { jsonLogger, textLogger } = await import('../../runtime/telemetry/log.ts')
+  const { jsonLogger, textLogger } = await import('../../telemetry/log.ts')
   const logger = config.logger ?? (output.json || config.debug ? jsonLogger : textLogger)(cli.stderr)
   const logLevel = config.logLevel ?? (config.debug ? 'debug' : 'info')
   await using node = await createNode({ ...options, logger, logLevel, start: true })

@@ -1,7 +1,7 @@
 /** `phoenix top`: shows live message rates for a node and its agents. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Metric } from '../../node/observability/metric.ts'
+import type { Metric } from '../../telemetry/metric.ts'
 import { type Activity, type AgentActivity, activityBetween } from '../activity.ts'
 import type { Cli, Register } from '../cli.ts'
 import { count, withSession } from '../options.ts'

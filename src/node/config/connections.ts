@@ -1,7 +1,7 @@
 import type { PeerId } from '@libp2p/interface'
 import * as v from 'valibot'
-import type { MisbehaviourLimits } from '../../core/admission/misbehaviour-tracker.ts'
-import { ADMISSION_DEFAULTS, type AdmissionLimits, type GateRules } from '../../core/admission/options.ts'
+import type { MisbehaviourLimits } from '../../network/core/misbehaviour-tracker.ts'
+import { ADMISSION_DEFAULTS, type AdmissionLimits, type GateRules } from '../../network/core/options.ts'
 import { peer } from './peer.ts'
 
 /**

@@ -1,5 +1,5 @@
 import * as v from 'valibot'
-import { hostAndPort, isLoopback, token } from './listener-config.ts'
+import { hostAndPort, isLoopback, token } from '../../gateways/listener-config.ts'
 import { type TracingOptions, tracing } from './tracing.ts'
 
 /** The `observability` option: metrics and tracing. */

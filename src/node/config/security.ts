@@ -1,8 +1,8 @@
 import * as v from 'valibot'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
-import { validatePattern } from '../../core/pubsub/topic.ts'
-import type { PolicyRule } from '../../core/security/policy.ts'
-import { protectionOf } from '../../core/security/protection.ts'
+import { protectionOf } from '../../base/core/protection.ts'
+import { validatePattern } from '../../base/core/topic.ts'
+import type { PolicyRule } from '../../security/core/policy.ts'
 import { type ConnectionConfig, type ConnectionOptions, connections } from './connections.ts'
 
 /** The `security` option: keys, required message protection and connection filtering. Times are in ms. */

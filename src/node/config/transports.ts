@@ -2,8 +2,8 @@
 
 import { multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
-import { erlang } from '../erlang/config.ts'
-import { http2 } from '../http2/config.ts'
+import { erlang } from '../../gateways/erlang/config.ts'
+import { http2 } from '../../gateways/http2/config.ts'
 import { peer } from './peer.ts'
 
 const TCP = '/ip4/127.0.0.1/tcp/0'

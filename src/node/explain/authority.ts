@@ -1,10 +1,10 @@
 /** Explains whether the access rules allow a message or publication. */
 
 import type { Message } from '../../../protocols/envelope/message.ts'
-import type { Choice } from '../../core/selection/choice.ts'
-import type { Authorizer } from '../authority/authorizer.ts'
-import { principalOf } from '../authority/inbound-authorizer.ts'
-import type { RouteSync } from '../routing/route-sync.ts'
+import type { Choice } from '../../base/core/choice.ts'
+import type { RouteSync } from '../../routing/route-sync.ts'
+import type { Authorizer } from '../../security/authorization/authorizer.ts'
+import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
 
 export interface AuthorityComponents {
   authority: Authorizer

@@ -1,5 +1,5 @@
-import type { Choice } from '../../core/selection/choice.ts'
-import type { ForeignHost } from '../../runtime/foreign/foreign-types.ts'
+import type { Choice } from '../../base/core/choice.ts'
+import type { ForeignHost } from '../../routing/foreign-types.ts'
 
 /** Explanations for messages that leave through a gateway, whose protocol fixes ordering, format and compression. */
 export const EXTERNAL_CHOICES: Readonly<

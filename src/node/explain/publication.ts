@@ -1,11 +1,11 @@
 /** Builds the `node.explain()` result for a publication. */
 
 import type { Message } from '../../../protocols/envelope/message.ts'
-import type { Reader, RouteExplanation } from '../../core/pubsub/explain.ts'
-import type { PublishPath } from '../../core/pubsub/route.ts'
-import type { Choice } from '../../core/selection/choice.ts'
-import { groupEntry } from '../../runtime/ordering/sequences.ts'
-import { PUBLISHED_TYPE } from '../publishing.ts'
+import type { Choice } from '../../base/core/choice.ts'
+import { groupEntry } from '../../consensus/total-order/sequences.ts'
+import type { Reader, RouteExplanation } from '../../pubsub/core/explain.ts'
+import type { PublishPath } from '../../pubsub/core/route.ts'
+import { PUBLISHED_TYPE } from '../../pubsub/publishing.ts'
 import { authorityToPublish } from './authority.ts'
 import { characteristicsFor, formatFor, orderingChoice } from './explain.ts'
 import type { TransportChoice } from './transport.ts'

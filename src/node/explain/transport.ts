@@ -1,13 +1,13 @@
 /** Explains the choice of transport for a message. */
 
 import type { Lane } from '../../../protocols/framing/constants.ts'
-import type { Choice } from '../../core/selection/choice.ts'
-import { SMALL, type Traffic } from '../../core/selection/scenario.ts'
-import type { Candidate } from '../../core/selection/selector.ts'
-import type { OptionalTransports } from '../../runtime/datagram/types.ts'
-import type { Host } from '../../runtime/ports.ts'
-import type { PathMonitor } from '../../runtime/selection/path-monitor.ts'
-import type { ForeignTable } from '../routing/foreign-hosts.ts'
+import type { Choice } from '../../base/core/choice.ts'
+import type { Host } from '../../base/ports.ts'
+import type { OptionalTransports } from '../../datagram/types.ts'
+import type { ForeignTable } from '../../routing/foreign-hosts.ts'
+import { SMALL, type Traffic } from '../../selection/core/scenario.ts'
+import type { Candidate } from '../../selection/core/selector.ts'
+import type { PathMonitor } from '../../selection/path-monitor.ts'
 
 /** The chosen transport and its alternatives. */
 export interface TransportChoice extends Choice<string> {

@@ -3,7 +3,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { ports, reachability } from '../../../src/cli/checks/network.ts'
 import { resolveConfig } from '../../../src/node/config/config.ts'
-import { serveControl } from '../../../src/runtime/control/server.ts'
+import { serveControl } from '../../../src/system/control/server.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 
 const signal = new AbortController().signal

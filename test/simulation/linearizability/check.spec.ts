@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { check, type Verdict } from '../../../scripts/simulate/linearizability/check.ts'
 import type { Operation } from '../../../scripts/simulate/linearizability/history.ts'
-import { seeded } from '../../core/seeded.ts'
+import { seeded } from '../../base/core/seeded.ts'
 import { generateHistory, hasAnOrder } from './generate-history.ts'
 
 type Times = readonly [start: number, end: number | null]

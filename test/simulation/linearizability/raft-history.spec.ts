@@ -3,7 +3,7 @@ import { type Command, encode } from '../../../scripts/simulate/scenarios/raft/c
 import { History } from '../../../scripts/simulate/scenarios/raft/history.ts'
 import { Register } from '../../../scripts/simulate/scenarios/raft/register.ts'
 import { SimulationRun } from '../../../scripts/simulate/simulation-run.ts'
-import type { Entry } from '../../../src/core/consensus/types.ts'
+import type { Entry } from '../../../src/consensus/core/raft/types.ts'
 
 /** A node, what its clients were told, and a state machine that another test may leave behind. */
 class Told {

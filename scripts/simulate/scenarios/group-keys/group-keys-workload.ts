@@ -1,4 +1,4 @@
-import { type Reader as GivenReader, GroupKeys } from '../../../../src/core/sealed/group-keys.ts'
+import { type Reader as GivenReader, GroupKeys } from '../../../../src/security/sealed/core/group-keys.ts'
 import { EventSchedule } from '../../event-schedule.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { type Publication, type Publisher, Reader } from './reader.ts'

@@ -1,4 +1,4 @@
-import { type CallEffect, type CallInput, RetryingCalls } from '../../../../src/core/sealed/retrying-calls.ts'
+import { type CallEffect, type CallInput, RetryingCalls } from '../../../../src/security/sealed/core/retrying-calls.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 
 export interface Publication {

@@ -1,14 +1,14 @@
 import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
-import { HyParView } from '../../../../src/core/overlay/hyparview/hyparview.ts'
-import type { HyParViewOptions } from '../../../../src/core/overlay/hyparview/options.ts'
-import type { PlumtreeOptions } from '../../../../src/core/overlay/plumtree/options.ts'
-import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from '../../../../src/core/overlay/plumtree/plumtree.ts'
+import { HyParView } from '../../../../src/overlay/core/hyparview/hyparview.ts'
+import type { HyParViewOptions } from '../../../../src/overlay/core/hyparview/options.ts'
+import type { PlumtreeOptions } from '../../../../src/overlay/core/plumtree/options.ts'
+import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from '../../../../src/overlay/core/plumtree/plumtree.ts'
 import {
   TICK,
   type TopologyEffect,
   type TopologyInput,
   type TopologyMember
-} from '../../../../src/core/overlay/topology.ts'
+} from '../../../../src/overlay/core/topology.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
 import type { Broadcasts } from './broadcasts.ts'
 

@@ -1,4 +1,4 @@
-import type { Snapshot } from '../../../../src/core/consensus/types.ts'
+import type { Snapshot } from '../../../../src/consensus/core/raft/types.ts'
 import { EventSchedule } from '../../event-schedule.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
 import type { SimulationRun } from '../../simulation-run.ts'

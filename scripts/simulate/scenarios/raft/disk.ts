@@ -1,5 +1,5 @@
-import type { Write } from '../../../../src/core/consensus/ready.ts'
-import type { Entry, HardState, Message, Snapshot } from '../../../../src/core/consensus/types.ts'
+import type { Write } from '../../../../src/consensus/core/raft/ready.ts'
+import type { Entry, HardState, Message, Snapshot } from '../../../../src/consensus/core/raft/types.ts'
 
 /** A write under way, and what waits for it. */
 export interface Pending {

@@ -1,4 +1,4 @@
-import type { RaftOptions } from '../../../../src/core/consensus/options.ts'
+import type { RaftOptions } from '../../../../src/consensus/core/raft/options.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
 import { TICK } from './host.ts'
 

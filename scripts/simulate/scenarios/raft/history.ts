@@ -1,4 +1,4 @@
-import type { Entry } from '../../../../src/core/consensus/types.ts'
+import type { Entry } from '../../../../src/consensus/core/raft/types.ts'
 import { check } from '../../linearizability/check.ts'
 import type { Operation } from '../../linearizability/history.ts'
 import { verdictText } from '../../linearizability/report.ts'

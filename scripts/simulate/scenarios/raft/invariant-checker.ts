@@ -1,6 +1,6 @@
-import type { Status } from '../../../../src/core/consensus/raft.ts'
-import type { Write } from '../../../../src/core/consensus/ready.ts'
-import type { Configuration, Entry, Snapshot } from '../../../../src/core/consensus/types.ts'
+import type { Status } from '../../../../src/consensus/core/raft/raft.ts'
+import type { Write } from '../../../../src/consensus/core/raft/ready.ts'
+import type { Configuration, Entry, Snapshot } from '../../../../src/consensus/core/raft/types.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import { type Register, textOf } from './register.ts'
 

@@ -1,4 +1,4 @@
-import type { Message } from '../../../../src/core/consensus/types.ts'
+import type { Message } from '../../../../src/consensus/core/raft/types.ts'
 import type { SeededRandom } from '../../seeded-random.ts'
 
 interface Named {

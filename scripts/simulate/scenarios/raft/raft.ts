@@ -1,4 +1,4 @@
-import { isJoint, members } from '../../../../src/core/consensus/configuration.ts'
+import { isJoint, members } from '../../../../src/consensus/core/raft/configuration.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { Clients } from './clients.ts'

@@ -1,4 +1,4 @@
-import type { Entry, Snapshot } from '../../../../src/core/consensus/types.ts'
+import type { Entry, Snapshot } from '../../../../src/consensus/core/raft/types.ts'
 import { decode } from './commands.ts'
 
 export interface Applied {

@@ -1,0 +1,305 @@
+/** Creates, registers and closes a node's agents. */
+
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { ActiveHandlers } from '../../agent/active-handlers.ts'
+import { Agent } from '../../agent/agent.ts'
+import type { AgentNode } from '../../agent/agent-port.ts'
+import type { ReceiveContext } from '../../agent/context.ts'
+import { Inbox, type InboxHost } from '../../agent/inbox.ts'
+import type { HandlerRecorder } from '../../agent/recorder.ts'
+import type { SlotOffers } from '../../agent/slot-offers.ts'
+import { AgentStateStore } from '../../agent/state.ts'
+import { ReplicatedStateBackend, type StateBackend } from '../../agent/state-backend.ts'
+import type { AgentHandlers, WaitOptions } from '../../agent/types.ts'
+import { bounded } from '../../base/bounded-wait.ts'
+import type { Clock, Coordinator, RandomSource } from '../../base/ports.ts'
+import type { TimerQueue } from '../../base/timer-queue.ts'
+import type { GroupComponents } from '../../consensus/group.ts'
+import { candidateKey } from '../../consensus/placement-record.ts'
+import type { Directory } from '../../directory/types.ts'
+import type { Origin } from '../../gateways/gateway.ts'
+import type { Membership } from '../../membership/types.ts'
+import type { MessageBuilder } from '../../messaging/message-builder.ts'
+import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
+import type { GroupFor } from '../../messaging/ordering.ts'
+import { sourceOf } from '../../messaging/source.ts'
+import { type Protect, Templates } from '../../messaging/templates.ts'
+import type { Limits } from '../../node/config/config.ts'
+import type { NodeEventBody } from '../../node/events.ts'
+import type { Router } from '../../routing/core/router.ts'
+import { agentKey, type RouteSync } from '../../routing/route-sync.ts'
+import type { Authorizer } from '../../security/authorization/authorizer.ts'
+import type { DelegateHolder, DelegateOptions } from '../../security/authorization/delegate.ts'
+import type { AgentMetrics } from '../../telemetry/agent-metrics.ts'
+import { PlacedAgent } from '../placement/placed-agent.ts'
+import { checkHandlers, checkName, groupOf, installHandlers, isAsked } from './handlers.ts'
+import type { LoadShedder } from './load-shedder.ts'
+import type { Mailboxes } from './mailboxes.ts'
+import type { AgentRegistry, LocalAgent } from './registry.ts'
+
+export interface AgentManagerComponents {
+  self: string
+  clock: Clock
+  rng: RandomSource
+  membership: Membership
+  directory: Pick<Directory, 'provide' | 'provided' | 'withdraw'>
+  registry: AgentRegistry
+  router: Pick<Router, 'group'>
+  atlas: RouteSync
+  messageBuilder: MessageBuilder
+  alarm: TimerQueue<ReceiveContext>
+  handling: ActiveHandlers
+  offers: SlotOffers
+  /** The state backend of agents that are not coordinated. */
+  home: () => StateBackend
+  /** The coordinator of a group, by default the control plane. Throws `ERR_NO_CONSENSUS` or `ERR_CONFIG`. */
+  coordinator: (group: unknown) => { coordinator: Coordinator; parts: GroupComponents }
+  limits: Limits
+  groupFor: GroupFor
+  /** `protect` applies to this node's agents, and `protectGuest` to external clients. */
+  protect: Protect
+  protectGuest: Protect
+  mailboxes: Mailboxes
+  shedder: LoadShedder
+  work: AgentMetrics
+  node: Omit<AgentNode, 'closeAgent'>
+  emit: (event: NodeEventBody) => void
+  authority: Pick<Authorizer, 'mayHost'>
+  /** Omitted when tracing is off. */
+  recorder?: ((agent: string) => HandlerRecorder) | undefined
+}
+
+interface Hosted extends LocalAgent {
+  /** The name of the consensus group that holds its delivery log. */
+  readonly coordinated: string | undefined
+  /** Set for a placed agent, which is active only while it is assigned to this node. */
+  placed: PlacedAgent | undefined
+}
+
+/** Keeps the local registry, the membership record and the directory in step with the node's agents. */
+export class AgentManager {
+  readonly #components: AgentManagerComponents
+  readonly #local = new Map<Agent, Hosted>()
+
+  constructor(components: AgentManagerComponents) {
+    this.#components = components
+  }
+
+  async register(name: string, handlers: AgentHandlers, wait: WaitOptions): Promise<Agent> {
+    checkName(name)
+    checkWaitKeys(wait)
+    const { receive, handle, coordinated, placed, signal, timeout, ...mailbox } = checkHandlers(handlers)
+    const options = { signal, timeout, ...wait }
+    checkWait(options)
+    const { registry, clock } = this.#components
+    const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
+    const by = isAsked(placed) ? placed : coordinated
+    const shared = isAsked(by) ? this.#components.coordinator(groupOf(by)) : undefined
+    if (isAsked(placed)) this.#checkAlone(name)
+    const state = new AgentStateStore(
+      name,
+      shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.home()
+    )
+    const inbox = new Inbox(this.#inboxHost(name, instance, state, shared?.coordinator, isAsked(placed)), mailbox)
+    const agent = this.#agent(name, instance, state, inbox)
+    const local: Hosted = { name, instance, inbox, coordinated: shared?.parts.name, placed: undefined }
+    installHandlers(agent, receive, handle)
+    if (isAsked(placed)) local.placed = this.#placed(local, shared!.parts)
+    else registry.add(local)
+    this.#local.set(agent, local)
+    try {
+      if (local.placed === undefined) await this.#announce(local, options)
+      else await bounded(this.#offered(name, local.placed), clock, options)
+    } catch (error) {
+      // The caller never gets the agent, so it cannot close it.
+      void agent.close()
+      throw error
+    }
+    return agent
+  }
+
+  /**
+   * Creates a proxy agent for an external client whose authenticated name is `name`. It can send, request, publish and
+   * subscribe, but is not announced to the mesh.
+   */
+  guest(name: string, origin: Origin = {}): Agent {
+    const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
+    const state = new AgentStateStore(name, this.#components.home())
+    const inbox = new Inbox(this.#inboxHost(name, instance, state, undefined, false), {})
+    return this.#agent(name, instance, state, inbox, { source: name, ...origin })
+  }
+
+  delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string {
+    return this.#components.node.delegate(agent, holder, options)
+  }
+
+  /** Announces an agent that is already in the registry. */
+  async #announce(local: Hosted, options: WaitOptions): Promise<void> {
+    const { atlas, membership, directory, clock } = this.#components
+    const { name, instance, coordinated } = local
+    atlas.localUp(name, instance, coordinated)
+    const version = membership.set(agentKey(name, instance), coordinated === undefined ? {} : { coordinated })
+    directory.provide(name)
+    await bounded(membership.announced(version), clock, options)
+    // Nodes outside the membership view can find it only through the directory.
+    if (membership.crowded) await bounded(directory.provided(name), clock, options)
+  }
+
+  /** Whether the peer is known to have registered the agent with `placed`, and is authorized to host it. */
+  mayHave(name: string, peer: string): boolean {
+    const { self, membership, authority } = this.#components
+    if (!authority.mayHost(name, peer)) return false
+    if (peer !== self) return membership.member(peer)?.entries.get(candidateKey(name))?.value !== undefined
+    return this.#local.values().some((local) => local.name === name && local.placed !== undefined)
+  }
+
+  /** Whether the router has the agent on that peer. */
+  isUp(name: string, peer: string): boolean {
+    return this.#components.router.group(name)?.targets.has(peer) === true
+  }
+
+  /** Placement identifies only a node, so two instances on one node would be ambiguous. */
+  #checkAlone(name: string): void {
+    if (!this.mayHave(name, this.#components.self)) return
+    throw new MeshError('ERR_ALREADY_REGISTERED', `The placed agent "${name}" is already registered on this node.`)
+  }
+
+  #placed(local: Hosted, { client }: GroupComponents): PlacedAgent {
+    const { self, registry, clock } = this.#components
+    const { name, inbox } = local
+    return new PlacedAgent({
+      ...{ name, self, client, clock, inbox },
+      up: () => {
+        registry.add(local)
+        return this.#announce(local, {})
+      },
+      down: () => void this.#withdraw(local),
+      mayHave: (peer) => this.mayHave(name, peer),
+      isUp: (peer) => this.isUp(name, peer)
+    })
+  }
+
+  /** Announces this node as a candidate for the agent, and waits for its placement to be known. */
+  async #offered(name: string, placed: PlacedAgent): Promise<void> {
+    const { membership } = this.#components
+    await Promise.all([placed.known, membership.announced(membership.set(candidateKey(name), {}))])
+  }
+
+  /**
+   * Begins a drain: returns unstarted jobs and withdraws the agents from the mesh. They stay registered here, because
+   * running handlers may still call them. Resolves when the peers know.
+   */
+  async withdrawAll(): Promise<void> {
+    const { registry, membership, directory } = this.#components
+    let version: number | undefined
+    for (const { name, instance, inbox } of registry) {
+      inbox.leave()
+      directory.withdraw(name)
+      version = membership.delete(agentKey(name, instance))
+    }
+    if (version !== undefined) await membership.announced(version)
+  }
+
+  /** Closes all agents. Peers already know that the node is leaving. */
+  stop(): void {
+    for (const agent of this.#local.keys()) void agent.close({ drain: false })
+  }
+
+  async #close(agent: Agent): Promise<void> {
+    const local = this.#local.get(agent)
+    if (local === undefined) return
+    this.#local.delete(agent)
+    if (local.placed === undefined) return this.#withdraw(local)
+    local.placed.close()
+    const version = this.#components.membership.delete(candidateKey(local.name))
+    await this.#components.membership.announced(version).catch(() => {})
+  }
+
+  async #withdraw(local: LocalAgent): Promise<void> {
+    const { registry, atlas, membership, directory } = this.#components
+    const { name, instance } = local
+    registry.remove(local)
+    atlas.localDown(name, instance)
+    if (!registry.has(name)) directory.withdraw(name)
+    const version = membership.delete(agentKey(name, instance))
+    await membership.announced(version).catch(() => {})
+  }
+
+  #agent(
+    name: string,
+    instance: string,
+    state: AgentStateStore,
+    inbox: Inbox,
+    { source: own, hops }: Origin = {}
+  ): Agent {
+    const { self, messageBuilder, limits, node, groupFor } = this.#components
+    const source = sourceOf(self, name, own)
+    const routing = hops === undefined ? {} : { hops }
+    const closing: AgentNode = Object.assign(Object.create(node) as AgentNode, { closeAgent: () => this.#close(agent) })
+    const protect = hops === undefined ? this.#components.protect : this.#components.protectGuest
+    const sends = new Templates(source, messageBuilder.lineage, 'point-to-point', limits, routing, groupFor, protect)
+    const requests = new Templates(
+      source,
+      messageBuilder.lineage,
+      'request-response',
+      limits,
+      routing,
+      undefined,
+      protect
+    )
+    const agent = new Agent(name, instance, closing, state, inbox, sends, requests)
+    return agent
+  }
+
+  #inboxHost(
+    name: string,
+    instance: string,
+    state: AgentStateStore,
+    coordinator: Coordinator | undefined,
+    placed: boolean
+  ): InboxHost {
+    const { self, clock, rng, limits, alarm, handling, messageBuilder, mailboxes, shedder, registry, work, recorder } =
+      this.#components
+    const source = sourceOf(self, name)
+    const replies = new Map<string, AttributeSet>()
+    const { offers, emit } = this.#components
+    return {
+      name,
+      self,
+      offers,
+      permits: (job, type) => registry.permits(job, type),
+      handlerFailed: ({ type, id }, attempt, error) =>
+        emit({ kind: 'handler-failed', agent: name, type, id, attempt, error }),
+      handlerStuck: ({ type, id }, runningMs, reason) =>
+        emit({ kind: 'handler-stuck', agent: name, type, id, runningMs, reason }),
+      clock,
+      work: registry.workOf(name) ?? work.ofAgent(),
+      limits: limits.mailbox,
+      alarm,
+      handling,
+      state,
+      coordinator,
+      placed,
+      recorder: recorder?.(name),
+      random: () => rng.random(),
+      attributes: (type) => {
+        let set = replies.get(type)
+        if (set === undefined) {
+          if (replies.size >= 1024) replies.clear()
+          set = {
+            source,
+            type: `${type}.reply`,
+            routing: { pattern: 'request-response' },
+            lineage: messageBuilder.lineage
+          }
+          replies.set(type, set)
+        }
+        return set
+      },
+      shed: (peer, priority) => shedder.shed(name, peer, priority),
+      refused: () => mailboxes.refused(),
+      ...mailboxes.hostFor(name, instance)
+    }
+  }
+}

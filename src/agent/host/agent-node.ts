@@ -1,0 +1,132 @@
+/** Implements `AgentNode` on the node's services, adding authorization and protection to publish and subscribe. */
+
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { Protection } from '../../../protocols/secure-channel/constants.ts'
+import type { AgentNode } from '../../agent/agent-port.ts'
+import { bounded } from '../../base/bounded-wait.ts'
+import { protectionOf } from '../../base/core/protection.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { Caller } from '../../delivery/requests/caller.ts'
+import type { DeliveryService } from '../../delivery/sender/delivery-service.ts'
+import { agentOf, isForeign } from '../../messaging/source.ts'
+import { parentOf } from '../../messaging/trace-context.ts'
+import { provenMayPublish } from '../../pubsub/authorization.ts'
+import type { PublicationFactory } from '../../pubsub/publishing.ts'
+import type { PubSub } from '../../pubsub/types.ts'
+import { UnsealedSubscription } from '../../pubsub/unsealed-subscription.ts'
+import type { Resolver } from '../../routing/resolver.ts'
+import type { Authorizer } from '../../security/authorization/authorizer.ts'
+import { delegate } from '../../security/authorization/delegate.ts'
+import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
+import type { ProtectionPolicy } from '../../security/core/policy.ts'
+import type { HostKey } from '../../security/keys/host-key.ts'
+import type { Sealer } from '../../security/sealed/sealer.ts'
+import type { TopicReaders } from '../../security/sealed/topic-readers.ts'
+import type { Unsealer } from '../../security/sealed/unsealer.ts'
+import type { Tracer } from '../../telemetry/types.ts'
+import { TracedReader } from '../tracing/traced-reader.ts'
+
+interface AgentNodeComponents {
+  clock: Clock
+  resolver: Resolver
+  delivery: DeliveryService
+  caller: Caller
+  pubsub: PubSub
+  publications: PublicationFactory
+  authority: Authorizer
+  identity: Pick<HostKey, 'sign'>
+  self: string
+  policy: ProtectionPolicy
+  sealer: Sealer
+  unsealing: Unsealer
+  readers: TopicReaders
+  tracer: Tracer | undefined
+  /** The id of a local agent's signing key. */
+  keyOf: (agent: string) => string
+  /** In ms. */
+  requestTimeout: number
+}
+
+export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'closeAgent'> {
+  const { clock, resolver, delivery, caller, pubsub, publications, requestTimeout } = components
+  const { authority, identity, self, policy, sealer, unsealing, readers, keyOf, tracer } = components
+  /** Open subscriptions, each with its authorization check, which is repeated when the rules change. */
+  const reading = new Map<UnsealedSubscription, () => MeshError | undefined>()
+  authority.onChange(() => {
+    for (const [subscription, refusal] of reading) {
+      const error = refusal()
+      if (error !== undefined) subscription.fail(error)
+    }
+  })
+  return {
+    post: (template, data, overrides) => delivery.post(template, data, overrides),
+    ship: (template, data, overrides) => delivery.ship(template, data, overrides),
+    schedule: (template, data, overrides, when) => delivery.scheduler.schedule(template, data, overrides, when),
+    cancel: (source, id) => delivery.cancel(source, id),
+    place: (template, id, key, timeout) => delivery.place(template, id, key, timeout),
+    members: (name) => resolver.members(name),
+    resolve: (name, options) => resolver.resolve(name, undefined, undefined, options),
+    bounded: (promise, options) => bounded(promise, clock, options),
+    request: (template, data, options) => caller.request(template, data, options),
+    stream: (template, data, options) => caller.stream(template, data, options),
+    publish: (source, topic, data, options, parent = parentOf(options.trace)) => {
+      const message = publications.message(source, topic, data, options, parent, clock.now())
+      const protection = protectionOf(options) | policy.demands(message.type, topic)
+      if (!authority.open) {
+        const key = (protection & Protection.signed) === 0 ? undefined : keyOf(agentOf(source))
+        const by = principalOf({ source, security: { key } }, self)
+        const refusal = authority.refusal('publish', by, topic, message.type, options.delegation)
+        if (refusal !== undefined) throw refusal
+      }
+      if (protection !== 0 && isForeign(source)) throw unproven(source, topic)
+      const sealed =
+        protection === 0 && sealer.idle ? undefined : sealer.protect(agentOf(source), topic, message.draft, protection)
+      return sealed === undefined
+        ? pubsub.publish(message, options)
+        : sealed.then(() => pubsub.publish(message, options))
+    },
+    subscribe: (source, pattern, options, closed) => {
+      const agent = agentOf(source)
+      const refusal = (): MeshError | undefined =>
+        authority.refusal('subscribe', principalOf({ source }, self), pattern)
+      const before = refusal()
+      if (before !== undefined) throw before
+      // A filter runs while a publication is routed. Binding it keeps the publisher's async context out of it.
+      const filter = typeof options.filter === 'function' ? AsyncLocalStorage.bind(options.filter) : options.filter
+      const isWanted = filter && ((message: Message) => unsealing.concerns(message) || filter(message))
+      const inner = pubsub.subscribe(pattern, isWanted ? { ...options, filter: isWanted } : options, agent, () => {
+        readers.remove(agent, pattern)
+        reading.delete(opened)
+        closed(opened)
+      })
+      const hears = (message: Message, peer: string): boolean => provenMayPublish(authority, message, peer, self)
+      const opened = new UnsealedSubscription(
+        inner,
+        agent,
+        { ...options, filter },
+        {
+          unsealing,
+          hears,
+          reading: tracer && (() => new TracedReader(tracer))
+        }
+      )
+      readers.add(agent, pattern)
+      reading.set(opened, refusal)
+      return opened
+    },
+    delegate: (agent, holder, options) => delegate({ peer: self, agent }, holder, options, clock.now(), identity.sign),
+    parent: parentOf,
+    wallClock: () => clock.now(),
+    requestTimeout
+  }
+}
+
+/** This node cannot prove an external client's identity to others. */
+function unproven(source: string, topic: string): MeshError {
+  return new MeshError(
+    'ERR_UNTRUSTED',
+    `Publications to ${topic} must be protected, which is impossible for the external client ${source}.`
+  )
+}

@@ -1,0 +1,78 @@
+/** Load shedding based on event-loop lag. */
+
+import type { Priority } from '../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { OVERLOAD, OverloadDetector } from '../../base/core/overload.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { NodeEventBody } from '../../node/events.ts'
+import type { Coalescer } from '../../telemetry/coalesce.ts'
+import type { Counters } from '../../telemetry/core/counters.ts'
+
+export interface LoadShedderComponents {
+  clock: Clock
+  /** An event loop that is blocked for longer than this many ms is reported. */
+  failureTimeout: number
+  counters: Counters
+  coalescer: Coalescer
+  emit: (event: NodeEventBody) => void
+}
+
+/** Gives ten lag samples per interval of the overload detector. */
+const SAMPLE_PERIOD_MS = 100
+
+/** Rejects the lowest-priority work while the event loop cannot keep up. */
+export class LoadShedder {
+  readonly #components: LoadShedderComponents
+  readonly #overload = new OverloadDetector(OVERLOAD)
+  #timer: Timer | undefined
+  /** The most recent event-loop lag, in ms. */
+  late = 0
+
+  constructor(components: LoadShedderComponents) {
+    this.#components = components
+  }
+
+  /** 0 while not overloaded. */
+  get level(): number {
+    return this.#overload.level
+  }
+
+  /** `busy` returns the process's cumulative busy time in ms. */
+  start(busy: () => number): void {
+    const { clock, failureTimeout, emit } = this.#components
+    const due = clock.monotonic() + SAMPLE_PERIOD_MS
+    const before = busy()
+    this.#timer = clock.after(SAMPLE_PERIOD_MS, () => {
+      const now = clock.monotonic()
+      this.late = Math.max(0, now - due)
+      if (this.late > failureTimeout)
+        emit({ kind: 'event-loop-blocked', blockedMs: Math.round(this.late), failureTimeout })
+      // Lag while the process is idle comes from the machine, and shedding would not reduce it.
+      this.#overload.observe(Math.min(this.late, Math.max(0, busy() - before)), now)
+      this.start(busy)
+    })
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  /** Returns an error if work of this priority must be shed now. */
+  refuses(agent: string, peer: string, priority: Priority | undefined): MeshError | undefined {
+    if (!this.#overload.sheds(priority)) return undefined
+    return this.shed(agent, peer, priority, 'the node')
+  }
+
+  /** Counts and reports a shed message, and returns the error for its sender. */
+  shed(agent: string, peer: string, priority: Priority = 'normal', what = agent): MeshError {
+    const { counters, coalescer, emit } = this.#components
+    counters.shed++
+    coalescer.note(`shed ${priority} ${peer} ${agent}`, 0, (count) =>
+      emit({ kind: 'shed', agent, priority, count, peer })
+    )
+    return new MeshError(
+      'ERR_OVERLOADED',
+      `${what} is overloaded and is rejecting ${priority}-priority work. Retry later.`
+    )
+  }
+}

@@ -1,0 +1,65 @@
+/** Connects mailboxes to the node's counters, events, spill folders and forwarder. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import type { MailboxHost } from '../../agent/mailbox.ts'
+import type { Forwarder } from '../../delivery/sender/forwarder.ts'
+import { type LossComponents, lost } from '../../delivery/sender/losses.ts'
+import type { Inbound } from '../../messaging/inbound.ts'
+import type { SpillFolders } from '../../storage/spill-folders.ts'
+
+export interface MailboxesComponents extends LossComponents {
+  /** Returns undefined without a `dataDir`. */
+  spills: () => SpillFolders | undefined
+  forwarder: () => Forwarder
+}
+
+export class Mailboxes {
+  readonly #components: MailboxesComponents
+
+  constructor(components: MailboxesComponents) {
+    this.#components = components
+  }
+
+  /** Counts a request rejected by a full queue. */
+  refused(): void {
+    this.#components.counters.refused++
+  }
+
+  hostFor(agent: string, instance: string): MailboxHost {
+    const { counters, coalescer, spills, forwarder, emit } = this.#components
+    return {
+      slow: (queued) => emit({ kind: 'slow-consumer', agent, queued }),
+      dropped: (inbound, error) => lost(this.#components, agent, inbound, error),
+      overflowed: (strategy, reason, { peer }) => {
+        this.#count(strategy)
+        coalescer.note(`overflow ${strategy} ${reason} ${peer} ${agent}`, 0, (count) =>
+          emit({ kind: 'overflow', agent, strategy, count, reason, peer })
+        )
+      },
+      redirect: (inbound, to) => forwarder().redirect(inbound, instance, to),
+      openSpill: (type, host) => {
+        const folders = spills()
+        if (folders === undefined) throw noDataDirError()
+        return folders.open<Inbound>(['agent', agent, type ?? ''], host)
+      },
+      closeSpill: (queue) => spills()?.close(queue),
+      reclaimed: (messages) => {
+        counters.reclaimed += messages
+        emit({ kind: 'reclaimed', agent, messages })
+      }
+    }
+  }
+
+  #count(strategy: string): void {
+    const { counters } = this.#components
+    if (strategy === 'drop-oldest') counters.droppedOldest++
+    else if (strategy === 'drop-newest') counters.droppedNewest++
+    else if (strategy === 'spill-to-disk') counters.spilled++
+    else if (strategy === 'redirect') counters.redirected++
+    else counters.refused++
+  }
+}
+
+export function noDataDirError(): MeshError {
+  return new MeshError('ERR_NO_DATA_DIR', `overflow: 'spill-to-disk' needs a dataDir`, { details: { key: 'dataDir' } })
+}

@@ -1,0 +1,221 @@
+/** The table of local agent instances. It authorizes incoming messages and requests and picks an instance for each. */
+
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { RESERVATION_INSTANCE } from '../../../protocols/jobs/reservation.ts'
+import type { Inbox } from '../../agent/inbox.ts'
+import { isCall, type Job } from '../../agent/job.ts'
+import type { SlotOffers } from '../../agent/slot-offers.ts'
+import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
+import type { Inbound } from '../../messaging/inbound.ts'
+import type { ServedCall } from '../../messaging/served-call.ts'
+import type { InboundAuthorizer } from '../../security/authorization/inbound-authorizer.ts'
+import type { AgentStats } from '../../telemetry/agent-metrics.ts'
+import type { LoadShedder } from './load-shedder.ts'
+
+export interface LocalAgent {
+  readonly name: string
+  readonly instance: string
+  readonly inbox: Inbox
+}
+
+interface Entry {
+  readonly agent: LocalAgent
+  readonly hash: number
+}
+
+/**
+ * Instances compared per message. Comparing all 200 of a large pool took 34 µs, and two choices already balance well
+ * (Mitzenmacher, 2001).
+ */
+const COMPARED = 8
+
+/**
+ * A message without a key goes to the least busy of the next few instances. A keyed message goes to its rendezvous
+ * owner. The sender picked this node with the same hashes, so the owner is the same mesh-wide, even if the sender knows
+ * only some of this node's instances.
+ */
+export class AgentRegistry {
+  readonly #groups = new Map<string, Entry[]>()
+  readonly #self: string
+  readonly #limit: number
+  readonly #shedder: Pick<LoadShedder, 'level' | 'refuses'>
+  readonly #lost: (inbound: Inbound, error: MeshError) => void
+  readonly #gate: Pick<InboundAuthorizer, 'refusal' | 'permits'>
+  readonly #offers: SlotOffers | undefined
+  #size = 0
+  #turn = 0
+
+  /** `lost` reports an at-most-once message whose agent is gone. The default `gate` admits everything. */
+  constructor(
+    self: string,
+    limit: number,
+    shedder: Pick<LoadShedder, 'level' | 'refuses'> = NEVER_OVERLOADED,
+    lost: (inbound: Inbound, error: MeshError) => void = () => {},
+    gate: Pick<InboundAuthorizer, 'refusal' | 'permits'> = OPEN,
+    offers?: SlotOffers
+  ) {
+    this.#offers = offers
+    this.#gate = gate
+    this.#shedder = shedder
+    this.#lost = lost
+    this.#self = self
+    this.#limit = limit
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  has(name: string): boolean {
+    return this.#groups.has(name)
+  }
+
+  *groups(): Iterable<readonly [name: string, agents: readonly LocalAgent[]]> {
+    for (const [name, group] of this.#groups) yield [name, group.map(({ agent }) => agent)]
+  }
+
+  /** The metrics shared by the instances of a name, if it has any. */
+  workOf(name: string): AgentStats | undefined {
+    return this.#groups.get(name)?.[0]?.agent.inbox.work
+  }
+
+  *[Symbol.iterator](): Iterator<LocalAgent> {
+    for (const group of this.#groups.values()) for (const { agent } of group) yield agent
+  }
+
+  add(agent: LocalAgent): void {
+    if (this.#size >= this.#limit)
+      throw new MeshError('ERR_LIMIT', `This node has reached its limit of ${this.#limit} agents. Raise limits.agents.`)
+    const group = this.#groups.get(agent.name)
+    const entry = { agent, hash: memberHash(this.#self, agent.instance) }
+    if (group === undefined) this.#groups.set(agent.name, [entry])
+    else group.push(entry)
+    this.#size++
+  }
+
+  remove(agent: LocalAgent): void {
+    const group = this.#groups.get(agent.name)
+    const at = group?.findIndex((entry) => entry.agent === agent) ?? -1
+    if (group === undefined || at < 0) return
+    group.splice(at, 1)
+    if (group.length === 0) this.#groups.delete(agent.name)
+    this.#size--
+  }
+
+  readonly deliver = (inbound: Inbound): void => {
+    const refusal = this.#gate.refusal('send', inbound)
+    if (refusal === undefined) this.accept(inbound)
+    else inbound.refuse(refusal)
+  }
+
+  /** Delivers a message that has already passed the gate, such as a redirected one. */
+  readonly accept = (inbound: Inbound): void => {
+    if (this.#offers?.intercept(inbound)) return
+    const agent = this.#pick(inbound.target, inbound.instance, inbound.message)
+    if (agent === undefined) {
+      if (this.#offers?.giveBackFromClosed(inbound)) return
+      const gone = noAgentError(inbound.target)
+      if (inbound.timeout === undefined) this.#lost(inbound, gone)
+      inbound.refuse(gone)
+      return
+    }
+    const error = this.#shedder.level > 0 ? this.#refuses(inbound) : undefined
+    if (error === undefined) agent.inbox.deliver(inbound)
+    else inbound.refuse(error)
+  }
+
+  readonly serve = (call: ServedCall): void => {
+    const reserves = call.instance === RESERVATION_INSTANCE
+    const action = reserves && call.message.routing?.pattern === 'point-to-point' ? 'send' : 'request'
+    const refusal = this.#gate.refusal(action, call)
+    if (refusal !== undefined) call.fail(refusal)
+    else if (reserves) this.#reserve(call)
+    else if (!this.#offers?.intercept(call)) this.#serve(call)
+  }
+
+  permits(job: Job, type: string): boolean {
+    return this.#gate.permits(isCall(job) ? 'request' : 'send', job, type)
+  }
+
+  /** The number of instances of an agent on this node. */
+  count(name: string): number {
+    return this.#groups.get(name)?.length ?? 0
+  }
+
+  /** An instance has joined. An agent that was a pool already is balanced by its reservations. */
+  rebalance(name: string): void {
+    if (this.count(name) <= 2) for (const { agent } of this.#groups.get(name) ?? []) agent.inbox.rebalance()
+  }
+
+  #reserve(call: ServedCall): void {
+    const all = (this.#groups.get(call.target) ?? []).flatMap(({ agent }) => agent.inbox.queueFor(call) ?? [])
+    const open = all.filter((queue) => queue.takesReservations)
+    const working = open.filter((queue) => queue.hung === undefined)
+    if (working.length === 0 && open.length > 0) call.fail(open[0]!.hung)
+    else this.#offers?.reserve(call, working)
+  }
+
+  #serve(call: ServedCall): void {
+    const agent = this.#pick(call.target, call.instance, call.message)
+    if (agent === undefined) {
+      if (!this.#offers?.giveBackFromClosed(call)) call.fail(noAgentError(call.target))
+      return
+    }
+    const error = this.#shedder.level > 0 ? this.#refuses(call) : undefined
+    if (error === undefined) agent.inbox.serve(call)
+    else call.fail(error)
+  }
+
+  #refuses({ target, peer, message }: Inbound | ServedCall): MeshError | undefined {
+    return this.#shedder.refuses(target, peer, message.routing?.priority)
+  }
+
+  #pick(name: string, instance: string | undefined, message: Message): LocalAgent | undefined {
+    const group = this.#groups.get(name)
+    if (group === undefined) return undefined
+    if (instance !== undefined) return group.find(({ agent }) => agent.instance === instance)?.agent
+    if (group.length === 1) return group[0]?.agent
+    const key = message.routing?.key
+    return key === undefined ? this.#idlest(group) : ownerOf(key, group)
+  }
+
+  #idlest(group: readonly Entry[]): LocalAgent | undefined {
+    let best: LocalAgent | undefined
+    let least = Number.POSITIVE_INFINITY
+    const turn = this.#turn++
+    const compared = Math.min(group.length, COMPARED)
+    for (let i = 0; i < compared && least > 0; i++) {
+      const { agent } = group[(turn + i) % group.length]!
+      const { pending } = agent.inbox
+      if (pending >= least) continue
+      best = agent
+      least = pending
+    }
+    return best
+  }
+}
+
+const OPEN = { refusal: () => undefined, permits: () => true }
+const NEVER_OVERLOADED = { level: 0, refuses: () => undefined }
+
+/** Rendezvous hashing among local instances. It must match the router's choice, including ties. */
+function ownerOf(key: string, group: readonly Entry[]): LocalAgent | undefined {
+  const hash = hashText(key)
+  let best: LocalAgent | undefined
+  let highest = -1
+  for (const { agent, hash: member } of group) {
+    const score = affinity(hash, member)
+    if (score > highest || (score === highest && best !== undefined && agent.instance < best.instance)) {
+      best = agent
+      highest = score
+    }
+  }
+  return best
+}
+
+/** `unbelieved` counts the nodes that announce the agent but are not authorized to host it. */
+export function noAgentError(name: string, unbelieved = 0): MeshError {
+  const why = unbelieved === 0 ? '' : `; ${unbelieved} node(s) announce it, but no host rule binds the name to them`
+  return new MeshError('ERR_NO_RESPONDERS', `no agent named ${name} is known${why}`, { details: { agent: name } })
+}

@@ -1,0 +1,24 @@
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { attributesOf, isTraced } from '../../agent/recorder.ts'
+import type { Span, Tracer } from '../../telemetry/types.ts'
+
+/** Traces a loop over a subscription. A publication's span lasts until the loop reads the next one or ends. */
+export class TracedReader {
+  readonly #tracer: Tracer
+  #span: Span | undefined
+
+  constructor(tracer: Tracer) {
+    this.#tracer = tracer
+  }
+
+  has(message: Message): void {
+    if (!isTraced(message)) return
+    const operation = { role: 'consumer', name: 'process', type: 'process', attributes: attributesOf(message) } as const
+    this.#span = this.#tracer.start({ ...operation, destination: message.routing?.topic ?? '' }, message.trace)
+  }
+
+  ended(): void {
+    this.#span?.end()
+    this.#span = undefined
+  }
+}

@@ -1,0 +1,40 @@
+import type { Call } from '../../protocols/consensus/messages.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import type { Authorizer } from '../security/authorization/authorizer.ts'
+import type { Action } from '../security/authorization/core/types.ts'
+import { decodeCommand, partOf } from './core/state/command.ts'
+import { publicationOf } from './total-order/sequence-reader.ts'
+
+const SEQUENCES = 'sequences'
+
+/** Why a host may not ask that of a group's replica here. */
+export function callRefusal(authority: Authorizer, peer: string, group: string, call: Call): MeshError | undefined {
+  let part: string | undefined
+  if (call.op === 'propose') {
+    part = partOf(call.command)
+    const publisher = part === SEQUENCES ? publisherIn(call.command) : undefined
+    // Whoever reads it in the log has nobody's word but that.
+    if (publisher !== undefined && publisher !== peer)
+      return new MeshError('ERR_UNTRUSTED', `${peer} publishes as ${publisher}`)
+  } else if ('part' in call) part = call.part
+  if (authority.open) return undefined
+  const action = actionOf(call.op, part)
+  // A session is opened before anything is proposed, a lock taken included.
+  if (part === 'sessions' && authority.judgeHost('lock', peer, group) === undefined) return undefined
+  return authority.refusalOfHost(action, peer, group)
+}
+
+function actionOf(op: Call['op'], part: string | undefined): Action {
+  if (part === 'locks') return 'lock'
+  if (op === 'propose') return 'propose'
+  return op === 'change' || op === 'transfer' || op === 'snapshot' ? 'admin' : 'read'
+}
+
+/** Of a publication in total order; undefined for what is none. */
+function publisherIn(command: Uint8Array): string | undefined {
+  try {
+    return publicationOf(Object(decodeCommand(command).body).data)?.publisher
+  } catch {
+    return undefined
+  }
+}

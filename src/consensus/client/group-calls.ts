@@ -1,0 +1,186 @@
+import type { Call, CallBody, Done } from '../../../protocols/consensus/messages.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Clock, RandomSource } from '../../base/ports.ts'
+import { TimerQueue } from '../../base/timer-queue.ts'
+import { LeaderSearch } from '../core/raft/leader-search.ts'
+import { RECOVERY_MESSAGES } from '../replica/recovery.ts'
+import type { RecoveryStatus } from '../replica/types.ts'
+import { PendingRequest, type PendingRequestOwner } from './pending-request.ts'
+import { type Expiring, PendingWait } from './pending-wait.ts'
+import { ReplicaRoute } from './replica-route.ts'
+import type { Wait } from './types.ts'
+
+export interface GroupCallsComponents {
+  readonly group: string
+  readonly self: string
+  readonly clock: Clock
+  readonly rng: RandomSource
+  /** Where the group begins: whom to ask. */
+  readonly members: { readonly voters: readonly string[]; readonly learners: readonly string[] }
+  /** As the membership has it. */
+  isAlive(peer: string): boolean
+  /** Other hosts that say they are members, and may be. */
+  claimants(): readonly string[]
+  /** Throws where nothing can be sent there now. */
+  send(peer: string, group: string, calls: readonly Call[]): void
+  cancel(peer: string, call: Call): void
+  /** Another member says who the members are. */
+  told(members: readonly string[]): void
+  /** Why this node's own replica takes no part any more. */
+  ended(): MeshError | undefined
+  recovery(): RecoveryStatus | undefined
+  /** For the next ask. */
+  number(): number
+  /** Its answers are its own until `settled`. */
+  register(ask: PendingRequest): void
+  settled(ask: PendingRequest): void
+}
+
+/** What is under way of one group's calls, each bounded by its caller's time and signal. */
+export class GroupCalls {
+  /** To the leader. */
+  readonly leader: ReplicaRoute
+  /** To whichever member answers. */
+  readonly anybody: ReplicaRoute
+  readonly #components: GroupCallsComponents
+  readonly #alarm: TimerQueue<Expiring>
+  #closed: MeshError | undefined
+
+  constructor(components: GroupCallsComponents) {
+    this.#components = components
+    const { group, self, clock, rng, members, isAlive, claimants, send, cancel, told } = components
+    this.#alarm = new TimerQueue(clock, (pending) => pending.expire())
+    const known = { self, isAlive, claimants, members: [...members.voters, ...members.learners] }
+    const search = (): LeaderSearch => new LeaderSearch({ ...known, random: () => rng.random() })
+    const changed = (now: readonly string[], by: string): void => {
+      this.changed(now)
+      if (by !== self) told(now)
+    }
+    const route = (): ReplicaRoute => new ReplicaRoute({ group, clock, send, cancel, changed, search: search() })
+    this.leader = route()
+    this.anybody = route()
+  }
+
+  get closed(): MeshError | undefined {
+    return this.#closed
+  }
+
+  /** The members are others now. */
+  changed(members: readonly string[]): void {
+    this.leader.search.changed(members)
+    this.anybody.search.changed(members)
+  }
+
+  /** What the leader has to say: at the timeout there is none, `ERR_NO_QUORUM`. */
+  lead(body: CallBody, wait: Wait): Promise<Done> {
+    return this.call(this.leader, body, wait, whole)
+  }
+
+  /** What any member has to say: `ERR_TIMEOUT`. */
+  follow(body: CallBody, wait: Wait): Promise<Done> {
+    return this.call(this.anybody, body, wait, whole)
+  }
+
+  /** What is taken of the answer; rejects with what `take` throws. */
+  call<T>(route: ReplicaRoute, body: CallBody, wait: Wait, take: (done: Done) => T): Promise<T> {
+    const late = route === this.leader ? this.noQuorum : lateAnswer
+    const waiting = new CallWait<T>(this.#alarm, this.#components.clock, wait, late, take)
+    if (this.#closed !== undefined) waiting.reject(this.#closed)
+    if (waiting.settled) return waiting.promise
+    try {
+      const ask = this.begin(route, body, waiting)
+      waiting.onDropped = (reason) => this.drop(ask, reason)
+    } catch (error) {
+      waiting.reject(error)
+    }
+    return waiting.promise
+  }
+
+  pending<T>(wait: Wait, late: () => MeshError): PendingWait<T> {
+    const pending = new PendingWait<T>(this.#alarm, this.#components.clock, wait, late)
+    if (this.#closed !== undefined) pending.reject(this.#closed)
+    return pending
+  }
+
+  /** Bounded by whoever asks. `ERR_QUEUE_FULL`. */
+  ask(route: ReplicaRoute, body: CallBody): { ask: PendingRequest; done: Promise<Done> } {
+    const { promise: done, resolve, reject } = Promise.withResolvers<Done>()
+    const owner: PendingRequestOwner = { answered: (_, it) => resolve(it), failed: (_, error) => reject(error) }
+    return { ask: this.begin(route, body, owner), done }
+  }
+
+  /** The same for whoever needs no promise. */
+  begin(route: ReplicaRoute, body: CallBody, owner: PendingRequestOwner): PendingRequest {
+    const { number, register, settled } = this.#components
+    const ask = new PendingRequest(route, number(), body, owner, settled)
+    register(ask)
+    try {
+      route.ask(ask)
+    } catch (error) {
+      settled(ask)
+      throw error
+    }
+    return ask
+  }
+
+  drop(ask: PendingRequest, reason: unknown): void {
+    ask.route.drop(ask)
+    ask.reject(reason)
+  }
+
+  /** What the peer was given will not be answered. */
+  lost(peer: string): void {
+    this.leader.lost(peer)
+    this.anybody.lost(peer)
+  }
+
+  close(error: MeshError): void {
+    this.#closed = error
+    this.leader.close(error)
+    this.anybody.close(error)
+    this.#alarm.stop()
+  }
+
+  readonly noQuorum = (): MeshError => {
+    const { group } = this.#components
+    const cause = this.#components.ended()
+    const text = `no leader of ${group} answered in time`
+    const recovery = this.#components.recovery()
+    if (cause === undefined && recovery !== undefined) {
+      return new MeshError('ERR_NO_QUORUM', `${text}. ${RECOVERY_MESSAGES[recovery]}`, { details: { group, recovery } })
+    }
+    if (cause === undefined) return new MeshError('ERR_NO_QUORUM', text, { details: { group } })
+    const why = `${text}; this node's own part in it has ended: ${cause.message}`
+    return new MeshError('ERR_NO_QUORUM', why, { cause, details: { group, ended: cause.code } })
+  }
+}
+
+/** A caller's wait for what it takes of one answer. */
+class CallWait<T> extends PendingWait<T> implements PendingRequestOwner {
+  readonly #take: (done: Done) => T
+
+  constructor(alarm: TimerQueue<Expiring>, clock: Clock, wait: Wait, late: () => MeshError, take: (done: Done) => T) {
+    super(alarm, clock, wait, late)
+    this.#take = take
+  }
+
+  answered(_: PendingRequest, done: Done): void {
+    try {
+      this.resolve(this.#take(done))
+    } catch (error) {
+      this.reject(error)
+    }
+  }
+
+  failed(_: PendingRequest, error: unknown): void {
+    this.reject(error)
+  }
+}
+
+function whole(done: Done): Done {
+  return done
+}
+
+export function lateAnswer(): MeshError {
+  return new MeshError('ERR_TIMEOUT', 'no replica answered in time')
+}

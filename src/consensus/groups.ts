@@ -1,0 +1,279 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { MeshError } from '../../protocols/errors.ts'
+import type { Agent } from '../agent/agent.ts'
+import { bounded } from '../base/bounded-wait.ts'
+import type { Clock, Coordinator, Disk, RandomSource } from '../base/ports.ts'
+import type { Links } from '../links/types.ts'
+import type { Membership } from '../membership/types.ts'
+import { invalidOption } from '../messaging/options.ts'
+import type { GroupFor } from '../messaging/ordering.ts'
+import type { Action } from '../security/authorization/core/types.ts'
+import type { Store } from '../storage/types.ts'
+import { ConsensusDriver, type ConsensusDriverComponents } from './client/driver.ts'
+import type { GroupClient } from './client/group-client.ts'
+import { LeaseExpirer } from './client/lease-expirer.ts'
+import { GroupCoordinator } from './coordinator.ts'
+import { DeliveryLog } from './core/state/delivery-log.ts'
+import { isKeyValue } from './core/state/key-value.ts'
+import { Locks } from './core/state/locks.ts'
+import { MemberRegistry } from './core/state/member-registry.ts'
+import { MACHINE, ReplicatedState } from './core/state/replicated-state.ts'
+import { Sequences } from './core/state/sequences.ts'
+import type { StateMachine } from './core/state/types.ts'
+import type { GroupEvent } from './events.ts'
+import { type GroupComponents, KeyValues, OwnMachine } from './group.ts'
+import { MemberRecords } from './member-records.ts'
+import { type GroupSettings, settingsOf } from './options.ts'
+import { ReplicaManager } from './replica/replica-manager.ts'
+import { groupEntry } from './total-order/sequences.ts'
+import type { OrderingGroups } from './total-order/types.ts'
+import type { ConsensusGroup, ConsensusOptions } from './types.ts'
+
+export interface GroupsComponents {
+  readonly self: string
+  readonly clock: Clock
+  readonly rng: RandomSource
+  readonly links: Links
+  readonly membership: Membership
+  /** Bytes of a frame that every node takes. */
+  readonly maxFrame: number
+  store(): Store
+  /** Beside the store, where that outlives the process. */
+  readonly marks: Disk | undefined
+  /** Whether the host may be a member of a group. */
+  admits(peer: string, group: string): boolean
+  refusal: ConsensusDriverComponents['refusal']
+  /** Why this node's own program may not ask that of a group. */
+  refusalOfOwn(action: Action, group: string): MeshError | undefined
+  emit(event: GroupEvent): void
+  /** Whether the host is there and has the agent registered as one that is placed. */
+  mayHave(agent: string, peer: string): boolean
+  /** Whether the instance lives on this node. */
+  hasAgent(agent: Agent): boolean
+  /** Tells that the instance is taken off this node, until the signal aborts. */
+  closings(agent: Agent, signal: AbortSignal): AsyncIterable<unknown>
+}
+
+interface Opened {
+  readonly settings: GroupSettings
+  readonly group: Promise<KeyValues | OwnMachine>
+}
+
+/** The group that the configuration names. */
+export const CONTROL_PLANE = 'control-plane'
+/** Groups of one node at most: a guess. */
+const MAX_GROUPS = 1_024
+/** ms that stopping spends on letting go of locks and of leadership. */
+const LETTING_GO = 500
+
+/** All groups that this node has opened. */
+export class ConsensusGroups implements OrderingGroups {
+  readonly #components: GroupsComponents
+  readonly #replicas: ReplicaManager
+  readonly #driver: ConsensusDriver
+  readonly #opened = new Map<string, Opened>()
+  readonly #open = new Map<string, KeyValues | OwnMachine>()
+  readonly #coordinators = new Map<string, Coordinator>()
+  readonly #keepers: LeaseExpirer[] = []
+  readonly #listeners: ((name: string) => void)[] = []
+  #records: MemberRecords | undefined
+
+  constructor(parts: GroupsComponents) {
+    this.#components = parts
+    const { self, clock, rng, links, membership, maxFrame, store, marks, emit, admits, refusal } = parts
+    const random = (): number => rng.random()
+    const isAlive = (peer: string): boolean => membership.member(peer) !== undefined
+    this.#replicas = new ReplicaManager({ self, clock, random, links, store, marks, maxFrame, emit, admits, isAlive })
+    const claimants = (group: string): string[] => claimantsOf(group, membership).filter((peer) => admits(peer, group))
+    this.#driver = new ConsensusDriver({ self, clock, rng, links, membership, claimants, refusal })
+  }
+
+  /** The name of the group that gives total order, where there is one: the one given, else the control plane. `ERR_CONFIG`. */
+  readonly groupFor: GroupFor = (group) => {
+    if (group === undefined && !this.#open.has(CONTROL_PLANE)) return undefined
+    return this.named(group).name
+  }
+
+  // ---- OrderingGroups ----------------------------------------------------------------------------------------------
+
+  get names(): Iterable<string> {
+    return this.#open.keys()
+  }
+
+  find(name: string): GroupClient | undefined {
+    return this.#open.get(name)?.parts.client
+  }
+
+  onOpened(listener: (name: string) => void): void {
+    this.#listeners.push(listener)
+  }
+
+  // ------------------------------------------------------------------------------------------------------------------
+
+  /** Those that are open, by their names. */
+  get all(): ConsensusGroup[] {
+    return [...this.#open.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /**
+   * What a call goes to that names that group, or none: then the control plane. `ERR_NO_CONSENSUS` where there is none;
+   * `ERR_CONFIG` where it is no group that is open here.
+   */
+  named(group: unknown): GroupComponents {
+    if (group === undefined) {
+      const controlPlane = this.#open.get(CONTROL_PLANE)
+      if (controlPlane !== undefined) return controlPlane.parts
+      const message = 'no group is named, and the node has no control plane (controlPlane.voters)'
+      throw new MeshError('ERR_NO_CONSENSUS', message)
+    }
+    const name = typeof group === 'object' && group !== null && 'name' in group ? group.name : undefined
+    const open = typeof name === 'string' ? this.#open.get(name) : undefined
+    if (open === undefined) throw invalidOption('group', 'a group that node.consensus of this node gave')
+    return open.parts
+  }
+
+  /** Of that group, or of the control plane: as `named`. */
+  coordinator(group: unknown): { coordinator: Coordinator; parts: GroupComponents } {
+    const parts = this.named(group)
+    let coordinator = this.#coordinators.get(parts.name)
+    if (coordinator === undefined) this.#coordinators.set(parts.name, (coordinator = new GroupCoordinator(parts)))
+    return { coordinator, parts }
+  }
+
+  async open(name: string, options: ConsensusOptions): Promise<ConsensusGroup> {
+    const settings = settingsOf(name, options)
+    const known = this.#opened.get(name)
+    if (known !== undefined) {
+      const group = await bounded(known.group, this.#components.clock, options)
+      checkSame(name, known.settings, settings, group.status().voters)
+      return group
+    }
+    if (this.#opened.size >= MAX_GROUPS) throw new MeshError('ERR_LIMIT', `more than ${MAX_GROUPS} groups`)
+    const group = this.#begin(name, settings)
+    this.#opened.set(name, { settings, group })
+    // A failure is not remembered.
+    group.catch(() => this.#opened.delete(name))
+    return bounded(group, this.#components.clock, options)
+  }
+
+  async #begin(name: string, { voters, learners, machine }: GroupSettings): Promise<KeyValues | OwnMachine> {
+    const { self, clock, rng } = this.#components
+    const state = stateOf(machine)
+    const replica = await this.#replicas.open(name, { voters, learners, state })
+    const client = this.#driver.open(name, { voters, learners }, replica)
+    this.#keepers.push(new LeaseExpirer(replica, clock))
+    this.#tellLeaders(name, replica)
+    const parts: GroupComponents = {
+      ...{ name, self, client, replica, clock },
+      allow: (action) => {
+        const refusal = this.#components.refusalOfOwn(action, name)
+        if (refusal !== undefined) throw refusal
+      },
+      nonce: () => Buffer.from(rng.bytes(16)).toString('base64url'),
+      onAgentClosed: (agent, closed) => this.#onAgentClosed(agent, closed)
+    }
+    if (name === CONTROL_PLANE) {
+      const { membership, emit, mayHave } = this.#components
+      this.#records = new MemberRecords({ name, client, replica, clock, membership, emit, mayHave })
+    }
+    const group = isKeyValue(machine) ? new KeyValues(parts) : new OwnMachine(parts)
+    this.#open.set(name, group)
+    this.#announce(name, client, replica)
+    for (const listener of this.#listeners) listener(name)
+    return group
+  }
+
+  /** Whoever publishes in its order is to know who reads that, and a client whom to ask once all members that it knew are gone. */
+  #announce(group: string, client: GroupClient, replica: GroupComponents['replica']): void {
+    let told: boolean | undefined
+    const tell = (): void => {
+      if (client.isMember === told) return
+      told = client.isMember
+      this.#components.membership.set(groupEntry(group), told ? { member: true } : {})
+    }
+    replica.onChange(tell)
+    tell()
+  }
+
+  #tellLeaders(group: string, replica: GroupComponents['replica']): void {
+    let told = 0
+    replica.onChange(() => {
+      const { leader, term } = replica.status()
+      if (leader === undefined || term === told) return
+      told = term
+      this.#components.emit({ kind: 'consensus-leader', group, term, leader })
+    })
+  }
+
+  #onAgentClosed(agent: Agent, closed: () => void): () => void {
+    const { hasAgent, closings } = this.#components
+    if (!hasAgent(agent)) throw invalidOption('agent', 'an agent of this node that is not closed')
+    const controller = new AbortController()
+    const follow = async (): Promise<void> => {
+      for await (const _ of closings(agent, controller.signal)) closed()
+    }
+    void follow()
+    return () => controller.abort()
+  }
+
+  /** Others need not wait for what runs out: they may have its locks, and lead. Bounded. */
+  async letGo(): Promise<void> {
+    await Promise.all([...this.#open.values()].map((group) => group.letGo(LETTING_GO)))
+    const handingOver = Array.from(this.#open.keys(), async (name) => this.#replicas.get(name)?.transfer())
+    await bounded(Promise.allSettled(handingOver), this.#components.clock, { timeout: LETTING_GO }).catch(() => {})
+  }
+
+  stop(): void {
+    this.#records?.stop()
+    for (const keeper of this.#keepers) keeper.stop()
+    this.#driver.stop()
+    this.#replicas.stop()
+  }
+}
+
+/** The parts are the same on every member, whether the group is asked for them or not. */
+function stateOf(machine: StateMachine): ReplicatedState {
+  const locks = new Locks()
+  const parts = { locks, deliveries: new DeliveryLog(locks), sequences: new Sequences(), members: new MemberRegistry() }
+  return new ReplicatedState({ [MACHINE]: isKeyValue(machine) ? machine : bindToContext(machine), ...parts })
+}
+
+/** Commands are applied in batches, so an unbound machine would see the `AsyncLocalStorage` stores of other callers. */
+function bindToContext(machine: StateMachine): StateMachine {
+  const run = AsyncLocalStorage.snapshot()
+  return {
+    apply: (command, at) => run(() => machine.apply(command, at)),
+    query: (question) => run(() => machine.query(question)),
+    snapshot: () => run(() => machine.snapshot()),
+    restore: (state) => run(() => machine.restore(state))
+  }
+}
+
+/** `voters`: who votes now, where `changeVoters` has made others of the first. */
+function checkSame(name: string, known: GroupSettings, given: GroupSettings, voters: readonly string[]): void {
+  if (!isSame(known.voters, given.voters) && !isSame(voters, given.voters)) {
+    const details = { group: name, voters, first: known.voters, given: given.voters }
+    throw new MeshError('ERR_VOTERS_MISMATCH', `the group ${name} has other voters than it is opened with`, { details })
+  }
+  if (!isSame(known.learners, given.learners)) throw differs(name, 'learners')
+  if (known.machine === given.machine || (isKeyValue(known.machine) && isKeyValue(given.machine))) return
+  throw differs(name, 'machine')
+}
+
+function isSame(a: readonly string[], b: readonly string[]): boolean {
+  return a.toSorted().join() === b.toSorted().join()
+}
+
+function differs(name: string, key: string): MeshError {
+  return new MeshError('ERR_CONFIG', `the group ${name} is open here with other ${key}`, {
+    details: { key, group: name }
+  })
+}
+
+function claimantsOf(group: string, membership: Membership): string[] {
+  const entry = groupEntry(group)
+  const claims = (value: unknown): boolean => (value as { member?: unknown } | undefined)?.member === true
+  return Array.from(membership.members()).flatMap(({ record, entries }) =>
+    claims(entries.get(entry)?.value) ? [record.peer] : []
+  )
+}

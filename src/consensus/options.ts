@@ -1,0 +1,127 @@
+import { MAX_GROUP_BYTES, MAX_MEMBERS } from '../../protocols/raft/constants.ts'
+import type { WaitOptions } from '../agent/types.ts'
+import { checkWait, invalidOption, isCount } from '../messaging/options.ts'
+import { isPeer } from '../network/dialer.ts'
+import type { Consistency } from './client/types.ts'
+import { keyValue } from './core/state/key-value.ts'
+import type { StateMachine } from './core/state/types.ts'
+import type { ConsensusOptions, LockOptions, ReadOptions, WatchOptions } from './types.ts'
+
+/** ms. A guess: three elections. */
+const TIMEOUT = 5_000
+/** ms. A guess. */
+const TTL = 10_000
+const MIN_TTL = 100
+const MAX_TTL = 86_400_000
+/** Bytes of the name of a lock or an election. */
+const MAX_NAME_BYTES = 255
+
+export interface GroupSettings {
+  readonly voters: readonly string[]
+  readonly learners: readonly string[]
+  readonly machine: StateMachine
+}
+
+/** Throws `ERR_CONFIG` naming the key. */
+export function settingsOf(group: unknown, options: ConsensusOptions): GroupSettings {
+  if (!isName(group, MAX_GROUP_BYTES)) throw invalidOption('group', `a text of 1 to ${MAX_GROUP_BYTES} bytes`)
+  checkObject(options)
+  const { voters, learners = [], machine = keyValue(), signal, timeout, ...unknown } = options
+  checkWait({ signal, timeout })
+  refuseOthers(unknown, 'consensus')
+  checkMachine(machine)
+  return { ...membersOf(voters, learners), machine }
+}
+
+export function membersOf(
+  voters: readonly unknown[],
+  learners: readonly unknown[]
+): { voters: string[]; learners: string[] } {
+  const members = { voters: peersOf('voters', voters, 1), learners: peersOf('learners', learners, 0) }
+  if (members.learners.some((peer) => members.voters.includes(peer)))
+    throw invalidOption('learners', 'others than the voters')
+  return members
+}
+
+function peersOf(key: string, peers: unknown, least: number): string[] {
+  if (!Array.isArray(peers) || peers.length < least || peers.length > MAX_MEMBERS) {
+    throw invalidOption(key, `a list of ${least} to ${MAX_MEMBERS} PeerIds`)
+  }
+  const texts = peers.map((peer, i) => peerOf(`${key}[${i}]`, peer))
+  if (new Set(texts).size < texts.length) throw invalidOption(key, 'different PeerIds')
+  return texts
+}
+
+export function peerOf(key: string, peer: unknown): string {
+  const text = typeof peer === 'object' && peer !== null ? String(peer) : peer
+  if (typeof text !== 'string' || !isPeer(text)) throw invalidOption(key, 'a PeerId, or one as text')
+  return text
+}
+
+function checkMachine(machine: unknown): void {
+  const methods = ['apply', 'query', 'snapshot', 'restore'] as const
+  const given = machine as Partial<StateMachine> | null
+  if (typeof given !== 'object' || given === null || methods.some((name) => typeof given[name] !== 'function')) {
+    throw invalidOption('machine', `an object with ${methods.join(', ')}`)
+  }
+}
+
+export type Wait = WaitOptions & { timeout: number }
+
+/** The wait that a call was given. */
+export function waitOf(options: WaitOptions, call: string): Wait {
+  checkObject(options)
+  const { signal, timeout = TIMEOUT, ...unknown } = options
+  refuseOthers(unknown, call)
+  checkWait({ signal, timeout })
+  return { signal, timeout }
+}
+
+export function readOf(options: ReadOptions): { wait: Wait; consistency: Consistency } {
+  checkObject(options)
+  const { consistency = 'strong', ...wait } = options
+  if (consistency !== 'strong' && consistency !== 'session' && consistency !== 'eventual') {
+    throw invalidOption('consistency', `'strong', 'session' or 'eventual'`)
+  }
+  return { wait: waitOf(wait, 'read'), consistency }
+}
+
+export function lockOf(options: LockOptions, call: string): { wait: Wait; ttl: number } {
+  checkObject(options)
+  const { ttl = TTL, ...wait } = options
+  if (!Number.isSafeInteger(ttl) || ttl < MIN_TTL || ttl > MAX_TTL) {
+    throw invalidOption('ttl', `a whole number of ms from ${MIN_TTL} to ${MAX_TTL}`)
+  }
+  return { wait: waitOf(wait, call), ttl }
+}
+
+export function watchOf(options: WatchOptions): { from: number | undefined; signal: AbortSignal | undefined } {
+  checkObject(options)
+  const { from, signal, ...unknown } = options
+  refuseOthers(unknown, 'watch')
+  checkWait({ signal })
+  if (from !== undefined && !isCount(from)) throw invalidOption('from', 'an index: a whole number, not negative')
+  return { from, signal }
+}
+
+export function checkName(name: unknown): asserts name is string {
+  if (!isName(name, MAX_NAME_BYTES)) throw invalidOption('name', `a text of 1 to ${MAX_NAME_BYTES} bytes`)
+}
+
+export function checkKey(key: unknown): asserts key is string {
+  if (typeof key !== 'string' || !key.isWellFormed()) throw invalidOption('key', 'a text')
+}
+
+function isName(value: unknown, limit: number): value is string {
+  return typeof value === 'string' && value !== '' && value.isWellFormed() && Buffer.byteLength(value) <= limit
+}
+
+export function checkObject(options: unknown): void {
+  if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object')
+}
+
+function refuseOthers(unknown: object, call: string): void {
+  for (const [key, value] of Object.entries(unknown)) {
+    if (value !== undefined) throw invalidOption(key, `left out: ${call} has no such option`)
+  }
+}

@@ -1,0 +1,27 @@
+/** The record of an agent's placement in a consensus group's state. */
+
+import { unpack } from '../../protocols/envelope/messagepack.ts'
+import type { Placed } from '../agent/placement/types.ts'
+
+/** The section of the group's state that holds placements. */
+export const MEMBERS = 'members'
+
+/** `at` is the current node, `since` the fencing token, and `to` the target of a pending move. */
+export interface PlacementRecord {
+  readonly at: string
+  readonly since: number
+  readonly to?: string | undefined
+}
+
+export function recordOf(value: Uint8Array): PlacementRecord | undefined {
+  return unpack(value) as PlacementRecord | undefined
+}
+
+export function placedOf(agent: string, { at, since, to }: PlacementRecord): Placed {
+  return { agent, peer: at, since, to }
+}
+
+/** The membership key under which a node offers to host the agent. */
+export function candidateKey(agent: string): string {
+  return `placed/${agent}`
+}

@@ -1,0 +1,78 @@
+import type { Clock } from '../../base/ports.ts'
+import { sizeOf } from '../core/raft/log.ts'
+import type { Entry, Snapshot } from '../core/raft/types.ts'
+import { AppliedHistory } from './applied-history.ts'
+import { AppliedWaiters } from './applied-waiters.ts'
+import { LogWatchers } from './log-watchers.ts'
+import type { LeaderProposals } from './proposals.ts'
+import type { Applied, Replicated } from './types.ts'
+
+export interface ApplierComponents {
+  readonly clock: Clock
+  readonly state: Replicated
+  readonly proposals: LeaderProposals
+  /** Index of the snapshot that the state machine begins with. */
+  readonly index: number
+  /** The latest snapshot that the state machine has or had. */
+  latest(): Snapshot
+}
+
+/** The state machine, and all who wait for what is applied to it. */
+export class Applier {
+  readonly history: AppliedHistory
+  readonly waiters: AppliedWaiters
+  readonly followers: LogWatchers
+  /** What the state machine has. */
+  index: number
+  readonly #components: ApplierComponents
+
+  constructor(components: ApplierComponents) {
+    const { clock, index, latest } = components
+    this.#components = components
+    this.index = index
+    this.history = new AppliedHistory(index + 1)
+    this.waiters = new AppliedWaiters(clock)
+    this.followers = new LogWatchers({ clock, history: this.history, snapshot: latest })
+  }
+
+  /** All of a batch; on disk already. */
+  apply(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      if (entry.index <= this.index) continue
+      this.history.add(sizeOf(entry), entry.kind === 'command' ? this.#command(entry, entry.data) : undefined)
+      this.index = entry.index
+    }
+    this.#components.proposals.settle()
+    this.#advanced()
+  }
+
+  #command({ index, term }: Entry, data: Uint8Array): Applied | undefined {
+    const { state, proposals } = this.#components
+    const outcome = state.apply(data, { index, term })
+    proposals.applied(index, term, outcome)
+    const { applied } = state
+    return applied && { index, term, part: applied.part, body: applied.body, outcome }
+  }
+
+  /** A leader's snapshot has taken the place of all. Throws `ERR_CORRUPT`. */
+  restore({ index, data }: Snapshot): void {
+    this.#components.state.restore(data)
+    this.history.restart(index + 1)
+    this.index = index
+  }
+
+  /** Those who wait for what was restored are told once the snapshot counts as the latest. */
+  restored(): void {
+    this.#advanced()
+  }
+
+  #advanced(): void {
+    this.waiters.reached(this.index)
+    this.followers.wake()
+  }
+
+  stop(error: Error): void {
+    this.waiters.stop(error)
+    this.followers.stop()
+  }
+}

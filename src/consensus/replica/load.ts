@@ -1,0 +1,239 @@
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Disk } from '../../base/ports.ts'
+import type { Change, Store } from '../../storage/types.ts'
+import type { Configuration, Entry, HardState, Snapshot } from '../core/raft/types.ts'
+import { Generation } from './generation.ts'
+import { Keys, RaftStore } from './raft-store.ts'
+import {
+  type Base,
+  corrupt,
+  decodeBase,
+  decodeLogRecord,
+  decodeRecovery,
+  decodeWitness,
+  encodeBase,
+  encodeRecovery,
+  type RecoveryRecord
+} from './records.ts'
+import { latestRestore } from './restore-marker.ts'
+
+/** What a replica begins with. */
+export interface LoadedReplica {
+  readonly store: RaftStore
+  readonly hardState: HardState
+  readonly snapshot: Snapshot
+  readonly entries: readonly Entry[]
+  readonly recovery: RecoveryRecord
+}
+
+/**
+ * What the store has of a group; of one that it does not know, the first configuration.
+ *
+ * Rejects with `ERR_CORRUPT` where anything is missing that the replica once had: a vote or an entry that it forgot may
+ * have made a leader or been counted as committed, so whoever goes on with the rest breaks Raft's promises (Alagappan et
+ * al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). That all of it is missing, or all since an older
+ * copy of the store, is known by `marks`, a folder that is not lost with it. `ERR_VOTERS_MISMATCH` where the group was
+ * opened with other voters before.
+ *
+ * After a restore or repair the replica does not vote, so missing records are tolerated and the intact prefix is kept.
+ */
+export async function loadReplica(
+  store: Store,
+  group: string,
+  self: string,
+  first: Configuration,
+  marks?: Disk | undefined
+): Promise<LoadedReplica> {
+  const keys = new Keys(group)
+  const generation = new Generation(store, marks, group, keys.generation)
+  const found = await inspect(store, group, marks)
+  const { fresh, data, log, restoreId } = found
+  const base = fresh ? newBase(first, self) : found.base
+  if (!fresh) checkVoters(group, first.voters, found)
+  await dropParts(store, keys, base)
+  const recovery = { ...found.recovery, restoreId }
+  const newlyRestored = restoreId !== found.recovery.restoreId
+  if (!fresh || newlyRestored) await generation.advance()
+  if (newlyRestored) await acceptRestore(store, keys, found, recovery)
+  const { hardState, entries, kept } = log
+  const raftStore = new RaftStore(store, keys, { base, kept, hardState, fresh, begin: () => generation.advance() })
+  return { store: raftStore, hardState, snapshot: { ...base.snapshot, data }, entries, recovery }
+}
+
+interface Contents {
+  /** The store has no usable data of the group. */
+  fresh: boolean
+  base: Base
+  /** The snapshot's bytes. */
+  data: Uint8Array
+  readonly log: Log
+}
+
+interface Inspection extends Contents {
+  /** The latest one in the log. */
+  readonly configuration: Configuration
+  readonly recovery: RecoveryRecord
+  /** The latest restore of the data folder. It differs from the record's until the group has been opened. */
+  readonly restoreId: string
+}
+
+const NO_MEMBERS: Configuration = { voters: [], outgoing: [], learners: [] }
+const NO_RECOVERY: RecoveryRecord = {
+  restored: false,
+  request: undefined,
+  restoreId: '',
+  epoch: 0,
+  announcer: '',
+  former: []
+}
+
+/** Reads a group without changing the store. Rejects with `ERR_CORRUPT` as `loadReplica` does. */
+export async function inspect(store: Store, group: string, marks: Disk | undefined): Promise<Inspection> {
+  const keys = new Keys(group)
+  const value = await store.get(keys.recovery)
+  const record = value === undefined ? NO_RECOVERY : decodeRecovery(value)
+  const restoreId = await latestRestore(marks)
+  const newlyRestored = restoreId !== record.restoreId
+  if (!newlyRestored) await new Generation(store, marks, group, keys.generation).check()
+  const contents = emptyContents()
+  try {
+    await readContents(store, keys, contents)
+  } catch (error) {
+    if (!newlyRestored || !(error instanceof MeshError) || error.code !== 'ERR_CORRUPT') throw error
+    forgetBaseCommit(contents)
+  }
+  const { base, log } = contents
+  const configuration =
+    log.entries.findLast((entry) => entry.kind === 'configuration')?.configuration ?? base.snapshot.configuration
+  return { ...contents, configuration, restoreId, recovery: { ...record, restored: record.restored || newlyRestored } }
+}
+
+function emptyContents(): Contents {
+  const base = newBase(NO_MEMBERS, '')
+  return { fresh: true, base, data: new Uint8Array(), log: { hardState: base.hardState, entries: [], kept: [] } }
+}
+
+/** Fills `contents` step by step, so that it holds the intact prefix if this rejects. */
+async function readContents(store: Store, keys: Keys, contents: Contents): Promise<void> {
+  const value = await store.get(keys.base)
+  if (value !== undefined) {
+    const base = decodeBase(value)
+    contents.data = await readSnapshot(store, keys, base)
+    contents.base = base
+    contents.fresh = false
+    contents.log.hardState = base.hardState
+  }
+  await readRecords(store, keys, contents)
+}
+
+/** The base may be newer than the records that are left, so its commit index may cover entries that were replaced. */
+function forgetBaseCommit(contents: Contents): void {
+  const { base, log } = contents
+  contents.base = { ...base, hardState: { ...base.hardState, commit: base.snapshot.index } }
+  if (log.hardState === base.hardState) log.hardState = contents.base.hardState
+}
+
+/** Atomically records the restore and deletes the records after the intact prefix. */
+async function acceptRestore(
+  store: Store,
+  keys: Keys,
+  { fresh, base, log }: Contents,
+  recovery: RecoveryRecord
+): Promise<void> {
+  const changes: Change[] = [
+    { key: keys.recovery, value: encodeRecovery(recovery) },
+    { key: keys.base, value: fresh ? undefined : encodeBase(base) },
+    { key: keys.witness, value: undefined }
+  ]
+  const [from, end] = [keys.record(base.first), keys.record(base.first + log.kept.length)]
+  for await (const [key] of store.entries(keys.records)) {
+    if (key < from || key >= end) changes.push({ key, value: undefined })
+  }
+  await store.write(changes)
+}
+
+/** Who is not in the group from the beginning knows nobody, votes for whom it likes and never stands for election. */
+function newBase(first: Configuration, self: string): Base {
+  const known = first.voters.includes(self) || first.learners.includes(self)
+  const configuration = known ? first : NO_MEMBERS
+  return {
+    first: 1,
+    hardState: { term: 0, vote: undefined, commit: 0 },
+    snapshot: { index: 0, term: 0, configuration },
+    snapshotBytes: 0,
+    snapshotParts: 0,
+    voters: first.voters
+  }
+}
+
+async function readSnapshot(store: Store, keys: Keys, base: Base): Promise<Uint8Array> {
+  const { snapshot, snapshotBytes, snapshotParts } = base
+  const data = new Uint8Array(snapshotBytes)
+  let at = 0
+  for (let part = 0; part < snapshotParts; part++) {
+    const bytes = await store.get(keys.part(snapshot.index, part))
+    if (bytes === undefined || at + bytes.byteLength > snapshotBytes)
+      throw corrupt(`part ${part} of the snapshot at ${snapshot.index} is not there`)
+    data.set(bytes, at)
+    at += bytes.byteLength
+  }
+  if (at !== snapshotBytes) throw corrupt(`${at} of ${snapshotBytes} bytes of the snapshot at ${snapshot.index}`)
+  return data
+}
+
+/** Of snapshots that a crash left half-written, or whose removal it undid. */
+async function dropParts(store: Store, keys: Keys, { snapshot, snapshotParts }: Base): Promise<void> {
+  const current = new Set(Array.from({ length: snapshotParts }, (_, part) => keys.part(snapshot.index, part)))
+  for await (const [key] of store.entries(keys.snapshots))
+    if (!current.has(key)) store.writeLater([{ key, value: undefined }])
+}
+
+interface Log {
+  hardState: HardState
+  readonly entries: Entry[]
+  readonly kept: number[]
+}
+
+/** Replays the records in their order: the first entry of each voids whatever stands at or after its index. */
+async function readRecords(store: Store, keys: Keys, { base, fresh, log }: Contents): Promise<void> {
+  for await (const [key, value] of store.entries(keys.records)) {
+    const number = base.first + log.kept.length
+    if (fresh || key !== keys.record(number)) throw corrupt(`record ${number} is missing before ${key}`)
+    // The entries are views of the record, which would otherwise keep the store's read buffer alive.
+    const { hardState, entries } = decodeLogRecord(new Uint8Array(value))
+    for (const entry of entries) replay(log.entries, entry, base.snapshot.index)
+    log.hardState = hardState ?? log.hardState
+    log.kept.push(entries.at(-1)?.index ?? 0)
+  }
+  const witness = await store.get(keys.witness)
+  const last = base.first + log.kept.length - 1
+  if (witness !== undefined && (fresh || decodeWitness(witness) > last))
+    throw corrupt(`record ${decodeWitness(witness)} is missing after ${last}`)
+}
+
+function replay(entries: Entry[], entry: Entry, snapshot: number): void {
+  if (entry.index <= snapshot) return
+  const at = entry.index - snapshot - 1
+  if (at > entries.length) throw corrupt(`no entry ${snapshot + entries.length + 1} before ${entry.index}`)
+  entries.length = at
+  entries.push(entry)
+}
+
+/** Whoever was never a member has nobody to disagree with. */
+function checkVoters(
+  group: string,
+  given: readonly string[],
+  { base, configuration: now, recovery }: Inspection
+): void {
+  const first = base.voters
+  if (now.voters.length === 0) return
+  if ([first, now.voters, now.outgoing].some((voters) => isSame(voters, given))) return
+  // After a recovery the program may still name the voters from before it.
+  if (given.every((peer) => recovery.former.includes(peer))) return
+  const text = `the group ${group} has other voters than it is opened with`
+  throw new MeshError('ERR_VOTERS_MISMATCH', text, { details: { group, voters: now.voters, first, given } })
+}
+
+function isSame(a: readonly string[], b: readonly string[]): boolean {
+  return a.length === b.length && a.every((id) => b.includes(id))
+}

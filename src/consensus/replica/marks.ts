@@ -1,0 +1,21 @@
+import type { Disk } from '../../base/ports.ts'
+import { readCheckedFile, writeCheckedFile } from '../../storage/checked-file.ts'
+import { storageError } from '../../storage/errors.ts'
+
+/** Reads a mark: a small text file kept outside the store. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
+export async function readMark(marks: Disk, name: string): Promise<string | undefined> {
+  try {
+    return (await readCheckedFile(marks, name))?.toString()
+  } catch (cause) {
+    throw storageError(`Cannot read groups/${name} in the data folder`, cause)
+  }
+}
+
+/** Replaces a mark atomically and durably. Rejects with `ERR_STORAGE`. */
+export async function writeMark(marks: Disk, name: string, text: string): Promise<void> {
+  try {
+    await writeCheckedFile(marks, name, Buffer.from(text))
+  } catch (cause) {
+    throw storageError(`Cannot write groups/${name} in the data folder`, cause)
+  }
+}

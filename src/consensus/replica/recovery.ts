@@ -1,0 +1,161 @@
+import { isMember } from '../core/raft/configuration.ts'
+import { type RecoveryEffect, RecoveryGuard } from '../core/raft/recovery-guard.ts'
+import type { Configuration, Message } from '../core/raft/types.ts'
+import type { RaftDriver, RaftDriverComponents } from './raft-driver.ts'
+import type { RecoveryPhase, RecoveryStatus } from './types.ts'
+
+export interface RecoveryComponents extends RaftDriverComponents {
+  /** The voters that the program opened the group with. */
+  readonly founders: readonly string[]
+  isAlive(peer: string): boolean
+}
+
+export const RECOVERY_MESSAGES: Readonly<Record<RecoveryPhase, string>> = {
+  restored:
+    "This node's data is an older copy, so it does not vote until it has caught up with a leader. " +
+    'If the other voters cannot elect one, run "phoenix consensus recover" on the node with the newest data.',
+  fenced: 'The group was recovered on another node. This node is a client until changeVoters() adds it again.',
+  rejoined: 'This node takes part in the group again.',
+  recovered: "The group continues from this node's data. Any writes that this node did not have are lost.",
+  conflict:
+    'Another node has seen a different history of this group. ' +
+    'Stop all members and run "phoenix consensus recover" on the node whose data you want to keep.'
+}
+
+/** Driver of `RecoveryGuard`: stores its state, keeps Raft from campaigning, starts epochs and reports events. */
+export class Recovery {
+  readonly #components: RecoveryComponents
+  readonly #engine: RaftDriver
+  readonly #guard: RecoveryGuard
+  #status: RecoveryStatus | undefined
+  #startingEpoch = false
+  #startedEpoch = false
+  #reportedConflict = false
+
+  constructor(components: RecoveryComponents, engine: RaftDriver) {
+    this.#components = components
+    this.#engine = engine
+    this.#guard = new RecoveryGuard({
+      raft: engine.view,
+      state: components.loaded.recovery,
+      founders: components.founders,
+      isAlive: components.isAlive,
+      sink: { push: (effect) => this.#perform(effect) }
+    })
+  }
+
+  get status(): RecoveryStatus | undefined {
+    return this.#status
+  }
+
+  /** The peer that a fenced replica refers clients to. */
+  get announcer(): string {
+    return this.#guard.state.announcer
+  }
+
+  /** Completes a recovery that the operator requested while the node was stopped. Call it before any other method. */
+  async start(): Promise<void> {
+    const { self, loaded } = this.#components
+    const { request, restoreId } = loaded.recovery
+    if (request === restoreId) await this.#startEpoch({ voters: [self], outgoing: [], learners: [] })
+    else this.#refresh()
+  }
+
+  admit(message: Message, known: boolean): boolean {
+    return !this.#startingEpoch && this.#guard.admit(message, known)
+  }
+
+  tick(): void {
+    if (this.#startingEpoch || this.#engine.ended !== undefined) return
+    this.#guard.tick()
+    this.#refresh()
+  }
+
+  /**
+   * A client has seen `index` committed. If the group's log ends before it, all voters went back without being marked
+   * as restored. The claim cannot be verified, so it starts an epoch only where that loses nothing: on a single voter,
+   * and once per process.
+   */
+  clientSaw(index: number, peer: string): void {
+    const { id, log, role, configuration } = this.#engine.view
+    if (index <= log.last || this.#status !== undefined || this.#engine.ended !== undefined) return
+    const { voters, outgoing } = configuration
+    if (voters.length === 1 && voters[0] === id && outgoing.length === 0) {
+      if (!this.#startedEpoch) void this.#startEpoch(configuration)
+    } else if (role === 'leader' && !this.#reportedConflict) {
+      // A deposed leader is behind too, so a quorum must confirm this one first.
+      this.#engine.reads.add().then(
+        () => this.#reportConflict(peer),
+        () => {}
+      )
+      this.#engine.gather()
+    }
+  }
+
+  #perform(effect: RecoveryEffect): void {
+    switch (effect.kind) {
+      case 'send':
+        this.#components.send(effect.message)
+        break
+      case 'save':
+        if (this.#startingEpoch) break
+        this.#save().catch((error) => this.#engine.fail(error))
+        this.#refresh()
+        break
+      case 'start-epoch':
+        void this.#startEpoch(this.#engine.view.configuration)
+        break
+      case 'conflict':
+        this.#reportConflict(effect.peer)
+        break
+    }
+  }
+
+  /** The record is saved after the snapshot, so a crash in between repeats the recovery. A failure ends the replica. */
+  async #startEpoch(configuration: Configuration): Promise<void> {
+    const engine = this.#engine
+    this.#startingEpoch = this.#startedEpoch = true
+    try {
+      this.#guard.startedEpoch(await engine.startEpoch(configuration, this.#guard.state.epoch))
+      await this.#save()
+    } catch (error) {
+      engine.fail(error)
+      return
+    }
+    this.#startingEpoch = false
+    this.#status = undefined
+    engine.abstain(false)
+    engine.input({ kind: 'campaign' })
+    this.#report('recovered')
+  }
+
+  #save(): Promise<void> {
+    const { store, recovery } = this.#components.loaded
+    return store.saveRecovery({ ...this.#guard.state, restoreId: recovery.restoreId, request: undefined })
+  }
+
+  #refresh(): void {
+    const status = this.#currentStatus()
+    if (status === this.#status) return
+    this.#status = status
+    this.#engine.abstain(status !== undefined)
+    this.#report(status ?? 'rejoined')
+  }
+
+  #currentStatus(): RecoveryStatus | undefined {
+    if (this.#guard.fenced) return 'fenced'
+    return this.#guard.state.restored ? 'restored' : undefined
+  }
+
+  #reportConflict(peer: string): void {
+    if (this.#reportedConflict) return
+    this.#reportedConflict = true
+    this.#report('conflict', peer)
+  }
+
+  #report(phase: RecoveryPhase, peer?: string): void {
+    const { group, self, report } = this.#components
+    if (!isMember(this.#engine.view.configuration, self)) return
+    report({ kind: 'consensus-recovery', group, phase, message: RECOVERY_MESSAGES[phase], ...(peer && { peer }) })
+  }
+}

@@ -1,0 +1,108 @@
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Clock } from '../../base/ports.ts'
+import { Wakeup } from '../../base/wakeup.ts'
+import type { Deliver, Inbound } from '../../messaging/inbound.ts'
+import { HoldBack, type HoldBackEffect } from './core/hold-back.ts'
+import { SequencedInbound } from './sequenced-inbound.ts'
+import { parseQueueKey, queueKeyOf } from './sequences.ts'
+
+export interface SequencerEvent {
+  kind: 'sequence-voided'
+  /** The group that gave the numbers. */
+  group: string
+  /** Whom the messages were for. */
+  agent: string
+  key: string
+  /** These did not come in time: what comes of them now is sent under another number. */
+  from: number
+  to: number
+}
+
+export interface SequencerComponents {
+  readonly clock: Clock
+  readonly gapTimeout: number
+  /** Takes what is to be handled. */
+  readonly deliver: Deliver
+  emit(event: SequencerEvent): void
+}
+
+/** Messages that wait: two windows of credit, as those in causal order. */
+const WAITING = 8_192
+/** Sequences remembered: some 200 bytes each. A guess. */
+const SEQUENCES = 16_384
+
+/** Hands what has a place in total order to its agent when its turn comes: the driver of `HoldBack`. */
+export class Sequencer {
+  readonly #components: SequencerComponents
+  readonly #machine: HoldBack<SequencedInbound>
+  readonly #sink = { push: (effect: HoldBackEffect<SequencedInbound>) => this.#perform(effect) }
+  readonly #wakeup: Wakeup
+  #stopped: MeshError | undefined
+
+  constructor(components: SequencerComponents) {
+    this.#components = components
+    this.#machine = new HoldBack({ gapTimeout: components.gapTimeout, waiting: WAITING, sequences: SEQUENCES })
+    const tick = (now: number) => this.#machine.tick(now, this.#sink)
+    this.#wakeup = new Wakeup(components.clock, () => this.#machine.wakeAt, tick)
+  }
+
+  /** Messages that wait for their turn. */
+  get waiting(): number {
+    return this.#machine.waiting
+  }
+
+  readonly deliver = (inbound: Inbound): void => {
+    const { extra, attributes } = inbound.message as WireMessage
+    if (extra?.sequence === undefined) this.#components.deliver(inbound)
+    else if (this.#stopped !== undefined) inbound.refuse(this.#stopped)
+    else {
+      const { sequence: number, settled = 0 } = extra
+      const sequence = queueKeyOf(attributes, extra)
+      const placed = new SequencedInbound(inbound, { sequence, number, settled }, this.#ended)
+      const before = this.#machine.waiting
+      this.#machine.arrive(placed, this.#components.clock.monotonic(), this.#sink)
+      if (this.#machine.waiting > before) placed.hold()
+      this.#wakeup.arm()
+    }
+  }
+
+  stop(): void {
+    this.#wakeup.stop()
+    this.#stopped = new MeshError('ERR_STOPPED', 'the node is stopped')
+    for (const inbound of this.#machine.clear()) inbound.refuse(this.#stopped)
+  }
+
+  readonly #ended = (inbound: SequencedInbound, over: boolean): void => {
+    if (this.#stopped !== undefined) return
+    this.#machine.ended(inbound, over, this.#components.clock.monotonic(), this.#sink)
+    this.#wakeup.arm()
+  }
+
+  #perform(effect: HoldBackEffect<SequencedInbound>): void {
+    switch (effect.kind) {
+      case 'deliver':
+        this.#components.deliver(effect.item)
+        break
+      case 'refuse':
+        effect.item.refuse(effect.reason === 'void' ? voided(effect.item) : full())
+        break
+      case 'void':
+        this.#components.emit({
+          kind: 'sequence-voided',
+          ...parseQueueKey(effect.sequence),
+          from: effect.from,
+          to: effect.to
+        })
+        break
+    }
+  }
+}
+
+function voided({ number }: SequencedInbound): MeshError {
+  return new MeshError('ERR_VOIDED', `number ${number} was given up here: another is needed`)
+}
+
+function full(): MeshError {
+  return new MeshError('ERR_QUEUE_FULL', 'too much waits for its turn in total order')
+}

@@ -1,0 +1,210 @@
+import { MeshError } from '../../../protocols/errors.ts'
+import type { CommitRetry, Deliver, Inbound } from '../../messaging/inbound.ts'
+import type { Change, Store } from '../../storage/types.ts'
+import { isRetryableWrite } from '../../storage/write-retry.ts'
+import type { DedupWindow } from '../core/dedup-window.ts'
+import { DeliveryRecord } from './delivery-record.ts'
+import { type DeliveryRecorder, NumberedInbound } from './numbered-inbound.ts'
+
+/** What the deliveries of one host need beyond them. */
+export interface ProducerHost {
+  readonly store: Store
+  /** Any integer, which no peer knows. */
+  readonly entropy: number
+  readonly deliver: Deliver
+  /** Something of it was handled, and is to be written before long. */
+  gathered(producer: Producer): void
+  /** Its handled messages could not be recorded. The write is to be tried again later. */
+  retryLater(producer: Producer): void
+  /** Whether the latest write failed. */
+  readonly failing: boolean
+  /** Tries a small write. Resolves with its error, if any. */
+  checkDisk(): Promise<MeshError | undefined>
+  /** Writes all that the producers have gathered, with the `changes` of `committing`. Rejects with `ERR_STORAGE`. */
+  write(producers: readonly Producer[], changes: readonly Change[], committing?: NumberedInbound): Promise<void>
+  /** Its record cannot be read. */
+  lost(producer: Producer): void
+}
+
+/**
+ * One host that sends numbered messages: its record is read when the first of them comes, and what comes meanwhile waits
+ * in order. Invariant: whatever it was told is handled is in `#gathered`, or in a write on its way, or in the store.
+ */
+export class Producer implements DeliveryRecorder {
+  readonly peer: string
+  readonly #record: DeliveryRecord
+  readonly #host: ProducerHost
+  #deliveries: DedupWindow<NumberedInbound> | undefined
+  #waiting: Inbound[] = []
+  #gathered: NumberedInbound[] = []
+  /** Deliveries not settled yet, those of former epochs included. */
+  #open = 0
+  /** Writes of its record that are on their way, and what the store calls the last of them. */
+  #writes = 0
+  #version = 0
+  /** Asked for since somebody looked for one to let go of. */
+  used = true
+
+  constructor(peer: string, host: ProducerHost) {
+    this.peer = peer
+    this.#record = new DeliveryRecord(peer, host.store)
+    this.#host = host
+    void this.#load()
+  }
+
+  /** Nothing of it is lost if it is forgotten and read again. */
+  get idle(): boolean {
+    return this.#deliveries !== undefined && this.#open === 0 && this.#waiting.length === 0
+  }
+
+  receive(inbound: Inbound): void {
+    this.used = true
+    const deliveries = this.#deliveries
+    if (deliveries !== undefined && this.#waiting.length === 0 && !this.#host.failing) {
+      this.#judge(deliveries, inbound)
+      return
+    }
+    inbound.detach()
+    if (this.#waiting.push(inbound) === 1 && deliveries !== undefined) void this.#judgeWaiting(deliveries)
+  }
+
+  /** New messages are refused while the disk refuses writes, because their outcome could not be recorded. */
+  async #judgeWaiting(deliveries: DedupWindow<NumberedInbound>): Promise<void> {
+    const failure = this.#host.failing ? await this.#host.checkDisk() : undefined
+    for (const inbound of this.#waiting.splice(0)) this.#judge(deliveries, inbound, failure)
+  }
+
+  async #load(): Promise<void> {
+    const { store, entropy } = this.#host
+    let deliveries: DedupWindow<NumberedInbound>
+    try {
+      deliveries = await this.#record.load(entropy)
+    } catch (error) {
+      // The next that comes tries again.
+      this.#host.lost(this)
+      for (const inbound of this.#waiting) inbound.refuse(error)
+      return
+    }
+    this.#version = store.version(this.#record.key)
+    this.#deliveries = deliveries
+    await this.#judgeWaiting(deliveries)
+  }
+
+  #judge(deliveries: DedupWindow<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
+    const place = inbound.place!
+    switch (deliveries.begin(place)) {
+      case 'new': {
+        if (diskFailure !== undefined) {
+          inbound.refuse(diskFailure)
+          break
+        }
+        const delivery = new NumberedInbound(inbound, place, this)
+        this.#open++
+        deliveries.start(delivery)
+        this.#host.deliver(delivery)
+        break
+      }
+      case 'under-way':
+        deliveries.underWay(place.number)!.join(inbound)
+        break
+      case 'done':
+        inbound.again()
+        break
+      case 'fenced':
+        inbound.refuse(new MeshError('ERR_FENCED', `epoch ${place.epoch} of ${inbound.peer} is over`))
+        break
+      case 'full':
+        inbound.refuse(new MeshError('ERR_LIMIT', `${inbound.peer} left too many gaps between what was handled`))
+        break
+    }
+  }
+
+  // ---- DeliveryRecorder --------------------------------------------------------------------------------------------
+
+  record(delivery: NumberedInbound): void {
+    if (this.#gathered.push(delivery) === 1) this.#host.gathered(this)
+  }
+
+  commit(delivery: NumberedInbound, changes: readonly Change[], retry?: CommitRetry): Promise<void> {
+    const write = (): Promise<void> => {
+      this.#gathered.push(delivery)
+      return this.#host.write([this], changes, delivery)
+    }
+    return (retry === undefined ? write() : retry(write)).catch((error: unknown) => {
+      this.#reject(delivery, error)
+      throw error
+    })
+  }
+
+  refused(delivery: NumberedInbound): void {
+    this.#end(delivery)
+  }
+
+  // ---- writing -----------------------------------------------------------------------------------------------------
+
+  /** What was gathered, which is the caller's to bring to its end: `changes` that are `written`, then `acknowledge`; or `fail`. */
+  take(): NumberedInbound[] {
+    const gathered = this.#gathered
+    if (gathered.length === 0) return gathered
+    this.#gathered = []
+    this.#writes++
+    return gathered
+  }
+
+  /**
+   * The record with these counted as done. Throws `ERR_STORAGE` where an earlier write has failed and nobody here was told
+   * yet: memory still counts as done then what will be taken back, and a record of it would make a loss of that.
+   */
+  changes(deliveries: readonly NumberedInbound[]): Change[] {
+    if (this.#host.store.version(this.#record.key) !== this.#version) {
+      throw new MeshError('ERR_STORAGE', 'a write before this one failed', { details: { reason: 'behind' } })
+    }
+    for (const delivery of deliveries) this.#deliveries!.done(delivery)
+    return this.#record.changes(this.#deliveries!, deliveries)
+  }
+
+  /** The record was given to the store. */
+  written(): void {
+    this.#version = this.#host.store.version(this.#record.key)
+    this.#record.given()
+  }
+
+  /** It is on disk. */
+  acknowledge(deliveries: readonly NumberedInbound[]): void {
+    this.#ended()
+    for (const delivery of deliveries) {
+      this.#end(delivery)
+      delivery.acknowledge()
+    }
+  }
+
+  /**
+   * The write failed. Messages whose handlers have returned stay in progress until a later write records them.
+   * `committing` must not be recorded without its changes, so `commit` decides about it.
+   */
+  fail(deliveries: readonly NumberedInbound[], error: unknown, committing: NumberedInbound | undefined): void {
+    this.#ended()
+    this.#record.failed()
+    for (const delivery of deliveries) {
+      this.#deliveries!.undone(delivery)
+      if (delivery === committing) continue
+      if (isRetryableWrite(error)) this.#gathered.push(delivery)
+      else this.#reject(delivery, error)
+    }
+    if (this.#gathered.length > 0) this.#host.retryLater(this)
+  }
+
+  #reject(delivery: NumberedInbound, error: unknown): void {
+    this.#end(delivery)
+    delivery.reject(error)
+  }
+
+  #ended(): void {
+    if (--this.#writes === 0) this.#version = this.#host.store.version(this.#record.key)
+  }
+
+  #end(delivery: NumberedInbound): void {
+    this.#open--
+    this.#deliveries!.end(delivery)
+  }
+}

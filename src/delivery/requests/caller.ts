@@ -1,0 +1,370 @@
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { MeshError, wasThrown } from '../../../protocols/errors.ts'
+import { aborted, bounded } from '../../base/bounded-wait.ts'
+import { cancellableIterable } from '../../base/cancellable-iterable.ts'
+import type { Requester } from '../../messaging/client-call.ts'
+import type { Serve } from '../../messaging/served-call.ts'
+import type { Template } from '../../messaging/templates.ts'
+import { outcomeOf } from '../../routing/core/outcome.ts'
+import { RefusedHosts } from '../../routing/core/refused-hosts.ts'
+import type { Member } from '../../routing/core/target-group.ts'
+import { isSilence } from '../failures.ts'
+import { wasReturned } from '../sender/job-pools.ts'
+import { checkWithin } from '../sender/send-policy.ts'
+import { LocalCalls } from './local-calls.ts'
+import {
+  type AgentCallOptions,
+  attempted,
+  type CallerComponents,
+  type CallOptions,
+  type OpenCall,
+  type OutgoingRequest,
+  streamOf
+} from './outgoing-request.ts'
+import { RemoteCalls } from './remote-calls.ts'
+import { requestTimedOut } from './timeouts.ts'
+
+/** Members tried for one request, those aside that had no room for it. */
+const MAX_ATTEMPTS = 4
+/** Asks for a stream, whose reader hears all. */
+const NOBODY: Requester = { replied: () => {}, failed: () => {} }
+
+const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
+  options: {
+    overrides: undefined,
+    constraints: undefined,
+    timeout: undefined,
+    signal: undefined,
+    idempotent: false,
+    internal: true
+  },
+  deadline: undefined,
+  stream: true,
+  attempt: 1,
+  began: 0,
+  ticket: 0,
+  since: 0
+}
+/** Timers may fire this much before a deadline, because they count whole milliseconds from the start of a turn. */
+const TIMER_SLACK_MS = 10
+
+/** Brings requests to agents, and the replies back: whom to ask, and whether to ask another. */
+export class Caller {
+  readonly #components: CallerComponents
+  readonly #local: LocalCalls
+  readonly #remote: RemoteCalls
+  #stopped = false
+  #outstanding = 0
+  #countedUpTo = Infinity
+
+  constructor(parts: CallerComponents) {
+    this.#components = parts
+    this.#local = new LocalCalls(parts)
+    this.#remote = new RemoteCalls(parts)
+  }
+
+  /** Calls to other nodes end with their links. */
+  stop(): void {
+    this.#stopped = true
+    this.#local.stop()
+  }
+
+  request(template: Template, data: unknown, options: CallOptions): Promise<WireMessage> {
+    const question = this.#question(template, data, options, false)
+    const member = this.#choose(question)
+    return member === undefined ? this.#askWhoever(question, undefined) : this.#ask(member, question)
+  }
+
+  #question(template: Template, data: unknown, options: CallOptions, stream: boolean): OutgoingRequest {
+    const { timeout } = options
+    const { clock, pools, asked } = this.#components
+    const since = clock.monotonic()
+    const deadline = timeout === undefined ? undefined : since + timeout
+    const ticket = pools.nextTicket()
+    if (!stream && this.#countedUpTo === Infinity) this.#outstanding++
+    return { template, data, options, deadline, stream, attempt: 1, began: asked.begin(), ticket, since }
+  }
+
+  /** Unanswered requests that were made before `beginDrain`. Streams do not count, because they may never end. */
+  get outstanding(): number {
+    return this.#outstanding
+  }
+
+  beginDrain(): void {
+    this.#countedUpTo = this.#components.pools.nextTicket()
+  }
+
+  #concluded({ began, stream, ticket }: OutgoingRequest): void {
+    this.#components.asked.end(began)
+    if (!stream && ticket < this.#countedUpTo) this.#outstanding--
+  }
+
+  /** Sends a reservation for `JobPools`. It bypasses routing, throttles and circuits. */
+  reserve(peer: string, template: Template, data: unknown): OpenCall {
+    const { self, serve } = this.#components
+    const question: OutgoingRequest = { ...RESERVATION, template, data }
+    return peer === self ? this.#local.send(peer, serve, question, NOBODY) : this.#remote.send(peer, question, NOBODY)
+  }
+
+  #mustWait({ template, options, data }: OutgoingRequest): boolean {
+    return this.#components.pools.mustWait(template, options.constraints) && streamOf(data) === undefined
+  }
+
+  /** Waits in the pool's backlog. Resolves with undefined if ordinary routing has to decide. */
+  async #awaitWorker({
+    template,
+    options,
+    ticket,
+    since,
+    attempt,
+    deadline
+  }: OutgoingRequest): Promise<Member | undefined> {
+    const { pools, clock } = this.#components
+    const { promise, resolve, reject } = Promise.withResolvers<Member | undefined>()
+    const job = { template, ticket, since, attempts: attempt, wanted: options.constraints, gone: false }
+    pools.add(job, { dispatch: (_, member) => resolve(member), fail: (_, error) => reject(error) })
+    const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
+    try {
+      return await bounded(promise, clock, { timeout, signal: options.signal })
+    } finally {
+      job.gone = true
+    }
+  }
+
+  /** Who can be asked at once. Each choice counts as a probe of a circuit that is half open. */
+  #choose(question: OutgoingRequest): Member | undefined {
+    const { template, options } = question
+    const { name, attributes } = template
+    const { signal, constraints } = options
+    if (this.#stopped || signal?.aborted === true || this.#mustWait(question)) return undefined
+    return this.#components.router.choose(name, attributes.type, this.#components.links.turn.monotonic, constraints)
+  }
+
+  async #askWhoever(question: OutgoingRequest, avoid: Member | undefined): Promise<WireMessage> {
+    const kept = this.#kept(question)
+    const member = await this.#find(question, avoid)
+    return this.#ask(member, kept)
+  }
+
+  /** What the caller changes while somebody is looked for is not sent. */
+  #kept(question: OutgoingRequest): OutgoingRequest {
+    const { data } = question
+    try {
+      return streamOf(data) === undefined ? { ...question, data: this.#components.messageBuilder.copy(data) } : question
+    } catch (error) {
+      throw this.#failed(question, error)
+    }
+  }
+
+  /** Without a promise but the caller's own: most requests have nothing to wait for before they leave. */
+  #ask(member: Member, question: OutgoingRequest): Promise<WireMessage> {
+    const { type } = question.template.attributes
+    const { signal } = question.options
+    const began = this.#components.links.turn.monotonic
+    return new Promise((resolve, reject) => {
+      const abort = signal && ((): void => call.cancel(aborted(signal)))
+      const ended = (error: unknown): void => {
+        if (abort !== undefined) signal!.removeEventListener('abort', abort)
+        this.#ended(question, member, type, error, began)
+      }
+      const asker: Requester = {
+        replied: (reply) => {
+          ended(undefined)
+          this.#concluded(question)
+          resolve(reply)
+        },
+        failed: (error) => {
+          ended(error)
+          const again = this.#again(question, call, member, error)
+          if (again !== undefined) resolve(this.#askWhoever(again, member))
+          else reject(this.#failed(question, error, call))
+        }
+      }
+      const call = this.#send(member, question, asker)
+      if (signal?.aborted) abort!()
+      else signal?.addEventListener('abort', abort!, { once: true })
+    })
+  }
+
+  /** The parts as they come. Leaving the loop early cancels the remote handler. */
+  stream(template: Template, data: unknown, options: AgentCallOptions): AsyncIterableIterator<WireMessage, void> {
+    return cancellableIterable(options.signal, (signal) => this.#stream(template, data, { ...options, signal }))
+  }
+
+  async *#stream(template: Template, data: unknown, options: CallOptions): AsyncGenerator<WireMessage, void> {
+    let question = this.#question(template, data, options, true)
+    let member = this.#choose(question)
+    if (member === undefined) {
+      question = this.#kept(question)
+      member = await this.#find(question, undefined)
+    }
+    while (true) {
+      const call = this.#send(member, question, NOBODY)
+      const again = yield* this.#read(member, call, question)
+      if (again === undefined) return
+      question = again
+      member = await this.#find(question, member)
+    }
+  }
+
+  /** Returns what another member is to be asked, where nothing came of this one. */
+  async *#read(
+    member: Member,
+    call: OpenCall,
+    question: OutgoingRequest
+  ): AsyncGenerator<WireMessage, OutgoingRequest | undefined> {
+    const { signal } = question.options
+    const abort = (): void => call.cancel(aborted(signal!))
+    if (signal?.aborted) abort()
+    else signal?.addEventListener('abort', abort, { once: true })
+    const parts = call.reader!
+    const began = this.#components.links.turn.monotonic
+    // Of a call until it is answered, however long it goes on then.
+    let type: string | undefined = question.template.attributes.type
+    let failure: unknown
+    try {
+      const first = await parts.next()
+      this.#components.asked.end(question.began)
+      if (first.done === true) return undefined
+      this.#components.router.answered(member, type, this.#components.links.turn.monotonic)
+      type = undefined
+      let left = true
+      try {
+        yield first.value
+        left = false
+      } finally {
+        if (left) await parts.return?.()
+      }
+      yield* parts
+      return undefined
+    } catch (error) {
+      failure = error
+      const again = type === undefined ? undefined : this.#again(question, call, member, error)
+      if (again !== undefined) return again
+      if (type !== undefined) throw this.#failed(question, error, call)
+      // Its time was taken when the first part came.
+      this.#components.asked.failed++
+      throw this.#explained(question, error, true)
+    } finally {
+      signal?.removeEventListener('abort', abort)
+      this.#ended(question, member, type, failure, began)
+    }
+  }
+
+  /** Waits until somebody can be asked. */
+  async #find(question: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
+    try {
+      const waits = !this.#stopped && (question.returned === true || this.#mustWait(question))
+      const offered = waits ? await this.#awaitWorker(question) : undefined
+      return offered ?? (await this.#resolve(question, avoid))
+    } catch (error) {
+      throw this.#failed(question, error)
+    }
+  }
+
+  async #resolve(
+    { template, options, deadline, refusals }: OutgoingRequest,
+    avoid: Member | undefined
+  ): Promise<Member> {
+    const { router, clock, resolver } = this.#components
+    const { signal } = options
+    if (signal?.aborted) throw aborted(signal)
+    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'the node is stopped')
+    const open = avoid === undefined ? options.constraints : { ...options.constraints, avoid }
+    const constraints = refusals === undefined ? open : refusals.narrow(open)
+    const { name } = template
+    const { type } = template.attributes
+    let member = avoid && router.choose(name, type, clock.monotonic(), constraints)
+    while (member === undefined) {
+      const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
+      await resolver.resolve(name, type, constraints, { timeout, signal })
+      member = router.choose(name, type, this.#components.links.turn.monotonic, constraints)
+      // Whoever was called and finds no room waits again.
+      if (member === undefined && !router.throttled(name, type, clock.monotonic(), constraints))
+        throw new MeshError('ERR_NO_RESPONDERS', `${name} cannot be reached as asked`)
+    }
+    return member
+  }
+
+  #send(member: Member, question: OutgoingRequest, asker: Requester): OpenCall {
+    const { template } = question
+    const { type } = template.attributes
+    const { peer } = member.target.place
+    this.#components.router.began(member, type)
+    try {
+      const serve = this.#served(member)
+      if (serve !== undefined) {
+        if (peer !== this.#components.self) checkWithin(template, peer)
+        return this.#local.send(peer, serve, question, asker)
+      }
+      return this.#remote.send(peer, question, asker)
+    } catch (error) {
+      this.#ended(question, member, type, error)
+      throw this.#failed(question, error)
+    }
+  }
+
+  /** What answers without a link: this node's own agents, and hosts outside the mesh. */
+  #served({ target }: Member): Serve | undefined {
+    const { self, serve, foreign } = this.#components
+    const { peer } = target.place
+    return peer === self ? serve : foreign.at(peer)?.serve
+  }
+
+  /** What to ask another member after this one failed; undefined where something was executed, and may not be twice. */
+  #again(question: OutgoingRequest, call: OpenCall, member: Member, error: unknown): OutgoingRequest | undefined {
+    const { template, options, refusals = new RefusedHosts() } = question
+    if (wasReturned(error) && streamOf(question.data) === undefined)
+      return { ...question, data: call.data, returned: true }
+    this.#components.tracer?.failed(options.overrides?.parent, member.target.place.peer, error)
+    // A stream of data was begun, and nobody can begin it again.
+    if (streamOf(question.data) !== undefined || wasThrown(error)) return undefined
+    const { data } = call
+    const { code } = error as MeshError
+    if (outcomeOf(code) === 'refused') {
+      const now = this.#components.links.turn.monotonic
+      const elsewhere = refusals.add(member, template.attributes.type, now, options.constraints)
+      return elsewhere ? { ...question, data, refusals } : undefined
+    }
+    const unheard = code === 'ERR_LINK_CLOSED' || code === 'ERR_PEER_UNREACHABLE'
+    const harmless = code === 'ERR_NO_RESPONDERS' || (unheard && (options.idempotent || !call.transmitted))
+    if (!harmless || question.attempt >= MAX_ATTEMPTS) return undefined
+    const attempt = question.attempt + 1
+    return { ...question, data, attempt, options: { ...options, overrides: attempted(options.overrides, attempt) } }
+  }
+
+  /** Nobody else is asked, and whoever asked is told. */
+  #failed(question: OutgoingRequest, error: unknown, call?: OpenCall): unknown {
+    this.#components.asked.failed++
+    this.#concluded(question)
+    return this.#explained(question, error, call?.transmitted ? call.started : false)
+  }
+
+  /** Adds to a timeout or a lost link whether the handler had started. */
+  #explained(question: OutgoingRequest, error: unknown, started: boolean | undefined): unknown {
+    if (!(error instanceof MeshError) || !isSilence(error)) return error
+    if (error.code === 'ERR_LINK_CLOSED') {
+      return new MeshError('ERR_LINK_CLOSED', error.message, {
+        cause: error.cause,
+        details: { ...error.details, started }
+      })
+    }
+    const expired = this.#components.clock.monotonic() + TIMER_SLACK_MS >= (question.deadline ?? Infinity)
+    return expired ? requestTimedOut(question, started) : error
+  }
+
+  /** `type`: undefined where an answer came before. */
+  #ended(
+    { template, ticket }: OutgoingRequest,
+    member: Member,
+    type: string | undefined,
+    error: unknown,
+    began?: number
+  ): void {
+    const code = error === undefined ? undefined : ((error as MeshError).code ?? 'ERR_HANDLER')
+    const { router, links } = this.#components
+    router.ended(member, type, outcomeOf(code, wasThrown(error)), links.turn.monotonic, began, error)
+    this.#components.pools.ended(template, ticket, member)
+    if (error !== undefined) this.#components.resolver.failed(member, error)
+  }
+}

@@ -1,0 +1,77 @@
+import { MeshError } from '../../../protocols/errors.ts'
+import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
+import { TimerQueue } from '../../base/timer-queue.ts'
+import type { Requester } from '../../messaging/client-call.ts'
+import { LocalCall } from '../../messaging/local-call.ts'
+import { Draft, type MessageBuilder } from '../../messaging/message-builder.ts'
+import type { Serve } from '../../messaging/served-call.ts'
+import { type CallerComponents, isUnshared, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+
+/** Calls that no link carries, to agents of this node and to hosts outside the mesh, and their deadlines. */
+export class LocalCalls {
+  readonly #components: CallerComponents
+  readonly #open = new IntrusiveSet<LocalCall>()
+  readonly #deadlines: TimerQueue<LocalCall>
+
+  constructor(components: CallerComponents) {
+    this.#components = components
+    const late = (call: LocalCall): void => call.cancel(new MeshError('ERR_TIMEOUT', 'no reply within the timeout'))
+    this.#deadlines = new TimerQueue(components.clock, late, true)
+  }
+
+  stop(): void {
+    this.#deadlines.stop()
+    for (const call of this.#open.values()) call.cancel(new MeshError('ERR_STOPPED', 'the node is stopped'))
+  }
+
+  /** `peer`: whose `serve` it is. `asker` hears of the one reply; of a stream, the call's `reader` does. */
+  send(peer: string, serve: Serve, question: OutgoingRequest, asker: Requester): LocalCall {
+    const { template, data, options, deadline, stream } = question
+    const { messageBuilder, bus, self, sent } = this.#components
+    const source = streamOf(data)
+    const draft = new Draft(template.attributes)
+    messageBuilder.stamp(draft, template.attributes, options.overrides)
+    const message = messageBuilder.local(draft, source === undefined ? data : undefined)
+    if (!options.internal) sent.asked(draft, peer, undefined)
+    const due = deadline ?? Number.POSITIVE_INFINITY
+    const call = new LocalCall(message, self, stream, due, messageBuilder, bus, asker, this.#settled)
+    if (source !== undefined)
+      message.carry(isUnshared(source) ? lent(source, call) : copies(source, messageBuilder, call))
+    call.streamed = source !== undefined
+    if (peer === self) call.started = false
+    this.#open.add(call)
+    if (deadline !== undefined) this.#deadlines.add(call)
+    bus.post(() => {
+      if (!call.over) serve(call)
+    })
+    return call
+  }
+
+  readonly #settled = (call: LocalCall): void => {
+    this.#open.delete(call)
+    this.#deadlines.remove(call)
+  }
+}
+
+function lent(source: AsyncIterable<unknown>, call: LocalCall): AsyncIterable<unknown> {
+  const items = source[Symbol.asyncIterator]()
+  call.onOver = () => leave(items)
+  return { [Symbol.asyncIterator]: () => items }
+}
+
+/** What the handler reads. A source that breaks is its owner's affair, as it is over a link: the handler hears only that. */
+async function* copies(
+  source: AsyncIterable<unknown>,
+  messageBuilder: MessageBuilder,
+  call: LocalCall
+): AsyncIterable<unknown> {
+  try {
+    const items = source[Symbol.asyncIterator]()
+    call.onOver = () => leave(items)
+    for await (const item of { [Symbol.asyncIterator]: () => items }) yield messageBuilder.copy(item)
+  } catch (error) {
+    const reason = new MeshError('ERR_ABORTED', 'the stream of the request broke')
+    call.cancel(reason, error)
+    throw reason
+  }
+}

@@ -1,0 +1,63 @@
+import { copyFrom } from '../../../protocols/envelope/copy.ts'
+import type { Lane } from '../../../protocols/framing/constants.ts'
+import { PROTOCOL } from '../../../protocols/request-response/constants.ts'
+import type { ClientCall, Requester } from '../../messaging/client-call.ts'
+import { Draft } from '../../messaging/message-builder.ts'
+import type { Template } from '../../messaging/templates.ts'
+import { isRealTime, laneFor } from '../sender/send-policy.ts'
+import { type CallerComponents, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
+
+/** Calls to agents of other nodes. They end with their links. */
+export class RemoteCalls {
+  readonly #components: CallerComponents
+
+  constructor(components: CallerComponents) {
+    this.#components = components
+  }
+
+  /** `asker` hears of the one reply; of a stream, the call's `reader` does. */
+  send(peer: string, question: OutgoingRequest, asker: Requester): ClientCall {
+    const { template, data, options, deadline, stream } = question
+    const { links, roads, messageBuilder, requests, paths, sent } = this.#components
+    const source = streamOf(data)
+    const draft = new Draft(template.attributes)
+    messageBuilder.stamp(draft, template.attributes, options.overrides)
+    messageBuilder.encode(draft, source === undefined ? data : undefined)
+    const lone = source === undefined && !stream
+    if (lone && isRealTime(paths, peer, draft) && roads.datagram?.takes(peer, draft)) {
+      return roads.datagram.request(peer, draft, asker, deadline, sent.asked(draft, peer, 'datagram'))
+    }
+    // Else only what certainly did not arrive is sent again.
+    if (options.idempotent && draft.data === data) draft.data = copyFrom(draft.data, 0)
+    const lane = source === undefined ? laneFor(template.lane, draft.data) : laneOfStream(template.lane)
+    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
+    messageBuilder.fit(draft, link)
+    const call = requests.request(link, draft, asker, { deadline, stream, streamed: source !== undefined })
+    if (!options.internal) sent.asked(draft, peer, link.transport)
+    if (source !== undefined) void this.#pump(call, template, source)
+    return call
+  }
+
+  /** Sends the request's own stream, at the pace of its reader. */
+  async #pump(call: ClientCall, template: Template, source: AsyncIterable<unknown>): Promise<void> {
+    const { requests, messageBuilder } = this.#components
+    try {
+      const items = source[Symbol.asyncIterator]()
+      // The source may have nothing to say for a long time, or ever again.
+      call.window!.onClose = () => leave(items)
+      for await (const item of { [Symbol.asyncIterator]: () => items }) {
+        for (let wait = requests.room(call); wait !== undefined; wait = requests.room(call)) await wait
+        if (call.settled) return
+        requests.part(call, messageBuilder.compose(template.attributes, item, call.link))
+      }
+      requests.endParts(call)
+    } catch (error) {
+      requests.cancel(call, error)
+    }
+  }
+}
+
+/** A stream may become large. */
+function laneOfStream(lane: Lane): Lane {
+  return lane === 'normal' ? 'bulk' : lane
+}

@@ -1,0 +1,44 @@
+/** Adds tracing spans to outgoing requests. */
+
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { authorOf } from '../../messaging/source.ts'
+import type { Template } from '../../messaging/templates.ts'
+import type { Operation, Tracer } from '../../telemetry/types.ts'
+import { withSpan } from '../../telemetry/with-span.ts'
+import type { CallOptions } from './outgoing-request.ts'
+
+type TransportTo = (peer: string) => string
+
+type Request<O extends CallOptions, M> = (template: Template, data: unknown, options: O) => Promise<M>
+
+/** Wraps the request function of an agent or pipeline so that sampled calls get a client span. */
+export function tracedRequest<O extends CallOptions, M extends Pick<WireMessage, 'source'>>(
+  request: Request<O, M>,
+  tracer: Tracer,
+  transportTo: TransportTo
+): Request<O, M> {
+  return (template, data, options) => {
+    const parent = options.overrides?.parent
+    if (!tracer.samples(parent)) return request(template, data, options)
+    return withSpan(
+      tracer.start(asking(template, 'request'), parent),
+      (trace) =>
+        request(template, data, { ...options, overrides: { ...NOTHING, ...options.overrides, parent: trace } }),
+      ({ source }) => {
+        const { peer } = authorOf(source)
+        return { 'phoenix.peer': peer, 'phoenix.transport': transportTo(peer) }
+      }
+    )
+  }
+}
+
+export function asking({ name: destination, attributes }: Template, name: string): Operation {
+  return { role: 'client', name, type: 'send', destination, attributes: described(attributes) }
+}
+
+/** The span attributes shared by all messages of a template. */
+export function described({ type, source, routing }: Template['attributes']): Operation['attributes'] {
+  return { 'cloudevents.event_type': type, 'cloudevents.event_source': source, 'phoenix.pipeline': routing?.pipeline }
+}
+
+export const NOTHING = { id: undefined, parent: undefined, extra: undefined }

@@ -1,0 +1,227 @@
+import { copyFrom } from '../../../protocols/envelope/copy.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
+import type { Receipt } from '../../agent/types.ts'
+import { bounded } from '../../base/bounded-wait.ts'
+import { Wakeup } from '../../base/wakeup.ts'
+import { Draft } from '../../messaging/message-builder.ts'
+import type { Template } from '../../messaging/templates.ts'
+import type { CallOutcome } from '../../routing/core/outcome.ts'
+import type { Member } from '../../routing/core/target-group.ts'
+import { Outbox, type OutboxEffect } from '../core/outbox.ts'
+import { cancelled, codeOf, deadLetterReason, isFinal, poisoned, stoppedError, wasUnaccepted } from '../failures.ts'
+import { AttemptSender } from './attempt-sender.ts'
+import type { Undelivered } from './dead-letters.ts'
+import { type JobOwner, wasReturned } from './job-pools.ts'
+import { onlyWaited } from './job-state.ts'
+import { OpenSends } from './open-sends.ts'
+import { PendingSend, type PendingSendOwner } from './pending-send.ts'
+import {
+  afterCoolDown,
+  constraintsFor,
+  goesElsewhere,
+  type SendingComponents,
+  type SendOverrides
+} from './send-policy.ts'
+
+/** Keeps what was given up as a dead letter; resolves when it is kept, or cannot be: with false where this life ended before. */
+export type DeadLetterSink = (lost: Undelivered, code: string, error: unknown) => Promise<boolean>
+
+/** Brings messages to agents until they are acknowledged, and does nothing more: the path that most of them take. */
+export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
+  readonly #components: SendingComponents
+  readonly #carrier: AttemptSender
+  readonly #bury: DeadLetterSink
+  readonly #outbox: Outbox<PendingSend>
+  readonly #open = new OpenSends<PendingSend>()
+  readonly #sink = { push: (effect: OutboxEffect<PendingSend>) => this.#perform(effect) }
+  readonly #wakeup: Wakeup
+  #idle: PromiseWithResolvers<void> | undefined
+  #stopped = false
+
+  constructor(components: SendingComponents, random: () => number, bury: DeadLetterSink) {
+    this.#components = components
+    this.#carrier = new AttemptSender(components)
+    this.#bury = bury
+    this.#outbox = new Outbox(random)
+    const { clock } = components
+    const tick = (now: number) => this.#outbox.handle({ kind: 'tick' }, now, this.#sink)
+    this.#wakeup = new Wakeup(clock, () => this.#outbox.wakeAt, tick)
+  }
+
+  /** Messages that are neither acknowledged nor given up. */
+  get outstanding(): number {
+    return this.#outbox.size
+  }
+
+  /** Resolves once nothing is outstanding. */
+  drained(): Promise<void> {
+    if (this.#outbox.size === 0) return Promise.resolve()
+    this.#idle ??= Promise.withResolvers()
+    return this.#idle.promise
+  }
+
+  /** What waits is given up now, what is in flight when its link closes: with `ERR_STOPPED`. */
+  stop(): void {
+    this.#stopped = true
+    this.#wakeup.stop()
+    this.#outbox.handle({ kind: 'close', error: stoppedError() }, this.#components.clock.monotonic(), this.#sink)
+    this.#components.pointToPoint.paused.forgetAll()
+  }
+
+  /** Resolves when the receiver's handler has returned. */
+  ship(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
+    const { messageBuilder, clock, links } = this.#components
+    const draft = new Draft(template.attributes)
+    messageBuilder.stamp(draft, template.attributes, overrides)
+    // Encoded now: what the caller changes later is not sent. A local receiver gets a copy of its own.
+    messageBuilder.encode(draft, data)
+    if (draft.data === data) draft.data = copyFrom(draft.data, 0)
+    const expires = overrides?.ttl === undefined ? Number.POSITIVE_INFINITY : links.turn.monotonic + overrides.ttl
+    const pendingSend = new PendingSend(this, template, draft, overrides?.constraints, expires)
+    this.#open.add(pendingSend)
+    this.#carrier.enter(pendingSend)
+    this.#outbox.handle({ kind: 'send', parcel: pendingSend }, links.turn.monotonic, this.#sink)
+    return bounded(pendingSend.receipt, clock, overrides)
+  }
+
+  /** Withdraws an agent's unsettled messages with this id. Returns whether there were any. */
+  cancel(source: string, id: string): boolean {
+    const found = this.#open.find(source, id)
+    for (const pendingSend of found) {
+      pendingSend.cancelled = true
+      this.#outbox.discard(pendingSend)
+      this.#perform({ kind: 'given-up', parcel: pendingSend, code: undefined, error: cancelled(id) })
+      if (pendingSend.peer !== '') this.#components.pointToPoint.cancel(pendingSend.peer, pendingSend)
+    }
+    return found.length > 0
+  }
+
+  #perform(effect: OutboxEffect<PendingSend>): void {
+    const { parcel } = effect
+    switch (effect.kind) {
+      case 'transmit':
+        this.#transmit(parcel)
+        break
+      case 'done':
+        this.#open.delete(parcel)
+        parcel.delivered(this.#components.sent)
+        break
+      case 'given-up':
+        this.#open.delete(parcel)
+        this.#carrier.forget(parcel)
+        this.#giveUp(effect)
+        break
+    }
+    if (this.#outbox.size === 0) {
+      this.#idle?.resolve()
+      this.#idle = undefined
+    }
+    this.#wakeup.arm()
+  }
+
+  /** What was accepted becomes a letter, and its sender hears of it when that is kept. */
+  #giveUp(effect: Extract<OutboxEffect<PendingSend>, { kind: 'given-up' }>): void {
+    const { parcel, code, error } = effect
+    const why = deadLetterReason(parcel, code, error)
+    const final = code ?? codeOf(error)
+    if (this.#stopped || parcel.cancelled || wasUnaccepted(final)) parcel.reject(why)
+    else void this.#bury(parcel, final, why).then(() => parcel.reject(why))
+  }
+
+  // ---- one attempt -------------------------------------------------------------------------------------------------
+
+  #transmit(pendingSend: PendingSend): void {
+    const { pools } = this.#components
+    if (pools.mustWait(pendingSend.template, pendingSend.constraints)) pools.add(pendingSend, this)
+    else this.dispatch(pendingSend, undefined)
+  }
+
+  fail(pendingSend: PendingSend, error: unknown): void {
+    this.#failed(pendingSend, error, undefined, false)
+  }
+
+  dispatch(pendingSend: PendingSend, offered: Member | undefined): void {
+    if (pendingSend.state !== 'in-flight') return
+    const { router, links, self, pointToPoint, order } = this.#components
+    const { template } = pendingSend
+    const constraints =
+      pendingSend.member === undefined
+        ? pendingSend.constraints
+        : { ...pendingSend.constraints, avoid: pendingSend.member }
+    const open = constraintsFor(this.#components, template.flow, constraints, pendingSend.refusals)
+    const member = offered ?? router.choose(template.name, template.attributes.type, links.turn.monotonic, open)
+    if (member === undefined) {
+      this.#unresolved(pendingSend)
+      return
+    }
+    const { peer } = member.target.place
+    const { paused } = pointToPoint
+    if (offered === undefined && paused.has(peer, template.flow)) {
+      router.unanswered(member)
+      paused.wait(template.flow, () => this.#transmit(pendingSend))
+      return
+    }
+    const room = template.ordering === 'causal' && peer !== self ? order.room() : undefined
+    if (room !== undefined) {
+      router.unanswered(member)
+      void room.then(() => this.#transmit(pendingSend))
+      return
+    }
+    this.#carrier.bind(pendingSend, member)
+    try {
+      this.#carrier.carry(pendingSend, peer)
+    } catch (error) {
+      // Our own queue is full of what we send: that says nothing about whoever takes it.
+      const full = (error as MeshError).code === 'ERR_QUEUE_FULL'
+      this.settle(pendingSend, error, undefined, full ? 'neutral' : undefined)
+    }
+  }
+
+  /**
+   * Nobody of that name may be called now. That there is nobody is the answer at the first attempt; that all circuits
+   * are open passes, and is a failed attempt as it would be later.
+   */
+  #unresolved(pendingSend: PendingSend): void {
+    const first = pendingSend.member === undefined && pendingSend.attempts === 1
+    const { name, attributes } = pendingSend.template
+    this.#components.resolver.find(
+      name,
+      attributes.type,
+      pendingSend.constraints,
+      () => this.#transmit(pendingSend),
+      (error: unknown) => {
+        if ((error as MeshError).code !== 'ERR_CIRCUIT_OPEN') this.#failed(pendingSend, error, undefined, first)
+        else {
+          const { delay, spared } = afterCoolDown(this.#components, name, pendingSend.constraints)
+          this.#failed(pendingSend, error, delay, false, spared)
+        }
+      }
+    )
+  }
+
+  /** `outcome`: what the end says of the member, where the error's code does not. */
+  settle(pendingSend: PendingSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void {
+    const code = error === undefined ? undefined : codeOf(error)
+    this.#carrier.settled(pendingSend, error)
+    this.#carrier.ended(pendingSend, code, error, outcome)
+    if (error === undefined) this.#outbox.acknowledge(pendingSend, this.#sink)
+    else if (this.#stopped) this.#failed(pendingSend, stoppedError(), undefined, true)
+    else if (wasReturned(error)) {
+      this.#carrier.forget(pendingSend)
+      this.#components.pools.add(pendingSend, this)
+    } else if (this.#carrier.isPoison(pendingSend, error))
+      this.#failed(pendingSend, poisoned(pendingSend), undefined, true)
+    else if (goesElsewhere(this.#components, pendingSend, error, pendingSend.constraints))
+      this.#failed(pendingSend, error, 0, false, true)
+    else this.#failed(pendingSend, error, delay, isFinal(error))
+  }
+
+  #failed(pendingSend: PendingSend, error: unknown, delay: number | undefined, final: boolean, spared = false): void {
+    this.#outbox.handle(
+      { kind: 'failed', parcel: pendingSend, error, delay, final, spared: spared || onlyWaited(pendingSend, error) },
+      this.#components.clock.monotonic(),
+      this.#sink
+    )
+    this.#wakeup.arm()
+  }
+}

@@ -1,0 +1,340 @@
+import { MeshError, RemoteError } from '../../../protocols/errors.ts'
+import type { Draft } from '../../messaging/message-builder.ts'
+import type { CallOutcome } from '../../routing/core/outcome.ts'
+import type { Member } from '../../routing/core/target-group.ts'
+import { codeOf } from '../failures.ts'
+import { AttemptSender } from './attempt-sender.ts'
+import type { JobOwner } from './job-pools.ts'
+import { OutboxLoader } from './outbox-loader.ts'
+import { afterCoolDown, constraintsFor, type SendingComponents } from './send-policy.ts'
+import type { SequencerClient } from './sequencer-client.ts'
+import type { TrackedSend } from './tracked-send.ts'
+import { type PendingWrite, WriteAhead, type WriteAheadComponents, type WriteAheadOwner } from './write-ahead.ts'
+
+/** At most one first attempt on this node is recorded before its start in this time. Each costs a disk sync. */
+const PRECHARGE_INTERVAL_MS = 250
+
+export interface AttemptRunnerComponents extends SendingComponents, WriteAheadComponents {
+  /** In total order. */
+  places: SequencerClient
+}
+
+/** Whoever decides what comes of an attempt. */
+export interface AttemptRunnerOwner {
+  /** Somebody may be called: what is for the same may go too. */
+  found(trackedSend: TrackedSend): void
+  /** There is nobody now, for a message that waits for somebody. */
+  missed(trackedSend: TrackedSend, error: unknown): void
+  settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void
+  /** The attempt failed before anybody was chosen. One that is `spared` does not count. */
+  failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, spared?: boolean): void
+  /** It could not be stored, and so was not accepted. */
+  refused(trackedSend: TrackedSend, error: unknown): void
+}
+
+/**
+ * One attempt to bring a consignment to somebody: who takes it, what has to be on disk before it leaves, and the
+ * transmission. Invariants: a durable message leaves after its record, with its number, is on disk, or beside its first
+ * (`WriteAhead`); no number leaves that another life could use again; what is exactly-once never leaves under a second number.
+ */
+export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
+  readonly #components: AttemptRunnerComponents
+  readonly #owner: AttemptRunnerOwner
+  readonly #carrier: AttemptSender
+  readonly #ahead: WriteAhead
+  readonly #readings: OutboxLoader
+  #prechargedAt = Number.NEGATIVE_INFINITY
+
+  constructor(components: AttemptRunnerComponents, owner: AttemptRunnerOwner) {
+    this.#components = components
+    this.#owner = owner
+    this.#carrier = new AttemptSender(components)
+    this.#ahead = new WriteAhead(components, this)
+    this.#readings = new OutboxLoader(
+      components.outboxStore,
+      (trackedSend) => this.#go(trackedSend),
+      (trackedSend, error) => owner.failed(trackedSend, error, undefined, (error as MeshError).code !== 'ERR_STORAGE')
+    )
+  }
+
+  /** Puts it on disk as it is now. A message that cannot be was not accepted. */
+  write(trackedSend: TrackedSend): void {
+    this.#ahead.write(trackedSend)
+  }
+
+  /** Its attempts outlive this process; nobody waits for that. */
+  note(trackedSend: TrackedSend): void {
+    this.#ahead.note(trackedSend)
+  }
+
+  begin(trackedSend: TrackedSend): void {
+    if (trackedSend.state !== 'in-flight') return
+    if (trackedSend.draft === undefined || !this.#readings.idle) this.#readings.add(trackedSend)
+    else this.#go(trackedSend)
+  }
+
+  /** What it waited for is there. Its place is before those that are being read now: they came later. */
+  #goOn(trackedSend: TrackedSend): void {
+    if (trackedSend.state === 'in-flight') this.#go(trackedSend)
+  }
+
+  #go(trackedSend: TrackedSend): void {
+    if (trackedSend.template.group !== undefined && !isPlaced(trackedSend)) {
+      this.#place(trackedSend)
+      return
+    }
+    const { pools } = this.#components
+    const { template } = trackedSend
+    this.#carrier.enter(trackedSend)
+    // A worker that may still be running it is asked first, so that it recognises the copy.
+    const waits = template.acknowledged && !this.#mayBeRunning(trackedSend)
+    if (waits && pools.mustWait(template, trackedSend.wanted)) pools.add(trackedSend, this)
+    else this.dispatch(trackedSend, undefined)
+  }
+
+  /** A worker has returned the message unstarted. It waits for a free worker within the same attempt. */
+  returned(trackedSend: TrackedSend): void {
+    const { numbers, pools } = this.#components
+    this.#carrier.forget(trackedSend)
+    if (trackedSend.state !== 'in-flight') return
+    // A copy from an earlier attempt could still reach the worker, so only a first attempt is released.
+    if (trackedSend.pin !== undefined && trackedSend.attempts === 1 && !trackedSend.resent) {
+      numbers.abandon(trackedSend)
+      trackedSend.claim = undefined
+      trackedSend.claimedAt = ''
+      if (trackedSend.stored) this.note(trackedSend)
+    }
+    pools.add(trackedSend, this)
+  }
+
+  isPoison(trackedSend: TrackedSend, error: unknown): boolean {
+    return this.#carrier.isPoison(trackedSend, error)
+  }
+
+  /**
+   * A handler on this node that ends the process leaves nobody to count the crash. So the crash of a durable message is
+   * recorded before the handler starts, and taken back when it stops.
+   */
+  progress(trackedSend: TrackedSend, running: boolean): Promise<unknown> | undefined {
+    if (running === trackedSend.precharged || trackedSend.gone) return undefined
+    if (running) {
+      if (trackedSend.peer !== this.#components.self || trackedSend.record === '') return undefined
+      const now = this.#components.clock.monotonic()
+      if (trackedSend.attempts === 1 && now - this.#prechargedAt < PRECHARGE_INTERVAL_MS) return undefined
+      this.#prechargedAt = now
+    }
+    trackedSend.precharged = running
+    trackedSend.crashes += running ? 1 : -1
+    return this.#ahead.note(trackedSend).ended
+  }
+
+  fail(trackedSend: TrackedSend, error: unknown): void {
+    if (codeOf(error) === 'ERR_STOPPED') this.#owner.refused(trackedSend, error)
+    else this.#owner.failed(trackedSend, error, undefined, false)
+  }
+
+  dispatch(trackedSend: TrackedSend, offered: Member | undefined): void {
+    if (trackedSend.state !== 'in-flight') return
+    const member = offered ?? this.#choose(trackedSend)
+    if (member === undefined) {
+      this.#unresolved(trackedSend)
+      return
+    }
+    const { router, pointToPoint, order, self, foreign } = this.#components
+    const { peer } = member.target.place
+    if (trackedSend.template.delivery === 'exactly-once' && foreign.at(peer) !== undefined) {
+      router.unanswered(member)
+      this.#owner.failed(trackedSend, beyondTheMesh(peer), undefined, true)
+      return
+    }
+    const room = trackedSend.template.ordering === 'causal' && peer !== self ? order.room() : undefined
+    const written = trackedSend.transmitted && trackedSend.writes > 0 ? this.#ahead.ended() : undefined
+    const { paused } = pointToPoint
+    const { flow } = trackedSend.template
+    if (written === undefined && offered === undefined && paused.has(peer, flow)) {
+      router.unanswered(member)
+      paused.wait(flow, () => this.#goOn(trackedSend))
+      return
+    }
+    const wait = written ?? room
+    if (wait !== undefined) {
+      router.unanswered(member)
+      void wait.then(() => (offered ? this.dispatch(trackedSend, offered) : this.#goOn(trackedSend)))
+      return
+    }
+    this.#owner.found(trackedSend)
+    this.#carrier.bind(trackedSend, member)
+    this.#leave(trackedSend, peer)
+  }
+
+  /** Where no group numbers it the first attempt has failed for good: it was never accepted. */
+  #place(trackedSend: TrackedSend): void {
+    this.#components.places.take(trackedSend as TrackedSend & { draft: Draft }).then(
+      () => this.#goOn(trackedSend),
+      (error: unknown) => {
+        const first = trackedSend.attempts === 1 && !trackedSend.transmitted
+        this.#owner.failed(trackedSend, error, undefined, first)
+      }
+    )
+  }
+
+  /** Whoever may have handled it already is asked first, where it would recognise it. */
+  #choose(trackedSend: TrackedSend): Member | undefined {
+    const { template, claimedAt, member, transmitted } = trackedSend
+    const { router, links } = this.#components
+    const now = links.turn.monotonic
+    const { name, attributes, flow } = template
+    const open = constraintsFor(this.#components, flow, trackedSend.constraints, trackedSend.refusals)
+    // The first attempt, as most of them are.
+    if (!transmitted && member === undefined) return router.choose(name, attributes.type, now, open)
+    const { pin, among } = trackedSend
+    const constraints = among === undefined ? open : { ...open, coordinated: among }
+    const choose = (narrowed: TrackedSend['constraints']) => router.choose(name, attributes.type, now, narrowed)
+    if (pin !== undefined) return choose({ ...constraints, peer: pin })
+    if (this.#mayBeRunning(trackedSend)) {
+      const same = choose({ ...constraints, peer: claimedAt })
+      if (same !== undefined) return same
+    }
+    return choose(member === undefined ? constraints : { ...constraints, avoid: member })
+  }
+
+  /** Whether the last worker may have the message although the sender has heard no outcome. */
+  #mayBeRunning({ claim, transmitted, failure, refusals, template, attempts }: TrackedSend): boolean {
+    const uncertain = claim !== undefined && transmitted && !(failure instanceof RemoteError) && refusals === undefined
+    return uncertain && (template.durable || attempts <= 2)
+  }
+
+  /** Now, or once what has to be on disk is there. */
+  #leave(trackedSend: TrackedSend, peer: string): void {
+    const { numbers } = this.#components
+    if (trackedSend.template.numbered && trackedSend.claimedAt !== peer) {
+      const unbound = !trackedSend.transmitted || trackedSend.claim === undefined
+      numbers.abandon(trackedSend)
+      trackedSend.claim = numbers.for(peer).take()
+      trackedSend.claimedAt = peer
+      if (unbound) trackedSend.coordinated = trackedSend.member!.coordinated ?? ''
+    }
+    const { claim, storedClaim, stored, record } = trackedSend
+    const may = claim === undefined || numbers.for(peer).mayLeave(claim)
+    // A write that failed leaves the number as unused as it was: what comes after must not take it to be on disk.
+    if (record !== '' && !(stored && storedClaim === claim && may)) this.#ahead.send(trackedSend)
+    else if (may) this.carry(trackedSend)
+    else {
+      const carry = (): void => this.carry(trackedSend)
+      // Who carries it looks whether its number may leave now.
+      numbers.secured(peer).then(carry, carry)
+    }
+  }
+
+  stored({ trackedSend, claim, claimedAt }: PendingWrite): void {
+    if (trackedSend.storedClaim !== claim) this.#components.numbers.forgetFormer(trackedSend)
+    trackedSend.storedClaim = claim
+    trackedSend.storedAt = claimedAt
+    trackedSend.kept()
+    // It is read again when its turn comes.
+    if (!trackedSend.admitted) trackedSend.draft = undefined
+  }
+
+  unstored({ trackedSend, waits }: PendingWrite, error: unknown): void {
+    const told = trackedSend.stored && !trackedSend.gone
+    if (waits && !told) this.#carrier.left(trackedSend)
+    // Another that is on its way decides.
+    if (trackedSend.gone || (!told && trackedSend.writes > 0)) return
+    if (told) {
+      this.#owner.settle(trackedSend, error, undefined, 'neutral')
+      return
+    }
+    // A letter that could not be sent again keeps its number.
+    const { numbers, store, outboxStore } = this.#components
+    if (trackedSend.replaces === undefined) numbers.release(trackedSend)
+    else numbers.abandon(trackedSend)
+    store()
+      .write(outboxStore.removal(trackedSend))
+      .catch(() => {})
+    this.#owner.refused(trackedSend, error)
+  }
+
+  carry(trackedSend: TrackedSend): void {
+    const { peer, claim, template } = trackedSend
+    if (trackedSend.state !== 'in-flight') {
+      this.#carrier.left(trackedSend)
+      return
+    }
+    const { numbers } = this.#components
+    try {
+      if (claim !== undefined && !numbers.for(peer).mayLeave(claim)) throw unsecured()
+      trackedSend.transmitted = true
+      const freight = trackedSend as TrackedSend & { draft: Draft }
+      if (template.group !== undefined) this.#components.places.tell(freight.draft)
+      if (!template.acknowledged) {
+        this.#carrier.hand(freight, peer).then(
+          () => this.#owner.settle(trackedSend, undefined, undefined),
+          (error: unknown) => this.#owner.settle(trackedSend, error, undefined)
+        )
+      } else if (claim === undefined) {
+        this.#carrier.carry(freight, peer)
+      } else {
+        const place = numbers.transmit(peer, claim)
+        this.#carrier.carry(freight, peer, place)
+      }
+    } catch (error) {
+      const full = (error as MeshError).code === 'ERR_QUEUE_FULL'
+      this.#owner.settle(trackedSend, error, undefined, full ? 'neutral' : undefined)
+    }
+  }
+
+  /**
+   * Nobody of that name may be called now. A durable message waits until somebody may; of any other, that there is nobody
+   * is the answer at the first attempt, and a failed attempt later.
+   */
+  #unresolved(trackedSend: TrackedSend): void {
+    const { template, wanted } = trackedSend
+    this.#components.resolver.find(
+      template.name,
+      template.attributes.type,
+      wanted,
+      () => this.#goOn(trackedSend),
+      (error: unknown) => {
+        if (trackedSend.state !== 'in-flight') return
+        if (template.durable) {
+          this.#owner.missed(trackedSend, error)
+          return
+        }
+        const first = trackedSend.member === undefined && trackedSend.attempts === 1
+        if ((error as MeshError).code !== 'ERR_CIRCUIT_OPEN') this.#owner.failed(trackedSend, error, undefined, first)
+        else {
+          const { delay, spared } = afterCoolDown(this.#components, template.name, wanted)
+          this.#owner.failed(trackedSend, error, delay, false, spared)
+        }
+      }
+    )
+  }
+
+  /** An attempt has ended; see `AttemptSender`. */
+  settled(trackedSend: TrackedSend, error: unknown): void {
+    this.#carrier.settled(trackedSend, error)
+  }
+
+  /** It is not sent any more, or not soon. */
+  forget(trackedSend: TrackedSend): void {
+    this.#carrier.forget(trackedSend)
+  }
+
+  /** Tells the router how an attempt went. */
+  ended(trackedSend: TrackedSend, code: string | undefined, error: unknown, outcome: CallOutcome | undefined): void {
+    this.#carrier.ended(trackedSend, code, error, outcome)
+  }
+}
+
+/** In total order. */
+function isPlaced({ draft }: TrackedSend): boolean {
+  return draft?.extra?.sequence !== undefined
+}
+
+function beyondTheMesh(peer: string): MeshError {
+  return new MeshError('ERR_UNSUPPORTED', `${peer} is outside the mesh: nothing is delivered there exactly once`)
+}
+
+function unsecured(): MeshError {
+  return new MeshError('ERR_STORAGE', 'the numbers of its receiver cannot be reserved')
+}

@@ -1,0 +1,193 @@
+import { RemoteError, wasThrown } from '../../../protocols/errors.ts'
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
+import type { Mark } from '../../causality/core/destination.ts'
+import type { Deliver } from '../../messaging/inbound.ts'
+import type { Tracked } from '../../messaging/link-state.ts'
+import { LocalInbound } from '../../messaging/local-inbound.ts'
+import type { Draft } from '../../messaging/message-builder.ts'
+import type { SendPath } from '../../messaging/receipt.ts'
+import type { Template } from '../../messaging/templates.ts'
+import { type CallOutcome, outcomeOf } from '../../routing/core/outcome.ts'
+import type { Member } from '../../routing/core/target-group.ts'
+import { SOMEBODY } from '../../routing/resolver.ts'
+import { countCrash, isSuspect } from '../core/crashes.ts'
+import { isSilence } from '../failures.ts'
+import { type PooledJob, wasReturned } from './job-pools.ts'
+import type { JobState } from './job-state.ts'
+import { checkWithin, goesByDatagram, laneFor, type SendingComponents } from './send-policy.ts'
+
+/** What is carried, and hears how it ended. */
+export interface Transmission extends Tracked {
+  readonly template: Template
+  readonly draft: Draft
+  readonly attempts: number
+  /** Its place in the causal order, once it was sent to another host. */
+  mark: Mark | undefined
+  /** Of the last attempt. */
+  way: SendPath
+  /** Monotonic ms when the last attempt began. */
+  began: number | undefined
+}
+
+/** What an attempt was for. */
+interface Ended extends Pick<Transmission, 'mark'> {
+  readonly draft?: Draft | undefined
+  readonly peer: string
+}
+
+/** What somebody was chosen for. */
+interface Chosen extends JobState, Omit<PooledJob, keyof JobState> {
+  member: Member | undefined
+  peer: string
+  readonly began: number | undefined
+}
+
+/** One transmission to a host, to this one or to another. */
+export class AttemptSender {
+  readonly #components: SendingComponents
+
+  constructor(components: SendingComponents) {
+    this.#components = components
+  }
+
+  /** Gives a message its position in the order of sending, once. */
+  enter(send: JobState): void {
+    if (send.ticket !== 0) return
+    send.ticket = this.#components.pools.nextTicket()
+    send.since = this.#components.links.turn.monotonic
+  }
+
+  /** Begins a transmission to `member`. `ended` or `left` must follow. */
+  bind(send: Chosen, member: Member): void {
+    const { router, pools, maxCrashes } = this.#components
+    send.member = member
+    send.peer = member.target.place.peer
+    send.previous = pools.sent(send, member)
+    send.suspect = isSuspect(send, maxCrashes)
+    send.running = false
+    router.began(member, send.template.attributes.type)
+  }
+
+  /** Counts a worker that was lost while it ran the message. Returns whether the message must be given up. */
+  isPoison(send: Chosen, error: unknown): boolean {
+    const { self, maxCrashes } = this.#components
+    const instance = send.member?.instance
+    if (send.peer !== self && isSilence(error)) countCrash(send, instance === SOMEBODY ? undefined : instance)
+    return send.crashes >= maxCrashes
+  }
+
+  /** Throws where it cannot be handed over; else exactly one callback of `freight` is called. */
+  carry(freight: Transmission, peer: string, place?: ProducerSequence): void {
+    freight.began = this.#components.links.turn.monotonic
+    const { self, deliver, foreign } = this.#components
+    const outside = foreign.at(peer)
+    if (outside !== undefined) checkWithin(freight.template, peer)
+    if (peer === self) this.#here(deliver, peer, freight, freight, place)
+    else if (outside !== undefined) this.#here(outside.deliver, peer, freight, freight, undefined)
+    else this.#to(peer, freight, place)
+  }
+
+  /** Without an acknowledgement: resolves when a link that is open has taken it. */
+  async hand(freight: Transmission, peer: string): Promise<void> {
+    const { self, deliver, foreign } = this.#components
+    const outside = foreign.at(peer)
+    if (outside !== undefined) checkWithin(freight.template, peer)
+    if (peer === self || outside !== undefined) {
+      this.#here(outside?.deliver ?? deliver, peer, freight, undefined, undefined)
+      return
+    }
+    const { links, pointToPoint, order, messageBuilder, paths } = this.#components
+    const { draft, template } = freight
+    const ordered = template.ordering === 'causal'
+    const lane = laneFor(template.lane, draft.data)
+    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
+    freight.way = link.transport
+    await pointToPoint.ready(link)
+    if (ordered) for (let room = order.room(); room !== undefined; room = order.room()) await room
+    messageBuilder.fit(draft, link)
+    if (ordered) draft.stamp = order.stamp(link)
+    pointToPoint.send(link, draft)
+    if (ordered) order.sent(link)
+  }
+
+  /** Tells the router and the resolver how it went, where somebody was chosen; `outcome`: what the end says of the member, where its code does not. */
+  ended(
+    send: Chosen,
+    code: string | undefined,
+    error: unknown,
+    outcome: CallOutcome = outcomeOf(code, wasThrown(error))
+  ): void {
+    const { member, template, began } = send
+    if (member === undefined) return
+    const { router, links, pools } = this.#components
+    pools.ended(template, send.ticket, member)
+    if (wasReturned(error)) pools.returned(send, member, send.previous)
+    router.ended(member, template.attributes.type, outcome, links.turn.monotonic, began, error)
+    if (error !== undefined) this.#components.resolver.failed(member, error)
+  }
+
+  /** Nothing was sent to whoever was chosen. */
+  left(freight: Chosen): void {
+    this.ended(freight, undefined, undefined, 'neutral')
+  }
+
+  /** An attempt has ended. Whatever the receiver's end said, it had handed the message out: only a link or a time-out says nothing. */
+  settled({ mark, draft, peer }: Ended, error: unknown): void {
+    if (error !== undefined && !wasReturned(error)) this.#components.tracer?.failed(draft?.trace, peer, error)
+    if (mark !== undefined && (error === undefined || error instanceof RemoteError))
+      this.#components.order.settle(mark, true)
+  }
+
+  /** It is not sent any more, or not soon: nobody is to wait for it. */
+  forget(freight: Pick<Transmission, 'mark'>): void {
+    if (freight.mark !== undefined) this.#components.order.settle(freight.mark, false)
+    freight.mark = undefined
+  }
+
+  #to(peer: string, freight: Transmission, place: ProducerSequence | undefined): void {
+    const { links, pointToPoint, order, messageBuilder, paths } = this.#components
+    const { draft, template } = freight
+    const ordered = template.ordering === 'causal'
+    if (place === undefined && goesByDatagram(this.#components, peer, draft, ordered)) {
+      freight.way = 'datagram'
+      this.forget(freight)
+      this.#components.roads.datagram!.track(peer, draft, freight.attempts, freight)
+      return
+    }
+    const lane = laneFor(template.lane, draft.data)
+    const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
+    freight.way = link.transport
+    messageBuilder.fit(draft, link)
+    if (ordered) draft.stamp = order.stampUntilSettled(link, freight.mark)
+    if (place === undefined) pointToPoint.track(link, draft, freight.attempts, freight)
+    else pointToPoint.trackNumbered(link, draft, freight.attempts, place, freight)
+    if (ordered) freight.mark = order.sentUntilSettled(link, freight.mark)
+  }
+
+  /** To an agent of this node, or to one outside the mesh that this node reaches. */
+  #here(
+    deliver: Deliver,
+    peer: string,
+    freight: Transmission,
+    tracked: Tracked | undefined,
+    place: ProducerSequence | undefined
+  ): void {
+    const { messageBuilder, bus, self, pointToPoint } = this.#components
+    // Here it follows what it must: this node was handed all that its agents know of.
+    this.forget(freight)
+    freight.way = undefined
+    const message = messageBuilder.copied(freight.draft)
+    const inbound = new LocalInbound(
+      message,
+      peer,
+      freight.attempts,
+      tracked,
+      pointToPoint.paused,
+      place,
+      undefined,
+      self
+    )
+    bus.post(() => deliver(inbound))
+  }
+}

@@ -1,0 +1,213 @@
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Receipt } from '../../agent/types.ts'
+import { bounded } from '../../base/bounded-wait.ts'
+import type { OrderingGroups } from '../../consensus/total-order/types.ts'
+import { Draft } from '../../messaging/message-builder.ts'
+import { sourceOf } from '../../messaging/source.ts'
+import { type Protect, storedTemplate, type Template } from '../../messaging/templates.ts'
+import type { Limits } from '../../node/config/config.ts'
+import type { NodeEventBody } from '../../node/events.ts'
+import type { LostItem } from '../../pipeline/port.ts'
+import type { Store } from '../../storage/types.ts'
+import { AtLeastOnce } from './at-least-once.ts'
+import { AtMostOnce } from './at-most-once.ts'
+import { DeadLetterStore } from './dead-letter-store.ts'
+import { DeadLetterQueue } from './dead-letters.ts'
+import { Dispatcher } from './dispatcher.ts'
+import { contentOf, IdempotentSends } from './idempotent-sends.ts'
+import { OutboxStore } from './outbox-store.ts'
+import { ProducerSequences } from './producer-sequences.ts'
+import { Scheduler } from './scheduler.ts'
+import type { SendingComponents, SendOverrides } from './send-policy.ts'
+import { SentIds } from './sent-ids.ts'
+import { SequencerClient } from './sequencer-client.ts'
+import type { TrackedSend } from './tracked-send.ts'
+
+export interface DeliveryServiceComponents extends SendingComponents {
+  random: () => number
+  limits: Limits
+  /** The node's store, from its start on. */
+  store: () => Store
+  emit: (event: NodeEventBody) => void
+  /** What gives total order. */
+  groups: OrderingGroups
+  nonce: () => string
+  protect: Protect
+  /** Feeds a pipeline. */
+  feed: (pipeline: string, item: unknown) => Promise<unknown>
+}
+
+/** At-most-once messages under way between agents of one node: as many as fill the queue of a link, taken as 256 bytes each. */
+const LOCAL_MESSAGES = 32_768
+
+/** The sending side of the three guarantees: which path a message takes, and what of it outlives the process. */
+export class DeliveryService {
+  readonly letters: DeadLetterQueue
+  readonly scheduler: Scheduler
+  readonly #components: DeliveryServiceComponents
+  readonly #atMostOnce: AtMostOnce
+  readonly #atLeastOnce: AtLeastOnce
+  readonly #dispatcher: Dispatcher
+  readonly #numbers: ProducerSequences
+  readonly #outboxStore: OutboxStore
+  readonly #box: DeadLetterStore
+  readonly #ids: SentIds
+  readonly #names: IdempotentSends
+  readonly #places: SequencerClient
+
+  constructor(components: DeliveryServiceComponents) {
+    const { store, clock, emit, limits, feed } = components
+    this.#components = components
+    this.#numbers = new ProducerSequences(components)
+    this.#outboxStore = new OutboxStore(store)
+    this.#box = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
+    this.letters = new DeadLetterQueue({
+      ...{ box: this.#box, clock, store, emit, limits, feed, protect: components.protect },
+      load: (record) => this.#outboxStore.load(record),
+      restore: (template, draft, accepted) => this.#dispatcher.packer.restore(template, draft, accepted),
+      ship: (trackedSend) => this.#dispatcher.ship(trackedSend),
+      itemDraft: (item) => this.#itemDraft(item)
+    })
+    this.#atMostOnce = new AtMostOnce(components, limits.atMostOnceTimeout, LOCAL_MESSAGES)
+    this.#atLeastOnce = new AtLeastOnce(components, components.random, (lost, code, error) =>
+      this.letters.bury(lost, code, error)
+    )
+    this.#ids = new SentIds({ store, clock, emit, limits })
+    this.#names = new IdempotentSends({
+      ...{ ids: this.#ids, clock, sent: components.sent },
+      ship: (trackedSend) => this.#dispatcher.ship(trackedSend),
+      letter: (name) => this.letters.named(name),
+      taken: (name) => this.letters.taken(name),
+      content: (draft) => {
+        components.messageBuilder.translate(draft)
+        return contentOf(draft)
+      },
+      replay: (id) => this.letters.replay(id)
+    })
+    this.#places = new SequencerClient(components.groups, components.nonce)
+    this.#dispatcher = new Dispatcher({
+      ...components,
+      ...{ numbers: this.#numbers, outboxStore: this.#outboxStore, names: this.#names, places: this.#places },
+      bury: (lost, code, error) => this.letters.bury(lost, code, error)
+    })
+    this.scheduler = new Scheduler({
+      ...components,
+      atMostOnce: this.#atMostOnce,
+      dispatcher: this.#dispatcher,
+      names: this.#names,
+      places: this.#places,
+      letters: this.letters
+    })
+  }
+
+  /** Takes up what a former life left: letters first, whose numbers are in use. `ERR_STORAGE`. */
+  async load(): Promise<void> {
+    await this.#numbers.load()
+    await this.#box.load(this.#unreadable)
+    await this.#ids.load(this.#unreadable)
+    const templates = new Map<AttributeSet, Template>()
+    const trackedSends: TrackedSend[] = []
+    const { limits, protect } = this.#components
+    for await (const stored of this.#outboxStore.recover(this.#box.bodies(), this.#unreadable)) {
+      const { record, message, accepted, attempts, spared, peer, number, content, coordinated } = stored
+      const { attributes } = message
+      let template = templates.get(attributes)
+      if (template === undefined)
+        templates.set(attributes, (template = storedTemplate(attributes, true, limits, protect)))
+      const trackedSend = this.#dispatcher.packer.restore(template, Draft.of(message.outgoing()), accepted, number > 0)
+      trackedSend.record = record
+      if (trackedSend.name !== undefined) trackedSend.content = content
+      trackedSend.attempts = attempts
+      trackedSend.crashes = stored.crashes
+      // What was under way when that life ended has not failed.
+      trackedSend.spared = Math.min(attempts, spared + 1)
+      if (peer !== undefined && number > 0) {
+        trackedSend.claim = trackedSend.storedClaim = this.#numbers.for(peer).restore(number)
+        trackedSend.claimedAt = trackedSend.storedAt = peer
+        trackedSend.coordinated = coordinated
+        trackedSend.transmitted = true
+      }
+      trackedSends.push(trackedSend)
+    }
+    this.#dispatcher.resume(trackedSends)
+    await this.scheduler.load()
+  }
+
+  /** Resolves when the message was handed to its link and the link takes more. */
+  post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
+    return this.#atMostOnce.post(template, data, overrides)
+  }
+
+  /** Resolves when the receiver's handler has returned, or as the template's guarantee says. */
+  ship(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
+    const plain =
+      template.plain && (overrides === undefined || (overrides.key === undefined && overrides.id === undefined))
+    if (plain) return this.#atLeastOnce.ship(template, data, overrides)
+    const trackedSend = this.#dispatcher.compose(template, data, overrides)
+    const named = trackedSend.name !== undefined
+    const receipt = named ? this.#names.send(trackedSend) : this.#dispatcher.ship(trackedSend)
+    const { draft } = trackedSend
+    const late = template.group === undefined ? undefined : () => unplaced(draft!)
+    return bounded(receipt, this.#components.clock, overrides, late)
+  }
+
+  /** The place in total order of what goes to all members of a name: those of one sequence in the order of the calls. */
+  place(template: Template, id: string | undefined, key: string, timeout: number): Promise<number> {
+    return this.#places.forAll(template, id, key, timeout)
+  }
+
+  /** Another node has been running on a copy of this node's data folder. */
+  cloned(): void {
+    this.#numbers.distrust()
+  }
+
+  /** Withdraws an agent's scheduled, queued or running sends with this id. Resolves with whether there were any. */
+  async cancel(source: string, id: string): Promise<boolean> {
+    const paths = [this.scheduler, this.#atLeastOnce, this.#dispatcher]
+    return (await Promise.all(paths.map((path) => path.cancel(source, id)))).includes(true)
+  }
+
+  /** An agent of that name is there now. */
+  wake(agent: string): void {
+    this.#dispatcher.wake(agent)
+    this.#components.pointToPoint.paused.joined(agent)
+  }
+
+  /** Messages that were accepted and are neither acknowledged nor given up; and those given up that are kept. */
+  get waiting(): { outbox: number; deadLetters: number } {
+    return { outbox: this.#atLeastOnce.outstanding + this.#dispatcher.outstanding, deadLetters: this.#box.size }
+  }
+
+  async drained(): Promise<void> {
+    await this.scheduler.drain()
+    await Promise.all([this.#atLeastOnce.drained(), this.#dispatcher.drained()])
+  }
+
+  stop(): void {
+    this.scheduler.stop()
+    this.#dispatcher.stop()
+    this.#atLeastOnce.stop()
+  }
+
+  readonly #unreadable = (record: string, error: unknown): void => {
+    const { code, message } = error as { code?: string; message: string }
+    this.#components.emit({ kind: 'record-unreadable', record, code: code ?? 'ERR_CORRUPT', message })
+  }
+
+  #itemDraft({ pipeline, stage, agent, item }: LostItem): Draft {
+    const { messageBuilder, self } = this.#components
+    const source = sourceOf(self, `pipeline/${pipeline}`)
+    const routing = { pattern: 'pipeline', target: agent, pipeline } as const
+    const draft = new Draft({ source, type: stage, routing, lineage: messageBuilder.lineage })
+    messageBuilder.stamp(draft, draft.attributes)
+    messageBuilder.encode(draft, item)
+    return draft
+  }
+}
+
+/** Of a caller whose time was over before its message had a number. */
+function unplaced({ extra, attributes }: Draft): MeshError | undefined {
+  if (extra?.sequence !== undefined) return undefined
+  return new MeshError('ERR_NO_QUORUM', `the group ${attributes.guarantee?.group} gave no number in time`)
+}

@@ -1,0 +1,173 @@
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { wasThrown } from '../../../protocols/errors.ts'
+import { flowOf } from '../../../protocols/point-to-point/codec.ts'
+import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
+import type { MailboxRedirect } from '../../agent/mailbox-options.ts'
+import { optionsFor } from '../../base/core/protection.ts'
+import type { Inbound } from '../../messaging/inbound.ts'
+import type { Tracked } from '../../messaging/link-state.ts'
+import { LocalInbound } from '../../messaging/local-inbound.ts'
+import type { Draft } from '../../messaging/message-builder.ts'
+import { originOf, sourceOf } from '../../messaging/source.ts'
+import type { Protect } from '../../messaging/templates.ts'
+import { believe, toOutgoing } from '../../messaging/to-outgoing.ts'
+import { outcomeOf } from '../../routing/core/outcome.ts'
+import type { Member } from '../../routing/core/target-group.ts'
+import { laneFor, type SendingComponents } from './send-policy.ts'
+
+export interface ForwarderComponents extends SendingComponents {
+  readonly protect: Protect
+}
+
+/** Times that a message is sent on at most, so that full agents which point at each other end. A guess. */
+const MAX_HOPS = 8
+/** ms of an attempt that says nothing of its time: the specification's. */
+const TIMEOUT = 5_000
+/** Attribute sets remembered; each is one conversation with one agent that redirects. A guess. */
+const KEPT = 1_024
+
+/**
+ * Sends on what found no room here. Nothing is kept for it: of an acknowledged message, whatever becomes of the second leg is
+ * told on the first, whose sender tries again.
+ */
+export class Forwarder {
+  readonly #components: ForwarderComponents
+  /** By target, then by the set that came: links name a set by its identity. */
+  readonly #sets = new Map<string, Map<AttributeSet, AttributeSet>>()
+  #kept = 0
+
+  constructor(components: ForwarderComponents) {
+    this.#components = components
+  }
+
+  /** `instance`: whose mailbox is full. False where nobody else may have the message, or can take it now. */
+  redirect(inbound: Inbound, instance: string, to: MailboxRedirect): boolean {
+    const { router, links, pointToPoint, self } = this.#components
+    const message = inbound.message as WireMessage
+    const hops = (message.routing?.hops ?? 0) + 1
+    // A key belongs to one member, and what is recognised by its place to one host.
+    if (hops > MAX_HOPS || message.routing?.key !== undefined || inbound.place !== undefined) return false
+    if (inbound.instance !== undefined) return false
+    const name = to.name ?? inbound.target
+    const now = links.turn.monotonic
+    const full = router.group(inbound.target)?.member(self, instance)
+    // Where the group is asked, its host chooses the instance, and that may be the full one again.
+    const flow = flowOf(name, message.type)
+    const paused = pointToPoint.paused.by(flow)
+    const constraints = { peer: to.peer, instance: to.instance, avoid: full, full: paused }
+    const member = router.choose(name, inbound.timeout === undefined ? undefined : message.type, now, constraints)
+    if (member === undefined) return false
+    const { peer } = member.target.place
+    if (member === full || paused?.(peer)) {
+      router.unanswered(member)
+      return false
+    }
+    const draft = toOutgoing(message)
+    const addressed = to.instance ?? (peer === self ? member.instance : undefined)
+    draft.attributes = this.#addressed(message.attributes, name, addressed, peer === self)
+    draft.extra = { ...draft.extra, hops }
+    return this.#carry(inbound, draft, member)
+  }
+
+  #carry(inbound: Inbound, draft: Draft, member: Member): boolean {
+    const { router, links, pointToPoint, messageBuilder, self, bus, deliver, foreign, paths, protect } =
+      this.#components
+    const { peer } = member.target.place
+    const outside = foreign.at(peer)
+    const { type, said, security } = inbound.message as WireMessage
+    // Whoever sends it on speaks for it with a key of its own.
+    const securitySpec = protect(
+      sourceOf(self, inbound.target),
+      draft.attributes.routing!.target!,
+      type,
+      optionsFor(said ?? {})
+    )
+    if (outside !== undefined && securitySpec !== undefined) return false
+    const tracked = inbound.timeout === undefined ? undefined : new SecondLeg(inbound, member, this.#components)
+    if (tracked === undefined) router.unanswered(member)
+    else router.began(member, inbound.message.type)
+    try {
+      if (peer === self || outside !== undefined) {
+        // What nobody acknowledges goes on filling its sender's window until there is room for it.
+        const window = tracked === undefined ? { leave: () => inbound.done() } : undefined
+        const { attempt, peer: from } = inbound
+        const message = messageBuilder.copied(draft)
+        if (security !== undefined) believe(message, security)
+        const local = new LocalInbound(message, peer, attempt, tracked, pointToPoint.paused, undefined, window, from)
+        const take = outside?.deliver ?? deliver
+        bus.post(() => take(local))
+        return true
+      }
+      const lane = laneFor('normal', draft.data)
+      const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), securitySpec)
+      messageBuilder.fit(draft, link)
+      if (tracked === undefined) pointToPoint.send(link, draft)
+      else pointToPoint.track(link, draft, inbound.attempt, tracked)
+    } catch {
+      if (tracked !== undefined) router.ended(member, inbound.message.type, 'neutral', links.turn.monotonic)
+      return false
+    }
+    // Of an at-most-once message our part is done.
+    if (tracked === undefined) inbound.done()
+    return true
+  }
+
+  /**
+   * Nobody speaks for another host, nor under a name that counts here for somebody else: what leaves this node is said by the agent that
+   * had no room for it, and where it came from stands behind that name.
+   */
+  #addressed(set: AttributeSet, target: string, instance: string | undefined, stays: boolean): AttributeSet {
+    const key = `${instance ?? ''}/${stays}/${target}`
+    let sets = this.#sets.get(key)
+    const known = sets?.get(set)
+    if (known !== undefined) return known
+    if (this.#kept++ >= KEPT) {
+      this.#sets.clear()
+      this.#kept = 0
+      sets = undefined
+    }
+    if (sets === undefined) this.#sets.set(key, (sets = new Map()))
+    // Of the causal order it has had its place here: whoever takes it gets it when it comes.
+    const guarantee = set.guarantee && { ...set.guarantee, ordering: 'none' as const }
+    const source = stays ? set.source : sourceOf(this.#components.self, set.routing?.target ?? '', originOf(set.source))
+    const addressed: AttributeSet = { ...set, source, guarantee, routing: { ...set.routing, target, instance } }
+    sets.set(set, addressed)
+    return addressed
+  }
+}
+
+/** The way of an acknowledged message from here on: its end is the end of the way before. */
+class SecondLeg implements Tracked {
+  readonly timeout: number
+  readonly #inbound: Inbound
+  readonly #member: Member
+  readonly #components: SendingComponents
+
+  constructor(inbound: Inbound, member: Member, components: SendingComponents) {
+    this.timeout = inbound.timeout ?? TIMEOUT
+    this.#inbound = inbound
+    this.#member = member
+    this.#components = components
+  }
+
+  acknowledged(): void {
+    this.#ended(undefined)
+    this.#inbound.done()
+  }
+
+  recognised(): void {
+    this.acknowledged()
+  }
+
+  failed(error: unknown, delay: number | undefined): void {
+    this.#ended(error)
+    this.#inbound.refuse(error, delay)
+  }
+
+  #ended(error: unknown): void {
+    const { router, links } = this.#components
+    const outcome = outcomeOf((error as { code?: string } | undefined)?.code, wasThrown(error))
+    router.ended(this.#member, this.#inbound.message.type, outcome, links.turn.monotonic, undefined, error)
+  }
+}

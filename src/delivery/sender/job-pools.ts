@@ -1,0 +1,355 @@
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import { MeshError, wasThrown } from '../../../protocols/errors.ts'
+import { MAX_SLOTS, parseSlots, RESERVATION_INSTANCE, type Reservation } from '../../../protocols/jobs/reservation.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Template } from '../../messaging/templates.ts'
+import type { OrderMark } from '../../routing/core/order-mark.ts'
+import { fits, type RouteConstraints } from '../../routing/core/route-constraints.ts'
+import type { Router } from '../../routing/core/router.ts'
+import { admits, flowAt, type Member, type Target } from '../../routing/core/target-group.ts'
+import type { Resolver } from '../../routing/resolver.ts'
+import { Backlog, type BacklogEntry } from '../core/backlog.ts'
+
+/** How often a backlog is checked, and how long a worker that refused a reservation is left alone. */
+const REVIEW_MS = 250
+/** Reservations opened at a time beyond one for each job, so that one job does not occupy a whole large pool. */
+const SPARE_RESERVATIONS = 16
+
+/** A message or request that can wait at its sender for a worker. */
+export interface PooledJob extends BacklogEntry {
+  readonly template: Template
+  /** When it was first ready to be sent, in monotonic ms. */
+  readonly since: number
+  /** Restricts the workers that may take it. */
+  readonly wanted: RouteConstraints | undefined
+  /** Counts from 1. A return is not an attempt. */
+  readonly attempts: number
+}
+
+/** Tells a waiting job how to continue. */
+export interface JobOwner<J> {
+  /** Sends the job to `member`, or by ordinary routing if no worker is available. */
+  dispatch(job: J, member: Member | undefined): void
+  /** Fails the current attempt. */
+  fail(job: J, error: unknown): void
+}
+
+/** The call that carries a reservation. Its first part is the offer. */
+export interface ReservationCall {
+  readonly reader: AsyncIterator<{ readonly data: unknown }> | undefined
+  cancel(reason: MeshError): void
+}
+
+export interface JobPoolsComponents {
+  readonly clock: Clock
+  readonly router: Router
+  readonly resolver: Pick<Resolver, 'failed'>
+  reserve(peer: string, template: Template, reservation: Reservation): ReservationCall
+}
+
+/**
+ * The sender's side of late binding (`protocols/jobs`). Jobs are pushed to workers until one is returned. From then on
+ * the jobs of that flow wait here, oldest first, and go to the worker that offers a slot. Pushing resumes when the
+ * backlog is empty.
+ */
+export class JobPools {
+  readonly #components: JobPoolsComponents
+  readonly #pools = new Map<string, JobPool>()
+  #tickets = 0
+
+  constructor(components: JobPoolsComponents) {
+    this.#components = components
+  }
+
+  nextTicket(): number {
+    return ++this.#tickets
+  }
+
+  /** Whether a job must wait behind a backlog. A job for one particular worker waits only to keep its order. */
+  mustWait(template: Template, constraints: RouteConstraints | undefined): boolean {
+    if (this.#pools.size === 0 || !this.#pools.has(keyOf(template))) return false
+    return template.ordering === 'causal' || !isPinned(constraints)
+  }
+
+  add<J extends PooledJob>(job: J, owner: JobOwner<J>): void {
+    const key = keyOf(job.template)
+    let pool = this.#pools.get(key)
+    if (pool === undefined) {
+      pool = new JobPool(job.template, this.#components, () => this.#pools.delete(key))
+      this.#pools.set(key, pool)
+    }
+    pool.add(new Entry(job, owner))
+  }
+
+  /** Records that a job goes to a member. Returns the argument for `returned`. */
+  sent({ template, ticket }: PooledJob, member: Member): number {
+    return template.ordering === 'causal' ? markOf(this.#components.router, member.target, template).sent(ticket) : 0
+  }
+
+  /** Records that an attempt has ended in any way. */
+  ended(template: Template, ticket: number, member: Member): void {
+    if (template.ordering === 'causal') markOf(this.#components.router, member.target, template).ended(ticket)
+    if (this.#pools.size > 0) this.#pools.get(keyOf(template))?.schedule()
+  }
+
+  /** Records that a member has returned a job unstarted. */
+  returned({ template }: PooledJob, { target }: Member, previous: number): void {
+    if (template.ordering !== 'causal') return
+    markOf(this.#components.router, target, template).returned(previous)
+    this.#pools.get(keyOf(template))?.cancelReservation(target)
+  }
+
+  /** An instance of the agent has joined or left. */
+  changed(agent: string, peer: string): void {
+    for (const pool of this.#pools.values()) if (pool.agent === agent) pool.changed(peer)
+  }
+
+  stop(error: MeshError): void {
+    for (const pool of this.#pools.values()) pool.stop(error)
+  }
+}
+
+export function wasReturned(error: unknown): boolean {
+  return (error as MeshError | undefined)?.code === 'ERR_RETURNED' && !wasThrown(error)
+}
+
+class Entry implements BacklogEntry {
+  readonly job: PooledJob
+  readonly owner: JobOwner<PooledJob>
+  readonly ticket: number
+  /** It must not go to a worker that has taken a later job. A retry has already lost its position. */
+  ordered: boolean
+
+  constructor(job: PooledJob, owner: JobOwner<PooledJob>) {
+    this.job = job
+    this.owner = owner
+    this.ticket = job.ticket
+    this.ordered = job.template.ordering === 'causal' && job.attempts === 1 && !isPinned(job.wanted)
+  }
+
+  get gone(): boolean {
+    return this.job.gone
+  }
+}
+
+const UNUSED = new MeshError('ERR_ABORTED', 'The reservation is no longer needed.')
+
+/** The backlog of one flow and its reservations. It exists while the backlog is not empty. */
+class JobPool {
+  readonly agent: string
+  readonly #template: Template
+  readonly #components: JobPoolsComponents
+  readonly #onClose: () => void
+  readonly #backlog = new Backlog<Entry>()
+  readonly #reservations = new Map<Target, ReservationCall>()
+  /** Workers that refused a reservation since the last review. */
+  readonly #refusals = new Map<Target, MeshError>()
+  /** Workers that do not implement reservations. */
+  readonly #pushOnly = new WeakSet<Target>()
+  #timer: Timer
+  #scheduled = false
+  #membersChanged = true
+  #closed = false
+
+  constructor(template: Template, components: JobPoolsComponents, onClose: () => void) {
+    this.agent = template.name
+    this.#template = template
+    this.#components = components
+    this.#onClose = onClose
+    this.#timer = components.clock.after(REVIEW_MS, () => this.#review())
+  }
+
+  add(entry: Entry): void {
+    this.#backlog.add(entry)
+    this.schedule()
+  }
+
+  changed(peer: string): void {
+    // A reservation covers only the instances that its node had when it arrived.
+    for (const target of this.#reservations.keys()) if (target.place.peer === peer) this.cancelReservation(target)
+    this.#membersChanged = true
+    this.schedule()
+  }
+
+  /** Updates the reservations once the current batch of returns has been read. */
+  schedule(): void {
+    if (this.#scheduled) return
+    this.#scheduled = true
+    queueMicrotask(() => {
+      this.#scheduled = false
+      if (!this.#closed) this.#update()
+    })
+  }
+
+  cancelReservation(target: Target): void {
+    const call = this.#reservations.get(target)
+    this.#reservations.delete(target)
+    call?.cancel(UNUSED)
+  }
+
+  stop(error: MeshError): void {
+    this.#close()
+    for (const { job, owner } of this.#backlog.take(Infinity, () => true)) owner.fail(job, error)
+  }
+
+  #close(): void {
+    if (this.#closed) return
+    this.#closed = true
+    this.#timer.cancel()
+    this.#onClose()
+    for (const target of this.#reservations.keys()) this.cancelReservation(target)
+  }
+
+  /** The workers that may be called now, nearest first. */
+  #targets(): Target[] {
+    const { router, clock } = this.#components
+    const now = clock.monotonic()
+    const all = [...(router.group(this.agent)?.targets.values() ?? [])]
+    return all.filter((target) => admits(target, now, undefined)).sort((a, b) => a.place.tier - b.place.tier)
+  }
+
+  #update(): void {
+    const targets = this.#targets()
+    if (this.#membersChanged) this.#releaseStranded(targets, undefined)
+    this.#membersChanged = false
+    let budget = this.#backlog.length + SPARE_RESERVATIONS
+    for (const target of targets) {
+      if (this.#isPushOnly(target)) this.#push(target, targets)
+      else if (budget > 0 && this.#reserve(target)) budget--
+    }
+    if (this.#backlog.find(() => true) === undefined) this.#close()
+  }
+
+  #review(): void {
+    this.#timer = this.#components.clock.after(REVIEW_MS, () => this.#review())
+    const willing = this.#targets().filter((target) => !this.#refusals.has(target))
+    const hung = this.#refusals.values().find(({ code }) => code === 'ERR_OVERLOADED')
+    this.#refusals.clear()
+    this.#releaseStranded(willing, hung)
+    this.schedule()
+  }
+
+  /** Hands the jobs that none of `targets` can take back to ordinary routing, which retries or reports them. */
+  #releaseStranded(targets: readonly Target[], error: MeshError | undefined): void {
+    const hasWorker = (entry: Entry): boolean => targets.some((target) => this.#mayTake(target, entry))
+    const stranded = this.#backlog.take(Infinity, (entry) => {
+      if (hasWorker(entry)) return false
+      // The worker that returned it is gone. As after a crash, it runs out of order.
+      entry.ordered = false
+      return !hasWorker(entry)
+    })
+    for (const { job, owner } of stranded) {
+      if (error === undefined) owner.dispatch(job, undefined)
+      else owner.fail(job, error)
+    }
+  }
+
+  #mayTake(target: Target, entry: Entry): boolean {
+    if (entry.ordered && !this.#mark(target).admits(entry.ticket)) return false
+    return memberFor(target, entry.job.wanted) !== undefined
+  }
+
+  #mark(target: Target): OrderMark {
+    return markOf(this.#components.router, target, this.#template)
+  }
+
+  #isPushOnly(target: Target): boolean {
+    return target.place.foreign === true || this.#pushOnly.has(target)
+  }
+
+  /** Keeps a worker that makes no offers as busy as the busiest worker that does. */
+  #push(target: Target, targets: readonly Target[]): void {
+    const { settings } = this.#components.router
+    const flow = target.group.flows.of(this.#template.attributes.type)
+    const inFlight = (at: Target): number => flowAt(at, flow, settings).throttle.inFlight
+    const offering = targets.filter((other) => !this.#isPushOnly(other))
+    const limit = offering.length === 0 ? MAX_SLOTS : Math.max(1, ...offering.map(inFlight))
+    this.#send(target, limit - inFlight(target))
+  }
+
+  #reserve(target: Target): boolean {
+    if (this.#reservations.has(target) || this.#refusals.has(target) || this.#mark(target).returning) return false
+    const oldest = this.#backlog.find((entry) => this.#mayTake(target, entry))
+    if (oldest === undefined) return false
+    void this.#awaitOffer(target, oldest.job)
+    return true
+  }
+
+  async #awaitOffer(target: Target, { template, since }: PooledJob): Promise<void> {
+    const { clock, reserve } = this.#components
+    const jobs = Math.min(MAX_SLOTS, this.#backlog.length)
+    let call: ReservationCall | undefined
+    try {
+      call = reserve(target.place.peer, reservationTemplate(template), { jobs, age: clock.monotonic() - since })
+      this.#reservations.set(target, call)
+      const offer = await call.reader!.next()
+      if (this.#reservations.get(target) !== call) return
+      const slots = parseSlots(offer.value?.data)
+      this.#reservations.delete(target)
+      if (this.#send(target, slots) < slots) call.cancel(UNUSED)
+    } catch (error) {
+      if (this.#reservations.get(target) !== call) return
+      this.cancelReservation(target)
+      this.#refused(target, error as MeshError)
+    }
+    this.schedule()
+  }
+
+  #refused(target: Target, error: MeshError): void {
+    if (error.code === 'ERR_NO_RESPONDERS') this.#pushOnly.add(target)
+    // The rules forbid the oldest job. Sending it gives its caller the error.
+    else if (error.code === 'ERR_FORBIDDEN' || error.code === 'ERR_UNTRUSTED') this.#send(target, 1)
+    else {
+      this.#refusals.set(target, error)
+      const absent = error.code === 'ERR_STOPPED' ? new MeshError('ERR_NO_RESPONDERS', error.message) : error
+      for (const member of [...target.members]) this.#components.resolver.failed(member, absent)
+    }
+  }
+
+  /** Sends the oldest jobs that the worker may take. Returns how many of them use up an offered slot. */
+  #send(target: Target, limit: number): number {
+    let movable = 0
+    for (const { job, owner } of this.#backlog.take(limit, (entry) => this.#mayTake(target, entry))) {
+      if (!isPinned(job.wanted)) movable++
+      owner.dispatch(job, memberFor(target, job.wanted))
+    }
+    return movable
+  }
+}
+
+function keyOf({ attributes, flow }: Template): string {
+  return `${attributes.routing?.pattern}\0${flow}`
+}
+
+function isPinned(constraints: RouteConstraints | undefined): boolean {
+  return (constraints?.key ?? constraints?.peer ?? constraints?.instance) !== undefined
+}
+
+function markOf(router: Router, target: Target, { attributes }: Template): OrderMark {
+  return flowAt(target, target.group.flows.of(attributes.type), router.settings).order
+}
+
+function memberFor(target: Target, constraints: RouteConstraints | undefined): Member | undefined {
+  if (constraints?.key !== undefined && constraints.peer === undefined && constraints.instance === undefined) {
+    const owner = target.group.owner(constraints.key)
+    return owner?.target === target && fits(owner, constraints) ? owner : undefined
+  }
+  return target.members.find(
+    (member) => (member.listed || constraints?.peer !== undefined) && fits(member, constraints)
+  )
+}
+
+/** Links intern attribute sets by identity, so each template has one reservation template. */
+const reservationTemplates = new WeakMap<Template, Template>()
+
+/** A reservation has its job's attributes and protection, so the worker judges both by the same rules. */
+function reservationTemplate(template: Template): Template {
+  let derived = reservationTemplates.get(template)
+  if (derived === undefined) {
+    const routing = { ...template.attributes.routing, instance: RESERVATION_INSTANCE }
+    const attributes: AttributeSet = { ...template.attributes, routing, datacontenttype: undefined }
+    derived = { ...template, attributes }
+    reservationTemplates.set(template, derived)
+  }
+  return derived
+}

@@ -1,0 +1,198 @@
+import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { Change, Store } from '../../storage/types.ts'
+import { type Claim, SequenceAllocator } from '../core/sequence-allocator.ts'
+import { firstNumber, SequenceHistory, type StoredHistory } from '../core/sequence-history.ts'
+import type { TrackedSend } from './tracked-send.ts'
+
+/** The number of a message, and the one that its record on disk has. */
+type Claimed = Pick<TrackedSend, 'claim' | 'claimedAt' | 'storedClaim' | 'storedAt'>
+
+const EPOCH = 'meta/epoch'
+const PREFIX = 'numbers/'
+const HISTORY_PREFIX = 'sequence-history/'
+
+/** The peer has received messages from another copy of this data folder. This node started a new sequence for it. */
+export interface SequenceResetEvent {
+  kind: 'sequence-reset'
+  peer: string
+  message: string
+}
+
+export interface ProducerSequencesComponents {
+  store: () => Store
+  clock: Clock
+  random: () => number
+  emit: (event: SequenceResetEvent) => void
+}
+
+interface Sequence {
+  readonly peer: string
+  readonly numbering: SequenceAllocator
+  readonly history: SequenceHistory
+}
+
+/** This node's producer sequences, one per receiving host, and their stored state. */
+export class ProducerSequences {
+  readonly #components: ProducerSequencesComponents
+  readonly #store: () => Store
+  readonly #byPeer = new Map<string, Sequence>()
+  /** The last lookup, which is repeated several times per message. */
+  #last: Sequence | undefined
+  /** Reservations that are being written. */
+  readonly #securing = new Map<string, Promise<void>>()
+  /** When the store was created, in wall-clock ms. */
+  #epoch = 0
+  /** The store's age in ms when this process opened it. Undefined if this process created it. */
+  #age: number | undefined
+
+  constructor(components: ProducerSequencesComponents) {
+    this.#components = components
+    this.#store = components.store
+  }
+
+  async load(): Promise<void> {
+    const now = Math.floor(this.#components.clock.now())
+    const known = await this.#store().get(EPOCH)
+    if (known === undefined) {
+      this.#epoch = now
+      await this.#store().write([{ key: EPOCH, value: numeral(this.#epoch) }])
+    } else {
+      this.#epoch = Number(Buffer.from(known).toString())
+      this.#age = now - this.#epoch
+    }
+    for await (const [key, value] of this.#store().entries(PREFIX)) {
+      const peer = key.slice(PREFIX.length)
+      const history = await this.#store().get(HISTORY_PREFIX + peer)
+      this.#open(peer, Number(Buffer.from(value).toString()), history && JSON.parse(Buffer.from(history).toString()))
+    }
+  }
+
+  for(peer: string): SequenceAllocator {
+    return this.#sequenceOf(peer).numbering
+  }
+
+  history(peer: string): SequenceHistory {
+    return this.#sequenceOf(peer).history
+  }
+
+  /** Counts a transmission under the number and returns the position to send with it. */
+  transmit(peer: string, claim: Claim): ProducerSequence {
+    const { numbering, history } = this.#sequenceOf(peer)
+    claim.transmissions++
+    return { epoch: history.epochOf(claim.at), number: claim.at, floor: numbering.floor }
+  }
+
+  /** The receiver has acknowledged the message's number. */
+  verify({ claim, claimedAt }: Claimed): void {
+    if (claim === undefined || !this.history(claimedAt).verify(claim.at)) return
+    this.#store().writeLater(this.#historyChanges(claimedAt))
+  }
+
+  /** Another copy of this store has been running, so any receiver may have seen its numbers. */
+  distrust(): void {
+    this.#age ??= 0
+    for (const { peer, numbering, history } of this.#byPeer.values()) {
+      history.distrust(numbering.skip())
+      this.#store().writeLater(this.#historyChanges(peer))
+    }
+  }
+
+  /** Ensures that later numbers have a higher epoch than this collided one. Returns false if no epoch is left to try. */
+  supersede(peer: string, claim: Claim): boolean {
+    const { numbering, history } = this.#sequenceOf(peer)
+    if (history.isSuperseded(claim.at)) return true
+    if (!history.mayReset) return false
+    const { clock, random, emit } = this.#components
+    history.reset(numbering.skip(), Math.floor(clock.now()), random)
+    const message =
+      'The peer has received messages from another copy of this data folder, which was restored or cloned. ' +
+      'Sending continues with new sequence numbers.'
+    emit({ kind: 'sequence-reset', peer, message })
+    return true
+  }
+
+  #sequenceOf(peer: string): Sequence {
+    if (this.#last?.peer !== peer) this.#last = this.#byPeer.get(peer) ?? this.#open(peer, 1, undefined)
+    return this.#last
+  }
+
+  #open(peer: string, bound: number, stored: StoredHistory | undefined): Sequence {
+    // The history can reach the disk without the reservation that follows it.
+    const used = Math.max(bound, stored?.epochStart ?? 0)
+    const first = this.#age === undefined ? used : firstNumber(used, this.#age, this.#components.random)
+    const numbering = new SequenceAllocator(bound, first)
+    // An in-memory store ends with the process, so it needs no reservations.
+    if (!this.#store().durable) numbering.confirm(Number.POSITIVE_INFINITY)
+    const sequence = { peer, numbering, history: new SequenceHistory(this.#epoch, first, stored) }
+    this.#byPeer.set(peer, sequence)
+    return sequence
+  }
+
+  /** The message's number is settled, or was never used. */
+  release(trackedSend: Claimed): void {
+    const { claim, claimedAt } = trackedSend
+    if (claim !== undefined) this.for(claimedAt).settle(claim)
+    this.forgetFormer(trackedSend)
+  }
+
+  /** Another record than the one that had its former number is on disk. */
+  forgetFormer({ storedClaim, storedAt }: Claimed): void {
+    if (storedClaim !== undefined) this.for(storedAt).settle(storedClaim)
+  }
+
+  /** It gets another number. The one that its record has must stay in use until the record has the other: a crash goes back to it. */
+  abandon({ claim, claimedAt, storedClaim }: Claimed): void {
+    if (claim !== undefined && claim !== storedClaim) this.for(claimedAt).settle(claim)
+  }
+
+  /** What has to be written with whatever uses the last number taken: `done` or `failed` tells the numbering. */
+  reserve(peer: string, changes: Change[]): Reservation | undefined {
+    const numbering = this.for(peer)
+    const bound = numbering.reserve()
+    if (bound === undefined) return undefined
+    changes.push({ key: PREFIX + peer, value: numeral(bound) })
+    changes.push(...this.#historyChanges(peer))
+    return { done: () => numbering.confirm(bound), failed: () => numbering.failed() }
+  }
+
+  #historyChanges(peer: string): Change[] {
+    const { numbering, history } = this.#sequenceOf(peer)
+    const key = HISTORY_PREFIX + peer
+    const stored = history.toStored(numbering.floor, numbering.reserved)
+    if (stored !== undefined) return [{ key, value: Buffer.from(JSON.stringify(stored)) }]
+    return this.#store().version(key) === 0 ? [] : [{ key, value: undefined }]
+  }
+
+  /** Resolves once the numbers taken may leave, for what is not stored itself. `ERR_STORAGE`. */
+  secured(peer: string): Promise<void> {
+    const under = this.#securing.get(peer)
+    if (under !== undefined) return under
+    const changes: Change[] = []
+    // What others are about to write with their own records is written once more: nobody is asked how far they are.
+    this.for(peer).failed()
+    const reservation = this.reserve(peer, changes)
+    if (reservation === undefined) return Promise.resolve()
+    const written = this.#store()
+      .write(changes)
+      .then(reservation.done, (error: unknown) => {
+        reservation.failed()
+        throw error
+      })
+    const securing = written.finally(() => {
+      if (this.#securing.get(peer) === securing) this.#securing.delete(peer)
+    })
+    this.#securing.set(peer, securing)
+    return securing
+  }
+}
+
+export interface Reservation {
+  done(): void
+  failed(): void
+}
+
+/** Text, so that whoever looks into the store can read it. */
+function numeral(value: number): Uint8Array {
+  return Buffer.from(String(value))
+}

@@ -1,0 +1,227 @@
+import { isoTime } from '../../../protocols/envelope/iso-time.ts'
+import { readData } from '../../../protocols/envelope/read-data.ts'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import type { Receipt } from '../../agent/types.ts'
+import type { Limits } from '../../base/limits.ts'
+import type { Clock } from '../../base/ports.ts'
+import { Draft } from '../../messaging/message-builder.ts'
+import type { Template } from '../../messaging/templates.ts'
+import type { Resolver } from '../../routing/resolver.ts'
+import type { Store } from '../../storage/types.ts'
+import { codeOf } from '../failures.ts'
+import type { AtMostOnce } from './at-most-once.ts'
+import type { DeadLetterQueue } from './dead-letters.ts'
+import type { Dispatcher } from './dispatcher.ts'
+import type { IdempotentSends } from './idempotent-sends.ts'
+import type { ScheduledSend } from './scheduled-send.ts'
+import type { SequencerClient } from './sequencer-client.ts'
+
+export type SchedulerEvent =
+  /** Scheduled messages to `agent` were lost: the node stopped, or an at-most-once message could not be sent. */
+  | { kind: 'scheduled-dropped'; agent: string; count: number; code: string; message: string }
+  /** Durable messages are due, but the disk fails. They stay scheduled and are retried every second. */
+  | { kind: 'scheduled-stalled'; code: string; message: string }
+
+export interface HandoffComponents {
+  clock: Clock
+  limits: Limits
+  store: () => Store
+  emit: (event: SchedulerEvent | { kind: 'record-unreadable'; record: string; code: string; message: string }) => void
+  resolver: Pick<Resolver, 'members' | 'resolve'>
+  atMostOnce: Pick<AtMostOnce, 'post'>
+  dispatcher: Pick<Dispatcher, 'packer' | 'ship'>
+  names: Pick<IdempotentSends, 'send'>
+  places: Pick<SequencerClient, 'forAll'>
+  letters: Pick<DeadLetterQueue, 'bury'>
+}
+
+export interface HandoffOwner {
+  /** Takes a send out of the schedule. Returns false if it was already taken, for example by `cancel`. */
+  claim(send: ScheduledSend): boolean
+  /** Puts a claimed send back, to be tried again shortly. */
+  postpone(send: ScheduledSend): void
+  /** Puts a claimed send back in its old position, to be tried again when the disk may have recovered. */
+  storageFailed(send: ScheduledSend, error: unknown): void
+}
+
+/** A message ready for a delivery path. */
+interface Copy {
+  readonly template: Template
+  readonly draft: Draft
+}
+
+/** How long a due at-most-once message waits for a slow receiver. It has no caller that could try again. */
+const BACKPRESSURE_TIMEOUT_MS = 60_000
+
+/**
+ * Passes due messages to the ordinary delivery paths. Their callers are gone, so every failure becomes a dead letter
+ * or an event.
+ *
+ * A durable message moves to the outbox in one write. Copies for `to: 'all'` take several writes, so they carry an
+ * explicit id, which makes repeating the handoff after a crash idempotent.
+ */
+export class ScheduledHandoff {
+  readonly #components: HandoffComponents
+  readonly #owner: HandoffOwner
+  /** The last at-most-once send to each agent. They are posted one by one, so that a burst obeys backpressure. */
+  readonly #lastPost = new Map<string, Promise<void>>()
+
+  constructor(components: HandoffComponents, owner: HandoffOwner) {
+    this.#components = components
+    this.#owner = owner
+  }
+
+  submit(send: ScheduledSend, draft: Draft): void {
+    const { delivery, name } = send.template
+    if (delivery !== 'at-most-once') {
+      void this.#send(send, draft)
+      return
+    }
+    const post: Promise<void> = Promise.resolve(this.#lastPost.get(name)).then(async () => {
+      await this.#send(send, draft)
+      if (this.#lastPost.get(name) === post) this.#lastPost.delete(name)
+    })
+    this.#lastPost.set(name, post)
+  }
+
+  /** Resolves when the at-most-once messages submitted so far have been sent or dropped. */
+  async posted(): Promise<void> {
+    await Promise.all(this.#lastPost.values())
+  }
+
+  /** Never rejects. */
+  async #send(send: ScheduledSend, draft: Draft): Promise<void> {
+    const { template } = send
+    let copies: Copy[]
+    try {
+      this.#checkTtl(send, draft)
+      copies = send.toAll ? await this.#copiesForAll(template, draft) : [{ template, draft }]
+    } catch (error) {
+      if (!this.#owner.claim(send)) return
+      if (template.durable && codeOf(error) !== 'ERR_TTL') this.#owner.postpone(send)
+      else {
+        await this.#reportLoss({ template, draft }, error)
+        await this.#finish(send, Promise.reject(error))
+      }
+      return
+    }
+    if (!this.#owner.claim(send)) return
+    const receipts = copies.map((copy) =>
+      template.delivery === 'at-most-once' ? this.#post(copy) : this.#ship(send, copy)
+    )
+    const errors = (await Promise.allSettled(receipts)).flatMap((end) =>
+      end.status === 'rejected' ? [end.reason] : []
+    )
+    const unstored = errors.find((error) => ['ERR_STORAGE', 'ERR_STOPPED'].includes(codeOf(error)))
+    if (template.durable && unstored !== undefined) this.#owner.storageFailed(send, unstored)
+    else await this.#finish(send, outcomeOf(receipts))
+  }
+
+  /** Removes the record unless the outbox has replaced it, which it has not for copies, duplicates and expired sends. */
+  async #finish({ record, outcome }: ScheduledSend, result: Promise<Receipt>): Promise<void> {
+    outcome.resolve(result)
+    const store = this.#components.store()
+    try {
+      if (record !== '' && store.version(record) !== 0) await store.write([{ key: record, value: undefined }])
+    } catch {
+      // The next start repeats the handoff, and the message is recognised by its id.
+    }
+  }
+
+  #checkTtl({ template, due, toAll }: ScheduledSend, draft: Draft): void {
+    const { clock, limits } = this.#components
+    // The outbox applies `durableTtl` itself, but a send to all waits here until it has recipients.
+    const deadline = draft.extra?.deadline ?? (template.durable && toAll ? due + limits.durableTtl : undefined)
+    if (deadline === undefined || clock.now() < deadline) return
+    throw new MeshError('ERR_TTL', `The scheduled message to "${template.name}" expired before it could be sent.`)
+  }
+
+  async #copiesForAll(template: Template, draft: Draft): Promise<Copy[]> {
+    const { resolver, places } = this.#components
+    const { name } = template
+    if (resolver.members(name).length === 0) await resolver.resolve(name, undefined)
+    const members = resolver
+      .members(name)
+      .filter(({ peer, instance }) => (template.peer ?? peer) === peer && (template.instance ?? instance) === instance)
+    if (members.length === 0) throw new MeshError('ERR_NO_RESPONDERS', `No instance of "${name}" matches the target.`)
+    const id = draft.idText
+    let { extra } = draft
+    if (template.group !== undefined) {
+      extra = {
+        ...extra,
+        series: 'all',
+        sequence: await places.forAll(template, id, extra?.key ?? '', template.timeout)
+      }
+    }
+    return members.map(({ peer, instance }) => {
+      const routing = { ...template.attributes.routing, peer, ...(instance && { instance }) }
+      const attributes = { ...template.attributes, routing }
+      return {
+        template: { ...template, attributes, peer, instance },
+        draft: Draft.of({
+          ...draft,
+          attributes,
+          id,
+          time: draft.time ?? isoTime(draft.ms),
+          extra: extra && { ...extra }
+        })
+      }
+    })
+  }
+
+  async #ship(send: ScheduledSend, copy: Copy): Promise<Receipt> {
+    const { dispatcher, names, clock } = this.#components
+    const trackedSend = dispatcher.packer.restore(copy.template, copy.draft, Math.floor(clock.now()))
+    // Like a replayed dead letter, it was accepted earlier and must end delivered or as a dead letter.
+    trackedSend.resent = true
+    if (send.template.durable && !send.toAll) trackedSend.replaces = [{ key: send.record, value: undefined }]
+    try {
+      return await (trackedSend.name === undefined ? dispatcher.ship(trackedSend) : names.send(trackedSend))
+    } catch (error) {
+      if (codeOf(error) === 'ERR_ID_REUSED') await this.#reportLoss(copy, error)
+      else if (codeOf(error) === 'ERR_STOPPED' && !send.template.durable) this.#reportDropped(send.template, error)
+      throw error
+    }
+  }
+
+  async #post({ template, draft }: Copy): Promise<Receipt> {
+    const { atMostOnce, clock } = this.#components
+    const { key, deadline } = draft.extra ?? {}
+    const urgent = template.lane === 'control' && template.ordering === 'none'
+    try {
+      return await atMostOnce.post(template, readData(draft.data, draft.code), {
+        id: draft.idText,
+        time: draft.time ?? isoTime(draft.ms),
+        parent: draft.trace,
+        extra: draft.extra,
+        key,
+        constraints: { key, peer: template.peer, instance: template.instance, urgent },
+        ttl: deadline === undefined ? undefined : deadline - clock.now(),
+        timeout: BACKPRESSURE_TIMEOUT_MS,
+        signal: undefined
+      })
+    } catch (error) {
+      this.#reportDropped(template, error)
+      throw error
+    }
+  }
+
+  /** Stores a dead letter. At-most-once messages have no dead letters and get an event. */
+  async #reportLoss({ template, draft }: Copy, error: unknown): Promise<void> {
+    if (template.delivery === 'at-most-once') return this.#reportDropped(template, error)
+    const lost = { template, draft, record: '', attempts: 0, claim: undefined, claimedAt: '', coordinated: '' }
+    await this.#components.letters.bury(lost, codeOf(error), error)
+  }
+
+  #reportDropped(template: Template, error: unknown): void {
+    const { code, message } = toRemoteShape(error)
+    this.#components.emit({ kind: 'scheduled-dropped', agent: template.name, count: 1, code, message })
+  }
+}
+
+/** Waits for every copy to settle, then gives the first failure or else the first receipt. */
+async function outcomeOf(receipts: readonly Promise<Receipt>[]): Promise<Receipt> {
+  const ends = receipts.map(async (receipt) => (await receipt).settled)
+  await Promise.allSettled(ends)
+  return (await Promise.all(ends))[0]!
+}

@@ -1,0 +1,274 @@
+import { formatId } from '../../../protocols/envelope/id.ts'
+import type { Receipt } from '../../agent/types.ts'
+import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
+import type { Mark } from '../../causality/core/destination.ts'
+import type { Tracked } from '../../messaging/link-state.ts'
+import type { Draft } from '../../messaging/message-builder.ts'
+import { type ReceiptLog, type SendPath, SettledReceipt, StoredReceipt } from '../../messaging/receipt.ts'
+import { destinationOf, type Template } from '../../messaging/templates.ts'
+import type { RefusedHosts } from '../../routing/core/refused-hosts.ts'
+import type { RouteConstraints } from '../../routing/core/route-constraints.ts'
+import type { Member } from '../../routing/core/target-group.ts'
+import type { Change } from '../../storage/types.ts'
+import type { OutboxEntry } from '../core/outbox.ts'
+import type { ScheduledSend } from '../core/send-scheduler.ts'
+import type { Claim } from '../core/sequence-allocator.ts'
+import type { JobState } from './job-state.ts'
+
+/** Hears how a transmission ended: `error` undefined where it was acknowledged. */
+export interface TrackedSendOwner {
+  settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined): void
+  recognised(trackedSend: TrackedSend): void
+  progress(trackedSend: TrackedSend, running: boolean): Promise<unknown> | undefined
+}
+
+/**
+ * A message that is more than plainly acknowledged: it is numbered, stored, has a key or its sender's own id, or ends
+ * when a link has taken it.
+ *
+ * Once it was taken, `Outbox` alone changes `state`, `attempts`, `spared`, `at` and `slot`, `SendScheduler` `admitted` and
+ * `destination`, `AttemptRunner` its number and its member.
+ *
+ *     new ──begin──▶ in-flight ──failed──▶ waiting     any ──acknowledged, given up, discarded──▶ settled, for good
+ *      ▲              │     ▲                 │
+ *      └───withdraw───┘     └──────tick───────┘
+ *
+ * | state | what goes on | what leads out, besides its end |
+ * |---|---|---|
+ * | `new` | it stands in line, behind others of its key or for its destination, which may be parked | its turn: `admitted` from here on |
+ * | `in-flight` | one attempt: its record is read, somebody is chosen, what has to be on disk is written, it is transmitted | `failed`; `missed`: a durable one that finds nobody is withdrawn, which counts as no attempt, and parked: no longer `admitted` |
+ * | `waiting` | the attempt failed, the next is due at `at`; an acknowledgement that comes late still counts | its time |
+ * | `settled` | it is done, a letter, rejected, or left to the next life | nothing |
+ *
+ * Whatever an attempt waits for, it looks at `state` before it goes on: `expires`, `stop` or a late acknowledgement may have
+ * settled it meanwhile.
+ *
+ * A durable one has a `record`: first none on disk, then `writing`, then `stored`, and never back; `writes` counts what is on its
+ * way. It is accepted when it is `stored`, and refused where its first write fails. One without a record was not accepted if
+ * it ends with a code that says so (`wasUnaccepted`). What was accepted ends delivered or as a letter.
+ *
+ * Invariants:
+ * - `draft` is missing only while it is `stored`; an attempt begins by reading it.
+ * - What has a record leaves while `stored` and `storedClaim === claim`, so that the next life knows under which number it
+ *   left, or once with its first write (`WriteAhead`): then the next life knows the number, or nothing of the message.
+ * - `transmitted` never falls; from then on what is exactly-once keeps `claim` and `claimedAt` (`pin`), unless it went to a
+ *   member that knows by a group what the others have handled: then it keeps to members of that group (`coordinated`).
+ *   A worker that returns its only transmission unstarted releases the pin.
+ * - While `claim` and `storedClaim` differ both numbers are in use: a crash goes back to the stored one.
+ * - `settled` ends at most once, after it has left the dispatcher, a letter's once that is kept; `receipt` resolves when it is
+ *   `stored`, where it is durable, else with the end.
+ */
+export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, IntrusiveSetMember, JobState {
+  readonly template: Template
+  readonly constraints: RouteConstraints | undefined
+  readonly agent: string
+  /** Wall-clock ms at which it was accepted. */
+  readonly accepted: number
+  readonly expires: number
+  readonly bytes: number
+  readonly order: string | undefined
+  /** Undefined while it waits on disk. */
+  draft: Draft | undefined
+  destination: string
+  admitted = false
+  attempts = 0
+  spared = 0
+  /** How many receivers died while they handled it. Stored with the attempt state. */
+  crashes = 0
+  /** `crashes` includes the current run on this node, in case that run ends the process. */
+  precharged = false
+  ticket = 0
+  since = 0
+  previous = 0
+  crashed: string[] | undefined
+  running = false
+  suspect = false
+  cancelled = false
+  unstarted = false
+  state: OutboxEntry['state'] = 'new'
+  at = 0
+  slot = -1
+  place = -1
+  failure: unknown
+  /** Its record in the store; `''` where it has none. */
+  record = ''
+  /** Its record is on its way to disk, or there. */
+  writing = false
+  /** Writes of its record that are on their way. */
+  writes = 0
+  /** The record is on disk. */
+  stored = false
+  /** The deletion of the dead letter that it was, written together with its record. */
+  replaces: readonly Change[] | undefined
+  /** It was a dead letter, so it was accepted once: it is delivered or a letter again. */
+  resent = false
+  /** What it is known by where its sender named it, and what it says: digests. */
+  name: string | undefined
+  content = ''
+  /** Whose number `claim` is. */
+  claim: Claim | undefined
+  claimedAt = ''
+  /** The number that its record on disk has, and whose it is. */
+  storedClaim: Claim | undefined
+  storedAt = ''
+  /** It may have left under its number, in this life or in a former one. */
+  transmitted = false
+  /** The group by which the member knows what others have handled that the first transmission was for; `''` where none. */
+  coordinated = ''
+  /** How often its place in total order came too late. */
+  voids = 0
+  /** Its receiver had handled it before. */
+  again = false
+  /** Its time was up, or nearly, when a former life left it: it is sent to learn whether it was handled. */
+  overdue = false
+  /** Who has it now, or had it last. */
+  member: Member | undefined
+  /** Who had no room for it since it was last put off. */
+  refusals: RefusedHosts | undefined
+  peer = ''
+  /** Its place in the causal order, once it was sent to another host. */
+  mark: Mark | undefined
+  way: SendPath
+  began: number | undefined
+  readonly #consignor: TrackedSendOwner
+  readonly #log: ReceiptLog
+  /** The id or its parts, which are needed while the draft is only on disk. */
+  readonly #id: string | number
+  readonly #idMs: number
+  #end: PromiseWithResolvers<Receipt> | undefined
+  #receipt: PromiseWithResolvers<Receipt> | undefined
+  /** Its sender has its receipt: it is stored. */
+  #told = false
+
+  constructor(
+    consignor: TrackedSendOwner,
+    log: ReceiptLog,
+    template: Template,
+    draft: Draft,
+    accepted: number,
+    expires: number,
+    constraints: RouteConstraints | undefined
+  ) {
+    this.#consignor = consignor
+    this.#log = log
+    this.#id = draft.id ?? draft.counter
+    this.#idMs = draft.ms
+    this.template = template
+    this.draft = draft
+    this.accepted = accepted
+    this.expires = expires
+    this.constraints = constraints
+    this.agent = template.name
+    this.bytes = draft.data.length
+    this.destination =
+      constraints === undefined
+        ? template.destination
+        : destinationOf(template.name, constraints.peer, constraints.instance)
+    // Members that the sender named are apart: one that is away holds up no other's copy of what goes to all.
+    this.order = constraints?.key === undefined ? undefined : `${this.destination}\0${constraints.key}`
+  }
+
+  get id(): string {
+    return typeof this.#id === 'string' ? this.#id : formatId(this.#idMs, this.#id, this.template.attributes.lineage!)
+  }
+
+  get policy(): Template['policy'] {
+    return this.template.policy
+  }
+
+  get timeout(): number {
+    return this.template.timeout
+  }
+
+  get gone(): boolean {
+    return this.state === 'settled'
+  }
+
+  /** It goes to the host whose number it has, and to no other. */
+  get pin(): string | undefined {
+    return this.#stays && this.coordinated === '' ? this.claimedAt : undefined
+  }
+
+  /** It goes to members that know by this group whether it was handled, and to no others. */
+  get among(): string | undefined {
+    return this.#stays && this.coordinated !== '' ? this.coordinated : undefined
+  }
+
+  /** Whom an attempt may go to. */
+  get wanted(): RouteConstraints | undefined {
+    const { pin, among, constraints } = this
+    if (pin === undefined && among === undefined) return constraints
+    return { ...constraints, peer: pin ?? constraints?.peer, coordinated: among }
+  }
+
+  get #stays(): boolean {
+    return this.transmitted && this.claim !== undefined && this.template.delivery === 'exactly-once'
+  }
+
+  // ---- what becomes of a transmission ------------------------------------------------------------------------------
+
+  progress(running: boolean): Promise<unknown> | undefined {
+    this.running = running
+    this.unstarted = false
+    return this.#consignor.progress(this, running)
+  }
+
+  acknowledged(): void {
+    this.#consignor.settle(this, undefined, undefined)
+  }
+
+  recognised(): void {
+    this.#consignor.recognised(this)
+  }
+
+  failed(error: unknown, delay: number | undefined): void {
+    this.#consignor.settle(this, error, delay)
+  }
+
+  // ---- what its sender hears: nobody, of a message of a former life ---------------------------------------------------
+
+  /** The end. Nobody has to look at it. */
+  get settled(): Promise<Receipt> {
+    this.#end ??= Promise.withResolvers()
+    return this.#end.promise
+  }
+
+  /** That it is stored, where it is to be; else the end. */
+  get receipt(): Promise<Receipt> {
+    const end = this.settled
+    if (!this.template.durable) return end
+    this.#receipt ??= Promise.withResolvers()
+    return this.#receipt.promise
+  }
+
+  kept(): void {
+    this.stored = true
+    const receipt = this.#receipt
+    if (receipt === undefined || this.draft === undefined || this.#told) return
+    this.#told = true
+    const { draft, attempts, claimedAt } = this
+    receipt.resolve(new StoredReceipt(draft, attempts, claimedAt, this.#log, this.settled))
+  }
+
+  /** It was sent before, and this is what comes of that. */
+  joined(receipt: Receipt): void {
+    this.#end?.promise.catch(ignored)
+    this.#end?.resolve(receipt.settled)
+    this.#receipt?.resolve(receipt)
+  }
+
+  ended(status: Receipt['status']): void {
+    const receipt = new SettledReceipt(this.draft!, status, this.attempts, this.peer, this.#log, this.way)
+    this.#end?.resolve(receipt)
+    if (!this.#told) this.#receipt?.resolve(receipt)
+  }
+
+  reject(error: unknown): void {
+    this.#end?.promise.catch(ignored)
+    this.#end?.reject(error)
+    this.#receipt?.reject(error)
+  }
+}
+
+/** Nobody has to look at how it ended. */
+function ignored(): void {}

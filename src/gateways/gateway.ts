@@ -1,0 +1,50 @@
+/** The interface between a node and its gateways. */
+
+import type { Agent } from '../agent/agent.ts'
+import type { Clock, Gatekeeper } from '../base/ports.ts'
+import type { AgentChange, NodeEventBody } from '../node/events.ts'
+import type { ForeignHosts } from '../routing/foreign-types.ts'
+import type { AgentLocation } from '../routing/route-sync.ts'
+import type { Metric } from '../telemetry/metric.ts'
+
+/** The origin of messages that a gateway's proxy agent sends. */
+export interface Origin {
+  /** The source that the external sender declared. It is appended to the proxy agent's source. */
+  readonly source?: string | undefined
+  /** Number of hosts already crossed. */
+  readonly hops?: number | undefined
+}
+
+/** The node services that a gateway can use. */
+export interface GatewayComponents {
+  /** The node's PeerId and label. */
+  readonly peer: string
+  readonly name: string
+  readonly clock: Clock
+  /** Connection admission. Undefined if the network has no external access. */
+  readonly gate: Gatekeeper | undefined
+  /** Registry of external hosts that local agents can send to. */
+  readonly hosts: ForeignHosts
+  /** Creates an unlisted proxy agent for an external caller, under the caller's authenticated name. */
+  guest(name: string, origin?: Origin): Agent
+  /** The agents that external callers can reach. Excludes agents on external hosts. */
+  agents(name?: string): Iterable<AgentLocation>
+  /** Future changes to `agents()`. */
+  changes(signal: AbortSignal): AsyncIterable<AgentChange>
+  emit(event: NodeEventBody): void
+  /** Counts a rejected client or a protocol violation. */
+  refused(protocol: string): void
+  metrics(): Metric[]
+}
+
+/** Connects the mesh to an external protocol. */
+export interface Gateway {
+  /** The listen URL after `start`, if the gateway has one. */
+  readonly endpoint?: string | undefined
+  /** Resolves once clients can connect. A rejection, such as `ERR_LISTEN`, fails the node's start. */
+  start(inside: GatewayComponents): Promise<void>
+  /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
+  drain?(): Promise<void>
+  /** Finishes in bounded time, and is safe to call in any state. */
+  stop(): Promise<void>
+}

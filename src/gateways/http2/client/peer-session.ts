@@ -1,0 +1,115 @@
+/** One outbound HTTP/2 connection in a session pool. */
+
+import { type ClientHttp2Session, type ClientHttp2Stream, connect, type OutgoingHttpHeaders } from 'node:http2'
+import { connect as connectTls, type TLSSocket } from 'node:tls'
+import { MeshError } from '../../../../protocols/errors.ts'
+import { MAX_FRAME_BYTES, MAX_STREAMS, PROTOCOLS } from '../../../../protocols/http2/constants.ts'
+import type { Gatekeeper } from '../../../base/ports.ts'
+import { gatedConnect } from '../../../system/gated-connect.ts'
+import type { TlsCertificates } from '../../../system/tls/certificates.ts'
+
+/** Flow-control windows in bytes, the same as the server's. */
+const STREAM_WINDOW = 2 ** 20
+const SESSION_WINDOW = 2 ** 22
+
+export class PeerSession {
+  /** Requests in flight. */
+  open = 0
+  /** Bulk transfers in flight. Small requests prefer connections that have none. */
+  bulk = 0
+  closed = false
+  readonly #session: ClientHttp2Session
+  readonly #gone: (session: PeerSession) => void
+
+  private constructor(session: ClientHttp2Session, gone: (session: PeerSession) => void) {
+    this.#session = session
+    this.#gone = gone
+  }
+
+  /** Rejects with `ERR_PEER_UNREACHABLE` or `ERR_FORBIDDEN`. Calls `gone` when the connection becomes unusable. */
+  static async open(
+    origin: string,
+    certificates: TlsCertificates,
+    timeout: number,
+    gate: Gatekeeper | undefined,
+    gone: (session: PeerSession) => void
+  ): Promise<PeerSession> {
+    const { hostname, port } = new URL(origin)
+    const host = hostname.replace(/^\[|\]$/g, '')
+    const socket: TLSSocket = gatedConnect(gate, { host, port: Number(port || 443) }, (target) =>
+      connectTls({ ...certificates.secure, ...target, servername: nameOf(host), ALPNProtocols: [...PROTOCOLS] })
+    )
+    const session = connect(origin, {
+      createConnection: () => socket,
+      settings: { enablePush: false, maxFrameSize: MAX_FRAME_BYTES, initialWindowSize: STREAM_WINDOW }
+    })
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
+    // Wait for the peer's settings, which carry its concurrent stream limit.
+    session.once('remoteSettings', () => resolve())
+    session.on('error', reject)
+    session.once('close', () => reject(new Error('the connection was closed')))
+    session.setTimeout(timeout, () => session.destroy(new Error('the handshake timed out')))
+    try {
+      await promise
+      if (!certificates.admit(socket)) throw new Error('its certificate is revoked')
+    } catch (cause) {
+      session.destroy()
+      if (cause instanceof MeshError) throw cause
+      const why = cause instanceof Error ? cause.message : String(cause)
+      throw new MeshError('ERR_PEER_UNREACHABLE', `${origin} cannot be reached: ${why}`, { cause })
+    }
+    session.setTimeout(0)
+    session.setLocalWindowSize(SESSION_WINDOW)
+    const peer = new PeerSession(session, gone)
+    session.on('goaway', () => peer.#end())
+    session.on('close', () => peer.#end())
+    return peer
+  }
+
+  get room(): boolean {
+    return !this.closed && this.open < (this.#session.remoteSettings.maxConcurrentStreams ?? MAX_STREAMS)
+  }
+
+  request(headers: OutgoingHttpHeaders, endStream: boolean): ClientHttp2Stream {
+    return this.#session.request(headers, { endStream })
+  }
+
+  /** Resolves with the round-trip time in ms, or undefined if the connection has closed. */
+  ping(): Promise<number | undefined> {
+    return new Promise((resolve) => {
+      const session = this.#session
+      const gone = (): void => resolve(undefined)
+      const sent =
+        !this.closed &&
+        session.ping((error, duration) => {
+          session.off('close', gone)
+          resolve(error ? undefined : duration)
+        })
+      if (sent) session.once('close', gone)
+      else gone()
+    })
+  }
+
+  /** Lets requests in flight finish. */
+  close(): void {
+    this.#end()
+    this.#session.close()
+  }
+
+  /** Aborts requests in flight. */
+  destroy(): void {
+    this.#end()
+    this.#session.destroy(new Error('This node closed the connection'))
+  }
+
+  #end(): void {
+    if (this.closed) return
+    this.closed = true
+    this.#gone(this)
+  }
+}
+
+/** SNI must not contain an IP address (RFC 6066 §3). */
+function nameOf(host: string): string {
+  return /^[\d.]+$|:/.test(host) ? '' : host
+}

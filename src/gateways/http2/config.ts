@@ -1,0 +1,125 @@
+import * as v from 'valibot'
+import { hostAndPort, isLoopback, token } from '../listener-config.ts'
+
+/** Options under `transports.http2`: the HTTP/2 server, and the remote nodes to call over HTTP/2. */
+export interface Http2Options {
+  /**
+   * The `host:port` to serve on. Port 0 picks a free port; see `node.endpoints`. An address other than loopback
+   * requires `mutual` or `tokens`. Default: no server.
+   */
+  listen?: string | undefined
+  /** The server's certificate, key and trusted authorities, as PEM strings or file paths. */
+  cert?: string | undefined
+  key?: string | undefined
+  ca?: string | undefined
+  /** Certificate revocation lists, one for each authority in `ca`, as a PEM string or file path. */
+  crl?: string | undefined
+  /**
+   * Requires a client certificate signed by `ca`. Its subject alternative name identifies the caller. Default false.
+   */
+  mutual?: boolean | undefined
+  /** Bearer tokens by caller name. Each needs at least 16 characters. */
+  tokens?: Readonly<Record<string, string>> | undefined
+  /** Maximum concurrent connections. Default 1,000. */
+  connections?: number | undefined
+  /** Maximum concurrent requests per connection. Default 100. */
+  streams?: number | undefined
+  /** Time in ms that a client may stay idle, or stall while sending or reading a body. Default 30,000. */
+  timeout?: number | undefined
+  /** Remote nodes, keyed by `https://host:port`. */
+  peers?: Readonly<Record<string, Http2PeerOptions>> | undefined
+}
+
+/** A node that is reached over HTTP/2. */
+export interface Http2PeerOptions {
+  /** The peer's agents that can be addressed by name alone. Default: all that it lists. */
+  agents?: readonly string[] | undefined
+  /** The peer's location, for topology-aware routing. By default it counts as remote. */
+  region?: string | undefined
+  zone?: string | undefined
+  /** TLS credentials for this peer. They default to the server's. */
+  cert?: string | undefined
+  key?: string | undefined
+  ca?: string | undefined
+  crl?: string | undefined
+  token?: string | undefined
+}
+
+const PEM = 'must be a PEM string or the path of a PEM file'
+const PEER = 'must be named by its address, such as https://dc2.example:8443'
+
+const pem = v.optional(v.pipe(v.string(PEM), v.minLength(1, PEM)))
+const label = v.optional(v.pipe(v.string('must be a string'), v.minLength(1, 'must not be empty')))
+const count = (of: string, fallback: number, most: number) => {
+  const rule = `must be a whole number of ${of} from 1 to ${most}`
+  return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(1, rule), v.maxValue(most, rule)), fallback)
+}
+
+const peer = v.strictObject(
+  {
+    agents: v.optional(
+      v.array(v.pipe(v.string('must be a name'), v.minLength(1, 'must not be empty')), 'must be a list')
+    ),
+    region: label,
+    zone: label,
+    cert: pem,
+    key: pem,
+    ca: pem,
+    crl: pem,
+    token: v.optional(token)
+  },
+  'must be an object'
+)
+
+export const http2 = v.pipe(
+  v.strictObject(
+    {
+      listen: v.optional(hostAndPort('127.0.0.1:8443')),
+      cert: pem,
+      key: pem,
+      ca: pem,
+      crl: pem,
+      mutual: v.optional(v.boolean('must be true or false'), false),
+      tokens: v.optional(
+        v.record(v.pipe(v.string(), v.minLength(1, 'must have a name')), token, 'must be an object'),
+        {}
+      ),
+      connections: count('clients', 1_000, 1_000_000),
+      streams: count('requests', 100, 2 ** 31 - 1),
+      timeout: count('milliseconds', 30_000, 2 ** 31 - 1),
+      peers: v.optional(v.record(v.pipe(v.string(), v.check(isOrigin, PEER)), peer, 'must be an object'), {})
+    },
+    'must be an object'
+  ),
+  v.forward(
+    v.check(({ listen, cert }) => listen === undefined || cert !== undefined, 'must be given with listen'),
+    ['cert']
+  ),
+  v.forward(
+    v.check(({ listen, key }) => listen === undefined || key !== undefined, 'must be given with listen'),
+    ['key']
+  ),
+  v.forward(
+    v.check(
+      ({ mutual, ca }) => !mutual || ca !== undefined,
+      'must be given with mutual, to verify client certificates'
+    ),
+    ['ca']
+  ),
+  v.forward(
+    v.check(
+      ({ listen, mutual, tokens }) =>
+        listen === undefined || isLoopback(listen.host) || mutual || Object.keys(tokens).length > 0,
+      'would let anyone on the network call any agent: set tokens, or mutual with ca, or listen on 127.0.0.1'
+    ),
+    ['listen']
+  )
+)
+
+/** The validated options, with defaults. */
+export type Http2Config = v.InferOutput<typeof http2>
+
+/** Requires the canonical form, because the origin identifies the peer in targets and receipts. */
+function isOrigin(text: string): boolean {
+  return text.startsWith('https://') && URL.canParse(text) && new URL(text).origin === text
+}

@@ -1,0 +1,219 @@
+/** One request and its response on the HTTP/2 server. */
+
+import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
+import { MeshError } from '../../../protocols/errors.ts'
+import { coalesceChunks } from '../../../protocols/framing/frame-reader.ts'
+import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
+import { BodyReader } from './body-reader.ts'
+import type { InboundSession } from './inbound-session.ts'
+import { own, receive, resume, type StreamOwner } from './owned-stream.ts'
+
+export type ResponseHeaders = Readonly<Record<string, string>>
+
+/** The server facilities that an exchange uses. */
+export interface HttpExchangeHost {
+  /** Monotonic time of the next timeout sweep. Used as a cheap timestamp that never causes an early timeout. */
+  readonly next: number
+  /** Accounts for buffered body bytes. Returns false if the server is over its budget. */
+  hold(bytes: number): boolean
+  release(bytes: number): void
+  ended(exchange: HttpExchange): void
+}
+
+/**
+ * Responds at most once, with `answer` or with `open`, `write` and `end`. The server resets the stream of a client that
+ * stalls; see `waitingSince`.
+ */
+export class HttpExchange implements IntrusiveSetMember, StreamOwner {
+  readonly headers: IncomingHttpHeaders
+  readonly visitor: InboundSession
+  /** Called if the stream closes before the response has ended. */
+  onGone: (() => void) | undefined
+  /** Called when the stream has closed: the whole response was written, or the client is gone. */
+  onClosed: (() => void) | undefined
+  /** Monotonic time since which the server has been waiting for the client, or infinity. */
+  waitingSince = Number.POSITIVE_INFINITY
+  place = -1
+  isReset = false
+  readonly #stream: ServerHttp2Stream
+  readonly #host: HttpExchangeHost
+  #held = 0
+  #ended = false
+  /** The whole request has arrived. */
+  #whole = false
+  #room: PromiseWithResolvers<void> | undefined
+  /** Chunks collected for a pending `body()` call. */
+  #chunks: Uint8Array[] | undefined
+  #maxBytes = 0
+  #reader: PromiseWithResolvers<Uint8Array> | undefined
+  /** Set by `chunks()`. */
+  #inflow: BodyReader | undefined
+
+  constructor(
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+    visitor: InboundSession,
+    host: HttpExchangeHost
+  ) {
+    this.#stream = stream
+    this.headers = headers
+    this.visitor = visitor
+    this.#host = host
+    own(stream, this)
+  }
+
+  /** The authenticated caller, or undefined if authentication fails. */
+  get caller(): string | undefined {
+    return this.visitor.nameOf(this.headers.authorization)
+  }
+
+  /** Whether the response has ended or the client has disconnected. */
+  get over(): boolean {
+    return this.#ended || this.#stream.destroyed || this.#stream.closed
+  }
+
+  /** Buffers the body. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_OVERLOADED`, or `ERR_ABORTED` if it is truncated. */
+  body(maxBytes: number): Promise<Uint8Array> {
+    if (Number(this.headers['content-length'] ?? 0) > maxBytes) return Promise.reject(tooLarge(maxBytes))
+    const reader = Promise.withResolvers<Uint8Array>()
+    this.#reader = reader
+    this.#chunks = []
+    this.#maxBytes = maxBytes
+    this.waitingSince = this.#host.next
+    receive(this.#stream)
+    return reader.promise
+  }
+
+  received(chunk: Uint8Array): boolean {
+    if (this.#inflow !== undefined) return this.#inflow.received(chunk)
+    const chunks = this.#chunks
+    if (chunks === undefined) return true
+    this.#held += chunk.length
+    const room = this.#host.hold(chunk.length)
+    if (room && this.#held <= this.#maxBytes) {
+      chunks.push(chunk)
+      coalesceChunks(chunks)
+      return true
+    }
+    this.#chunks = undefined
+    this.#reader!.reject(
+      room
+        ? tooLarge(this.#maxBytes)
+        : new MeshError('ERR_OVERLOADED', "The node's buffer for request bodies is full. Retry later.")
+    )
+    return true
+  }
+
+  complete(): void {
+    if (this.#whole) return
+    this.waitingSince = Number.POSITIVE_INFINITY
+    this.#whole = true
+    this.#inflow?.complete()
+    const chunks = this.#chunks
+    if (chunks === undefined) return
+    this.#chunks = undefined
+    this.#reader!.resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks))
+  }
+
+  /** Streams the body. Throws `ERR_ABORTED` if it is truncated. */
+  chunks(): AsyncIterable<Uint8Array> {
+    this.#inflow = new BodyReader({
+      brokenOff,
+      resume: () => resume(this.#stream),
+      waits: (waiting) => {
+        this.waitingSince = waiting ? this.#host.next : Number.POSITIVE_INFINITY
+      }
+    })
+    receive(this.#stream)
+    return this.#inflow
+  }
+
+  /** Sends a complete response. If headers were already sent, resets the stream so that the client sees the failure. */
+  answer(status: number, headers: ResponseHeaders, body: Uint8Array | string): void {
+    if (this.over) return
+    const stream = this.#stream
+    if (stream.headersSent) {
+      this.reset()
+      return
+    }
+    const raw = [':status', `${status}`]
+    for (const name in headers) raw.push(name, headers[name]!)
+    const empty = body.length === 0 || this.headers[':method'] === 'HEAD'
+    stream.respond(raw, empty ? EMPTY : undefined)
+    if (!empty) stream.end(body)
+    this.#answered()
+  }
+
+  /** Sends the headers of a streamed response. */
+  open(status: number, headers: ResponseHeaders): void {
+    if (this.over) return
+    this.#stream.on('drain', () => this.#drained())
+    this.#stream.respond({ ':status': status, ...headers })
+  }
+
+  /** Always accepts the bytes. The caller must await `room()` for backpressure. */
+  write(bytes: Uint8Array | string): void {
+    if (this.over || this.#stream.write(bytes)) return
+    this.waitingSince = this.#host.next
+    this.#room ??= Promise.withResolvers()
+  }
+
+  /** Resolves when the stream drains or closes. Undefined if it is writable now. */
+  room(): Promise<void> | undefined {
+    return this.#room?.promise
+  }
+
+  end(): void {
+    if (this.over) return
+    this.#stream.end()
+    this.#answered()
+  }
+
+  #answered(): void {
+    const stream = this.#stream
+    this.#ended = true
+    this.waitingSince = this.#host.next
+    // Discard the rest of the request (RFC 9113 §8.1) without buffering it.
+    if (!this.#whole && !stream.readableEnded && !stream.endAfterHeaders)
+      stream.on('finish', () => stream.close()).resume()
+  }
+
+  /** Resets the stream, which tells the client that the response is incomplete. */
+  reset(code: number = constants.NGHTTP2_INTERNAL_ERROR): void {
+    this.#stream.close(code)
+    this.isReset = true
+    // The client gets another timeout period to read the reset.
+    this.waitingSince = this.#host.next
+  }
+
+  #drained(): void {
+    this.waitingSince = Number.POSITIVE_INFINITY
+    this.#room?.resolve()
+    this.#room = undefined
+  }
+
+  closed(): void {
+    const answered = this.#ended
+    this.#ended = true
+    this.#drained()
+    if (this.#chunks !== undefined) this.#reader!.reject(brokenOff())
+    this.#inflow?.closed()
+    if (this.#held > 0) this.#host.release(this.#held)
+    this.#host.ended(this)
+    if (!answered) this.onGone?.()
+    this.onClosed?.()
+  }
+}
+
+const EMPTY = { endStream: true }
+
+function brokenOff(): MeshError {
+  return new MeshError('ERR_ABORTED', 'The client aborted the request')
+}
+
+function tooLarge(maxBytes: number): MeshError {
+  return new MeshError(
+    'ERR_MESSAGE_TOO_LARGE',
+    `The body exceeds the limit of ${maxBytes} bytes; send larger data as a stream`
+  )
+}

@@ -1,0 +1,133 @@
+/** The HTTP/2 gateway: serves external clients and connects to the agents of remote meshes. */
+
+import { USER_AGENT } from '../../../protocols/http2/constants.ts'
+import type { RandomSource } from '../../base/ports.ts'
+import { TlsCertificates } from '../../system/tls/certificates.ts'
+import type { Credentials } from '../../system/tls/credentials.ts'
+import type { Gateway, GatewayComponents } from '../gateway.ts'
+import { RefusalReporter } from '../refusal-reporter.ts'
+import { Http2Peer } from './client/peer.ts'
+import type { Http2Config } from './config.ts'
+import { HttpHandler } from './http-handler.ts'
+import { RemoteHostMonitor } from './remote-host-monitor.ts'
+import { Http2Server } from './server.ts'
+
+/** Time that requests in flight get to finish when the node stops. */
+const STOP_GRACE_MS = 1_000
+/** Memory budget for buffered bodies, in multiples of the maximum message size. */
+const MAX_BUFFERED_BODIES = 16
+
+export interface Http2GatewayOptions {
+  config: Http2Config
+  /** Maximum payload size. */
+  messageBytes: number
+  handshakeTimeout: number
+  rng: RandomSource
+}
+
+type Http2PeerConfig = Http2Config['peers'][string]
+
+export class Http2Gateway implements Gateway {
+  readonly #options: Http2GatewayOptions
+  #server: Http2Server | undefined
+  #handler: HttpHandler | undefined
+  #refusals: RefusalReporter | undefined
+  #monitors: readonly RemoteHostMonitor[] = []
+  readonly #certificates: TlsCertificates[] = []
+
+  constructor(options: Http2GatewayOptions) {
+    this.#options = options
+  }
+
+  get endpoint(): string | undefined {
+    return this.#server?.url
+  }
+
+  async start(inside: GatewayComponents): Promise<void> {
+    const { config } = this.#options
+    const own = await this.#watchCertificates(inside, 'transports.http2', config)
+    const outside: RemoteHostMonitor[] = []
+    for (const [origin, options] of Object.entries(config.peers)) {
+      // Peers inherit the server's credentials. The revocation list is not inherited if a peer has its own `ca`.
+      const { cert, key, ca, crl } = { ...config, ...(options.ca !== undefined && { crl: undefined }), ...options }
+      const isOwn = cert === config.cert && key === config.key && ca === config.ca && crl === config.crl
+      const at = `transports.http2.peers.${origin}`
+      const certificates = isOwn ? own : await this.#watchCertificates(inside, at, { cert, key, ca, crl })
+      outside.push(this.#follow(inside, origin, options, certificates))
+    }
+    if (config.listen !== undefined) await this.#serve(inside, config.listen, own)
+    this.#monitors = outside
+    for (const each of outside) each.start()
+  }
+
+  async #watchCertificates(
+    inside: GatewayComponents,
+    at: string,
+    { cert, key, ca, crl }: Credentials
+  ): Promise<TlsCertificates> {
+    const certificates = new TlsCertificates({ cert, key, ca, crl }, at, inside.clock, inside.emit)
+    this.#certificates.push(certificates)
+    await certificates.start()
+    return certificates
+  }
+
+  #follow(
+    inside: GatewayComponents,
+    origin: string,
+    { agents, region, zone, token }: Http2PeerConfig,
+    certificates: TlsCertificates
+  ): RemoteHostMonitor {
+    const { messageBytes: maxBytes, handshakeTimeout, rng } = this.#options
+    const { clock, gate } = inside
+    const headers = { 'user-agent': USER_AGENT, ...(token !== undefined && { authorization: `Bearer ${token}` }) }
+    const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, rng)
+    const random = (): number => rng.random()
+    return new RemoteHostMonitor({ peer, origin, region, zone, clock, maxBytes, agents, inside, random })
+  }
+
+  async #serve(
+    inside: GatewayComponents,
+    { host, port }: { host: string; port: number },
+    certificates: TlsCertificates
+  ): Promise<void> {
+    const { config, messageBytes, handshakeTimeout } = this.#options
+    const { mutual, tokens } = config
+    const open = !mutual && Object.keys(tokens).length === 0
+    const refusals = new RefusalReporter(inside, 'http2')
+    const handler = new HttpHandler(inside, refusals, messageBytes)
+    this.#handler = handler
+    this.#refusals = refusals
+    const server = new Http2Server(
+      {
+        ...config,
+        ...{
+          certificates,
+          gate: inside.gate,
+          host,
+          port,
+          handshakeTimeout,
+          heldBytes: MAX_BUFFERED_BODIES * messageBytes
+        },
+        anonymous: open ? 'anonymous' : undefined
+      },
+      {
+        asked: handler.asked,
+        refused: (address, error) => refusals.note(address, error)
+      },
+      inside.clock
+    )
+    this.#server = server
+    await server.start()
+  }
+
+  async drain(): Promise<void> {
+    await this.#handler?.drain()
+  }
+
+  async stop(): Promise<void> {
+    for (const outside of this.#monitors) outside.stop()
+    await this.#server?.stop(STOP_GRACE_MS)
+    for (const certificates of this.#certificates) certificates.stop()
+    this.#refusals?.stop()
+  }
+}

@@ -1,0 +1,206 @@
+/** Delivers messages, requests and streams to the agents of a remote node over HTTP/2. */
+
+import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { attributesOf } from '../../../protocols/envelope/validate.ts'
+import { MeshError, RemoteError } from '../../../protocols/errors.ts'
+import { Header, Media } from '../../../protocols/http2/constants.ts'
+import { fromHttp, toHttp } from '../../../protocols/http2/events.ts'
+import { FRAMES, type PartReader, readerFor } from '../../../protocols/http2/parts.ts'
+import { errorOf } from '../../../protocols/http2/problem.ts'
+import { pathOf } from '../../../protocols/http2/resources.ts'
+import type { Clock } from '../../base/ports.ts'
+import { streamOf } from '../../delivery/requests/outgoing-request.ts'
+import type { Inbound } from '../../messaging/inbound.ts'
+import type { ServedCall } from '../../messaging/served-call.ts'
+import { FOREIGN_INSTANCE } from '../../routing/foreign-hosts.ts'
+import type { ForeignHost } from '../../routing/foreign-types.ts'
+import type { Http2Peer } from './client/peer.ts'
+import type { HttpResponse } from './client/response.ts'
+import { requestedGuarantee } from './options.ts'
+
+export interface RemoteHostComponents {
+  peer: Http2Peer
+  origin: string
+  region: string | undefined
+  zone: string | undefined
+  clock: Clock
+  /** Maximum message size. */
+  maxBytes: number
+}
+
+/** Applies to messages that have no timeout of their own. */
+const DEFAULT_TIMEOUT_MS = 30_000
+
+export class RemoteHost implements ForeignHost {
+  readonly transport = 'http2'
+  readonly peer: string
+  readonly region: string | undefined
+  readonly zone: string | undefined
+  readonly #components: RemoteHostComponents
+
+  constructor(components: RemoteHostComponents) {
+    this.peer = components.origin
+    this.region = components.region
+    this.zone = components.zone
+    this.#components = components
+  }
+
+  readonly deliver = (inbound: Inbound): void => {
+    this.#send(inbound).then(
+      () => inbound.done(),
+      (error: unknown) => inbound.refuse(error)
+    )
+  }
+
+  readonly serve = (call: ServedCall): void => {
+    const { message, stream } = call
+    const answered = stream || streamOf(message.data) !== undefined ? this.#stream(call) : this.#request(call)
+    answered.catch((error: unknown) => call.fail(error, error instanceof RemoteError && error.thrown))
+  }
+
+  async #send({ message, target, timeout = DEFAULT_TIMEOUT_MS }: Inbound): Promise<void> {
+    refuseReturn(message, target)
+    const { headers, body } = toHttp(triedOnce(message), 'binary')
+    const response = await this.#components.peer.ask({
+      headers: { ...this.#headersOf(message, pathOf('messages', target)), ...headers },
+      body,
+      // A lease lasts as long as the connection, which `RemoteHostMonitor` probes.
+      timeout: message.guarantee?.lease === true ? Number.POSITIVE_INFINITY : timeout
+    })
+    await this.#checked(response)
+    await response.body(this.#components.maxBytes)
+  }
+
+  async #request(call: ServedCall): Promise<void> {
+    const { message, target } = call
+    refuseReturn(message, target)
+    const { headers, body } = toHttp(addressed(message), 'binary')
+    const response = await this.#ask(call, 'requests', headers, body)
+    const { maxBytes, clock } = this.#components
+    const reply = replyIn(response, await response.body(maxBytes), clock.now())
+    call.reply(replyAttributes(reply), reply.data)
+  }
+
+  async #stream(call: ServedCall): Promise<void> {
+    const { message, target } = call
+    refuseReturn(message, target)
+    const data = streamOf(message.data)
+    const { headers, body } =
+      data === undefined
+        ? toHttp(addressed(message), 'structured')
+        : { headers: { ...toHttp(withoutData(message), 'binary').headers, ...FRAMED }, body: framed(data) }
+    const response = await this.#ask(call, 'streams', { ...headers, accept: Media.parts }, body)
+    const reader = readerFor(response.headers['content-type'], this.#components.maxBytes)
+    try {
+      await copy(response, reader, call, `${this.peer}/agents/${encodeURIComponent(target)}`)
+    } catch (error) {
+      response.cancel()
+      throw error
+    }
+  }
+
+  async #ask(
+    call: ServedCall,
+    kind: 'requests' | 'streams',
+    headers: Record<string, string>,
+    body: Parameters<Http2Peer['ask']>[0]['body']
+  ): Promise<HttpResponse> {
+    const left =
+      call.deadline === undefined ? undefined : Math.max(0, call.deadline - this.#components.clock.monotonic())
+    // Rounded up to whole seconds (RFC 7240 §4.3). The caller cancels at the exact deadline.
+    const prefer = left === undefined ? {} : { prefer: `wait=${Math.ceil(left / 1_000)}` }
+    const response = await this.#components.peer.ask({
+      headers: { ...this.#headersOf(call.message, pathOf(kind, call.target)), ...prefer, ...headers },
+      body,
+      timeout: left ?? Number.POSITIVE_INFINITY,
+      transfer: kind === 'streams',
+      cancellable: (cancel) => {
+        call.onCancel = cancel
+      }
+    })
+    await this.#checked(response)
+    return response
+  }
+
+  #headersOf(message: Message, path: string): Record<string, string> {
+    return { ':method': 'POST', ':path': path, [Header.id]: message.id, [Header.type]: message.type }
+  }
+
+  async #checked(response: HttpResponse): Promise<void> {
+    if (response.status >= 200 && response.status < 300) return
+    throw errorOf(response.status, await response.body(this.#components.maxBytes))
+  }
+}
+
+const FRAMED = { 'content-type': Media.parts }
+
+/** Forwards response parts with backpressure, or the single reply if the call is not a stream. */
+async function copy(response: HttpResponse, reader: PartReader, call: ServedCall, source: string): Promise<void> {
+  const attributes = { source, type: `${call.message.type}.reply` }
+  const replies: unknown[] = []
+  const take = async (values: readonly unknown[]): Promise<void> => {
+    for (const value of values) {
+      for (let room = call.room(); room !== undefined; room = call.room()) await room
+      if (call.stream) call.part(attributes, value)
+      else if (replies.push(value) > 1) {
+        throw new MeshError(
+          'ERR_UNSUPPORTED',
+          `${call.message.type} replies with a stream. Use stream() instead of request().`
+        )
+      }
+    }
+  }
+  for await (const chunk of response.chunks()) await take(reader.push(chunk))
+  await take(reader.end())
+  if (call.stream) call.end()
+  else call.reply(attributes, replies[0])
+}
+
+async function* framed(values: AsyncIterable<unknown>): AsyncGenerator<readonly Uint8Array[], void> {
+  for await (const value of values) yield FRAMES.write(value)
+}
+
+/** Removes the placeholder instance id, which has no meaning to the remote node. */
+function addressed(message: Message): Message {
+  const { instance, ...routing } = message.routing ?? {}
+  if (instance !== FOREIGN_INSTANCE) return message
+  return { ...(attributesOf(message) as unknown as Message), routing }
+}
+
+/** Disables retries on the remote node. The original sender retries. */
+function triedOnce(message: Message): Message {
+  const attributes = attributesOf(addressed(message)) as unknown as Message
+  const { guarantee } = attributes
+  if (guarantee === undefined) return attributes
+  return { ...attributes, guarantee: { ...requestedGuarantee(guarantee), maxRetries: 0 } }
+}
+
+function withoutData(message: Message): Message {
+  const attributes = attributesOf(addressed(message)) as unknown as Message
+  return { ...attributes, data: undefined, datacontenttype: undefined }
+}
+
+/** Messages from outside are never forwarded out again, because they could loop between two meshes. */
+function refuseReturn({ routing }: Message, target: string): void {
+  if ((routing?.hops ?? 0) > 0) throw new MeshError('ERR_NO_RESPONDERS', `no agent named ${target} is in this mesh`)
+}
+
+/** A response without an event comes from an intermediary such as a proxy. */
+function replyIn({ headers, status }: HttpResponse, body: Uint8Array, now: number): Message {
+  let cause: unknown
+  try {
+    const [reply] = fromHttp(headers as Record<string, string>, body, now)
+    if (reply !== undefined) return reply
+  } catch (error) {
+    cause = error
+  }
+  throw new MeshError('ERR_HTTP', `the peer answered with status ${status} and no event`, {
+    cause,
+    details: { status }
+  })
+}
+
+function replyAttributes({ source, type, subject, datacontenttype, dataschema }: Message): AttributeSet {
+  return { source, type, subject, datacontenttype, dataschema }
+}

@@ -1,0 +1,99 @@
+/** Streams a topic to one HTTP client as server-sent events. */
+
+import { toCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
+import { MAX_PLACES, Media } from '../../../protocols/http2/constants.ts'
+import { HEARTBEAT, serverSentEvent } from '../../../protocols/http2/event-stream.ts'
+import { type EventOffset, formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
+import { problemOf } from '../../../protocols/http2/problem.ts'
+import type { Timer } from '../../base/ports.ts'
+import type { LogOffset, Subscription } from '../../pubsub/types.ts'
+import type { GatewayComponents } from '../gateway.ts'
+import type { HttpExchange } from './exchange.ts'
+
+/** Half of the shortest common proxy idle timeout. */
+const HEARTBEAT_MS = 15_000
+/** Queue limit per client. The backlog stays in the publishers' logs. */
+const MAX_QUEUE = { messages: 256, bytes: 2 ** 20 }
+
+/**
+ * The client reads the publishers' logs at its own pace and never slows a publisher. Each event id encodes its offset
+ * in every log, so it can resume with `Last-Event-ID`.
+ */
+export class SseSubscription {
+  readonly #components: GatewayComponents
+  readonly #exchange: HttpExchange
+  readonly #pattern: string
+  /** Offsets by publisher, least recently updated first. */
+  readonly #offsets = new Map<string, EventOffset>()
+  #since: number
+  #id = ''
+  #timer: Timer | undefined
+
+  constructor(components: GatewayComponents, exchange: HttpExchange, pattern: string) {
+    this.#components = components
+    this.#exchange = exchange
+    this.#pattern = pattern
+    this.#since = Math.floor(components.clock.now())
+  }
+
+  /** Resolves when the client disconnects. */
+  async run(caller: string): Promise<void> {
+    const { headers } = this.#exchange
+    const last = headers['last-event-id']
+    const resumed = typeof last === 'string' && last !== ''
+    if (resumed) this.#resume(last)
+    const guest = this.#components.guest(caller, { hops: 1 })
+    try {
+      const from = resumed ? { after: [...this.#offsets.values()], time: this.#since } : 'now'
+      const subscription = guest.subscribe(this.#pattern, { from, maxQueue: MAX_QUEUE })
+      this.#exchange.onGone = () => void subscription.close()
+      await subscription.ready
+      this.#exchange.open(200, { 'content-type': Media.events, 'cache-control': 'no-store' })
+      this.#beat()
+      while (!this.#exchange.over) await this.#copy(subscription)
+    } catch (error) {
+      if (!this.#exchange.over) throw error
+    } finally {
+      this.#timer?.cancel()
+      await guest.close()
+    }
+  }
+
+  #resume(id: string): void {
+    const { since, places } = parseProgress(id)
+    this.#since = since
+    for (const place of places) this.#offsets.set(place.publisher, place)
+    this.#id = id
+  }
+
+  /** Returns when the subscription ends or after reporting a gap. The next call continues after the gap. */
+  async #copy(subscription: Subscription): Promise<void> {
+    const exchange = this.#exchange
+    try {
+      for await (const message of subscription) {
+        if (subscription.position !== undefined) this.#advance(subscription.position)
+        exchange.write(serverSentEvent(this.#id, JSON.stringify(toCloudEvent(message))))
+        const room = exchange.room()
+        if (room !== undefined) await room
+      }
+      exchange.end()
+    } catch (error) {
+      if ((error as MeshError).code !== 'ERR_GAP') throw error
+      exchange.write(serverSentEvent(this.#id, JSON.stringify(problemOf(error)), 'gap'))
+    }
+  }
+
+  #advance({ publisher, epoch, sequence }: LogOffset): void {
+    this.#offsets.delete(publisher)
+    // On resume, an evicted publisher's messages are replayed from the time that the client first subscribed.
+    if (this.#offsets.size >= MAX_PLACES) this.#offsets.delete(this.#offsets.keys().next().value!)
+    this.#offsets.set(publisher, { publisher, epoch, sequence })
+    this.#id = formatProgress({ since: this.#since, places: [...this.#offsets.values()] })
+  }
+
+  #beat(): void {
+    if (this.#exchange.room() === undefined) this.#exchange.write(HEARTBEAT)
+    this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat())
+  }
+}

@@ -1,0 +1,31 @@
+/** Renders metrics in the Prometheus and OpenMetrics text formats. */
+
+import { type Metric as Collected, collectDefaultMetrics, Registry, type RegistryContentType } from 'prom-client'
+import type { Metric } from '../../telemetry/metric.ts'
+
+/** Process metrics, shared by all nodes in the process. */
+const ofProcess = new Registry()
+collectDefaultMetrics({ register: ofProcess })
+
+/** One empty object for `sharedLabels`. The registry would otherwise allocate and cache one per value. */
+const NONE = {}
+
+/** Picks OpenMetrics if the Accept header lists it, and the Prometheus text format otherwise. */
+export function typeFor(accept: string): RegistryContentType {
+  return /\bapplication\/openmetrics-text\b/.test(accept)
+    ? Registry.OPENMETRICS_CONTENT_TYPE
+    : Registry.PROMETHEUS_CONTENT_TYPE
+}
+
+/** Renders the node's metrics together with the process metrics. */
+export async function expose(metrics: readonly Metric[], type: RegistryContentType): Promise<string> {
+  // A new registry per response, because rendering OpenMetrics renames its counters in place.
+  const registry = new Registry<RegistryContentType>()
+  registry.setContentType(type)
+  for (const metric of [...metrics, ...(await ofProcess.getMetricsAsJSON())]) {
+    const values = metric.values.map((value) => ({ ...value, sharedLabels: NONE }))
+    const collected = { ...metric, values, get: async () => collected }
+    registry.registerMetric(collected as unknown as Collected)
+  }
+  return registry.metrics()
+}

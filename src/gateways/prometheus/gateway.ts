@@ -1,0 +1,96 @@
+/** Serves the node's metrics to Prometheus at /metrics. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { readSecret } from '../../system/secret-file.ts'
+import type { Gateway, GatewayComponents } from '../gateway.ts'
+import { isToken, TOKEN } from '../listener-config.ts'
+import { RefusalReporter } from '../refusal-reporter.ts'
+import { type Page, PageServer } from './page-server.ts'
+
+export interface MetricsGatewayOptions {
+  host: string
+  port: number
+  token?: string | undefined
+  tokenFile?: string | undefined
+}
+
+/** A response is cached for this multiple of its render time, which caps scraping at 10% of a core per format. */
+const CACHE_FACTOR = 9
+
+interface Answer {
+  readonly page: Promise<Page>
+  /** Monotonic expiry time. */
+  until: number
+}
+
+export class MetricsGateway implements Gateway {
+  readonly #options: MetricsGatewayOptions
+  readonly #answers = new Map<string, Answer>()
+  #server: PageServer | undefined
+  #refusals: RefusalReporter | undefined
+
+  constructor(options: MetricsGatewayOptions) {
+    this.#options = options
+  }
+
+  get endpoint(): string | undefined {
+    return this.#server?.url
+  }
+
+  async start(components: GatewayComponents): Promise<void> {
+    const { host, port } = this.#options
+    const token = await this.#token()
+    // Imported lazily, so that nodes without this gateway start faster.
+    const { expose, typeFor } = await import('./exposition.ts')
+    const refusals = new RefusalReporter(components, 'metrics')
+    const server = new PageServer(
+      { gate: components.gate, host, port, path: '/metrics', token },
+      {
+        page: (accept) => {
+          const type = typeFor(accept)
+          return this.#answer(components, type, async () => ({ type, body: await expose(components.metrics(), type) }))
+        },
+        refused: (address, error) => refusals.note(address, error)
+      }
+    )
+    this.#refusals = refusals
+    try {
+      await server.start()
+    } catch (cause) {
+      const message = `${LISTEN}: cannot listen on ${host}:${port}: ${(cause as Error).message}`
+      throw new MeshError('ERR_LISTEN', message, { cause, details: { key: LISTEN } })
+    }
+    this.#server = server
+  }
+
+  async #token(): Promise<string | undefined> {
+    const { token, tokenFile } = this.#options
+    if (tokenFile === undefined) return token
+    const secret = await readSecret(tokenFile, TOKEN_FILE)
+    if (isToken(secret)) return secret
+    throw new MeshError('ERR_CONFIG', `${TOKEN_FILE}: ${tokenFile} ${TOKEN}`, { details: { key: TOKEN_FILE } })
+  }
+
+  /** Returns the cached response for a content type, or renders a new one. */
+  #answer({ clock }: GatewayComponents, type: string, make: () => Promise<Page>): Promise<Page> {
+    const began = clock.monotonic()
+    const last = this.#answers.get(type)
+    if (last !== undefined && began < last.until) return last.page
+    const answer: Answer = { page: make(), until: Number.POSITIVE_INFINITY }
+    this.#answers.set(type, answer)
+    const made = (): void => {
+      const now = clock.monotonic()
+      answer.until = now + CACHE_FACTOR * (now - began)
+    }
+    answer.page.then(made, made)
+    return answer.page
+  }
+
+  async stop(): Promise<void> {
+    await this.#server?.stop()
+    this.#refusals?.stop()
+  }
+}
+
+const LISTEN = 'observability.listen'
+const TOKEN_FILE = 'observability.tokenFile'

@@ -1,0 +1,33 @@
+import type { MeshError } from '../../protocols/errors.ts'
+import { Coalescer } from '../telemetry/coalesce.ts'
+import type { GatewayComponents } from './gateway.ts'
+
+/**
+ * Counts clients that a gateway rejects and emits `refused` events. Repeats are coalesced into one event per second.
+ */
+export class RefusalReporter {
+  readonly #emit: GatewayComponents['emit']
+  readonly #refused: GatewayComponents['refused']
+  readonly #protocol: string
+  readonly #repeated: Coalescer
+
+  constructor({ emit, refused, clock }: Pick<GatewayComponents, 'emit' | 'refused' | 'clock'>, protocol: string) {
+    this.#emit = emit
+    this.#refused = refused
+    this.#protocol = protocol
+    this.#repeated = new Coalescer(clock)
+  }
+
+  /** `peer` is a name or an address. The port is ephemeral, so it is ignored when coalescing. */
+  note(peer: string, { code, message }: MeshError, protocol = this.#protocol): void {
+    this.#refused(protocol)
+    this.#repeated.note(`${code} ${peer.replace(/:\d+$/, '')} ${protocol}`, 0, (count) => {
+      const text = count === 1 ? message : `${message} (${count} times)`
+      this.#emit({ kind: 'refused', peer, protocol, code, message: text })
+    })
+  }
+
+  stop(): void {
+    this.#repeated.stop()
+  }
+}

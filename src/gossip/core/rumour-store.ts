@@ -1,0 +1,204 @@
+/** Stores unexpired rumour packets and tracks which packets have been seen. */
+
+import { MAX_LIVES, MAX_RANGES } from '../../../protocols/gossip/constants.ts'
+import type { Digest, LifeDigest, Packet, Relayed, SealedPacket } from '../../../protocols/gossip/messages.ts'
+import { fingerprint, withMember } from '../../base/core/fingerprint.ts'
+import { RangeSet } from '../../base/core/range-set.ts'
+
+/** An unexpired packet. */
+export interface LiveRumour {
+  readonly packet: SealedPacket
+  readonly hops: number
+  /** Local expiry time, in monotonic ms. */
+  readonly until: number
+  /** Repairs omit the packet until this monotonic time, because the broadcast may still deliver it. */
+  readonly restsUntil: number
+  /** Whether it has been sent to a peer. */
+  told: boolean
+}
+
+/** The packets received from one incarnation of one node. */
+class OriginState {
+  readonly origin: string
+  readonly life: number
+  readonly heard = new RangeSet()
+  readonly living = new Map<number, LiveRumour>()
+  bytes = 0
+  /** When it last had an unexpired packet, in monotonic ms. */
+  aliveAt = 0
+
+  constructor({ origin, life }: Pick<Packet, 'origin' | 'life'>) {
+    this.origin = origin
+    this.life = life
+  }
+}
+
+/** Estimated memory overhead of a stored packet. */
+const PACKET_OVERHEAD_BYTES = 200
+
+/**
+ * Rumour store. Seen packet numbers are kept as ranges, so deduplication takes constant memory while packets arrive in
+ * order.
+ *
+ * Invariants: every stored packet is marked as seen. It holds at most `MAX_LIVES` incarnations and `maxBytes` of
+ * packets.
+ */
+export class RumourStore {
+  /** Keyed by origin and incarnation, least recently heard first. */
+  readonly #origins = new Map<string, OriginState>()
+  readonly #maxBytes: number
+  /**
+   * How long, in ms, an incarnation stays in digests after its last packet expires. Expiry times differ between nodes.
+   */
+  readonly #lingerMs: number
+  #bytes = 0
+
+  constructor(maxBytes: number, lingering: number) {
+    this.#maxBytes = maxBytes
+    this.#lingerMs = lingering
+  }
+
+  heard({ origin, life, number }: Packet): boolean {
+    return this.#origins.get(keyOf(origin, life))?.heard.has(number) ?? false
+  }
+
+  /** Stores a new packet. Returns the number of packets evicted for it. */
+  keep(living: LiveRumour, now: number): number {
+    const { packet } = living
+    const crowdedOut = this.#evictIncarnation(packet)
+    const state = this.#stateOf(packet)
+    state.heard.add(packet.number)
+    // Packets that have expired at their origin need no repair.
+    if (packet.oldest > 1) state.heard.cover(1, packet.oldest - 1)
+    while (state.heard.count > MAX_RANGES) state.heard.cover(state.heard.bounds[0]!, state.heard.bounds[2]!)
+    state.living.set(packet.number, living)
+    state.aliveAt = now
+    state.bytes += sizeOf(living)
+    this.#bytes += sizeOf(living)
+    return crowdedOut + this.#evictPackets()
+  }
+
+  expire(now: number): void {
+    for (const state of this.#origins.values()) {
+      if (state.living.size > 0) state.aliveAt = now
+      for (const living of state.living.values()) if (living.until <= now) this.#forget(state, living)
+    }
+  }
+
+  *living(now: number): Generator<LiveRumour> {
+    for (const state of this.#origins.values()) {
+      for (const living of state.living.values()) if (living.until > now) yield living
+    }
+  }
+
+  /** The size of the stored packets of one incarnation. */
+  bytesOf(origin: string, life: number): number {
+    return this.#origins.get(keyOf(origin, life))?.bytes ?? 0
+  }
+
+  /** Whether a stored local packet has not yet been sent to any peer. */
+  get hasUntold(): boolean {
+    return this.#origins.values().some(({ living }) => living.values().some(({ hops, told }) => hops === 0 && !told))
+  }
+
+  /** The number of the first packet still stored for the incarnation. */
+  oldestOf(origin: string, life: number): number | undefined {
+    return this.#origins.get(keyOf(origin, life))?.living.keys().next().value
+  }
+
+  /** Whether there is nothing to compare. */
+  quiet(now: number): boolean {
+    return this.#compared(now).next().done === true
+  }
+
+  sum(now: number): number {
+    let sum = 0
+    for (const { origin, life, heard } of this.#compared(now)) {
+      sum = withMember(sum, fingerprint(`${origin} ${life} ${heard.bounds}`))
+    }
+    return sum
+  }
+
+  digest(now: number): LifeDigest[] {
+    return Array.from(this.#compared(now), ({ origin, life, heard }) => ({ origin, life, heard: [...heard.bounds] }))
+  }
+
+  /**
+   * Yields up to `bytes` of packets that the digest's sender lacks, except those that the broadcast may still deliver.
+   */
+  *lacking({ lives }: Digest, now: number, bytes: number): Generator<Relayed> {
+    const theirs = new Map(lives.map(({ origin, life, heard }) => [keyOf(origin, life), new RangeSet([...heard])]))
+    let left = bytes
+    for (const [key, state] of this.#origins) {
+      const heard = theirs.get(key)
+      for (const living of state.living.values()) {
+        const { packet, hops, until, restsUntil } = living
+        if (restsUntil > now || until <= now || heard?.has(packet.number)) continue
+        if (left <= 0) return
+        left -= sizeOf(living)
+        living.told = true
+        yield { kind: 'packet', packet, hops: hops + 1, age: Math.max(0, packet.ttl - (until - now)) }
+      }
+    }
+  }
+
+  *#compared(now: number): Generator<OriginState> {
+    for (const state of this.#origins.values()) {
+      if (state.living.size > 0 || now - state.aliveAt < this.#lingerMs) yield state
+    }
+  }
+
+  #stateOf(packet: Packet): OriginState {
+    const key = keyOf(packet.origin, packet.life)
+    let state = this.#origins.get(key)
+    if (state === undefined) state = new OriginState(packet)
+    else this.#origins.delete(key)
+    this.#origins.set(key, state)
+    return state
+  }
+
+  /** Evicts the least recent incarnation of the origin that has the most. Returns the number of packets evicted. */
+  #evictIncarnation({ origin, life }: Packet): number {
+    if (this.#origins.size < MAX_LIVES || this.#origins.has(keyOf(origin, life))) return 0
+    const largest = this.#largestOrigin(() => 1)
+    const [key, state] = this.#origins.entries().find(([, { origin }]) => origin === largest)!
+    this.#origins.delete(key)
+    this.#bytes -= state.bytes
+    return state.living.size
+  }
+
+  #evictPackets(): number {
+    let forgotten = 0
+    while (this.#bytes > this.#maxBytes) {
+      const largest = this.#largestOrigin(({ bytes }) => bytes)
+      const state = this.#origins.values().find(({ origin, bytes }) => origin === largest && bytes > 0)!
+      this.#forget(state, state.living.values().next().value!)
+      forgotten++
+    }
+    return forgotten
+  }
+
+  /**
+   * The origin that uses the most across its incarnations. Evicting from it keeps a flooding node from displacing
+   * others.
+   */
+  #largestOrigin(taken: (state: OriginState) => number): string {
+    const sums = new Map<string, number>()
+    for (const state of this.#origins.values()) sums.set(state.origin, (sums.get(state.origin) ?? 0) + taken(state))
+    return [...sums].reduce((most, one) => (one[1] > most[1] ? one : most))[0]
+  }
+
+  #forget(state: OriginState, living: LiveRumour): void {
+    state.living.delete(living.packet.number)
+    state.bytes -= sizeOf(living)
+    this.#bytes -= sizeOf(living)
+  }
+}
+
+function keyOf(origin: string, life: number): string {
+  return `${origin} ${life}`
+}
+
+function sizeOf({ packet }: LiveRumour): number {
+  return packet.bytes.length + PACKET_OVERHEAD_BYTES
+}

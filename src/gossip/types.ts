@@ -1,0 +1,163 @@
+/** Options, events and public types of rumours, gossip maps and gossip sets. */
+
+import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
+import type { Links } from '../links/types.ts'
+import type { Membership } from '../membership/types.ts'
+import type { MessageCodec, PubSubEvent } from '../pubsub/types.ts'
+import type { Store } from '../storage/types.ts'
+import type { GossipOptions } from './core/options.ts'
+
+export interface GossipComponents {
+  host: Pick<Host, 'peer' | 'sign' | 'verify' | 'isConnected'>
+  links: Links
+  broadcast: Broadcast
+  membership: Membership
+  clock: Clock
+  rng: RandomSource
+  codec: Pick<MessageCodec, 'decode'>
+  store(): Store
+  emit(event: GossipEvent): void
+  /** Whether a peer may gossip on the named topic or map. By default all may. */
+  admits?: (peer: string, name: string) => boolean
+  /** Called for each rumour dropped from a full listener queue. */
+  dropped?: () => void
+  options?: Partial<GossipOptions>
+  /** Tolerated clock skew for rumour expiry, in ms. Default 60,000. */
+  skew?: number | undefined
+}
+
+export type GossipEvent =
+  /** An `overflow` event for a listener has the owner `'gossip'`. */
+  | Extract<PubSubEvent, { kind: 'refused' | 'overflow' }>
+  /** The rumour store was full and evicted unexpired packets. Nodes that missed them may never receive them. */
+  | { kind: 'gossip-forgotten'; packets: number }
+
+export interface SpreadOptions {
+  /** How long the rumour is relayed and given to new listeners, in ms: 1 to 86,400,000. Default 30,000. */
+  ttl?: number | undefined
+  /**
+   * How many random peers each receiver compares with in its next round: 0 to 64. Higher values repair missed
+   * broadcasts sooner. Default 3.
+   */
+  fanout?: number | undefined
+  /**
+   * Signs the message with the node's key, so that third parties can verify it. Listeners always verify the origin.
+   * Default false.
+   */
+  sign?: boolean | undefined
+  authenticate?: boolean | undefined
+  /** Encrypts the message for the authorized listeners of its topic. Default false. */
+  encrypt?: boolean | undefined
+  /** Aborts the caller's wait. */
+  signal?: AbortSignal | undefined
+  /** Limits the caller's wait, in ms. No default. */
+  timeout?: number | undefined
+}
+
+export interface ListenOptions {
+  /**
+   * Queue limits for a slow reader. When full, it drops the oldest rumours and emits `overflow`. Default 2,000 messages
+   * and 16 MiB.
+   */
+  maxQueue?: { messages?: number | undefined; bytes?: number | undefined } | undefined
+  signal?: AbortSignal | undefined
+}
+
+/** A received rumour. */
+export interface Rumour<T = Payload> {
+  readonly message: Message<T>
+  /** The hop count as reported by relays, or 0 for a local rumour. */
+  readonly hops: number
+  /** The peer ID of the originating node, verified by its signature. */
+  readonly origin: string
+}
+
+/** The new state of a changed key. `value` is undefined if the key was deleted. */
+export interface GossipMapChange<V> {
+  readonly key: string
+  readonly value: V | undefined
+  /** The writer's peer ID as reported by other replicas. Undefined for a deletion. */
+  readonly origin: string | undefined
+}
+
+interface Replicated {
+  readonly name: string
+  /**
+   * Resolves once the stored state is loaded and another replica, if there is one, has been fetched. Reads and writes
+   * are allowed earlier. Rejects with `ERR_STOPPED` or `ERR_STORAGE`.
+   */
+  readonly ready: Promise<void>
+  readonly size: number
+  /** Resolves once earlier local writes are broadcast and, with `durable`, on disk. Rejects with `ERR_STORAGE`. */
+  flush(): Promise<void>
+  /** Stops replicating. Other replicas keep this node's writes. */
+  close(): void
+}
+
+/**
+ * An eventually consistent map, held in full by every node that opens it. Writes need no coordination and usually
+ * arrive within two round trips. Replicas converge after a partition.
+ *
+ * A write replaces the values that its node has seen. Among concurrent writes, the latest timestamp wins. A write
+ * survives a concurrent `delete`. A map holds up to 65,536 keys and 64 MiB.
+ *
+ * @example
+ * const flags = node.gossip.map('flags')
+ * await flags.ready
+ * flags.set('dark-mode', true)
+ * for await (const { key, value } of flags.watch()) console.log(key, value)
+ */
+export interface GossipMap<V = Payload> extends Replicated, Iterable<[key: string, value: V]> {
+  /** Returns a copy of the value. */
+  get(key: string): V | undefined
+  has(key: string): boolean
+  /**
+   * Takes effect locally at once. Throws `ERR_CONFIG` (keys are strings of 1 to 1,024 bytes), `ERR_UNREPRESENTABLE`,
+   * `ERR_MESSAGE_TOO_LARGE` (over 60 KiB), `ERR_LIMIT` (the map is full) or `ERR_STOPPED`.
+   */
+  set(key: string, value: V): void
+  /** Returns false if the key was absent. */
+  delete(key: string): boolean
+  /** The order is unspecified. */
+  entries(): IterableIterator<[key: string, value: V]>
+  /** Yields future local and remote changes. A slow reader may skip intermediate values but always gets the latest. */
+  watch(options?: { signal?: AbortSignal }): AsyncIterableIterator<GossipMapChange<V>>
+}
+
+/** A change to a set. `present` says whether the value is now a member. */
+export interface GossipSetChange<T> {
+  readonly value: T
+  readonly present: boolean
+}
+
+/**
+ * An observed-remove set, held in full by every node that opens it. An `add` wins over a concurrent `delete`. Elements
+ * are equal if their MessagePack encodings are.
+ *
+ * @example
+ * const online = node.gossip.map('online', { kind: 'observed-remove-set' })
+ * online.add('edge-7')
+ */
+export interface GossipSet<T = Payload> extends Replicated, Iterable<T> {
+  has(value: T): boolean
+  /** Takes effect locally at once. Throws like `GossipMap.set`, with a limit of 768 bytes per element. */
+  add(value: T): void
+  /** Returns false if the element was absent. */
+  delete(value: T): boolean
+  /** The order is unspecified. */
+  values(): IterableIterator<T>
+  watch(options?: { signal?: AbortSignal }): AsyncIterableIterator<GossipSetChange<T>>
+}
+
+export type MapKind = 'last-writer-wins-map' | 'observed-remove-set'
+
+export interface MapOptions {
+  /** Default `'last-writer-wins-map'`. Each kind has its own namespace. */
+  kind?: MapKind | undefined
+  /**
+   * Stores the local replica on disk, so that it survives restarts. Requires `dataDir` (`ERR_NO_DATA_DIR`). Default
+   * false.
+   */
+  durable?: boolean | undefined
+}

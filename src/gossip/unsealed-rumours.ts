@@ -1,0 +1,47 @@
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { Unsealer } from '../security/sealed/unsealer.ts'
+import type { Rumour } from './types.ts'
+
+/**
+ * Verifies and decrypts rumours for a listener, skipping those that this node may not read. Rumours belong to nodes, so
+ * they use the keys of an agent named after the peer ID.
+ */
+export class UnsealedRumours implements AsyncIterableIterator<Rumour> {
+  readonly #rumours: AsyncIterableIterator<Rumour>
+  readonly #unsealing: Unsealer
+  readonly #reader: string
+  #ended: (() => void) | undefined
+
+  /** `ended` is called once. */
+  constructor(rumours: AsyncIterableIterator<Rumour>, unsealing: Unsealer, reader: string, ended: () => void) {
+    this.#rumours = rumours
+    this.#unsealing = unsealing
+    this.#reader = reader
+    this.#ended = ended
+  }
+
+  async next(): Promise<IteratorResult<Rumour>> {
+    for (;;) {
+      const result = await this.#rumours.next()
+      if (result.done === true) return this.#end(result)
+      const { message, origin } = result.value
+      if (!this.#unsealing.concerns(message)) return result
+      const author = { peer: origin, agent: origin }
+      if (!(await this.#unsealing.openSoon(message as WireMessage, this.#reader, author))) return result
+    }
+  }
+
+  async return(): Promise<IteratorResult<Rumour>> {
+    return this.#end(await this.#rumours.return!())
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  #end(result: IteratorResult<Rumour>): IteratorResult<Rumour> {
+    this.#ended?.()
+    this.#ended = undefined
+    return result
+  }
+}

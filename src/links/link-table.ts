@@ -1,0 +1,295 @@
+import type { Compression, Format } from '../../protocols/envelope/message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
+import type { Hello } from '../../protocols/framing/messages.ts'
+import { JOBS_FEATURE } from '../../protocols/jobs/reservation.ts'
+import { SECURE } from '../../protocols/secure-channel/constants.ts'
+import { PeriodicCheck } from '../base/periodic-check.ts'
+import type { Channel, Clock, ConnectionTransport, Host, RandomSource } from '../base/ports.ts'
+import { PeerQuota } from '../network/core/peer-quota.ts'
+import { breach, type LinkDeadlines } from './deadlines.ts'
+import { DrainingLinks } from './draining-links.ts'
+import { FlushScheduler } from './flush-scheduler.ts'
+import { InboundLinks } from './inbound.ts'
+import { type LinkLimits, type LinkOwner, StreamLink } from './link.ts'
+import { OutboundLinkTable } from './outbound.ts'
+import { StreamOpener } from './stream-opener.ts'
+import { type LaneTraffic, TrafficCounters } from './traffic.ts'
+import type { ChannelSecuritySpec, LinkHandler, LinkSecurity, LinkSecurityFactory, Links } from './types.ts'
+
+export interface LinkTableOptions {
+  host: Host
+  clock: Clock
+  rng: RandomSource
+  formats: readonly Format[]
+  /** Default: none. */
+  compressions?: readonly Compression[]
+  limits: LinkLimits &
+    LinkDeadlines & {
+      /** Inbound streams that one peer may have open. */
+      streamsPerPeer: number
+    }
+  /** Protects links between agents. Default: there are none. */
+  secureChannels?: LinkSecurityFactory | undefined
+  onEvent: (event: LinkEvent) => void
+  /** Something came from the peer: it lives. */
+  onHeard: (peer: string) => void
+}
+
+export type LinkEvent =
+  /** The peer does not consume what it is sent: its senders here now wait. */
+  | { kind: 'slow-consumer'; peer: string; lane: Lane; queued: number }
+  /** A stream was reset for what came over it. */
+  | { kind: 'refused'; peer: string; protocol: string; code: string; message: string }
+
+const SWEEP = 1_000
+
+/** All links of a node, by peer, protocol and lane. */
+export class LinkTable implements Links, LinkOwner {
+  readonly clock: Clock
+  readonly turn: FlushScheduler
+  readonly hello: Hello
+  readonly limits: LinkTableOptions['limits']
+  /** How many streams were reset, by error code. */
+  readonly refusals = new Map<string, number>()
+  readonly #traffic = new TrafficCounters()
+  readonly #options: LinkTableOptions
+  readonly #handlers = new Map<string, LinkHandler>()
+  readonly #outbound = new OutboundLinkTable()
+  readonly #leaving: DrainingLinks
+  readonly #inbound: InboundLinks
+  readonly #opener: StreamOpener
+  /** What each peer's hellos said, so that a new link need not find out by losing its stream. */
+  readonly #hellos = new Map<string, Hello>()
+  readonly #free: PeerQuota
+  readonly #rounds: PeriodicCheck
+  #stopped = false
+
+  constructor(options: LinkTableOptions) {
+    this.#options = options
+    this.clock = options.clock
+    this.#leaving = new DrainingLinks(options.clock)
+    this.#opener = new StreamOpener(options, this.#leaving)
+    this.limits = options.limits
+    this.turn = new FlushScheduler(options.clock)
+    this.#inbound = new InboundLinks(options.limits)
+    this.#free = new PeerQuota(FREE_FRAMES, options.clock.monotonic())
+    this.hello = {
+      version: FRAMING_VERSION,
+      ...options.limits.window,
+      maxFrame: options.limits.maxFrame,
+      formats: [...options.formats],
+      compressions: [...(options.compressions ?? [])],
+      runtime: RUNTIME,
+      features: [JOBS_FEATURE]
+    }
+    this.#rounds = new PeriodicCheck(options.clock, SWEEP, (now) => this.#sweep(now))
+    this.#rounds.start()
+  }
+
+  register(handler: LinkHandler): void {
+    this.#handlers.set(handler.protocol, handler)
+    const { host, secureChannels } = this.#options
+    for (const lane of handler.lanes) {
+      const id = `${handler.protocol}/${lane}`
+      host.handle(id, (channel) => this.#accept(handler, lane, channel))
+      if (secureChannels === undefined || !handler.securable) continue
+      host.handle(id + SECURE, (channel) => this.#accept(handler, lane, channel, secureChannels.link()))
+    }
+  }
+
+  to(
+    peer: string,
+    protocol: string,
+    lane: Lane,
+    transport?: ConnectionTransport,
+    securitySpec?: ChannelSecuritySpec
+  ): StreamLink {
+    const link = this.#outbound.get(peer, protocol, lane, transport, securitySpec)
+    return link ?? this.#begin(peer, protocol, lane, transport, securitySpec)
+  }
+
+  #begin(
+    peer: string,
+    protocol: string,
+    lane: Lane,
+    transport: ConnectionTransport | undefined,
+    securitySpec: ChannelSecuritySpec | undefined
+  ): StreamLink {
+    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'the node is stopped')
+    const handler = this.#handlers.get(protocol)
+    if (handler === undefined) throw new MeshError('ERR_UNSUPPORTED', `no handler for ${protocol}`)
+    const security = securitySpec && this.#options.secureChannels?.link(securitySpec)
+    const link = new StreamLink(this, handler, peer, lane, 'outbound', transport, security)
+    this.#outbound.set(link)
+    void this.#opener.open(link)
+    return link
+  }
+
+  /** Every open link, outbound and inbound. */
+  *all(): Iterable<StreamLink> {
+    yield* this.#outbound
+    yield* this.#leaving
+    yield* this.#inbound
+  }
+
+  /** Whether anything has not left yet. */
+  get waiting(): boolean {
+    for (const link of this.all()) if (link.queued > 0) return true
+    return false
+  }
+
+  /** What went over links since the node began, by what carried it. */
+  traffic(): Iterable<LaneTraffic> {
+    return this.#traffic.with(this.all())
+  }
+
+  flush(): void {
+    for (const link of this.all()) link.flush()
+  }
+
+  /** Sends what waits and closes every link. Bounded by the caller. */
+  async stop(): Promise<void> {
+    this.#stopped = true
+    this.#rounds.stop()
+    await Promise.allSettled([...this.all()].map((link) => link.close()))
+  }
+
+  /** A connection to the peer came up: nothing speaks for waiting any longer. */
+  reachable(peer: string): void {
+    this.#opener.reachable(peer)
+    // It may have been started anew, with other limits.
+    this.#hellos.delete(peer)
+  }
+
+  /**
+   * The peer is connected by a better way than its links were opened on: what is sent from now on goes there, behind all that
+   * is under way. Acknowledgements and replies still come over the old links. `only`: of these links, and of those that a transport was asked for where it names one.
+   */
+  moved(
+    peer: string,
+    only: Partial<Pick<StreamLink, 'protocol' | 'transport'>> & { lanes?: readonly Lane[] } = {}
+  ): void {
+    const { protocol, transport, lanes = LANES } = only
+    for (const link of [...this.#outbound.to(peer)]) {
+      if (link.transport !== transport || !lanes.includes(link.lane)) continue
+      if ((protocol ?? link.protocol) === link.protocol) this.#succeed(link)
+    }
+  }
+
+  /** What is sent from now on goes over another link, behind all that is under way on this one. */
+  #succeed(link: StreamLink): void {
+    this.#outbound.delete(link)
+    this.#leaving.add(link)
+  }
+
+  /** What the peer said last of itself; undefined while it is not known. */
+  helloOf(peer: string): Hello | undefined {
+    return this.#hellos.get(peer)
+  }
+
+  // ---- LinkOwner ---------------------------------------------------------------------------------------------------
+
+  maxFrameOf(peer: string): number {
+    return this.#hellos.get(peer)?.maxFrame ?? this.limits.maxFrame
+  }
+
+  greeted({ peer }: StreamLink, hello: Hello): void {
+    if (this.#hellos.size > 4096) this.#hellos.clear()
+    this.#hellos.set(peer, hello)
+  }
+
+  linkClosed(link: StreamLink, error: Error | undefined): void {
+    if (link.direction === 'outbound') {
+      this.#outbound.delete(link)
+      this.#leaving.delete(link)
+      this.#opener.closed(link)
+    } else {
+      this.#inbound.delete(link)
+    }
+    this.#traffic.closed(link)
+    // Where nothing came over it, it was our own attempt: that a peer does not speak a protocol is no fault of its.
+    if (link.attached && error instanceof MeshError && REFUSALS.has(error.code)) {
+      this.#refused(link.peer, link.protocol, error)
+    }
+  }
+
+  bears(peer: string, frames: number): boolean {
+    return this.#free.take(peer, frames, this.turn.monotonic)
+  }
+
+  heard(peer: string): void {
+    this.#options.onHeard(peer)
+  }
+
+  slowConsumer(link: StreamLink): void {
+    this.#options.onEvent({ kind: 'slow-consumer', peer: link.peer, lane: link.lane, queued: link.queued })
+  }
+
+  controlUsedAt(peer: string): number {
+    let at = Number.NEGATIVE_INFINITY
+    for (const link of this.#linksOf(peer)) if (link.urgent && link.lastActive > at) at = link.lastActive
+    return at
+  }
+
+  /** Monotonic ms when the connection with the peer last served anything but itself; infinite while it does. */
+  usedAt(peer: string): number {
+    let at = Number.NEGATIVE_INFINITY
+    for (const link of this.#linksOf(peer)) {
+      if (link.handler.upkeep !== true) at = Math.max(at, link.busy ? Number.POSITIVE_INFINITY : link.lastActive)
+    }
+    return at
+  }
+
+  *#linksOf(peer: string): Iterable<StreamLink> {
+    yield* this.#outbound.to(peer)
+    for (const link of this.#leaving) if (link.peer === peer) yield link
+    yield* this.#inbound.from(peer)
+  }
+
+  // ---- opening -----------------------------------------------------------------------------------------------------
+
+  #accept(handler: LinkHandler, lane: Lane, channel: Channel, security?: LinkSecurity): void {
+    const { peer } = channel
+    if (this.#stopped || !this.#inbound.hasRoom(peer)) {
+      const error = new MeshError('ERR_LIMIT', `more than ${this.limits.streamsPerPeer} streams`)
+      channel.onBytes = channel.onClose = () => {}
+      channel.abort(error)
+      this.#refused(peer, handler.protocol, error)
+      return
+    }
+    const link = new StreamLink(this, handler, peer, lane, 'inbound', undefined, security)
+    this.#inbound.add(link)
+    link.attach(channel)
+  }
+
+  #refused(peer: string, protocol: string, error: MeshError): void {
+    this.refusals.set(error.code, (this.refusals.get(error.code) ?? 0) + 1)
+    this.#options.onEvent({ kind: 'refused', peer, protocol, code: error.code, message: error.message })
+  }
+
+  // ---- deadlines ---------------------------------------------------------------------------------------------------
+
+  #sweep(now: number): void {
+    this.#inbound.sweep(now)
+    for (const link of [...this.all()]) {
+      const leaves = this.#leaving.has(link)
+      const wrong = breach(link, now, this.limits)
+      if (wrong !== undefined) link.abort(wrong)
+      else if (link.direction === 'inbound') continue
+      else if (!link.busy && (leaves || now - link.lastActive > this.limits.idleTimeout)) {
+        void link.close().catch(() => {})
+      } else if (!leaves && link.security?.state === 'ending') this.#succeed(link)
+    }
+  }
+}
+
+/** What a peer did, as against what happened to the connection. */
+const REFUSALS = new Set<string>([
+  'ERR_PROTOCOL',
+  'ERR_MALFORMED',
+  'ERR_MESSAGE_TOO_LARGE',
+  'ERR_LIMIT',
+  'ERR_UNSUPPORTED',
+  'ERR_UNTRUSTED'
+])

@@ -1,0 +1,102 @@
+import type { Lane } from '../../protocols/framing/constants.ts'
+import type { ConnectionTransport } from '../base/ports.ts'
+import type { StreamLink } from './link.ts'
+import type { ChannelSecuritySpec } from './types.ts'
+
+/** Links by peer, then protocol, then lane: looked up for each message. */
+class OutboundLinks {
+  readonly #links = new Map<string, Map<string, Partial<Record<Lane, StreamLink>>>>()
+
+  get empty(): boolean {
+    return this.#links.size === 0
+  }
+
+  get(peer: string, protocol: string, lane: Lane): StreamLink | undefined {
+    return this.#links.get(peer)?.get(protocol)?.[lane]
+  }
+
+  set(link: StreamLink): void {
+    const { peer, protocol, lane } = link
+    let protocols = this.#links.get(peer)
+    if (protocols === undefined) this.#links.set(peer, (protocols = new Map()))
+    const lanes = protocols.get(protocol)
+    if (lanes === undefined) protocols.set(protocol, { [lane]: link })
+    else lanes[lane] = link
+  }
+
+  /** Leaves one alone that has taken its place. */
+  delete(link: StreamLink): void {
+    const { peer, protocol, lane } = link
+    const protocols = this.#links.get(peer)
+    const lanes = protocols?.get(protocol)
+    if (protocols === undefined || lanes?.[lane] !== link) return
+    delete lanes[lane]
+    if (Object.keys(lanes).length === 0) protocols.delete(protocol)
+    if (protocols.size === 0) this.#links.delete(peer)
+  }
+
+  *to(peer: string): Iterable<StreamLink> {
+    for (const lanes of this.#links.get(peer)?.values() ?? []) yield* Object.values(lanes)
+  }
+
+  *[Symbol.iterator](): Iterator<StreamLink> {
+    for (const peer of this.#links.keys()) yield* this.to(peer)
+  }
+}
+
+/** All outbound links: those that nothing was asked of, and apart from them those of each transport and each safeguard. */
+export class OutboundLinkTable {
+  readonly #usual = new OutboundLinks()
+  readonly #chosen = new Map<string, OutboundLinks>()
+
+  get(
+    peer: string,
+    protocol: string,
+    lane: Lane,
+    transport: ConnectionTransport | undefined,
+    securitySpec: ChannelSecuritySpec | undefined
+  ): StreamLink | undefined {
+    return this.#among(transport, securitySpec)?.get(peer, protocol, lane)
+  }
+
+  set(link: StreamLink): void {
+    const { transport, security } = link
+    let links = this.#among(transport, security?.securitySpec)
+    if (links === undefined) {
+      links = new OutboundLinks()
+      this.#chosen.set(keyOf(transport, security?.securitySpec), links)
+    }
+    links.set(link)
+  }
+
+  /** Leaves one alone that has taken its place. */
+  delete(link: StreamLink): void {
+    const { transport, security } = link
+    const links = this.#among(transport, security?.securitySpec)
+    links?.delete(link)
+    if (links !== this.#usual && links?.empty) this.#chosen.delete(keyOf(transport, security?.securitySpec))
+  }
+
+  *to(peer: string): Iterable<StreamLink> {
+    yield* this.#usual.to(peer)
+    for (const links of this.#chosen.values()) yield* links.to(peer)
+  }
+
+  *[Symbol.iterator](): Iterator<StreamLink> {
+    yield* this.#usual
+    for (const links of this.#chosen.values()) yield* links
+  }
+
+  #among(
+    transport: ConnectionTransport | undefined,
+    securitySpec: ChannelSecuritySpec | undefined
+  ): OutboundLinks | undefined {
+    if (transport === undefined && securitySpec === undefined) return this.#usual
+    return this.#chosen.get(keyOf(transport, securitySpec))
+  }
+}
+
+function keyOf(transport: ConnectionTransport | undefined, securitySpec: ChannelSecuritySpec | undefined): string {
+  if (securitySpec === undefined) return transport ?? ''
+  return transport === undefined ? securitySpec.id : `${securitySpec.id}\0${transport}`
+}

@@ -1,0 +1,30 @@
+import { readFile } from 'node:fs/promises'
+import { MeshError } from '../../protocols/errors.ts'
+
+/** Supplies the bootstrap addresses. Called for each join attempt. */
+export type BootstrapSource = () => Promise<readonly string[]>
+
+const MAX_FILE_BYTES = 1 << 20
+
+/**
+ * Reads bootstrap addresses from a file with one multiaddr per line, skipping empty lines and `#` comments. The file is
+ * read at each attempt, so it may be written after the node starts. Rejects with `ERR_BOOTSTRAP` if it is unreadable.
+ *
+ * @example
+ * createMembership({ …, options: { bootstrap: bootstrapFile('./peers.txt') } })
+ */
+export function bootstrapFile(path: string): BootstrapSource {
+  return async () => {
+    const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+      throw new MeshError('ERR_BOOTSTRAP', `The bootstrap file ${path} cannot be read`, { cause, details: { path } })
+    })
+    if (text.length > MAX_FILE_BYTES)
+      throw new MeshError('ERR_BOOTSTRAP', `The bootstrap file ${path} is too large; the limit is 1 MiB`)
+    return parseAddresses(text)
+  }
+}
+
+export function parseAddresses(text: string): string[] {
+  const lines = text.split('\n').map((line) => line.trim())
+  return lines.filter((line) => line !== '' && !line.startsWith('#'))
+}

@@ -1,0 +1,252 @@
+import type { OverlayMessage, OverlayRecord, SignedRecord } from '../../../protocols/overlay/messages.ts'
+import type { Machine, Random, Sink } from '../../base/core/machine.ts'
+import { announce, leave } from './announce.ts'
+import { AnnouncementTracker } from './announcement-tracker.ts'
+import { AntiEntropy } from './anti-entropy.ts'
+import { DialScheduler } from './dial-scheduler.ts'
+import { askFor, disseminate, onAck, onDelta, onDigest, onSummary } from './dissemination.ts'
+import type { MembershipEffect, MembershipInput } from './effects.ts'
+import { FailureDetector } from './failure-detector.ts'
+import { met, watch } from './liveness.ts'
+import { type MembershipOptions, tickInterval, withDefaults } from './options.ts'
+import type { Member } from './types.ts'
+import { MembershipView } from './view.ts'
+
+/**
+ * The membership state machine of one node. It combines the view, dissemination, failure detection and dial scheduling.
+ *
+ * @example
+ * const machine = new MembershipMachine(record, {}, random)
+ * machine.handle({ kind: 'record', signed }, now, effects)
+ * machine.handle({ kind: 'connected', peer }, now, effects)
+ */
+export class MembershipMachine implements Machine<MembershipInput, MembershipEffect> {
+  readonly #view: MembershipView
+  readonly #detector: FailureDetector
+  readonly #repair: AntiEntropy
+  readonly #dialer: DialScheduler
+  readonly announced: AnnouncementTracker
+  readonly #tickInterval: number
+  /** Total time for which the local event loop has stalled, in ms. */
+  #lag = 0
+  /** Monotonic ms of the last tick. */
+  #tickedAt = Number.POSITIVE_INFINITY
+
+  constructor(self: OverlayRecord, options: Partial<MembershipOptions>, random: Random) {
+    this.#view = new MembershipView({ record: self, blob: new Uint8Array(0) }, withDefaults(options), random)
+    this.#detector = new FailureDetector(this.#view)
+    this.#repair = new AntiEntropy(this.#view)
+    this.#dialer = new DialScheduler(this.#view)
+    this.announced = new AnnouncementTracker(this.#view, this.#dialer)
+    this.#tickInterval = tickInterval(this.#view.options)
+  }
+
+  handle(input: MembershipInput, now: number, sink: Sink<MembershipEffect>): void {
+    const view = this.#view
+    if (input.kind === 'tick') {
+      this.#lag += input.lag
+      this.#tickedAt = now
+    }
+    view.now = now
+    view.steady = Math.max(view.steady, now - this.#lag - this.#overdue(now))
+    view.sink = sink
+    switch (input.kind) {
+      case 'record':
+        this.#takeRecord(input.signed)
+        break
+      case 'tick':
+        this.#tick(input.lag)
+        break
+      case 'flush':
+        disseminate(view)
+        break
+      case 'receive':
+        this.#receive(input.from, input.message)
+        break
+      case 'heard':
+        this.#heard(input.peer)
+        break
+      case 'connected':
+        this.#connected(input.peer)
+        break
+      case 'disconnected':
+        this.#disconnected(input.peer)
+        break
+      case 'parting': {
+        const contact = view.contacts.get(input.peer)
+        if (contact !== undefined) contact.parting = input.parting
+        break
+      }
+      case 'sparse':
+        view.sparse = input.sparse
+        break
+      case 'set':
+        announce(view, input.key, input.value)
+        break
+      case 'leave':
+        leave(view)
+        break
+      case 'bootstrap':
+        this.#dialer.bootstrap(input.addresses)
+        break
+      case 'dialled':
+        this.#dialer.dialled(input.target, input.reached)
+        break
+    }
+    // After a successful dial, the peer becomes a contact only with the next input.
+    if (input.kind !== 'dialled' || input.reached === undefined) this.announced.look()
+  }
+
+  get self(): OverlayRecord {
+    return this.#view.own.record
+  }
+
+  /** The version of the latest local change. */
+  get version(): number {
+    return this.#view.own.version
+  }
+
+  get partial(): boolean {
+    return this.#view.partial || this.#view.sparse
+  }
+
+  /** True if the view has ever been full. */
+  get crowded(): boolean {
+    return this.#view.partial
+  }
+
+  get sparse(): boolean {
+    return this.#view.sparse
+  }
+
+  *members(): Generator<Member> {
+    for (const member of this.#view.known.values()) if (member.isLive) yield member
+  }
+
+  /** Also returns dead and departed members during their retention period. */
+  member(peer: string): Member | undefined {
+    return this.#view.known.get(peer)
+  }
+
+  /** True if this record or a newer one is already held, so verification can be skipped. */
+  holds(record: OverlayRecord): boolean {
+    const known = record.peer === this.#view.own.peer ? this.#view.own : this.#view.known.get(record.peer)
+    if (known === undefined) return false
+    if (known.incarnation !== record.incarnation) return known.incarnation > record.incarnation
+    return known.record.expires >= record.expires
+  }
+
+  /** The connected peers, including those that are not members yet. */
+  contacts(): string[] {
+    return [...this.#view.contacts.keys()]
+  }
+
+  /** The signed record of a member or of this node, if there is one. */
+  signedRecord(peer: string): SignedRecord | undefined {
+    const { own, known } = this.#view
+    const member = peer === own.peer ? own : known.get(peer)
+    return member === undefined || member.signed.blob.byteLength === 0 ? undefined : member.signed
+  }
+
+  rtt(peer: string): number | undefined {
+    return this.#view.contacts.get(peer)?.rtt
+  }
+
+  /**
+   * How late the next tick already is, in ms. After a stall, a frame may be read before any timer fires. Without this
+   * correction, peers whose frames are still queued would appear silent for the whole stall.
+   */
+  #overdue(now: number): number {
+    return Math.max(0, now - this.#tickedAt - this.#tickInterval)
+  }
+
+  #takeRecord(signed: SignedRecord): void {
+    const view = this.#view
+    const newIncarnation = signed.record.incarnation !== view.own.incarnation
+    if (signed.record.incarnation < view.own.incarnation) return
+    view.own.signed = signed
+    view.conflict.signed(signed.record, view.now)
+    if (newIncarnation) {
+      view.own.refutation = 0
+      for (const contact of view.contacts.values()) contact.sent = contact.acked = 0
+    }
+    view.own.state = 'alive'
+    view.leaving = false
+    if (!view.ready) {
+      view.ready = true
+      this.announced.begin()
+      for (const contact of view.contacts.values()) askFor(view, contact, false)
+    }
+    view.flush()
+  }
+
+  #tick(lag: number): void {
+    const view = this.#view
+    if (!view.ready || view.leaving) return
+    this.#detector.tick()
+    this.#repair.tick()
+    this.#dialer.tick(lag)
+  }
+
+  #connected(peer: string): void {
+    const view = this.#view
+    if (peer === view.own.peer || view.contacts.has(peer)) return
+    const contact = view.connect(peer)
+    const member = view.known.get(peer)
+    if (member?.isLive) met(view, member)
+    this.#dialer.connected(peer)
+    if (view.ready) askFor(view, contact, false)
+  }
+
+  #disconnected(peer: string): void {
+    const view = this.#view
+    const contact = view.contacts.get(peer)
+    if (contact === undefined) return
+    view.contacts.delete(peer)
+    const member = view.known.get(peer)
+    if (member !== undefined && !contact.parting) watch(view, member)
+    this.#dialer.disconnected(peer)
+    view.sink.push({ kind: 'progress' })
+  }
+
+  #heard(peer: string): void {
+    const contact = this.#view.contacts.get(peer)
+    if (contact !== undefined) this.#detector.heard(contact)
+  }
+
+  #receive(from: string, message: OverlayMessage): void {
+    const view = this.#view
+    if (!view.ready) return
+    if (!view.contacts.has(from)) this.#connected(from)
+    const contact = view.contacts.get(from)
+    if (contact === undefined) return
+    this.#detector.heard(contact)
+    switch (message.kind) {
+      case 'digest':
+        onDigest(view, contact, message)
+        break
+      case 'summary':
+        onSummary(view, contact, message.hash)
+        break
+      case 'delta':
+        onDelta(view, contact, message)
+        break
+      case 'ack':
+        onAck(view, contact, message)
+        break
+      case 'ping':
+        view.sink.push({ kind: 'send', to: [from], message: { kind: 'pong', seq: message.seq } })
+        return
+      case 'pong':
+        this.#detector.pong(contact, message.seq)
+        break
+      case 'pingRequest':
+        this.#detector.request(from, message.seq, message.target)
+        break
+      case 'pingResponse':
+        this.#detector.response(message.seq, message.target)
+        break
+    }
+    if (contact.exchanged) this.#detector.met(contact)
+  }
+}

@@ -1,0 +1,204 @@
+/**
+ * The state shared by all parts of the membership machine: the local member, other members, contacts and pending
+ * updates.
+ */
+
+import type { Claim, SignedRecord } from '../../../protocols/overlay/messages.ts'
+import { tierOf } from '../../base/core/locality.ts'
+import type { Random, Sink } from '../../base/core/machine.ts'
+import { isLive } from './claim.ts'
+import { Contact } from './contact.ts'
+import type { MembershipEffect } from './effects.ts'
+import { IdentityConflict } from './identity-conflict.ts'
+import { MemberEntry } from './member-entry.ts'
+import type { MembershipOptions } from './options.ts'
+import type { MembershipEvent } from './types.ts'
+
+/** An update to forward at the end of the turn. */
+export interface News {
+  /** The source of the update, which does not need it back. */
+  from: string | undefined
+  /** Include the signed record, because it is new or renewed. */
+  record: boolean
+  /** Include the changes after this version. */
+  after: number | undefined
+  accuser: string | undefined
+  /** Send to every contact instead of a few. Used for our own suspicions and refutations. */
+  everybody: boolean
+}
+
+/**
+ * `known` never contains this node. It holds at most `maxMembers` live members, and half as many dead or departed ones.
+ */
+export class MembershipView {
+  readonly own: MemberEntry
+  readonly options: MembershipOptions
+  readonly random: Random
+  readonly known = new Map<string, MemberEntry>()
+  readonly contacts = new Map<string, Contact>()
+  readonly conflict = new IdentityConflict()
+  readonly news = new Map<string, News>()
+  /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
+  partial = false
+  /** An overlay manages the connections, so members are dialled only for occasional probes. */
+  sparse = false
+  /** Live members in `known`. */
+  live = 0
+  leaving = false
+  /** The local record is signed. Nothing is sent before that. */
+  ready = false
+  /** Set at the start of `handle`. Steady time is monotonic time minus local event-loop stalls. */
+  now = 0
+  steady = 0
+  sink: Sink<MembershipEffect> = []
+  #flushAsked = false
+
+  constructor(self: SignedRecord, options: MembershipOptions, random: Random) {
+    this.own = new MemberEntry(self, { refutation: 0, state: 'alive' }, 0)
+    this.options = options
+    this.random = random
+  }
+
+  get closed(): boolean {
+    return this.live >= this.options.maxMembers
+  }
+
+  /** True if the mesh is not fully connected by design. */
+  get loose(): boolean {
+    return this.sparse || this.live >= this.options.fullMeshLimit
+  }
+
+  emit(event: MembershipEvent): void {
+    this.sink.push({ kind: 'emit', event })
+  }
+
+  flush(): void {
+    if (this.#flushAsked) return
+    this.#flushAsked = true
+    this.sink.push({ kind: 'flush' })
+  }
+
+  flushed(): void {
+    this.#flushAsked = false
+  }
+
+  connect(peer: string): Contact {
+    const contact = new Contact(peer, this.steady)
+    this.contacts.set(peer, contact)
+    return contact
+  }
+
+  /**
+   * Queues an update and merges it with others from this turn. An update with several sources excludes none of them.
+   */
+  tell(peer: string, news: Partial<News>): void {
+    const before = this.news.get(peer)
+    this.news.set(peer, {
+      from: before === undefined || before.from === news.from ? news.from : undefined,
+      record: (before?.record ?? false) || (news.record ?? false),
+      after: least(before?.after, news.after),
+      accuser: news.accuser ?? before?.accuser,
+      everybody: (before?.everybody ?? false) || (news.everybody ?? false)
+    })
+    this.flush()
+  }
+
+  /** Adds a member. A full view admits it only by evicting a more distant one. */
+  admit(signed: SignedRecord, claim: Claim): MemberEntry | undefined {
+    const { peer } = signed.record
+    if (this.closed) {
+      const weakest = this.#weakest()
+      if (weakest === undefined || this.#closeness(peer, signed) <= this.#closeness(weakest.peer, weakest.signed))
+        return
+      this.remove(weakest, 'evicted')
+      this.known.delete(weakest.peer)
+    }
+    const member = new MemberEntry(signed, claim, this.now)
+    member.evidenceAt = this.steady
+    this.known.set(peer, member)
+    this.#count()
+    this.learn(member)
+    this.emit({ kind: 'member-up', member })
+    return member
+  }
+
+  /** Marks a live member as down and drops its entries. */
+  remove(member: MemberEntry, reason: 'left' | 'dead' | 'replaced' | 'evicted'): void {
+    if (!member.isLive) return
+    this.live--
+    if (reason === 'dead' || reason === 'left') member.state = reason
+    member.downAt = this.now
+    const last = member.clear()
+    this.emit({ kind: 'member-down', member: last, reason })
+  }
+
+  /** Restores a member that was wrongly declared dead. If the view is full, forgets it and returns false. */
+  revive(member: MemberEntry): boolean {
+    if (this.closed) {
+      this.known.delete(member.peer)
+      return false
+    }
+    member.evidenceAt = this.steady
+    this.#count()
+    this.emit({ kind: 'member-up', member })
+    return true
+  }
+
+  learn(member: MemberEntry): void {
+    this.sink.push({ kind: 'learn', peer: member.peer, addresses: member.record.addresses })
+  }
+
+  /** Expires tombstones and dead members. If too many dead members remain, drops the oldest. */
+  sweep(): void {
+    const moment = this.now - this.options.retention
+    this.own.log.forget(moment)
+    const dead: MemberEntry[] = []
+    for (const member of this.known.values()) {
+      member.log.forget(moment)
+      if (isLive(member.state)) continue
+      if (member.downAt < moment) this.known.delete(member.peer)
+      else dead.push(member)
+    }
+    const surplus = dead.length - Math.ceil(this.options.maxMembers / 2)
+    if (surplus <= 0) return
+    for (const member of dead.sort((a, b) => a.downAt - b.downAt).slice(0, surplus)) this.known.delete(member.peer)
+  }
+
+  /** Picks up to `count` contacts that pass `accept`, uniformly at random. */
+  pick(count: number, accept: (contact: Contact) => boolean): Contact[] {
+    const pool = [...this.contacts.values()].filter(accept)
+    const picked: Contact[] = []
+    while (picked.length < count && pool.length > 0) {
+      picked.push(pool.splice(Math.floor(this.random() * pool.length), 1)[0]!)
+    }
+    return picked
+  }
+
+  #count(): void {
+    this.live++
+    this.partial ||= this.closed
+  }
+
+  #weakest(): MemberEntry | undefined {
+    let weakest: MemberEntry | undefined
+    let least = Number.POSITIVE_INFINITY
+    for (const member of this.known.values()) {
+      if (!member.isLive) continue
+      const closeness = this.#closeness(member.peer, member.signed)
+      if (closeness < least) {
+        weakest = member
+        least = closeness
+      }
+    }
+    return weakest
+  }
+
+  /** Ranks connected members highest, then those in the same zone, then those in the same region. */
+  #closeness(peer: string, { record }: SignedRecord): number {
+    return (this.contacts.has(peer) ? 4 : 0) - tierOf(this.own.record, record)
+  }
+}
+
+function least(a: number | undefined, b: number | undefined): number | undefined {
+  return a === undefined ? b : b === undefined ? a : Math.min(a, b)
+}

@@ -1,0 +1,301 @@
+import { MeshError } from '../../protocols/errors.ts'
+import type { SignedRecord } from '../../protocols/overlay/messages.ts'
+import { pack, unpack } from '../../protocols/overlay/pack.ts'
+import type { Timer, WaitOptions } from '../base/ports.ts'
+import type { BootstrapSource } from './bootstrap.ts'
+import type { MembershipEffect, MembershipInput } from './core/effects.ts'
+import { estimateSize } from './core/encoded-size.ts'
+import { MembershipMachine } from './core/machine.ts'
+import { type MembershipOptions, tickInterval, withDefaults } from './core/options.ts'
+import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
+import { OverlayLinks } from './overlay-links.ts'
+import { RecordSigner } from './record-signer.ts'
+import type { MembershipDriver, MembershipInit } from './types.ts'
+import { Waiters } from './waiters.ts'
+
+const RECORD_LIFETIME_MS = 3_600_000
+const LEAVE_TIMEOUT_MS = 500
+
+/** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
+export class SwimDriver implements MembershipDriver {
+  onDisplaced: () => void = () => {}
+  readonly #init: MembershipInit
+  readonly #machine: MembershipMachine
+  readonly #links: OverlayLinks
+  readonly #waiters = new Waiters()
+  readonly #listeners = new Set<(event: MembershipEvent) => void>()
+  readonly #bootstrap: BootstrapSource
+  readonly #signer: RecordSigner
+  readonly #options: MembershipOptions
+  readonly #leaveTimeout: number
+  #running = false
+  /** Incremented at each start and stop, so that the results of earlier asynchronous work are ignored. */
+  #generation = 0
+  #started = false
+  #announced = 0
+  /** Monotonic ms. */
+  #stoppedAt = 0
+  /** The latest change of incarnation. */
+  #signing: Promise<void> = Promise.resolve()
+  #ticker: Timer | undefined
+
+  constructor(init: MembershipInit) {
+    const { host, self, clock, rng, options = {} } = init
+    const { bootstrap = [], recordLifetime = RECORD_LIFETIME_MS, leaveTimeout = LEAVE_TIMEOUT_MS, ...rest } = options
+    this.#init = init
+    this.#options = withDefaults(rest)
+    this.#leaveTimeout = leaveTimeout
+    this.#bootstrap = typeof bootstrap === 'function' ? bootstrap : async () => bootstrap
+    this.#signer = new RecordSigner(host, clock, recordLifetime, (signed) => this.#handle({ kind: 'record', signed }))
+    const record = { peer: host.peer, ...self, addresses: [], incarnation: Math.floor(clock.now()), expires: 0 }
+    this.#machine = new MembershipMachine(record, rest, () => rng.random())
+    this.#links = new OverlayLinks(init, this.#machine, this.#options.maxMembers, {
+      isRunning: () => this.#running,
+      heard: (peer) => this.heard(peer),
+      receive: (from, message) => this.#handle({ kind: 'receive', from, message }),
+      foreign: (peer) => this.#handle({ kind: 'disconnected', peer })
+    })
+  }
+
+  get self(): MemberRecord {
+    return this.#machine.self
+  }
+
+  get partial(): boolean {
+    return this.#machine.partial
+  }
+
+  get crowded(): boolean {
+    return this.#machine.crowded
+  }
+
+  get sparse(): boolean {
+    return this.#machine.sparse
+  }
+
+  set sparse(sparse: boolean) {
+    this.#handle({ kind: 'sparse', sparse })
+  }
+
+  members(): Iterable<Member> {
+    return this.#machine.members()
+  }
+
+  member(peer: string): Member | undefined {
+    return this.#machine.member(peer)
+  }
+
+  rtt(peer: string): number | undefined {
+    return this.#machine.rtt(peer)
+  }
+
+  signedRecord(peer: string): SignedRecord | undefined {
+    return this.#machine.signedRecord(peer)
+  }
+
+  set(key: string, value: unknown): number {
+    this.#handle({ kind: 'set', key, value: isolate(key, value) })
+    return this.#machine.version
+  }
+
+  delete(key: string): number {
+    this.#handle({ kind: 'set', key, value: undefined })
+    return this.#machine.version
+  }
+
+  announced(version: number, options?: WaitOptions): Promise<void> {
+    // Rechecking visits every waiter, and there may be thousands, so skip it unless the version has changed.
+    if (this.#announced !== this.#machine.announced.version) this.#recheckWaiters()
+    return this.#waiters.until(() => this.#announced >= version, options)
+  }
+
+  joined(peers: number, options?: WaitOptions): Promise<void> {
+    return this.#waiters.until(() => this.#machine.announced.exchanged >= peers, options)
+  }
+
+  subscribe(listener: (event: MembershipEvent) => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  async start(): Promise<void> {
+    if (this.#running) return
+    this.#running = true
+    this.#waiters.open()
+    const generation = ++this.#generation
+    const { clock, host } = this.#init
+    // Time spent stopped does not count as silence of any peer.
+    if (this.#started) this.#handle({ kind: 'tick', lag: clock.monotonic() - this.#stoppedAt })
+    const former = this.#started ? this.self.incarnation + 1 : this.self.incarnation
+    await this.#signer.sign(this.#machine.self, Math.max(former, Math.floor(clock.now())))
+    if (generation !== this.#generation) return
+    this.#started = true
+    for (const peer of host.connected()) this.connected(peer)
+    this.#tickAfter(0)
+  }
+
+  async stop({ leave }: { leave: boolean }): Promise<void> {
+    if (!this.#running) return
+    if (leave) await this.#leave()
+    this.#running = false
+    this.#generation++
+    this.#stoppedAt = this.#init.clock.monotonic()
+    this.#ticker?.cancel()
+    this.#signer.stop()
+    for (const peer of this.#machine.contacts()) this.#handle({ kind: 'disconnected', peer })
+    this.#waiters.close(new MeshError('ERR_STOPPED', 'The node was stopped.'))
+  }
+
+  connected(peer: string): void {
+    if (this.#running && this.#links.isSpokenBy(peer)) this.#handle({ kind: 'connected', peer })
+  }
+
+  disconnected(peer: string): void {
+    this.#links.disconnected(peer)
+    this.#handle({ kind: 'disconnected', peer })
+  }
+
+  parting(peer: string, parting: boolean): void {
+    this.#handle({ kind: 'parting', peer, parting })
+  }
+
+  heard(peer: string): void {
+    this.#handle({ kind: 'heard', peer })
+  }
+
+  #handle(input: MembershipInput): void {
+    const effects: MembershipEffect[] = []
+    this.#machine.handle(input, this.#init.clock.monotonic(), effects)
+    for (const effect of effects) this.#perform(effect)
+  }
+
+  #perform(effect: MembershipEffect): void {
+    switch (effect.kind) {
+      case 'send':
+        this.#links.send(effect.to, effect.message)
+        break
+      case 'emit':
+        for (const listener of this.#listeners) listener(effect.event)
+        if (effect.event.kind === 'member-down') this.#recheckWaiters()
+        break
+      case 'flush':
+        this.#init.clock.endOfTurn(() => this.#handle({ kind: 'flush' }))
+        break
+      case 'progress':
+        this.#recheckWaiters()
+        break
+      case 'sign':
+        this.#signing = this.#signer.sign(this.#machine.self, effect.incarnation).catch(() => {})
+        break
+      case 'duplicate':
+        this.#duplicate(effect)
+        break
+      case 'learn':
+        this.#init.host.learn(effect.peer, effect.addresses)
+        break
+      case 'dial':
+        void this.#dial(effect.target)
+        break
+      case 'read-bootstrap':
+        void this.#readBootstrap()
+        break
+      case 'hang-up':
+        void this.#hangUp(effect.peer)
+        break
+    }
+  }
+
+  #duplicate({ action, addresses }: Extract<MembershipEffect, { kind: 'duplicate' }>): void {
+    const message =
+      `Another running node has this node's identity. This copy is ${action}. ` +
+      'Give each node its own data folder, and start new nodes with an empty one.'
+    this.#init.emit?.({ kind: 'duplicate-identity', peer: this.self.peer, addresses, action, message })
+    if (action === 'continuing') return
+    // The last record tells the other copy, so it has to be sent first.
+    void this.#signing.then(() => {
+      this.#handle({ kind: 'flush' })
+      this.onDisplaced()
+    })
+  }
+
+  /** Computes the version once for all waiters, because thousands of agents may register together. */
+  #recheckWaiters(): void {
+    this.#announced = this.#machine.announced.version
+    this.#waiters.look()
+  }
+
+  #tickAfter(ms: number): void {
+    const { clock } = this.#init
+    const due = clock.monotonic() + ms
+    this.#ticker = clock.after(ms, () => {
+      if (!this.#running) return
+      this.#tickAfter(tickInterval(this.#options))
+      this.#signer.refresh()
+      this.#handle({ kind: 'tick', lag: Math.max(0, clock.monotonic() - due) })
+      this.#recheckWaiters()
+    })
+  }
+
+  async #dial(target: string): Promise<void> {
+    const { host, clock } = this.#init
+    const abort = new AbortController()
+    const timer = clock.after(2 * this.#options.failureTimeout, () => abort.abort())
+    const reached = await host.dial(target, { signal: abort.signal }).catch((cause: unknown) => {
+      if (isAddress(target))
+        this.#report(new MeshError('ERR_BOOTSTRAP', `cannot reach ${target}`, { cause, details: { target } }))
+      return undefined
+    })
+    timer.cancel()
+    this.#handle({ kind: 'dialled', target, reached })
+    if (reached !== undefined && host.isConnected(reached)) this.connected(reached)
+  }
+
+  async #readBootstrap(): Promise<void> {
+    const generation = this.#generation
+    const addresses = await this.#bootstrap().catch((cause: unknown) => {
+      this.#report(
+        cause instanceof MeshError
+          ? cause
+          : new MeshError('ERR_BOOTSTRAP', 'Cannot obtain the bootstrap addresses', { cause })
+      )
+      return []
+    })
+    if (generation === this.#generation) this.#handle({ kind: 'bootstrap', addresses })
+  }
+
+  #report(error: MeshError): void {
+    if (this.#running) this.#init.report?.(error)
+  }
+
+  async #hangUp(peer: string): Promise<void> {
+    await this.#init.host.hangUp(peer).catch(() => {})
+    if (!this.#init.host.isConnected(peer)) this.disconnected(peer)
+  }
+
+  async #leave(): Promise<void> {
+    this.#handle({ kind: 'leave' })
+    const abort = new AbortController()
+    const timer = this.#init.clock.after(this.#leaveTimeout, () => abort.abort())
+    await this.#waiters.until(() => this.#machine.announced.hasLeft, { signal: abort.signal }).catch(() => {})
+    timer.cancel()
+  }
+}
+
+function isAddress(target: string): boolean {
+  return target.startsWith('/')
+}
+
+/** Copies a value through MessagePack, so that it equals what peers decode and the caller cannot mutate it. */
+function isolate(key: string, value: unknown): unknown {
+  if (value === undefined) return undefined
+  estimateSize(value)
+  try {
+    return unpack(pack(value))
+  } catch (cause) {
+    throw new MeshError(
+      'ERR_UNREPRESENTABLE',
+      `Membership entry "${key}" cannot be encoded as MessagePack. Use plain data.`,
+      { cause, details: { key } }
+    )
+  }
+}

@@ -1,0 +1,116 @@
+/** Verifies the signed records in incoming membership messages before the state machine sees them. */
+
+import { MeshError } from '../../protocols/errors.ts'
+import { INTRODUCED, KIND } from '../../protocols/overlay/constants.ts'
+import type { Delta, OverlayMessage } from '../../protocols/overlay/messages.ts'
+import { type Verify, verifySignedRecord } from '../../protocols/overlay/record.ts'
+import type { Clock } from '../base/ports.ts'
+import type { Link } from '../links/types.ts'
+import { PeerQuota } from '../network/core/peer-quota.ts'
+import type { MembershipMachine } from './core/machine.ts'
+
+/** Bytes of one peer's frames that may wait for signatures to be verified. */
+const MAX_WAITING_BYTES = 4 * 2 ** 20
+
+interface Waiting {
+  link: Link
+  message: OverlayMessage
+  bytes: number
+}
+
+/**
+ * Preserves each peer's message order. Verification is asynchronous, so messages queue behind a delta. Only probes,
+ * which need no ordering, bypass the queue.
+ */
+export class MembershipInbox {
+  readonly #machine: MembershipMachine
+  readonly #verify: Verify
+  readonly #take: (from: string, message: OverlayMessage) => void
+  readonly #queues = new Map<string, { waiting: Waiting[]; bytes: number }>()
+
+  readonly #clock: Clock
+  readonly #introduced: PeerQuota
+
+  /** `members` is the view's capacity. */
+  constructor(
+    machine: MembershipMachine,
+    clock: Clock,
+    members: number,
+    verify: Verify,
+    take: (from: string, message: OverlayMessage) => void
+  ) {
+    this.#machine = machine
+    this.#clock = clock
+    const burst = INTRODUCED * members
+    this.#introduced = new PeerQuota({ burst, perSecond: burst / 60 }, clock.monotonic())
+    this.#verify = verify
+    this.#take = take
+  }
+
+  /** Throws `ERR_LIMIT` if the peer sends records faster than they can be verified. */
+  push(link: Link, message: OverlayMessage, bytes: number): void {
+    const queue = this.#queues.get(link.peer)
+    if (queue === undefined && (message.kind !== 'delta' || this.#unverified(message).length === 0)) {
+      this.#finish(link, message, bytes)
+      return
+    }
+    if (isProbe(message)) {
+      this.#finish(link, message, bytes)
+      return
+    }
+    if (queue === undefined) {
+      const fresh = { waiting: [{ link, message, bytes }], bytes }
+      this.#queues.set(link.peer, fresh)
+      void this.#drain(link.peer, fresh)
+      return
+    }
+    if (queue.bytes + bytes > MAX_WAITING_BYTES)
+      throw new MeshError('ERR_LIMIT', 'The peer sent membership records faster than they can be verified.')
+    queue.bytes += bytes
+    queue.waiting.push({ link, message, bytes })
+  }
+
+  async #drain(peer: string, queue: { waiting: Waiting[]; bytes: number }): Promise<void> {
+    for (let next = queue.waiting.shift(); next !== undefined; next = queue.waiting.shift()) {
+      const { link, message, bytes } = next
+      queue.bytes -= bytes
+      try {
+        if (message.kind === 'delta') await this.#verifyAll(peer, message)
+        this.#finish(link, message, bytes)
+      } catch (error) {
+        link.abort(error instanceof Error ? error : new MeshError('ERR_UNTRUSTED', String(error)))
+      }
+    }
+    this.#queues.delete(peer)
+  }
+
+  async #verifyAll(peer: string, delta: Delta): Promise<void> {
+    const unverified = this.#unverified(delta)
+    if (!this.#introduced.take(peer, unverified.length, this.#clock.monotonic())) {
+      throw new MeshError('ERR_LIMIT', `Peer ${peer} exceeded the rate limit for introducing new members.`)
+    }
+    await Promise.all(unverified.map((record) => verifySignedRecord(record.blob, this.#verify)))
+  }
+
+  #unverified(delta: Delta): { blob: Uint8Array }[] {
+    return delta.items.flatMap(({ record }) =>
+      record === undefined || this.#machine.holds(record.record) ? [] : [record]
+    )
+  }
+
+  #finish(link: Link, message: OverlayMessage, bytes: number): void {
+    if (isCounted(message)) link.consumed(bytes)
+    this.#take(link.peer, message)
+  }
+}
+
+/** Frame kinds that can be large and therefore consume link credit. */
+export const COUNTED_KINDS: ReadonlySet<number> = new Set([KIND.digest, KIND.delta])
+
+export function isCounted({ kind }: OverlayMessage): boolean {
+  return COUNTED_KINDS.has(KIND[kind])
+}
+
+function isProbe({ kind }: OverlayMessage): boolean {
+  return kind === 'ping' || kind === 'pong' || kind === 'pingRequest' || kind === 'pingResponse'
+}

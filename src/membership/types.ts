@@ -1,0 +1,90 @@
+import type { MeshError } from '../../protocols/errors.ts'
+import type { SignedRecord } from '../../protocols/overlay/messages.ts'
+import type { Clock, Host, RandomSource } from '../base/ports.ts'
+import type { Links } from '../links/types.ts'
+import type { BootstrapSource } from './bootstrap.ts'
+import type { MembershipOptions } from './core/options.ts'
+import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
+
+/** The membership view as higher layers use it. */
+export interface Membership {
+  readonly self: MemberRecord
+  /** The other members that are alive or suspect. */
+  members(): Iterable<Member>
+  member(peer: string): Member | undefined
+  /**
+   * True if absence from the view proves nothing: the view has reached `limits.members`, or updates arrive indirectly
+   * through a sparse overlay.
+   */
+  readonly partial: boolean
+  /** True once the view has reached `limits.members`, so the mesh may have more nodes than it lists. */
+  readonly crowded: boolean
+  /** Sets a local entry, starts disseminating it and returns its version. */
+  set(key: string, value: unknown): number
+  delete(key: string): number
+  /** Resolves once every live member has acknowledged our entries up to `version` (at once when there are none). */
+  announced(version: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
+  /** Resolves once the view was exchanged both ways with at least `peers` members. */
+  joined(peers: number, options?: { signal?: AbortSignal | undefined }): Promise<void>
+  /** Listeners are called synchronously and must not throw. Returns a function that unsubscribes. */
+  subscribe(listener: (event: MembershipEvent) => void): () => void
+}
+
+export interface MembershipDriverOptions extends Partial<MembershipOptions> {
+  /** Multiaddrs, or a function that supplies them at each attempt (see `bootstrapFile`). Default: none. */
+  bootstrap?: readonly string[] | BootstrapSource
+  /** Validity of the signed record in ms. It is renewed halfway through. Default: one hour. */
+  recordLifetime?: number
+  /** How long `stop` waits for peers to acknowledge the leave notice, in ms. Default 500. */
+  leaveTimeout?: number
+}
+
+/** Another running node has this node's identity, usually because a data folder was copied. */
+export interface DuplicateIdentityEvent {
+  kind: 'duplicate-identity'
+  /** The shared PeerId. */
+  peer: string
+  /** Where the other copy listens. */
+  addresses: readonly string[]
+  /** What this copy does. */
+  action: 'continuing' | 'stopping'
+  message: string
+}
+
+export interface MembershipInit {
+  host: Host
+  links: Links
+  clock: Clock
+  rng: RandomSource
+  self: { name: string; region: string | undefined; zone: string | undefined }
+  options?: MembershipDriverOptions
+  /** Receives an `ERR_BOOTSTRAP` for each failed attempt, which is retried. Must not throw. */
+  report?: (error: MeshError) => void
+  emit?: (event: DuplicateIdentityEvent) => void
+}
+
+/** The membership view plus the lifecycle and network hooks that the node's wiring uses. */
+export interface MembershipDriver extends Membership {
+  /** Called when the node must stop because another copy keeps its identity. */
+  onDisplaced: () => void
+  /** Signs the local record and starts joining. The host must already be listening. */
+  start(): Promise<void>
+  /**
+   * Optionally sends a leave notice, waiting up to `leaveTimeout`, then stops. Pending `announced` and `joined` calls
+   * reject with `ERR_STOPPED`.
+   */
+  stop(options: { leave: boolean }): Promise<void>
+  /** Call these from `Host.onConnect` and `Host.onDisconnect`. */
+  connected(peer: string): void
+  disconnected(peer: string): void
+  /** Marks a connection as closing deliberately, so that its end raises no suspicion. */
+  parting(peer: string, parting: boolean): void
+  /** True if an overlay keeps a few connections per node. Otherwise membership tries to build a full mesh. */
+  sparse: boolean
+  /** Records traffic of any protocol as evidence that the peer is alive. Call it per batch, not per message. */
+  heard(peer: string): void
+  /** The minimum recent round-trip time in ms, or undefined if none was measured on this connection. */
+  rtt(peer: string): number | undefined
+  /** The signed record of a member or of this node, as the directory stores it. */
+  signedRecord(peer: string): SignedRecord | undefined
+}

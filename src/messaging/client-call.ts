@@ -1,0 +1,89 @@
+import type { TraceContext } from '../../protocols/envelope/message.ts'
+import { rootTrace } from '../../protocols/envelope/message-trace.ts'
+import { readData } from '../../protocols/envelope/read-data.ts'
+import type { Answered, WireMessage } from '../../protocols/envelope/wire-message.ts'
+import type { Due } from '../base/core/deadline-heap.ts'
+import type { HasId } from '../base/core/id-table.ts'
+import type { Clock } from '../base/ports.ts'
+import type { StreamLink } from '../links/link.ts'
+import type { Draft } from './message-builder.ts'
+import type { PartReader } from './part-reader.ts'
+import type { PartWindow } from './part-window.ts'
+
+/** Who asked: hears of one reply, or of one failure. Not called where a stream was asked for. */
+export interface Requester {
+  replied(message: WireMessage): void
+  failed(error: unknown): void
+}
+
+/** Who keeps the calls of its way. */
+export interface CallOwner {
+  /** The caller waits no longer; the remote handler's signal is aborted. */
+  cancel(call: ClientCall, reason: unknown): void
+}
+
+/** A request sent and not yet answered. Itself what its reply refers to. */
+export class ClientCall implements Due, HasId, Answered {
+  readonly number: number
+  readonly link: StreamLink
+  at: number
+  slot = -1
+  settled = false
+  /** Whether the handler has started. Undefined until the server reports it. */
+  started: boolean | undefined
+  /** Where the caller asked for a stream of parts. */
+  reader: PartReader | undefined
+  /** Where the request's data is a stream: what of it may be sent. */
+  window: PartWindow | undefined
+  readonly #keeper: CallOwner
+  readonly #asker: Requester
+  readonly #draft: Draft
+  #id: string | undefined
+
+  constructor(keeper: CallOwner, link: StreamLink, number: number, draft: Draft, at: number, asker: Requester) {
+    this.#keeper = keeper
+    this.link = link
+    this.number = number
+    this.at = at
+    this.#draft = draft
+    this.#asker = asker
+  }
+
+  get id(): string {
+    return (this.#id ??= this.#draft.idText)
+  }
+
+  /** The request's data as it was sent, decoded anew. */
+  get data(): unknown {
+    return readData(this.#draft.data, this.#draft.code)
+  }
+
+  get trace(): TraceContext {
+    return this.#draft.trace ?? rootTrace(this.id, this.#draft.id === undefined)
+  }
+
+  /** False while it certainly has not left this node. */
+  get transmitted(): boolean {
+    return this.link.attached
+  }
+
+  cancel(reason: unknown): void {
+    this.#keeper.cancel(this, reason)
+  }
+
+  resolve(message: WireMessage): void {
+    this.#asker.replied(message.answers(this))
+  }
+
+  reject(error: unknown): void {
+    this.window?.close(error)
+    if (this.reader !== undefined) this.reader.fail(error)
+    else this.#asker.failed(error)
+  }
+}
+
+/** What a request says of its deadline: whole ms, 0 where there is none. */
+export function timeLeft(deadline: number | undefined, clock: Pick<Clock, 'monotonic'>): number {
+  if (deadline === undefined || deadline === Number.POSITIVE_INFINITY) return 0
+  return Math.max(1, Math.ceil(deadline - clock.monotonic()))
+}

@@ -1,0 +1,308 @@
+import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
+import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import { MeshError, RemoteError } from '../../protocols/errors.ts'
+import { COUNTED, LANES } from '../../protocols/framing/constants.ts'
+import { supportsJobs } from '../../protocols/jobs/reservation.ts'
+import {
+  decodeAck,
+  decodeFlow,
+  decodeNak,
+  decodeNumber,
+  encodeNumber,
+  MAX_PLACE_BYTES,
+  type ProducerSequence,
+  readProducerSequence,
+  writeProducerSequence
+} from '../../protocols/point-to-point/codec.ts'
+import { Kind, PROTOCOL } from '../../protocols/point-to-point/constants.ts'
+import type { Clock } from '../base/ports.ts'
+import type { CausalDriver } from '../causality/driver.ts'
+import type { FlushScheduler } from '../links/flush-scheduler.ts'
+import type { StreamLink } from '../links/link.ts'
+import type { Link, LinkHandler } from '../links/types.ts'
+import { AckDeadlines } from './ack-deadlines.ts'
+import type { Deliver } from './inbound.ts'
+import { LinkState, type Sent, type Tracked } from './link-state.ts'
+import { PausedFlows } from './paused-flows.ts'
+import { type Forwarding, RemoteInbound } from './remote-inbound.ts'
+
+const MAX_CANCELLED = 16_384
+
+export interface PointToPointOptions {
+  clock: Clock
+  turn: FlushScheduler
+  deliver: Deliver
+  /** Takes what is to be recognised when it comes twice. */
+  recognise: Deliver
+  order: Pick<CausalDriver, 'arrive' | 'severed'>
+  /** A message that nobody acknowledges came behind what follows it. */
+  late: (peer: string) => void
+  /** At-most-once messages that were still queued when their link closed: at least so many. */
+  dropped: (peer: string, count: number, cause: Error | undefined) => void
+  /** A link closed over which tracked messages came that are still being handled, or wait for it. */
+  orphaned: (reason: MeshError) => void
+  /** A sender has cancelled a message that may be queued or running here. */
+  cancelled?: () => void
+}
+
+/** The driver of `protocols/point-to-point`: messages out, messages in, and what is said about them in between. */
+export class PointToPoint implements LinkHandler {
+  readonly protocol = PROTOCOL
+  readonly lanes = LANES
+  readonly securable = true
+  readonly counted = new Set<number>([Kind.message, Kind.tracked, Kind.numbered])
+  /** What we were asked to hold back. */
+  readonly paused = new PausedFlows()
+  readonly #options: PointToPointOptions
+  readonly #onward: Forwarding
+  readonly #onwardNumbered: Forwarding
+  readonly #life: AckDeadlines
+  /** Links that somebody waits for. */
+  readonly #awaited = new Map<StreamLink, PromiseWithResolvers<void>>()
+  readonly #cursor = new Cursor()
+
+  constructor(options: PointToPointOptions) {
+    this.#options = options
+    this.#life = new AckDeadlines(options.clock)
+    const { deliver, recognise, late } = options
+    this.#onward = { deliver, late }
+    this.#onwardNumbered = { deliver: recognise, late }
+  }
+
+  /** Sends without acknowledgement; returns whether the sender may go on at once. */
+  send(link: StreamLink, message: Outgoing): boolean {
+    const bound = link.encoder.measure(message)
+    const at = link.begin(Kind.message | COUNTED, bound)
+    return link.end(link.encoder.write(link.buffer, at, message), true)
+  }
+
+  /** Sends and follows up: exactly one of `entry`'s two callbacks is called, unless this throws. */
+  track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked): boolean {
+    const conversation = this.#conversation(link)
+    if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
+    const bound = link.encoder.measure(message) + MAX_VARINT
+    let at = link.begin(Kind.tracked | COUNTED, bound)
+    at = writeVarint(link.buffer, at, attempt)
+    const writable = link.end(link.encoder.write(link.buffer, at, message), true)
+    this.#follow(link, conversation, entry)
+    return writable
+  }
+
+  /** The same for a message that has to be recognised when it comes twice: by its place. */
+  trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: ProducerSequence, entry: Tracked): void {
+    const conversation = this.#conversation(link)
+    if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
+    const bound = link.encoder.measure(message) + MAX_VARINT + MAX_PLACE_BYTES
+    let at = link.begin(Kind.numbered | COUNTED, bound)
+    at = writeVarint(link.buffer, at, attempt)
+    at = writeProducerSequence(link.buffer, at, place)
+    link.end(link.encoder.write(link.buffer, at, message), true)
+    this.#follow(link, conversation, entry)
+  }
+
+  /** Tells the receiver, on this node or another, that `entry` is now `cancelled`. */
+  cancel(peer: string, entry: Tracked): void {
+    for (const link of this.#life.links) {
+      if (link.peer !== peer) continue
+      for (const [sequence, sent] of (link.state as LinkState).sent) {
+        if (sent.entry !== entry) continue
+        this.ready(link).then(
+          () => this.#tell(link, Kind.cancel, sequence),
+          () => {}
+        )
+        return
+      }
+    }
+    this.#options.cancelled?.()
+  }
+
+  /** Sends a frame of the `jobs` feature if the peer implements it. */
+  #tell(link: StreamLink, kind: number, sequence: number): void {
+    if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
+  }
+
+  #follow(link: StreamLink, conversation: LinkState, entry: Tracked): void {
+    // Writing may have found out that the stream is gone, and then nobody would settle the entry.
+    if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
+    conversation.sent.push({ entry, at: this.#options.turn.monotonic })
+    this.#life.awaited()
+  }
+
+  /** Resolves when the link's peer has greeted: from then on it takes what is sent. `ERR_LINK_CLOSED`. */
+  ready(link: StreamLink): Promise<void> {
+    if (link.closed) return Promise.reject(new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`))
+    if (link.greeted) return Promise.resolve()
+    let awaited = this.#awaited.get(link)
+    if (awaited === undefined) this.#awaited.set(link, (awaited = Promise.withResolvers()))
+    return awaited.promise
+  }
+
+  stop(): void {
+    this.#life.stop()
+  }
+
+  // ---- LinkHandler -------------------------------------------------------------------------------------------------
+
+  frame(given: Link, kind: number, body: Uint8Array): void {
+    const link = given as StreamLink
+    switch (kind) {
+      case Kind.message:
+        this.#untracked(link, body)
+        break
+      case Kind.tracked:
+        this.#tracked(link, body)
+        break
+      case Kind.numbered:
+        this.#numbered(link, body)
+        break
+      case Kind.ack:
+        this.#acknowledged(link, body, acknowledged)
+        break
+      case Kind.again:
+        this.#acknowledged(link, body, recognised)
+        break
+      case Kind.nak: {
+        const { sequence, error, delay } = decodeNak(body)
+        this.#conversation(link).sent.settle(sequence)?.entry.failed(new RemoteError(error), delay)
+        break
+      }
+      case Kind.hold:
+        this.#life.heard(this.#conversation(link), decodeNumber(body))
+        break
+      case Kind.started:
+      case Kind.stopped:
+        void this.#conversation(link)
+          .sent.get(decodeNumber(body))
+          ?.entry.progress?.(kind === Kind.started)
+        break
+      case Kind.suspect:
+        this.#conversation(link).suspect = decodeNumber(body)
+        break
+      case Kind.cancel:
+        this.#cancelled(this.#conversation(link), decodeNumber(body))
+        break
+      case Kind.pause:
+        this.paused.pause(link.peer, decodeFlow(body), link)
+        break
+      case Kind.resume:
+        this.paused.resume(link.peer, decodeFlow(body), link)
+        break
+      default:
+        throw new MeshError('ERR_PROTOCOL', `unknown frame of kind ${kind}`)
+    }
+  }
+
+  opened(link: Link): void {
+    this.#awaited.get(link as StreamLink)?.resolve()
+    this.#awaited.delete(link as StreamLink)
+  }
+
+  closed(given: Link, error?: Error): void {
+    const link = given as StreamLink
+    this.#awaited
+      .get(link)
+      ?.reject(new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`, { cause: error }))
+    this.#awaited.delete(link)
+    this.#life.delete(link)
+    this.paused.forget(link.peer, link)
+    if (link.order !== undefined) this.#options.order.severed(link.peer)
+    const conversation = link.state as LinkState | undefined
+    // Of a link that carried both kinds the tracked ones are tried again, so they are not counted among the lost.
+    const lost = link.unsent - (conversation?.sent.size ?? 0)
+    if (lost > 0) this.#options.dropped(link.peer, lost, error)
+    if (conversation === undefined) return
+    const cause = new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed before an acknowledgement`, {
+      cause: error
+    })
+    conversation.markUnstarted()
+    for (const [sequence, { entry }] of [...conversation.sent]) {
+      conversation.sent.settle(sequence)
+      entry.failed(cause, undefined)
+    }
+    if (conversation.open > 0) this.#options.orphaned(cause)
+  }
+
+  busy(link: Link): boolean {
+    const conversation = (link as StreamLink).state as LinkState | undefined
+    return conversation !== undefined && (conversation.sent.size > 0 || conversation.open > 0)
+  }
+
+  // ---- frames ------------------------------------------------------------------------------------------------------
+
+  #untracked(link: StreamLink, body: Uint8Array): void {
+    const message = link.decoder.read(body)
+    void message.data // what is no data fails here, and costs its sender the stream
+    this.#arrived(link, new RemoteInbound(link, undefined, message, -1, 1, body.length), this.#onward)
+  }
+
+  #tracked(link: StreamLink, body: Uint8Array): void {
+    const conversation = this.#conversation(link)
+    const cursor = this.#cursor.open(body)
+    const attempt = cursor.varint()
+    const message: WireMessage = link.decoder.read(body, cursor.position)
+    void message.data
+    const sequence = this.#opened(conversation, message)
+    const inbound = new RemoteInbound(link, conversation, message, sequence, attempt, body.length)
+    this.#arrived(link, inbound, this.#onward)
+  }
+
+  /** The message that the link's decoder read last: it goes on, or waits for what it follows. */
+  #arrived(link: StreamLink, inbound: RemoteInbound, onward: Forwarding): void {
+    const { decoder } = link
+    if (!decoder.stamped) onward.deliver(inbound)
+    else {
+      inbound.onward = onward
+      this.#options.order.arrive(decoder.stamp, link, inbound, inbound.bytes)
+    }
+  }
+
+  #numbered(link: StreamLink, body: Uint8Array): void {
+    const conversation = this.#conversation(link)
+    const cursor = this.#cursor.open(body)
+    const attempt = cursor.varint()
+    const place = readProducerSequence(cursor)
+    const message: WireMessage = link.decoder.read(body, cursor.position)
+    void message.data
+    const sequence = this.#opened(conversation, message)
+    const inbound = new RemoteInbound(link, conversation, message, sequence, attempt, body.length, place)
+    this.#arrived(link, inbound, this.#onwardNumbered)
+  }
+
+  #opened(conversation: LinkState, message: WireMessage): number {
+    conversation.open++
+    this.#life.holds(conversation, message.attributes.guarantee?.timeout)
+    return conversation.received++
+  }
+
+  #cancelled(conversation: LinkState, sequence: number): void {
+    if (sequence >= conversation.received) throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
+    if (conversation.open === 0) return
+    const cancelled = (conversation.cancelled ??= new Set())
+    // Cancellations that crossed their acks stay in the set, so it needs a bound.
+    if (cancelled.size >= MAX_CANCELLED) cancelled.delete(cancelled.values().next().value!)
+    cancelled.add(sequence)
+    this.#options.cancelled?.()
+  }
+
+  #acknowledged(link: StreamLink, body: Uint8Array, how: (sent: Sent) => void): void {
+    const { sent } = this.#conversation(link)
+    decodeAck(body, sent.next, (first, last) => sent.settleAll(first, last, how))
+  }
+
+  #conversation(link: StreamLink): LinkState {
+    if (link.state === undefined) {
+      link.state = new LinkState(link, this.#options.turn)
+      this.#life.add(link)
+    }
+    return link.state as LinkState
+  }
+}
+
+function acknowledged({ entry }: Sent): void {
+  entry.acknowledged()
+}
+
+function recognised({ entry }: Sent): void {
+  entry.recognised()
+}

@@ -1,0 +1,200 @@
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import { toRemoteShape } from '../../protocols/errors.ts'
+import { supportsJobs } from '../../protocols/jobs/reservation.ts'
+import {
+  encodeFlow,
+  encodeNak,
+  encodeNumber,
+  flowOf,
+  type ProducerSequence
+} from '../../protocols/point-to-point/codec.ts'
+import { Kind, MAX_FLOW_BYTES } from '../../protocols/point-to-point/constants.ts'
+import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
+import type { OrderedMessage } from '../causality/ordered-message.ts'
+import type { StreamLink } from '../links/link.ts'
+import type { Inbound, Lease } from './inbound.ts'
+import type { LinkState } from './link-state.ts'
+import type { PausedSenders } from './paused-senders.ts'
+
+/** Where a message goes that has a place in the causal order. */
+export interface Forwarding {
+  deliver(inbound: Inbound): void
+  /** Nobody acknowledges it, and what follows it was handed out already. */
+  late(peer: string): void
+}
+
+/** A message that came over a link. */
+export class RemoteInbound implements Inbound, OrderedMessage, Lease {
+  readonly message: WireMessage
+  readonly attempt: number
+  readonly bytes: number
+  readonly suspect: boolean
+  readonly place: ProducerSequence | undefined
+  /** Set where it has to wait for its turn. */
+  onward: Forwarding | undefined
+  readonly #link: StreamLink
+  /** Undefined for a message that nobody acknowledges. */
+  readonly #conversation: LinkState | undefined
+  readonly #sequence: number
+  #holdsCredit = true
+  #settled = false
+  #reported = false
+
+  constructor(
+    link: StreamLink,
+    conversation: LinkState | undefined,
+    message: WireMessage,
+    sequence: number,
+    attempt: number,
+    bytes: number,
+    place?: ProducerSequence
+  ) {
+    this.#link = link
+    this.#conversation = conversation
+    this.message = message
+    this.#sequence = sequence
+    this.attempt = attempt
+    this.bytes = bytes
+    this.place = place
+    this.suspect = conversation?.suspect === sequence
+  }
+
+  get target(): string {
+    return this.message.attributes.routing?.target ?? ''
+  }
+  get instance(): string | undefined {
+    return this.message.attributes.routing?.instance
+  }
+  get peer(): string {
+    return this.#link.peer
+  }
+  get timeout(): number | undefined {
+    return this.#conversation === undefined ? undefined : this.message.attributes.guarantee?.timeout
+  }
+
+  get bounded(): boolean {
+    return true
+  }
+
+  get published(): boolean {
+    return false
+  }
+
+  get orphaned(): boolean {
+    return this.#conversation !== undefined && this.#link.closed
+  }
+
+  get lease(): Lease | undefined {
+    return this.#conversation === undefined ? undefined : this
+  }
+
+  get returnable(): boolean {
+    return supportsJobs(this.#link.remote)
+  }
+
+  get cancelled(): boolean {
+    return this.#conversation!.cancelled?.has(this.#sequence) === true
+  }
+
+  /** The report is written before the handler runs, because the handler may end the process at once. */
+  start(): Promise<unknown> | undefined {
+    const conversation = this.#conversation!
+    if ((this.attempt === 1 && conversation.startReports <= 0) || !this.returnable) return undefined
+    conversation.startReports--
+    this.#reported = true
+    const link = this.#link
+    link.send(Kind.started, encodeNumber(this.#sequence), false)
+    conversation.acks.flush()
+    link.flush()
+    // QUIC writes from another thread, so only a round trip shows that the report has left.
+    return link.carrier === 'quic' && this.attempt > 1 && this.place !== undefined
+      ? link.echo().catch(() => {})
+      : undefined
+  }
+
+  stop(): void {
+    if (this.#reported) this.#link.send(Kind.stopped, encodeNumber(this.#sequence), false)
+    this.#reported = false
+  }
+
+  hand(waited: Readonly<Record<string, number>> | undefined): void {
+    if (waited !== undefined) this.message.waited = waited
+    this.onward!.deliver(this)
+  }
+
+  late(): void {
+    // Whoever is told how it ended sent it again, and is to hear that it is here.
+    if (this.#conversation !== undefined) this.onward!.deliver(this)
+    else {
+      this.release()
+      this.onward!.late(this.peer)
+    }
+  }
+
+  wait(crowded: boolean): void {
+    this.detach()
+    if (!crowded) this.release()
+  }
+
+  detach(): void {
+    this.message.detach()
+  }
+
+  release(): void {
+    if (!this.#holdsCredit) return
+    this.#holdsCredit = false
+    this.#link.consumed(this.bytes)
+  }
+
+  done(): void {
+    if (this.#holdsCredit) this.release()
+    if (this.#conversation === undefined || this.#settled) return
+    this.#settled = true
+    this.#conversation.open--
+    this.#conversation.acks.add(this.#sequence)
+  }
+
+  again(): void {
+    this.release()
+    if (this.#conversation === undefined || this.#settled) return
+    this.#settled = true
+    this.#conversation.open--
+    this.#conversation.repeats.add(this.#sequence)
+  }
+
+  refuse(error: unknown, delay?: number, thrown = false): void {
+    this.release()
+    if (this.#conversation === undefined || this.#settled) return
+    this.#settled = true
+    this.#conversation.open--
+    if (this.#link.closed) return
+    const shape = { ...toRemoteShape(error), thrown }
+    this.#link.send(Kind.nak, encodeNak({ sequence: this.#sequence, error: shape, delay }), false)
+  }
+
+  pause(paused: PausedSenders): void {
+    const link = this.#link
+    const flow = flowOf(this.target, this.message.type, urgencyOf(this.message))
+    const held = heldBack(link)
+    if (!held.has(flow)) {
+      const body = encodeFlow(flow)
+      // Of a longer type nobody keeps note: its sender's credit is what holds it.
+      if (body.length > MAX_FLOW_BYTES) return
+      held.add(flow)
+      link.send(Kind.pause, body, false)
+    }
+    paused.add(link, flow, () => {
+      held.delete(flow)
+      if (!link.closed) link.send(Kind.resume, encodeFlow(flow), false)
+    })
+  }
+}
+
+/** Flows that the peer was asked to hold back, by the link: told once, not for each message that is still under way. */
+const HELD_BACK = new WeakMap<StreamLink, Set<string>>()
+
+function heldBack(link: StreamLink): Set<string> {
+  let flows = HELD_BACK.get(link)
+  if (flows === undefined) HELD_BACK.set(link, (flows = new Set()))
+  return flows
+}

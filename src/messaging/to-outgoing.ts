@@ -1,0 +1,27 @@
+import { encodeData } from '../../protocols/envelope/data.ts'
+import { isBytes } from '../../protocols/envelope/kinds.ts'
+import type { SecurityContext } from '../../protocols/envelope/message.ts'
+import { DataCode } from '../../protocols/envelope/outgoing.ts'
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import { declaredProtection } from '../base/core/protection.ts'
+import { Draft } from './message-builder.ts'
+
+/** A message that came, as one to be written once more: to disk, or on to somebody else. Its id, time and trace stay. */
+export function toOutgoing(message: WireMessage): Draft {
+  const draft = new Draft(message.attributes)
+  draft.id = message.id
+  draft.time = message.time
+  draft.trace = message.trace
+  draft.extra = { ...message.extra, time: undefined, traceparent: undefined, tracestate: undefined }
+  const { data } = message
+  if (data === undefined) return draft
+  const bytes = typeof data === 'object' && data !== null && isBytes(data)
+  draft.code = bytes ? DataCode.bytes : DataCode.messagepack
+  draft.data = bytes ? data : encodeData(data, 'messagepack')
+  return draft
+}
+
+/** What was proven of a message when it came holds for the one that this node has made of it. */
+export function believe(message: WireMessage, security: SecurityContext): void {
+  message.proven = { protection: declaredProtection(security), of: () => ({ ...security }) }
+}

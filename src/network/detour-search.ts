@@ -1,0 +1,36 @@
+/** Rate-limited background search for overlay paths to peers that cannot be dialled. */
+
+import type { Host } from '../base/ports.ts'
+import type { DetourConnector } from './detour.ts'
+
+/** Minimum time between searches for one peer. Most unreachable peers are simply down. */
+const SEARCH_INTERVAL_MS = 30_000
+const MAX_RECENT_PEERS = 256
+/** Kept low because each search queries dozens of peers, and a mass failure makes many peers unreachable at once. */
+const MAX_SEARCHES = 2
+
+/** The failed dial does not wait for the search. Its retry finds the connection open. */
+export class DetourSearch {
+  readonly #connector: DetourConnector
+  /** Limit in ms for the search and the handshake together. */
+  readonly #timeout: number
+  readonly #recent = new Set<string>()
+  #searches = 0
+
+  constructor(connector: DetourConnector, timeout: number) {
+    this.#connector = connector
+    this.#timeout = timeout
+  }
+
+  begin(peer: string, detour: NonNullable<Host['detour']>): void {
+    if (this.#recent.has(peer) || this.#recent.size >= MAX_RECENT_PEERS || this.#searches >= MAX_SEARCHES) return
+    this.#recent.add(peer)
+    this.#searches++
+    setTimeout(() => this.#recent.delete(peer), SEARCH_INTERVAL_MS).unref()
+    const signal = AbortSignal.timeout(this.#timeout)
+    detour(peer, { signal })
+      .then((channel) => this.#connector.connect(channel, peer, signal))
+      .catch(() => {})
+      .finally(() => this.#searches--)
+  }
+}

@@ -1,0 +1,300 @@
+/** Implements the Host port on a libp2p node: connections, streams, addresses and signatures. */
+
+import { type Connection, KEEP_ALIVE, type Libp2p, type Stream } from '@libp2p/interface'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import { MeshError } from '../../protocols/errors.ts'
+import type {
+  Channel,
+  ConnectionTransport,
+  Host,
+  OpenConnection,
+  OpenOptions,
+  Reachability,
+  WaitOptions
+} from '../base/ports.ts'
+import { StreamChannel } from './channel.ts'
+import type { DetourConnector } from './detour.ts'
+import { DetourSearch } from './detour-search.ts'
+import { Dialer, isPeer, parsePeer } from './dialer.ts'
+import { streamRefused, textOf, unreachable, untilAborted } from './errors.ts'
+import type { Identity } from './identity.ts'
+import type { HostLimits } from './limits.ts'
+import { stopLibp2p } from './shutdown.ts'
+import { PeerTransports, roundTripOf, transportOf } from './transports.ts'
+
+/** Addresses accepted per call of `learn`. A peer with more is misconfigured or hostile. */
+const MAX_LEARNED = 16
+/** Keeps host records small, since each relay has several addresses. */
+const MAX_CIRCUIT_ADDRESSES = 4
+/** Protocol prefix and peer tag that mark a connection as needed for relaying. */
+const RELAY_PROTOCOLS = '/libp2p/circuit/relay/'
+const RELAYED_TAG = 'circuit-relay-source'
+export class Libp2pHost implements Host {
+  readonly peer: string
+  onConnect: (peer: string) => void = () => {}
+  onDisconnect: (peer: string) => void = () => {}
+  /** Called when `addresses()` changes, for example after a relay reservation starts or ends. */
+  onAddresses: () => void = () => {}
+  roundTrip: (peer: string) => number | undefined = () => undefined
+  isMember: (peer: string) => boolean = () => false
+  onDirect: (peer: string) => void = () => {}
+  onReachability: (reachability: Reachability) => void = () => {}
+  reachability: Reachability | undefined
+  detour?: (peer: string, options: WaitOptions) => Promise<Channel>
+  #announced = ''
+  readonly #libp2p: Libp2p
+  readonly #identity: Identity
+  readonly #limits: HostLimits
+  readonly #dialer: Dialer
+  readonly #detours: DetourConnector
+  readonly #search: DetourSearch
+  readonly #handled = new Set<string>()
+  /** Cache for `transportTo`, which runs per message. Invalidated when the peer's connections change. */
+  readonly #transports = new Map<string, ConnectionTransport>()
+  readonly #offers: PeerTransports
+  /** Mirrors libp2p's list to avoid converting every PeerId to a string on each call. */
+  readonly #connected = new Set<string>()
+  #starting: Promise<void> | undefined
+  #stopping: Promise<void> | undefined
+
+  constructor(libp2p: Libp2p, identity: Identity, limits: HostLimits, detours: DetourConnector) {
+    this.#libp2p = libp2p
+    this.#detours = detours
+    this.#search = new DetourSearch(detours, limits.dialTimeout)
+    this.#identity = identity
+    this.#limits = limits
+    this.#dialer = new Dialer(libp2p, limits)
+    this.#offers = new PeerTransports(libp2p)
+    this.peer = identity.peer
+    libp2p.addEventListener('peer:connect', (event) => {
+      const peer = event.detail.toString()
+      this.#connected.add(peer)
+      this.onConnect(peer)
+    })
+    const changed = (event: CustomEvent<Connection>): boolean =>
+      this.#transports.delete(event.detail.remotePeer.toString())
+    libp2p.addEventListener('connection:open', (event) => {
+      changed(event)
+      this.#opened(event.detail)
+    })
+    libp2p.addEventListener('connection:close', changed)
+    libp2p.addEventListener('peer:disconnect', (event) => {
+      const peer = event.detail.toString()
+      this.#connected.delete(peer)
+      this.onDisconnect(peer)
+    })
+    libp2p.addEventListener('self:peer:update', () => this.#announceAddresses())
+  }
+
+  judged(reachability: Reachability): void {
+    this.reachability = reachability
+    this.onReachability(reachability)
+  }
+
+  addresses(): string[] {
+    if (this.#libp2p.status !== 'started') return []
+    const all = this.#libp2p.getMultiaddrs().map(String)
+    const direct = all.filter((address) => !isCircuit(address))
+    return [...direct, ...all.filter(isCircuit).slice(0, MAX_CIRCUIT_ADDRESSES)]
+  }
+
+  async start(): Promise<void> {
+    try {
+      this.#starting = Promise.resolve(this.#libp2p.start())
+      await this.#starting
+    } catch (cause) {
+      await this.stop()
+      throw new MeshError('ERR_LISTEN', `Cannot listen on ${failedAddresses(cause)}`, { cause })
+    }
+  }
+
+  stop(): Promise<void> {
+    this.#stopping ??= this.#stopInTime().finally(() => {
+      this.#stopping = undefined
+    })
+    return this.#stopping
+  }
+
+  handle(protocol: string, accept: (channel: Channel) => void): void {
+    if (this.#handled.has(protocol)) {
+      throw new MeshError('ERR_ALREADY_REGISTERED', `Protocol ${protocol} already has a handler`, {
+        details: { protocol }
+      })
+    }
+    this.#handled.add(protocol)
+    const { streamsPerProtocol } = this.#limits
+    // The handler is registered synchronously. The promise only covers the peer store update.
+    this.#libp2p
+      .handle(protocol, (stream, connection) => accept(this.#channel(stream, connection)), {
+        // Higher than the link table's own limit, because libp2p rejects streams without reporting them.
+        maxInboundStreams: 4 * streamsPerProtocol,
+        maxOutboundStreams: streamsPerProtocol,
+        runOnLimitedConnection: true
+      })
+      .catch(() => {})
+  }
+
+  async open(peer: string, protocol: string, options: OpenOptions = {}): Promise<Channel> {
+    this.#mustRun()
+    const connection = await this.#dialer.reach(peer, options).catch((error: unknown) => {
+      if (options.direct !== true && this.detour !== undefined) this.#search.begin(peer, this.detour)
+      throw error
+    })
+    const opening = connection.newStream(protocol, {
+      signal: AbortSignal.timeout(this.#limits.dialTimeout),
+      runOnLimitedConnection: true,
+      maxOutboundStreams: this.#limits.streamsPerProtocol
+    })
+    try {
+      const stream = await untilAborted(opening, `Opening ${protocol} to ${peer}`, options.signal)
+      return this.#channel(stream, connection)
+    } catch (cause) {
+      // Reset the stream if it opens after the caller has given up.
+      opening.then((stream) => stream.abort(cause as Error)).catch(() => {})
+      throw streamRefused(peer, protocol, cause)
+    }
+  }
+
+  welcome(channel: Channel, peer: string): void {
+    const signal = AbortSignal.timeout(this.#limits.dialTimeout)
+    this.#detours.accept(channel, peer, signal).catch((error: unknown) => channel.abort(error as Error))
+  }
+
+  // Async so that a stopped host rejects and does not throw synchronously.
+  async dial(target: string, options: WaitOptions = {}): Promise<string> {
+    this.#mustRun()
+    return this.#dialer.dial(target, options)
+  }
+
+  async hangUp(peer: string): Promise<void> {
+    const id = parsePeer(peer)
+    const signal = AbortSignal.timeout(this.#limits.stopTimeout)
+    await this.#libp2p.hangUp(id, { signal }).catch((cause: unknown) => {
+      for (const connection of this.#libp2p.getConnections(id)) connection.abort(unreachable(peer, cause))
+    })
+  }
+
+  async letGo(peer: string): Promise<void> {
+    const id = parsePeer(peer)
+    const relaying = this.#libp2p
+      .getConnections(id)
+      .some(({ streams }) => streams.some(({ protocol }) => protocol.startsWith(RELAY_PROTOCOLS)))
+    const tags = await this.#libp2p.peerStore.get(id).then(
+      (known) => [...known.tags.keys()],
+      () => []
+    )
+    if (relaying || tags.some((tag) => tag.startsWith(KEEP_ALIVE) || tag === RELAYED_TAG)) return
+    await this.hangUp(peer)
+  }
+
+  learn(peer: string, addresses: readonly string[]): void {
+    const multiaddrs = addresses.slice(0, MAX_LEARNED).flatMap(parseLeniently)
+    if (multiaddrs.length === 0 || peer === this.peer || !isPeer(peer)) return
+    this.#libp2p.peerStore.merge(parsePeer(peer), { multiaddrs }).catch(() => {})
+  }
+
+  connected(): string[] {
+    return [...this.#connected]
+  }
+
+  isConnected(peer: string): boolean {
+    return this.transportTo(peer) !== undefined
+  }
+
+  transportTo(peer: string): ConnectionTransport | undefined {
+    const known = this.#transports.get(peer)
+    if (known !== undefined) return known
+    const connection = isPeer(peer) ? this.#dialer.connection(parsePeer(peer)) : undefined
+    if (connection === undefined) return undefined
+    const transport = transportOf(connection.remoteAddr.toString())
+    this.#transports.set(peer, transport)
+    return transport
+  }
+
+  offers(peer: string): readonly ConnectionTransport[] {
+    return this.#offers.of(peer)
+  }
+
+  connections(peer: string): OpenConnection[] {
+    if (!isPeer(peer)) return []
+    const open = this.#libp2p.getConnections(parsePeer(peer)).filter(({ status }) => status === 'open')
+    return open.map((connection) => ({
+      transport: transportOf(connection.remoteAddr.toString()),
+      roundTrip: roundTripOf(connection)
+    }))
+  }
+
+  async sign(bytes: Uint8Array): Promise<Uint8Array> {
+    return this.#identity.privateKey.sign(bytes)
+  }
+
+  async verify(peer: string, bytes: Uint8Array, signature: Uint8Array): Promise<boolean> {
+    try {
+      const { publicKey } = parsePeer(peer)
+      return publicKey !== undefined && (await publicKey.verify(bytes, signature))
+    } catch {
+      return false
+    }
+  }
+
+  /** Reports a relayed peer's first direct connection. Deferred until libp2p has added it to its connection list. */
+  #opened({ direct, remotePeer, id }: Connection): void {
+    const others = this.#libp2p.getConnections(remotePeer).filter((other) => other.id !== id && other.status === 'open')
+    if (!direct || others.length === 0 || others.some((other) => other.direct)) return
+    queueMicrotask(() => this.onDirect(remotePeer.toString()))
+  }
+
+  #announceAddresses(): void {
+    const now = this.addresses().join(' ')
+    if (now === this.#announced || now === '') return
+    this.#announced = now
+    this.onAddresses()
+  }
+
+  #channel(stream: Stream, { remotePeer, remoteAddr }: Connection): StreamChannel {
+    const peer = remotePeer.toString()
+    const transport = transportOf(remoteAddr.toString())
+    return new StreamChannel(stream, peer, transport, this.#limits.channelCloseTimeout, () => this.roundTrip(peer))
+  }
+
+  #mustRun(): void {
+    if (this.#libp2p.status !== 'started') throw new MeshError('ERR_STOPPED', 'The host is not running')
+  }
+
+  async #stopInTime(): Promise<void> {
+    let timer: NodeJS.Timeout | undefined
+    const late = new Promise<void>((resolve) => {
+      timer = setTimeout(resolve, this.#limits.stopTimeout)
+    })
+    // libp2p ignores `stop` while it is starting, so wait for the start first.
+    const down = (async () => {
+      await this.#starting?.catch(() => {})
+      await stopLibp2p(this.#libp2p)
+    })().catch(() => {})
+    await Promise.race([down, late])
+    clearTimeout(timer)
+    this.#connected.clear()
+    for (const connection of this.#libp2p.getConnections()) {
+      connection.abort(new MeshError('ERR_STOPPED', 'The host has stopped'))
+    }
+  }
+}
+
+/** Extracts the `<address>: <error>` lines from libp2p's listen error, without its heading and stack traces. */
+function failedAddresses(cause: unknown): string {
+  const text = textOf(cause)
+  const listed = [...text.matchAll(/^\s*(\/\S+): (?:Error: )?(.*)$/gm)].map(([, address, why]) => `${address}: ${why}`)
+  return listed.length > 0 ? listed.join('; ') : text
+}
+
+function isCircuit(address: string): boolean {
+  return address.includes('/p2p-circuit')
+}
+
+function parseLeniently(address: string): Multiaddr[] {
+  try {
+    return [multiaddr(address)]
+  } catch {
+    return []
+  }
+}

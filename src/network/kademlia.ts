@@ -1,0 +1,50 @@
+/** Configures libp2p's Kademlia DHT for a private mesh. */
+
+import { type KadDHTComponents, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
+import { KAD_PROTOCOL, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
+import { type DhtRefused, limitDhtRequests } from './dht-limiter.ts'
+import { ActiveQueries, limitDials, limitPings, withoutClosestPeers, withoutKeeping } from './dht-tuning.ts'
+import { cachePeerInfo } from './peer-info-cache.ts'
+
+/**
+ * Replication factor, as in BitTorrent (BEP 5). libp2p's default of 20 costs about 40 dials per agent registration. If
+ * half of the mesh fails, one record in 256 loses all 8 copies.
+ */
+const CLOSEST = 8
+
+/**
+ * Queries on a private network hang without `clientMode: false` and a mapper that keeps private addresses. The first
+ * self-query runs early, so that a new node can provide records within about 0.2 s.
+ */
+export function kademlia(refused: DhtRefused) {
+  const create = kadDHT({
+    protocol: KAD_PROTOCOL,
+    clientMode: false,
+    kBucketSize: CLOSEST,
+    peerInfoMapper: passthroughMapper,
+    initialQuerySelfInterval: 100,
+    alpha: 3,
+    disjointPaths: 2,
+    // The directory republishes records itself. libp2p's cycle only removes expired ones.
+    reprovide: { validity: PROVIDER_LIFETIME, interval: PROVIDER_LIFETIME / 12, threshold: 0 }
+  })
+  return (components: KadDHTComponents) => {
+    const questions = new ActiveQueries()
+    const table = create(
+      replaced(components, {
+        registrar: limitDhtRequests(components.registrar, refused),
+        ping: limitPings(components),
+        connectionManager: limitDials(components, questions),
+        peerStore: cachePeerInfo(withoutKeeping(components))
+      })
+    )
+    return questions.countedOf(withoutClosestPeers(table))
+  }
+}
+
+/** A proxy, because libp2p adds components later and a copy would miss them. */
+function replaced(components: KadDHTComponents, others: Partial<KadDHTComponents>): KadDHTComponents {
+  return new Proxy(components, {
+    get: (target, key) => Reflect.get(Object.hasOwn(others, key) ? others : target, key)
+  })
+}

@@ -1,0 +1,183 @@
+/** Upgrades relayed connections to direct ones by hole punching (DCUtR). */
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Connection, PeerId, Stream } from '@libp2p/interface'
+import { isPrivate } from '@libp2p/utils'
+import type { Multiaddr } from '@multiformats/multiaddr'
+import { MeshError } from '../../../protocols/errors.ts'
+import { transportOf } from '../transports.ts'
+import type { NatComponents } from './components.ts'
+import { dial } from './dial.ts'
+import { DCUTR, MAX_ADDRESSES, NatStream, Punch, type PunchMessage, punchFields, readPunch } from './messages.ts'
+import type { ObservedAddresses } from './observed-addresses.ts'
+import { Pinhole } from './pinhole.ts'
+
+/** Per attempt. Covers TCP's SYN retransmissions at 1, 3 and 7 s. */
+const TIMEOUT_MS = 8_000
+/** Exponential backoff. Attempts never stop, because networks change and a relayed connection can last days. */
+const BACKOFF_MS = { first: 2_000, most: 600_000 } as const
+
+/**
+ * Both ends dial simultaneously from ports that their NATs have already mapped. The relayed connection stays open as a
+ * fallback.
+ *
+ * libp2p's DCUtR service is not used: it dials from new, unmapped ports, and its dial queue drops `initiator`.
+ */
+export class HolePunching {
+  readonly #components: NatComponents
+  readonly #observed: ObservedAddresses
+  readonly #stopping = new AbortController()
+  /** Peers with an upgrade in progress that this host started. */
+  readonly #busy = new Set<string>()
+  /** Peers with an upgrade in progress that they started. */
+  readonly #asking = new Set<string>()
+
+  constructor(components: NatComponents, observed: ObservedAddresses) {
+    this.#components = components
+    this.#observed = observed
+    // The inbound side starts, once identify shows that the peer supports DCUtR.
+    components.events.addEventListener('peer:identify', ({ detail: { connection, protocols } }) => {
+      if (isRelayed(connection) && connection.direction === 'inbound' && protocols.includes(DCUTR))
+        void this.#upgrade(connection)
+    })
+  }
+
+  async start(): Promise<void> {
+    await this.#components.registrar.handle(DCUTR, (stream, connection) => this.#asked(stream, connection), {
+      maxInboundStreams: 1,
+      maxOutboundStreams: 1,
+      runOnLimitedConnection: true
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort(new MeshError('ERR_STOPPED', 'the host is stopped'))
+    await this.#components.registrar.unhandle(DCUTR)
+  }
+
+  async #upgrade(relayed: Connection): Promise<void> {
+    const peer = relayed.remotePeer
+    if (this.#busy.has(peer.toString())) return
+    this.#busy.add(peer.toString())
+    try {
+      await this.#reverse(peer)
+      for (let pause: number = BACKOFF_MS.first; this.#wanted(relayed); pause = Math.min(2 * pause, BACKOFF_MS.most)) {
+        if (this.#begins(peer)) await this.#begin(relayed).catch(() => {})
+        if (this.#wanted(relayed)) await sleep(pause, undefined, { ref: false, signal: this.#stopping.signal })
+      }
+    } catch {
+      // The host has stopped, or the peer is no longer in the peer store.
+    } finally {
+      this.#busy.delete(peer.toString())
+    }
+  }
+
+  #wanted({ remotePeer, status }: Connection): boolean {
+    if (status !== 'open' || this.#stopping.signal.aborted) return false
+    return !this.#components.connectionManager.getConnections(remotePeer).some(({ direct }) => direct)
+  }
+
+  /** If both sides have an inbound connection, the lower PeerId starts. Concurrent attempts would interfere. */
+  #begins(peer: PeerId): boolean {
+    const open = this.#components.connectionManager.getConnections(peer)
+    return !open.some(({ direction }) => direction === 'outbound') || `${this.#components.peerId}` < `${peer}`
+  }
+
+  /** Tries a plain dial first, since the peer may be publicly reachable. */
+  async #reverse(peer: PeerId): Promise<void> {
+    const { addresses } = await this.#components.peerStore.get(peer)
+    const open = addresses
+      .map(({ multiaddr }) => multiaddr)
+      .filter(isPublic)
+      .slice(0, MAX_ADDRESSES)
+    await this.#first(open.map((address) => dial(this.#components, peer, address, { signal: this.#deadline() })))
+  }
+
+  async #begin(relayed: Connection): Promise<void> {
+    const signal = this.#deadline()
+    const stream = await relayed.newStream(DCUTR, { signal, runOnLimitedConnection: true })
+    const exchange = new NatStream(stream, signal)
+    const tcp = this.#observed.last('tcp')
+    const pinhole = await Pinhole.create(this.#components, this.#observed.last())
+    try {
+      const begun = performance.now()
+      const own = [tcp?.address, pinhole?.address].filter((address) => address !== undefined)
+      await exchange.write(punchFields(Punch.connect, own))
+      const { addresses } = expect(Punch.connect, readPunch(await exchange.read()))
+      const roundTrip = performance.now() - begun
+      await pinhole?.open(addresses.filter((address) => isPublic(address) && isQuic(address)))
+      await exchange.write(punchFields(Punch.sync))
+      await sleep(roundTrip / 2, undefined, { signal })
+      const dials = addresses
+        .filter((address) => isPublic(address) && !isQuic(address))
+        .map((address) =>
+          dial(this.#components, relayed.remotePeer, address, { signal, initiator: false, ...from(tcp?.port) })
+        )
+      await this.#first([...dials, ...(pinhole === undefined ? [] : [pinhole.entered(relayed.remotePeer, signal)])])
+    } finally {
+      pinhole?.close()
+      await exchange.close()
+    }
+  }
+
+  async #asked(stream: Stream, relayed: Connection): Promise<void> {
+    const peer = relayed.remotePeer.toString()
+    // One attempt per peer at a time, because each dials addresses that the peer chooses.
+    if (!isRelayed(relayed) || this.#asking.has(peer)) {
+      stream.abort(
+        new MeshError('ERR_PROTOCOL', `${peer} is connected directly or already has a hole punch in progress`)
+      )
+      return
+    }
+    this.#asking.add(peer)
+    const signal = this.#deadline()
+    const exchange = new NatStream(stream, signal)
+    try {
+      const { addresses } = expect(Punch.connect, readPunch(await exchange.read()))
+      const tcp = this.#observed.last('tcp')
+      const own = [tcp?.address, this.#observed.last('quic')?.address].filter((address) => address !== undefined)
+      await exchange.write(punchFields(Punch.connect, own))
+      expect(Punch.sync, readPunch(await exchange.read()))
+      const dials = addresses
+        .filter(isPublic)
+        .map((address) =>
+          dial(this.#components, relayed.remotePeer, address, { signal, ...(isQuic(address) ? {} : from(tcp?.port)) })
+        )
+      await this.#first(dials)
+      await exchange.close()
+    } catch (error) {
+      exchange.abort(error)
+    } finally {
+      this.#asking.delete(peer)
+    }
+  }
+
+  /** Resolves with the first that succeeds, or when all have failed. */
+  async #first(attempts: Promise<unknown>[]): Promise<void> {
+    await Promise.any(attempts).catch(() => {})
+  }
+
+  #deadline(): AbortSignal {
+    return AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), this.#stopping.signal])
+  }
+}
+
+function expect(type: number, message: PunchMessage): PunchMessage {
+  if (message.type !== type)
+    throw new MeshError('ERR_PROTOCOL', `Received DCUtR message type ${message.type}, expected ${type}`)
+  return message
+}
+
+const from = (localPort: number | undefined): { localPort?: number } => (localPort === undefined ? {} : { localPort })
+
+function isRelayed({ remoteAddr }: Connection): boolean {
+  return transportOf(remoteAddr.toString()) === 'relay'
+}
+
+function isPublic(address: Multiaddr): boolean {
+  return transportOf(address.toString()) !== 'relay' && !isPrivate(address)
+}
+
+function isQuic(address: Multiaddr): boolean {
+  return transportOf(address.toString()) === 'quic'
+}

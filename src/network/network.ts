@@ -1,0 +1,192 @@
+/** Assembles the libp2p node with its transports, encryption, gate, gossipsub and DHT. */
+
+import { identify } from '@libp2p/identify'
+import type { Address, Libp2p, PeerId } from '@libp2p/interface'
+import { ping } from '@libp2p/ping'
+import { circuitRelayAddressesLast, loopbackAddressLast, publicAddressesFirst } from '@libp2p/utils'
+import { yamux } from '@libp2p/yamux'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
+import { createLibp2p } from 'libp2p'
+import { KAD_PROTOCOL } from '../../protocols/directory/constants.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import type { Network } from '../base/ports.ts'
+import { unpooled } from '../base/unpooled.ts'
+import { systemClock } from '../system/clock.ts'
+import { withAddressTimeout } from './address-timeout.ts'
+import { GossipBroadcast, gossip } from './broadcast.ts'
+import { coalescingTcp } from './coalescing-tcp.ts'
+import { KademliaRouting } from './content-routing.ts'
+import { type DetourComponents, DetourConnector } from './detour.ts'
+import { fastNoise } from './fast-noise.ts'
+import { ConnectionGate, type ConnectionGateOptions } from './gate/connection-gate.ts'
+import { guardGossip } from './gossip-guard.ts'
+import { Libp2pHost } from './host.ts'
+import type { Identity } from './identity.ts'
+import { kademlia } from './kademlia.ts'
+import { defaultHostLimits, type HostLimits } from './limits.ts'
+import { Nat } from './nat/nat.ts'
+import { withNullLogger } from './null-logger.ts'
+import { OwnAddresses } from './own-addresses.ts'
+import { protectorOf } from './private-network.ts'
+import { quicTransport } from './quic/transport.ts'
+import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
+import { onIgnored } from './scores.ts'
+import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
+import { rankOf, transportOf } from './transports.ts'
+
+export interface NetworkOptions {
+  identity: Identity
+  /** Listen multiaddrs. With `[]`, peers can dial the node only through relays. */
+  listen: readonly string[]
+  /** Enables TCP for listening and dialling. Default true. */
+  tcp?: boolean
+  /** Listens and dials over QUIC too. Default false. */
+  quic?: boolean
+  /** Default: relay for any peer. */
+  relay?: RelayConfig
+  /** Enables AutoNAT and hole punching. Default false. */
+  nat?: boolean
+  /** The pre-shared key of a private network, or the path of its file. */
+  privateNetwork?: string | undefined
+  /** Default: admit any peer, subject to per-peer and per-subnet limits. */
+  gate?: ConnectionGateOptions
+  limits?: Partial<HostLimits>
+}
+
+const IGNORED =
+  "ignored: the peer's gossipsub score is too low after invalid messages, early grafts or undelivered announcements"
+
+export interface Libp2pNetwork extends Network {
+  readonly host: Libp2pHost
+  readonly routing: KademliaRouting
+  readonly libp2p: Libp2p
+  readonly peerId: PeerId
+  multiaddrs(): Multiaddr[]
+}
+
+/**
+ * Creates a stopped network; call `network.host.start()` to listen. Throws `ERR_LISTEN` for an invalid listen address.
+ *
+ * @example
+ * const network = await createLibp2pNetwork({ identity: await loadIdentity(), listen: ['/ip4/127.0.0.1/tcp/0'] })
+ * await network.host.start()
+ */
+export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp2pNetwork> {
+  const limits: HostLimits = { ...defaultHostLimits, ...options.limits }
+  for (const address of options.listen) checkListen(address, options.quic === true)
+  const own = new OwnAddresses()
+  const relay = options.relay ?? defaultRelay
+  const nat = new Nat()
+  const gate = new ConnectionGate(options.gate)
+  const connectionProtector = options.privateNetwork && (await protectorOf(options.privateNetwork))
+  const libp2p = await createLibp2p({
+    start: false,
+    ...withNullLogger(),
+    privateKey: options.identity.privateKey,
+    addresses: { listen: [...options.listen, ...relayListen(limits)], announceFilter: own.filter },
+    transports: [
+      ...(options.tcp === false
+        ? []
+        : [
+            coalescingTcp({
+              shared: options.nat === true,
+              attend: (server) => gate.attend(server),
+              lookup: gate.lookup
+            })
+          ]),
+      ...(options.quic === true ? [quicTransport(limits, gate.lookup)] : []),
+      relayTransport(limits, options.listen.length === 0 || options.nat === true)
+    ].map(withAddressTimeout(limits.addressDialTimeout)),
+    connectionEncrypters: [fastNoise()],
+    streamMuxers: [multiplexer(limits)],
+    connectionGater: { ...relayGater(relay), ...gate.gater },
+    ...(connectionProtector && { connectionProtector }),
+    connectionManager: {
+      maxConnections: limits.connections,
+      inboundConnectionThreshold: limits.inboundConnectionsPerSecond,
+      maxIncomingPendingConnections: limits.connections,
+      dialTimeout: limits.dialTimeout,
+      addressDialTimeout: limits.dialTimeout,
+      inboundUpgradeTimeout: limits.dialTimeout,
+      addressSorter: directFirst
+    },
+    // libp2p's monitor aborts healthy connections under load. The mesh's own pings account for event loop lag.
+    connectionMonitor: { enabled: false, abortConnectionOnPingFailure: false },
+    services: {
+      identify: identify({ runOnLimitedConnection: true }),
+      ping: ping(),
+      own: own.service,
+      pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),
+      ...(relay.server && { relay: relayServer(relay) }),
+      ...(options.nat === true && { nat: nat.service }),
+      gossip: gossip(limits, (peer) => gate.refusals(peer)),
+      dht: kademlia((peer, error) => gate.refuse(peer, KAD_PROTOCOL, error)),
+      detours: (components: DetourComponents) => new DetourConnector(components)
+    }
+  })
+  gate.watch(libp2p)
+  onIgnored(libp2p.services.gossip, (peer) => gate.refuse(peer, 'gossipsub', new MeshError('ERR_LIMIT', IGNORED)))
+  const heard = guardGossip(libp2p.services.gossip, gate)
+  const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours)
+  libp2p.services.pruner.isMember = (peer) => host.isMember(peer)
+  libp2p.addEventListener('connection:open', ({ detail }) => unpoolPeerId(detail.remotePeer))
+  nat.onVerdict = (verdict) => host.judged(verdict)
+  return {
+    libp2p,
+    gate,
+    peerId: options.identity.peerId,
+    multiaddrs: () => libp2p.getMultiaddrs(),
+    host,
+    broadcast: new GossipBroadcast(libp2p, libp2p.services.gossip, limits, (peer) => gate.misconduct(peer), heard),
+    routing: new KademliaRouting(libp2p.services.dht, limits)
+  }
+}
+
+/**
+ * The read buffer must hold a full window. With libp2p's defaults (16 MiB window, 4 MiB buffer), a paused stream is
+ * reset instead of slowing its sender.
+ */
+function multiplexer(limits: HostLimits) {
+  const streams = limits.streamsPerProtocol * 32
+  return yamux({
+    maxInboundStreams: streams,
+    maxOutboundStreams: streams,
+    maxEarlyStreams: limits.streamsPerProtocol,
+    streamOptions: {
+      maxStreamWindowSize: limits.channelReadBytes,
+      maxReadBufferLength: limits.channelReadBytes + 2 ** 18
+    }
+  })
+}
+
+/** The DHT and gossipsub keep the PeerId of a connection after it has closed. Its bytes are views into pooled buffers. */
+function unpoolPeerId(peer: PeerId): void {
+  const multihash = peer.toMultihash()
+  multihash.digest = unpooled(multihash.digest)
+  if (peer.type === 'Ed25519') Object.assign(peer.publicKey, { raw: unpooled(peer.publicKey.raw) })
+}
+
+function directFirst(a: Address, b: Address): -1 | 0 | 1 {
+  return (
+    circuitRelayAddressesLast(a.multiaddr, b.multiaddr) ||
+    loopbackAddressLast(a.multiaddr, b.multiaddr) ||
+    publicAddressesFirst(a.multiaddr, b.multiaddr) ||
+    (Math.sign(rankOf(transportOf(`${a.multiaddr}`)) - rankOf(transportOf(`${b.multiaddr}`))) as -1 | 0 | 1)
+  )
+}
+
+function checkListen(address: string, quic: boolean): void {
+  const refuse = (why: string, cause?: unknown): MeshError =>
+    new MeshError('ERR_LISTEN', `Cannot listen on ${address}: ${why}`, { cause, details: { address } })
+  let parsed: Multiaddr
+  try {
+    parsed = multiaddr(address)
+  } catch (cause) {
+    throw refuse('it is not a valid multiaddr', cause)
+  }
+  const parts = parsed.getComponents().map(({ name }) => name)
+  const known = quic
+    ? /^((ip4|ip6|dns4|dns6|dns) tcp|(ip4|ip6) udp quic-v1)( p2p)?$/
+    : /^(ip4|ip6|dns4|dns6|dns) tcp( p2p)?$/
+  if (!known.test(parts.join(' '))) throw refuse(`it is not a ${quic ? 'TCP or QUIC' : 'TCP'} address`)
+}

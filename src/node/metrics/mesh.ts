@@ -1,0 +1,101 @@
+/** Metrics of membership, connections and consensus groups. */
+
+import type { ConsensusGroup, ConsensusStatus } from '../../consensus/types.ts'
+import { by, gauge, type Metric, type Sample } from '../../telemetry/metric.ts'
+import type { Services } from '../services.ts'
+
+const QUANTILES = [0.5, 0.9, 1]
+
+/** No metric is labelled by peer, because that cardinality is unbounded. */
+export function meshMetrics({ membership, host, links, router }: Services): Metric[] {
+  const members = [...membership.members()]
+  const times = members.flatMap(({ record }) => membership.rtt(record.peer) ?? []).sort((a, b) => a - b)
+  const connected = host.connected().flatMap((peer) => host.transportTo(peer) ?? [])
+  const circuits = [...router.troubled].map(({ circuit }) => circuit!.state)
+  return [
+    gauge(
+      'phoenix_members',
+      'Other nodes in the membership view',
+      count(['alive', 'suspect'], 'state', (state) => members.filter((member) => member.state === state).length)
+    ),
+    gauge('phoenix_connected_peers', 'Connected peers', by('transport', tally(connected))),
+    gauge(
+      'phoenix_links',
+      'Open links to and from peers',
+      by('direction', tally(Array.from(links.all(), directionOf)))
+    ),
+    gauge(
+      'phoenix_round_trip_seconds',
+      'Quantiles across peers of the lowest recent round-trip time',
+      times.length === 0 ? [] : count(QUANTILES, 'quantile', (share) => quantile(times, share) / 1_000)
+    ),
+    gauge(
+      'phoenix_circuits',
+      'Circuit breakers that are open or half-open',
+      count(['open', 'half-open'], 'state', (state) => circuits.filter((each) => each === state).length)
+    )
+  ]
+}
+
+export function consensusMetrics(groups: readonly ConsensusGroup[]): Metric[] {
+  const all = groups.map((group) => [group.name, group.status()] as const)
+  const each = (of: (status: ConsensusStatus) => number): Sample[] =>
+    by(
+      'group',
+      all.map(([name, status]) => [name, of(status)])
+    )
+  return [
+    gauge(
+      'phoenix_consensus_leader',
+      '1 if this node leads the group',
+      each(({ role }) => Number(role === 'leader'))
+    ),
+    gauge(
+      'phoenix_consensus_has_leader',
+      '1 if this node knows the leader of the group',
+      each(({ leader }) => Number(leader !== undefined))
+    ),
+    gauge(
+      'phoenix_consensus_term',
+      'Current Raft term',
+      each(({ term }) => term)
+    ),
+    gauge(
+      'phoenix_consensus_commit_index',
+      'Highest log index known to be committed',
+      each(({ commit }) => commit)
+    ),
+    gauge(
+      'phoenix_consensus_applied_index',
+      'Highest log index applied on this node',
+      each(({ applied }) => applied)
+    ),
+    gauge(
+      'phoenix_consensus_lag_entries',
+      'Committed entries that the slowest follower lacks; 0 except on the leader',
+      each(({ commit, progress }) => Math.max(0, ...progress.map(({ match }) => commit - match)))
+    )
+  ]
+}
+
+function directionOf({ direction }: { direction: string }): string {
+  return direction
+}
+
+function count<T>(values: readonly T[], label: string, of: (value: T) => number): Sample[] {
+  return by(
+    label,
+    values.map((value) => [String(value), of(value)])
+  )
+}
+
+function tally(names: readonly string[]): Map<string, number> {
+  const counted = new Map<string, number>()
+  for (const name of names) counted.set(name, (counted.get(name) ?? 0) + 1)
+  return counted
+}
+
+/** Nearest-rank quantile. */
+function quantile(sorted: readonly number[], share: number): number {
+  return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)]!
+}

@@ -1,0 +1,212 @@
+import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
+import { GenerationalCache } from '../../../base/core/generational-cache.ts'
+import type { Machine, Sink } from '../../../base/core/machine.ts'
+import { MissingPayloads } from './missing.ts'
+import { PLUMTREE_DEFAULTS, type PlumtreeOptions } from './options.ts'
+
+export type PlumtreeInput<P> =
+  | { kind: 'publish'; id: string; payload: P }
+  /** `hops`: from the origin to us, 1 from a neighbour that published it. */
+  | { kind: 'gossip'; from: string; id: string; hops: number; payload: P }
+  | { kind: 'have'; from: string; items: readonly Announcement[] }
+  /** `id` undefined asks for what comes only, not for a payload. */
+  | { kind: 'graft'; from: string; id: string | undefined }
+  | { kind: 'prune'; from: string }
+  /** `fanout`: neighbours that payloads are pushed to before a tree has formed; those beyond are told of them. Default: all. */
+  | { kind: 'neighbour-up'; peer: string; fanout?: number }
+  | { kind: 'neighbour-down'; peer: string }
+  | { kind: 'wake' }
+
+export type PlumtreeEffect<P> =
+  /** One payload for several, so that it is encoded once. */
+  | { kind: 'push'; to: readonly string[]; id: string; hops: number; payload: P }
+  | { kind: 'announce'; to: readonly string[]; items: readonly Announcement[] }
+  | { kind: 'graft'; to: string; id: string | undefined }
+  | { kind: 'prune'; to: string }
+  /** Once for each payload of another's. */
+  | { kind: 'deliver'; id: string; hops: number; payload: P }
+
+/** Announcements that a new neighbour is told of: what was broadcast while it had another one in our place. */
+const RECENT = 256
+/** ms for which the last of them counts as lately: an exchange of neighbours takes a dial. A guess. */
+const LATELY = 2_000
+
+/**
+ * Plumtree (Leitão, Pereira, Rodrigues, "Epidemic Broadcast Trees", SRDS 2007): payloads are pushed along a spanning tree that
+ * the first broadcast cuts out of the overlay, and announced on its other links, by which the tree is mended.
+ *
+ * Invariant: each neighbour is either eager or lazy; both ends of a link agree on it but for what is under way.
+ *
+ * Beyond the paper: a new neighbour is told what was broadcast lately, since overlays exchange neighbours while payloads travel.
+ *
+ * @example
+ * const tree = new Plumtree<Uint8Array>()
+ * tree.handle({ kind: 'neighbour-up', peer }, now, effects)
+ * tree.handle({ kind: 'publish', id, payload }, now, effects) // push to [peer]
+ */
+export class Plumtree<P extends { readonly length: number }> implements Machine<PlumtreeInput<P>, PlumtreeEffect<P>> {
+  readonly #options: PlumtreeOptions
+  readonly #eager = new Set<string>()
+  readonly #lazy = new Set<string>()
+  readonly #missing = new MissingPayloads()
+  readonly #seen: GenerationalCache<true>
+  readonly #kept: GenerationalCache<{ payload: P; hops: number }>
+  /** To be announced with the next batch. */
+  #announcements: Announcement[] = []
+  /** Monotonic ms when that leaves. */
+  #announceAt = Number.POSITIVE_INFINITY
+  /** Announced lately, the newest last; monotonic ms of the last time. */
+  #recent: readonly Announcement[] = []
+  #announcedAt = 0
+  #due = Number.POSITIVE_INFINITY
+  /** Set by `handle` before anything else. */
+  #now = 0
+  #sink: Sink<PlumtreeEffect<P>> = []
+
+  constructor(options: Partial<PlumtreeOptions> = {}) {
+    this.#options = { ...PLUMTREE_DEFAULTS, ...options }
+    const { memory, keptIds, retention, keptBytes } = this.#options
+    this.#seen = new GenerationalCache(memory, keptIds)
+    this.#kept = new GenerationalCache(retention, keptBytes)
+  }
+
+  /** Neighbours that payloads are pushed to: our branches of the tree. */
+  get eager(): ReadonlySet<string> {
+    return this.#eager
+  }
+
+  get lazy(): ReadonlySet<string> {
+    return this.#lazy
+  }
+
+  /** Monotonic ms when `wake` is to be handed in; Infinity: there is nothing to wait for. One that comes early does no harm. */
+  get due(): number {
+    return this.#due
+  }
+
+  handle(input: PlumtreeInput<P>, now: number, sink: Sink<PlumtreeEffect<P>>): void {
+    this.#now = now
+    this.#sink = sink
+    switch (input.kind) {
+      case 'publish':
+        if (!this.#seen.has(input.id)) this.#spread(input.id, 0, input.payload, undefined)
+        break
+      case 'gossip':
+        this.#gossip(input.from, input.id, input.hops, input.payload)
+        break
+      case 'have':
+        this.#have(input.from, input.items)
+        break
+      case 'graft':
+        this.#grafted(input.from, input.id)
+        break
+      case 'prune':
+        this.#prune(input.from)
+        break
+      case 'neighbour-up':
+        this.#up(input.peer, input.fanout ?? Number.POSITIVE_INFINITY)
+        break
+      case 'neighbour-down':
+        this.#eager.delete(input.peer)
+        this.#lazy.delete(input.peer)
+        this.#missing.gone(input.peer)
+        break
+      case 'wake':
+        this.#wake()
+        break
+    }
+  }
+
+  #gossip(from: string, id: string, hops: number, payload: P): void {
+    if (this.#seen.has(id)) {
+      this.#prune(from)
+      this.#sink.push({ kind: 'prune', to: from })
+      return
+    }
+    this.#graft(from)
+    this.#spread(id, hops, payload, from)
+    this.#sink.push({ kind: 'deliver', id, hops, payload })
+    this.#optimise(id, hops, from)
+  }
+
+  /** Pushes to the eager at once, announces to the lazy with the next batch. */
+  #spread(id: string, hops: number, payload: P, from: string | undefined): void {
+    this.#seen.set(id, true, 1, this.#now)
+    this.#kept.set(id, { payload, hops }, payload.length, this.#now)
+    if (hops >= this.#options.maxHops) return
+    const to: string[] = []
+    for (const peer of this.#eager) if (peer !== from) to.push(peer)
+    if (to.length > 0) this.#sink.push({ kind: 'push', to, id, hops: hops + 1, payload })
+    this.#announcements.push({ id, hops })
+    if (this.#announcements.length > 1) return
+    this.#announceAt = this.#now + this.#options.announceInterval
+    this.#due = Math.min(this.#due, this.#announceAt)
+  }
+
+  /** Whoever announced it from so much nearer to its origin takes the sender's place in the tree. */
+  #optimise(id: string, hops: number, from: string): void {
+    const announcers = this.#missing.received(id)
+    if (announcers.length === 0) return
+    const nearest = announcers.reduce((best, next) => (next.hops < best.hops ? next : best))
+    // The announcer's hops end at the announcer: by it the payload would have taken one more.
+    if (nearest.peer === from || hops - (nearest.hops + 1) < this.#options.optimisationThreshold) return
+    this.#graft(nearest.peer)
+    this.#prune(from)
+    this.#sink.push({ kind: 'graft', to: nearest.peer, id: undefined })
+    this.#sink.push({ kind: 'prune', to: from })
+  }
+
+  #have(from: string, items: readonly Announcement[]): void {
+    const due = this.#now + this.#options.missingTimeout
+    let missing = false
+    for (const item of items) {
+      if (this.#seen.has(item.id)) continue
+      missing = true
+      this.#missing.announced(item, from, due)
+    }
+    if (missing) this.#due = Math.min(this.#due, due)
+  }
+
+  /** The tree reaches the asker through us from now on. */
+  #grafted(from: string, id: string | undefined): void {
+    this.#graft(from)
+    const kept = id === undefined ? undefined : this.#kept.get(id)
+    if (id === undefined || kept === undefined) return
+    this.#sink.push({ kind: 'push', to: [from], id, hops: kept.hops + 1, payload: kept.payload })
+  }
+
+  #up(peer: string, fanout: number): void {
+    if (this.#eager.has(peer) || this.#lazy.has(peer)) return
+    ;(this.#eager.size < fanout ? this.#eager : this.#lazy).add(peer)
+    const recent = this.#now - this.#announcedAt < LATELY ? this.#recent : []
+    const items = [...recent, ...this.#announcements].slice(-RECENT)
+    if (items.length > 0) this.#sink.push({ kind: 'announce', to: [peer], items })
+  }
+
+  /** Only neighbours have a place in the tree. */
+  #graft(peer: string): void {
+    if (this.#lazy.delete(peer)) this.#eager.add(peer)
+  }
+
+  #prune(peer: string): void {
+    if (this.#eager.delete(peer)) this.#lazy.add(peer)
+  }
+
+  #wake(): void {
+    if (this.#announceAt <= this.#now) this.#announce()
+    for (const { id, peer } of this.#missing.take(this.#now, this.#options.graftTimeout)) {
+      this.#graft(peer)
+      this.#sink.push({ kind: 'graft', to: peer, id })
+    }
+    this.#due = Math.min(this.#announceAt, this.#missing.due)
+  }
+
+  #announce(): void {
+    const items = this.#announcements
+    this.#announcements = []
+    this.#announceAt = Number.POSITIVE_INFINITY
+    this.#announcedAt = this.#now
+    this.#recent = items.length >= RECENT ? items.slice(-RECENT) : [...this.#recent, ...items].slice(-RECENT)
+    if (this.#lazy.size > 0) this.#sink.push({ kind: 'announce', to: [...this.#lazy], items })
+  }
+}

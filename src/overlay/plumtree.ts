@@ -1,0 +1,194 @@
+import { MeshError } from '../../protocols/errors.ts'
+import {
+  decodeGraft,
+  decodeHave,
+  encodeGossip,
+  encodeGraft,
+  encodeHave,
+  Gossip,
+  idOf
+} from '../../protocols/plumtree/codec.ts'
+import {
+  ANNOUNCED,
+  ASKED,
+  FRAME,
+  MAX_ANNOUNCEMENTS,
+  MAX_PAYLOAD_BYTES,
+  PLUMTREE
+} from '../../protocols/plumtree/constants.ts'
+import type { Announcement } from '../../protocols/plumtree/messages.ts'
+import type { Broadcast, Clock } from '../base/ports.ts'
+import { Wakeup } from '../base/wakeup.ts'
+import type { Lane, Link, LinkHandler, Links } from '../links/types.ts'
+import { PeerQuota } from '../network/core/peer-quota.ts'
+import type { PlumtreeOptions } from './core/plumtree/options.ts'
+import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from './core/plumtree/plumtree.ts'
+
+export interface PlumtreeComponents {
+  links: Links
+  clock: Clock
+  options?: Partial<PlumtreeOptions>
+}
+
+/** Broadcast over the links to the overlay's neighbours. Every node hands on every channel; who has joined one hears it. */
+export class PlumtreeBroadcast implements Broadcast, LinkHandler {
+  readonly protocol = PLUMTREE
+  readonly lanes = ['control', 'normal'] as const
+  readonly upkeep = true
+  readonly counted = new Set<number>([FRAME.gossip])
+  onMessage: Broadcast['onMessage'] = () => 'unproven'
+  readonly #links: Links
+  readonly #clock: Clock
+  readonly #tree: Plumtree<Uint8Array>
+  readonly #joined = new Set<string>()
+  readonly #neighbours = new Set<string>()
+  readonly #announced: PeerQuota
+  readonly #asked: PeerQuota
+  readonly #wakeup: Wakeup
+  #stopped = false
+
+  constructor({ links, clock, options }: PlumtreeComponents) {
+    this.#links = links
+    this.#clock = clock
+    this.#tree = new Plumtree(options)
+    this.#announced = new PeerQuota(ANNOUNCED, clock.monotonic())
+    this.#asked = new PeerQuota(ASKED, clock.monotonic())
+    const wake = (): void => this.#handle({ kind: 'wake' })
+    this.#wakeup = new Wakeup(clock, () => this.#tree.due, wake)
+    links.register(this)
+  }
+
+  join(channel: string): void {
+    this.#joined.add(channel)
+  }
+
+  leave(channel: string): void {
+    this.#joined.delete(channel)
+  }
+
+  /** Every neighbour carries every channel. */
+  subscribers(_channel: string): string[] {
+    return [...this.#neighbours]
+  }
+
+  /** Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_LIMIT` (the channel's name), `ERR_STOPPED`. */
+  async publish(channel: string, bytes: Uint8Array): Promise<void> {
+    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'the node is stopped')
+    if (bytes.length === 0 || bytes.length > MAX_PAYLOAD_BYTES) {
+      const text = `a broadcast has 1 to ${MAX_PAYLOAD_BYTES} bytes, not ${bytes.length}`
+      throw new MeshError('ERR_MESSAGE_TOO_LARGE', text)
+    }
+    this.#handle({ kind: 'publish', id: idOf(bytes), payload: encodeGossip(channel, bytes, 1) })
+  }
+
+  neighbourUp(peer: string, fanout?: number): void {
+    this.#neighbours.add(peer)
+    this.#handle({ kind: 'neighbour-up', peer, ...(fanout !== undefined && { fanout }) })
+  }
+
+  neighbourDown(peer: string): void {
+    this.#neighbours.delete(peer)
+    this.#handle({ kind: 'neighbour-down', peer })
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#wakeup.stop()
+  }
+
+  frame(link: Link, kind: number, body: Uint8Array): void {
+    const from = link.peer
+    switch (kind) {
+      case FRAME.gossip: {
+        // The frame's bytes are lent. Once it is copied, so that all whom it is pushed to share it.
+        const gossip = new Gossip(Uint8Array.from(body))
+        const { id, hops, body: payload } = gossip
+        payload[0] = Math.min(hops + 1, 255)
+        this.#handle({ kind: 'gossip', from, id, hops, payload })
+        link.consumed(body.length)
+        break
+      }
+      case FRAME.have: {
+        const items = decodeHave(body)
+        if (this.#announced.take(from, items.length, this.#clock.monotonic()))
+          this.#handle({ kind: 'have', from, items })
+        break
+      }
+      case FRAME.graft: {
+        const id = decodeGraft(body)
+        if (this.#asked.take(from, 1, this.#clock.monotonic())) this.#handle({ kind: 'graft', from, id })
+        break
+      }
+      case FRAME.prune:
+        this.#handle({ kind: 'prune', from })
+        break
+      default:
+        throw new MeshError('ERR_PROTOCOL', `plumtree: no frame of kind ${kind}`)
+    }
+  }
+
+  #handle(input: PlumtreeInput<Uint8Array>): void {
+    if (this.#stopped) return
+    const effects: PlumtreeEffect<Uint8Array>[] = []
+    this.#tree.handle(input, this.#clock.monotonic(), effects)
+    for (const effect of effects) this.#perform(effect)
+    this.#wakeup.arm()
+  }
+
+  #perform(effect: PlumtreeEffect<Uint8Array>): void {
+    switch (effect.kind) {
+      case 'push':
+        for (const peer of effect.to) this.#push(peer, effect)
+        break
+      case 'announce':
+        this.#announce(effect.to, effect.items)
+        break
+      case 'graft':
+        this.#say(effect.to, FRAME.graft, encodeGraft(effect.id))
+        break
+      case 'prune':
+        this.#say(effect.to, FRAME.prune, NOTHING)
+        break
+      case 'deliver':
+        this.#deliver(effect.payload, effect.hops)
+        break
+    }
+  }
+
+  /** Whoever has as much waiting as a link holds is told of it, and asks for it later. */
+  #push(peer: string, { id, hops, payload }: { id: string; hops: number; payload: Uint8Array }): void {
+    try {
+      this.#link(peer, 'normal')?.send(FRAME.gossip, payload, true)
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+      this.#announce([peer], [{ id, hops: hops - 1 }])
+    }
+  }
+
+  #announce(to: readonly string[], items: readonly Announcement[]): void {
+    for (let from = 0; from < items.length; from += MAX_ANNOUNCEMENTS) {
+      const body = encodeHave(items.slice(from, from + MAX_ANNOUNCEMENTS))
+      for (const peer of to) this.#say(peer, FRAME.have, body)
+    }
+  }
+
+  #say(peer: string, kind: number, body: Uint8Array): void {
+    this.#link(peer, 'control')?.send(kind, body, false)
+  }
+
+  /** Undefined once the links are stopped. */
+  #link(peer: string, lane: Lane): Link | undefined {
+    try {
+      return this.#links.to(peer, PLUMTREE, lane)
+    } catch {
+      return undefined
+    }
+  }
+
+  #deliver(body: Uint8Array, hops: number): void {
+    const { channel, payload } = new Gossip(body)
+    if (this.#joined.has(channel)) this.onMessage(channel, payload, hops)
+  }
+}
+
+const NOTHING = new Uint8Array(0)

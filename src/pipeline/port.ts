@@ -1,0 +1,58 @@
+import type { Message, RoutingMetadata, TraceContext } from '../../protocols/envelope/message.ts'
+import type { Cancellable } from '../base/cancellation.ts'
+import type { WaitOptions } from './wait.ts'
+
+export interface StageCall {
+  /** The message's type. */
+  type: string
+  routing: RoutingMetadata
+  /** What it goes on with. Left out: the call begins a trace. */
+  trace?: TraceContext | undefined
+  /** Of this item at this stage, from 1 on. Default 1. */
+  attempt?: number | undefined
+  signal?: Cancellable | undefined
+  /** ms. */
+  timeout?: number | undefined
+}
+
+/** What the hidden agent of a pipeline answers with; the signal is aborted when nobody waits any more. */
+export type PipelineHandler = (message: Message, ctx: { readonly signal: AbortSignal }) => Promise<unknown>
+
+/** All that pipelines need of the node. */
+export interface PipelinePort {
+  /** Rejects with a `MeshError`; aborting `signal` aborts the handler. */
+  request(agent: string, data: unknown, call: StageCall): Promise<Message>
+  /** Registers an agent; resolves once the mesh can find it. */
+  host(
+    agent: string,
+    handlers: Record<string, PipelineHandler>,
+    wait?: WaitOptions
+  ): Promise<{ close(): Promise<void> }>
+}
+
+/** What `node.events()` tells of pipelines. */
+export type PipelineEvent =
+  | ({ kind: 'pipeline-dead-letter' } & LostItem)
+  | ({ kind: 'pipeline-skipped' } & StageFailure)
+  | ({ kind: 'pipeline-stopped'; unfinished: readonly number[] } & StageFailure)
+  | { kind: 'pipeline-reconfigured'; pipeline: string; stages: readonly string[] }
+
+export interface StageFailure {
+  pipeline: string
+  stage: string
+  /** The item's number; items are counted from 0 as they enter. */
+  sequence: number
+  error: unknown
+  /** Attempts at that stage. */
+  attempts: number
+}
+
+/** An item that a stage with `onError: 'dead-letter'` could not process. */
+export interface LostItem extends StageFailure {
+  /** The stage's. */
+  agent: string
+  /** As it entered the pipeline. */
+  item: unknown
+  /** As the stage got it. */
+  input: unknown
+}

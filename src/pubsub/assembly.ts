@@ -1,0 +1,242 @@
+import { DestinationKind } from '../../protocols/causality/constants.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
+import { encodeAssignment } from '../../protocols/publish-subscribe/queue-codec.ts'
+import type { CausalDriver } from '../causality/driver.ts'
+import { Coalescer } from '../telemetry/coalesce.ts'
+import { Acknowledgements } from './acknowledgements.ts'
+import { Backpressure } from './backpressure.ts'
+import { BroadcastChannels } from './broadcast-channels.ts'
+import { BroadcastPublisher } from './broadcast-publisher.ts'
+import { BroadcastWindow } from './broadcast-window.ts'
+import { Drain } from './drain.ts'
+import { IncidentReporter } from './incident-reporter.ts'
+import { InterestView } from './interest.ts'
+import { InterestAnnouncer } from './interest-announcer.ts'
+import { DEFAULT_LIMITS } from './limits.ts'
+import { LocalSubscriptions } from './local-subscriptions.ts'
+import { LogManager } from './log/log-manager.ts'
+import { OrderedPublications } from './ordered/ordered-publications.ts'
+import { PublicationDispatcher } from './publication-dispatcher.ts'
+import { PublishAckTracker } from './publish-ack-tracker.ts'
+import { Publisher } from './publisher.ts'
+import { PublisherLinks } from './publisher-links.ts'
+import { QueueDispatcher } from './queue-dispatcher.ts'
+import { QueueMembers } from './queue-members.ts'
+import { PubSubReceiver } from './receiver.ts'
+import { ReliablePublisher } from './reliable-publisher.ts'
+import { ReliableReceiver } from './reliable-receiver.ts'
+import type { ReliableSubscription } from './reliable-subscription.ts'
+import { ReplayGuard } from './replay-guard.ts'
+import { emptyStats, type PubSubStats } from './stats.ts'
+import type { LocalSubscription } from './subscription.ts'
+import { Subscriptions } from './subscriptions.ts'
+import { ALLOW_ALL } from './topic-authorizer.ts'
+import { TopicRoutes } from './topic-routes.ts'
+import type { PubSubComponents } from './types.ts'
+
+/** Creates, connects and stops the components of publish-subscribe. */
+export class PubSubAssembly {
+  readonly stats: PubSubStats = emptyStats()
+  readonly publisher: Publisher
+  readonly evidence: PublishAckTracker
+  readonly ordered: OrderedPublications | undefined
+  readonly subscriptions: Subscriptions
+  readonly logs: LogManager
+  readonly drain: Drain
+  readonly queues: QueueDispatcher
+  readonly queueMembers: QueueMembers
+  readonly freshness: ReplayGuard
+  readonly #components: PubSubComponents
+  readonly #stopped = new AbortController()
+  readonly #coalescer: Coalescer
+  readonly #incidents: IncidentReporter
+  readonly #pressure: Backpressure
+  /**
+   * Backpressure from at-least-once subscriptions. It affects only their streams and lasts while they make progress.
+   */
+  readonly #reliablePressure: Backpressure
+  readonly #view: InterestView
+  readonly #local: LocalSubscriptions<LocalSubscription>
+  readonly #reliableLocal: LocalSubscriptions<ReliableSubscription>
+  readonly #channels: BroadcastChannels
+  readonly #acknowledgements: Acknowledgements
+  readonly #outbound: PublisherLinks
+  readonly #wide: BroadcastPublisher
+  readonly #reliablePublisher: ReliablePublisher
+  readonly #reliableReceiver: ReliableReceiver
+  readonly #receiver: PubSubReceiver
+
+  constructor(components: PubSubComponents) {
+    const { membership, links, broadcast, host, clock, rng, codec, order, admission = ALLOW_ALL } = components
+    const { ordering, emit } = components
+    const { stats } = this
+    this.#components = components
+    const limits = { ...DEFAULT_LIMITS, ...components.limits }
+    const coalescer = (this.#coalescer = new Coalescer(clock))
+    const incidents = (this.#incidents = new IncidentReporter(components, stats, coalescer))
+    const pressure = (this.#pressure = new Backpressure(clock, limits.stall, emit))
+    const patience = (this.#reliablePressure = new Backpressure(clock, limits.retention, emit))
+    const self = host.peer
+    const dropped = incidents.queueDropped.bind(incidents)
+    const queues = (this.queues = new QueueDispatcher({
+      self,
+      clock,
+      rng,
+      limits,
+      dropped,
+      send: (peer, assignment) => {
+        if (peer === self) this.queueMembers.assigned(self, assignment)
+        else this.#outbound.send([peer], FRAME.assign, encodeAssignment(assignment))
+      },
+      relieved: () => this.publisher.pump()
+    }))
+    const queueMembers = (this.queueMembers = new QueueMembers({
+      ...components,
+      self,
+      admission,
+      coalescer,
+      limits,
+      dropped,
+      dispatcher: queues,
+      stopped: this.#stopped.signal
+    }))
+    const view = (this.#view = new InterestView(membership, limits.patternsPerPeer, admission, queues))
+    const local = (this.#local = new LocalSubscriptions<LocalSubscription>(limits.topics))
+    const reliableLocal = (this.#reliableLocal = new LocalSubscriptions<ReliableSubscription>(limits.topics))
+    const channels = (this.#channels = new BroadcastChannels(membership, broadcast, clock, limits, view))
+    const acknowledgements = (this.#acknowledgements = new Acknowledgements(clock))
+    const outbound = (this.#outbound = new PublisherLinks(links, clock, limits.stall))
+    const window = new BroadcastWindow(limits.windowBytes, limits.acknowledgement, acknowledgements, rng)
+    const routes = new TopicRoutes(view, clock, limits)
+    const epoch = membership.self.incarnation
+    const wide = (this.#wide = new BroadcastPublisher({
+      ...{ host, broadcast, clock, outbound, window, limits, stats, epoch },
+      failed: (error) => incidents.undelivered('', (error as { code?: string }).code ?? 'broadcast')
+    }))
+    const announcer = new InterestAnnouncer(membership, clock, this.#stopped.signal)
+    const assuring = (this.#reliablePublisher = new ReliablePublisher({
+      ...{ clock, view, outbound, limits, stats, epoch },
+      log: () => this.logs.log
+    }))
+    const lost = (publisher: string, channel: number | undefined, packets: number | undefined) =>
+      emit({ kind: 'lost', publisher, channel, packets })
+    const arrivals = new PublicationDispatcher(order, stats, admission)
+    const reliable = (this.#reliableReceiver = new ReliableReceiver({
+      ...{ arrivals, clock, view, local: reliableLocal, pressure: patience, stats, publishers: limits.publishers },
+      lost: (publisher, batches) => lost(publisher, undefined, batches),
+      repair: (subscription, gap) => this.logs.repair(subscription, gap),
+      replica: limits.log.replica
+    }))
+    const logs = (this.logs = new LogManager({
+      ...{ clock, membership, outbound, admission, limits: limits.log, coalescer, emit },
+      report: components.report ?? (() => {}),
+      streamed: (publisher, pattern, epoch) => reliable.replica(publisher, pattern, epoch),
+      open: () => this.publisher.pump(),
+      read: () => this.evidence.changed()
+    }))
+    const shared = { self, queues, clock, view, local, reliableLocal, acknowledgements, outbound, limits, stats }
+    const publisher = (this.publisher = new Publisher({
+      ...{ ...shared, codec, order, routes, window, wide, reliable: assuring, logs }
+    }))
+    this.ordered = ordering && new OrderedPublications({ ...shared, ordering, publisher, coalescer, emit, membership })
+    this.evidence = new PublishAckTracker({
+      ...shared,
+      publisher,
+      ordered: this.ordered?.publisher,
+      logs,
+      grace: limits.grace
+    })
+    this.freshness = new ReplayGuard(clock, limits.recency)
+    this.#receiver = new PubSubReceiver({
+      prefetchKeys: (peer) => components.prefetchKeys?.(peer, this.subscriptions.unread(peer)),
+      queueMembers,
+      ...{ ...shared, host, order, arrivals, admission, channels, pressure, wide, reliable, assuring, logs },
+      ...{ freshness: this.freshness, incidents, lost }
+    })
+    this.subscriptions = new Subscriptions({
+      queueMembers,
+      ...{ components, limits, admission, local, reliableLocal, channels, pressure, patience, reliable, logs },
+      ...{ coalescer, announcer, evidence: this.evidence, ordered: this.ordered, stopped: this.#stopped.signal }
+    })
+    this.drain = new Drain({
+      ...shared,
+      publisher,
+      ordered: this.ordered?.publisher,
+      wide,
+      assuring,
+      logs,
+      queueMembers,
+      stopped: this.#stopped.signal
+    })
+    this.#connect()
+  }
+
+  #connect(): void {
+    const { links, broadcast, order } = this.#components
+    if (order !== undefined) this.#connectOrder(order)
+    this.#outbound.onDropped = (peer, reason) => this.#incidents.undelivered(peer, reason)
+    this.#pressure.onReleased = () => this.publisher.pump()
+    this.#reliablePressure.onReleased = () => {
+      this.#reliableReceiver.relieved()
+      this.publisher.pump()
+    }
+    this.#view.onTooMany = (peer) => this.#incidents.refused(peer, 'too-many-patterns')
+    this.#view.onChange = () => {
+      this.#channels.review()
+      this.evidence.changed()
+    }
+    this.#view.onDown = (peer) => {
+      this.#outbound.over(peer)
+      this.#acknowledgements.gone(peer)
+      this.queueMembers.down(peer)
+      this.#reliableReceiver.repair.down(peer)
+    }
+    this.#view.onBorn = (peer) => {
+      this.#outbound.over(peer)
+      this.#wide.born(peer)
+    }
+    this.#view.onUp = (peer, began) => this.#reliableReceiver.repair.up(peer, began)
+    this.#view.onAway = (peer) => this.#reliablePublisher.away(peer)
+    this.#view.onBack = (peer) => this.#reliablePublisher.back(peer)
+    this.#view.onWanted = (peer, number, first) => this.#reliablePublisher.wanted(peer, number, first)
+    this.#view.onUnwanted = (peer) => this.#reliablePublisher.forget(peer)
+    links.register(this.#receiver)
+    broadcast.onMessage = (name, bytes) => this.#receiver.broadcast(name, bytes)
+  }
+
+  #connectOrder(order: CausalDriver): void {
+    order.wants = (kind, topic) =>
+      (kind === DestinationKind.assured ? this.#reliableLocal : this.#local).matching(topic).length > 0
+    order.retained = (peer) => this.#reliablePublisher.retains(peer)
+    order.unreceived = (peer) => this.#reliablePublisher.unreceived(peer)
+    order.onRoom = () => this.publisher.pump()
+  }
+
+  get stopped(): boolean {
+    return this.#stopped.signal.aborted
+  }
+
+  async stop(): Promise<void> {
+    if (this.stopped) return
+    const error = new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
+    this.publisher.stop(error)
+    this.evidence.stop()
+    this.#stopped.abort(error)
+    await this.subscriptions.close()
+    this.queues.stop()
+    this.ordered?.stop()
+    await this.logs.stop()
+    this.#view.stop()
+    this.#channels.stop()
+    this.#receiver.stop()
+    this.#wide.stop()
+    this.#acknowledgements.stop()
+    this.#pressure.stop()
+    this.#reliablePressure.stop()
+    this.#reliablePublisher.stop()
+    this.#reliableReceiver.repair.stop()
+    this.#outbound.stop()
+    this.#coalescer.stop()
+  }
+}

@@ -1,0 +1,85 @@
+/** Builds the `explain` result for a topic. */
+
+import type { Choice } from '../../base/core/choice.ts'
+import type { PeerInterest } from './interest.ts'
+import { hearingOf, type PublishPath, type Route, type RouteLimits } from './route.ts'
+
+/** A node that subscribes to a topic, and how publications reach it. */
+export interface Reader {
+  peer: string
+  /** The number of matching subscriptions on the node. */
+  subscribers: number
+  delivery: 'at-most-once' | 'at-least-once'
+  path: PublishPath
+  reason: string
+}
+
+/** The path that the topic's next message would take, and the reason. */
+export interface RouteExplanation {
+  path: Choice<PublishPath>
+  /** The alternative path and why it was not chosen. */
+  runnersUp: Choice<PublishPath>[]
+  /** One entry for each known node and delivery guarantee. */
+  readers: Reader[]
+}
+
+/** `reliable` lists the at-least-once subscribers. `partial` is true if the membership view is incomplete. */
+export function explainRoute(
+  route: Route,
+  reliable: readonly PeerInterest[],
+  partial: boolean,
+  limits: RouteLimits
+): RouteExplanation {
+  const hearing = hearingOf(route.interested, route.channel).length
+  const readers = [
+    ...route.interested.map((interest) => readerOf(route, interest)),
+    ...reliable.map(({ peer, subscribers }): Reader => {
+      const reason = 'at-least-once delivery uses a dedicated stream with retransmission'
+      return { peer, subscribers, delivery: 'at-least-once', path: 'direct', reason }
+    })
+  ]
+  if (route.wide) {
+    const why = partial
+      ? 'would miss subscribers that this node does not know'
+      : `would send a copy to each of ${hostsOf(hearing)}`
+    return {
+      path: { chosen: 'gossip', reason: whyWide(route, hearing, partial, limits) },
+      runnersUp: [{ chosen: 'direct', reason: why }],
+      readers
+    }
+  }
+  if (readers.length === 0) {
+    return { path: { chosen: 'local', reason: 'no other host is known to subscribe' }, runnersUp: [], readers }
+  }
+  const hosts = new Set(readers.map(({ peer }) => peer)).size
+  const above = `needs more than ${hostsOf(limits.directFanout)} on channel ${route.channel}, which has ${hearing}`
+  return {
+    path: {
+      chosen: 'direct',
+      reason:
+        hosts === 1 ? 'over the link to the only subscribed host' : `over links, one copy for each of ${hosts} hosts`
+    },
+    runnersUp: [{ chosen: 'gossip', reason: above }],
+    readers
+  }
+}
+
+function whyWide({ channel }: Route, hearing: number, partial: boolean, { directFanout, calm }: RouteLimits): string {
+  if (partial) return `on channel ${channel}: the membership view is partial, so there may be unknown subscribers`
+  const many = `on channel ${channel}, which serves ${hostsOf(hearing)}`
+  if (hearing > directFanout) return `${many}: more than ${directFanout}`
+  return `${many}: the count was above ${directFanout}, and must fall to ${Math.floor(directFanout * calm)} to return to links`
+}
+
+function readerOf({ wide, channel }: Route, { peer, subscribers, linked, channels }: PeerInterest): Reader {
+  const reader = { peer, subscribers, delivery: 'at-most-once' } as const
+  if (!wide) return { ...reader, path: 'direct', reason: 'one copy over its link' }
+  if (linked)
+    return { ...reader, path: 'direct', reason: 'over its link, because a subscription there applies backpressure' }
+  if (channels.has(channel)) return { ...reader, path: 'gossip', reason: `it has joined channel ${channel}` }
+  return { ...reader, path: 'direct', reason: `over its link, because it has not joined channel ${channel}` }
+}
+
+function hostsOf(count: number): string {
+  return count === 1 ? '1 host' : `${count} hosts`
+}

@@ -1,0 +1,99 @@
+/** The message queue of an at-least-once subscription. */
+
+import { type QueueLimits, Watermarks } from '../../base/core/watermarks.ts'
+
+/** An unacknowledged item. */
+export interface Lease<T> {
+  readonly item: T
+  readonly bytes: number
+  readonly serial: number
+  /** The number of times it has been delivered. */
+  attempts: number
+}
+
+/**
+ * Queue whose items use capacity until they are acknowledged. A returned item is redelivered before any later one. The
+ * queue never drops items, so its source must pause while `pressed` is true.
+ */
+export class LeaseQueue<T> {
+  readonly #marks: Watermarks
+  #waiting: Lease<T>[] = []
+  #head = 0
+  /** Sorted by serial. */
+  #returned: Lease<T>[] = []
+  #serial = 0
+
+  constructor(limits: QueueLimits) {
+    this.#marks = new Watermarks(limits)
+  }
+
+  /** Counts both waiting and leased items. */
+  get length(): number {
+    return this.#marks.messages
+  }
+
+  get bytes(): number {
+    return this.#marks.bytes
+  }
+
+  /** True from the high watermark (in messages, or the same fraction of bytes) until the low watermark. */
+  get pressed(): boolean {
+    return this.#marks.pressed
+  }
+
+  /** The items that are not handed out. */
+  unleased(): T[] {
+    return [...this.#returned, ...this.#waiting.slice(this.#head)].map(({ item }) => item)
+  }
+
+  push(item: T, bytes: number): void {
+    this.#waiting.push({ item, bytes, serial: ++this.#serial, attempts: 0 })
+    this.#marks.add(bytes)
+  }
+
+  lease(): Lease<T> | undefined {
+    const lease = this.#returned.shift() ?? this.#first()
+    if (lease !== undefined) lease.attempts++
+    return lease
+  }
+
+  #first(): Lease<T> | undefined {
+    const lease = this.#waiting[this.#head]
+    if (lease === undefined) return undefined
+    this.#head++
+    // Compacting only when half is consumed keeps the amortised cost constant.
+    if (this.#head * 2 >= this.#waiting.length) {
+      this.#waiting = this.#waiting.slice(this.#head)
+      this.#head = 0
+    }
+    return lease
+  }
+
+  acknowledge({ bytes }: Lease<T>): void {
+    this.#marks.remove(bytes)
+  }
+
+  /** Frees the item's capacity until `putBack`, without counting the delivery attempt. */
+  setAside(lease: Lease<T>): void {
+    lease.attempts--
+    this.#marks.remove(lease.bytes)
+  }
+
+  putBack(lease: Lease<T>): void {
+    this.#marks.add(lease.bytes)
+    this.giveBack(lease)
+  }
+
+  /** Queues a leased item for redelivery. */
+  giveBack(lease: Lease<T>): void {
+    const at = this.#returned.findIndex(({ serial }) => serial > lease.serial)
+    this.#returned.splice(at < 0 ? this.#returned.length : at, 0, lease)
+  }
+
+  clear(): void {
+    this.#waiting = []
+    this.#returned = []
+    this.#head = 0
+    this.#marks.clear()
+  }
+}

@@ -1,0 +1,218 @@
+import type { Machine, Sink } from '../../base/core/machine.ts'
+
+/**
+ * Reorders and deduplicates one publisher's packets on one broadcast channel. Missing packets are requested from the
+ * publisher; those that it cannot supply are counted as lost and skipped.
+ */
+export type StreamInput<P> =
+  /** `whole` is true if this node has joined the channel. Otherwise gaps are packets that were not meant for it. */
+  | { kind: 'packet'; number: number; bytes: number; packet: P; whole: boolean }
+  /** The publisher has finished a repair and will send nothing more in this range. */
+  | { kind: 'skip'; from: number; to: number; lost: number }
+  /** A relay showed that the packet exists, but it may be a replay. It is requested from the publisher. */
+  | { kind: 'told'; number: number }
+  /** Requests a `synced` effect once all packets up to `number` are delivered or skipped. */
+  | { kind: 'sync'; number: number; token: number }
+  | { kind: 'timer' }
+
+export type StreamEffect<P> =
+  | { kind: 'deliver'; packet: P; number: number }
+  | { kind: 'duplicate'; packet: P; number: number }
+  | { kind: 'repair'; from: number; to: number }
+  | { kind: 'lost'; packets: number }
+  | { kind: 'synced'; token: number }
+  /** Replaces the stream's only timer. */
+  | { kind: 'set-timer'; ms: number }
+
+export interface StreamLimits {
+  /** How long a new stream waits for earlier packets before requesting them, in ms. Default 20. */
+  opening: number
+  /** How long a gap may last before a repair, in ms. Most gaps are only reordering. Default 50. */
+  patience: number
+  /** Repair attempts per gap, with exponential backoff from `patience`. */
+  repairs: number
+  /** Limits of the reorder buffer. */
+  held: { packets: number; bytes: number }
+  /** Maximum packets per repair. */
+  repair: number
+}
+
+export const DEFAULT_STREAM_LIMITS: StreamLimits = {
+  opening: 20,
+  patience: 50,
+  repairs: 5,
+  held: { packets: 512, bytes: 4 * 2 ** 20 },
+  repair: 64
+}
+
+const MAX_SYNCS = 64
+
+/**
+ * Reorder buffer. The packets before the first one received may have been lost, so they are requested like any gap. The
+ * publisher returns only those that were meant for this node.
+ *
+ * Invariants: buffered numbers are above `#next`. Lower numbers were delivered, skipped, lost or not meant for this
+ * node.
+ */
+export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>> {
+  readonly #limits: StreamLimits
+  readonly #held = new Map<number, { packet: P; bytes: number }>()
+  #syncs: { number: number; token: number }[] = []
+  #heldBytes = 0
+  /** The next expected number, or 0 before the first packet. */
+  #next = 0
+  /** The highest number from a `told` input. */
+  #told = 0
+  /** True until the initial gap closes. That gap is not counted as loss, since it may predate the subscription. */
+  #opening = false
+  #repairAttempts = 0
+  #timing = false
+
+  constructor(limits: StreamLimits) {
+    this.#limits = limits
+  }
+
+  handle(input: StreamInput<P>, _now: number, sink: Sink<StreamEffect<P>>): void {
+    if (input.kind === 'packet') this.#packet(input, sink)
+    else if (input.kind === 'skip') this.#skip(input, sink)
+    else if (input.kind === 'sync') this.#sync(input, sink)
+    else if (input.kind === 'told') this.#hear(input.number, sink)
+    else this.#timer(sink)
+  }
+
+  /** Whether the packet is a duplicate, whose signature need not be verified. */
+  seen(number: number): boolean {
+    return number < this.#next || this.#held.has(number)
+  }
+
+  #packet(input: StreamInput<P> & { kind: 'packet' }, sink: Sink<StreamEffect<P>>): void {
+    const { number, packet, bytes } = input
+    if (this.seen(number)) {
+      sink.push({ kind: 'duplicate', packet, number })
+      return
+    }
+    if (this.#next === 0) this.#begin(number, input.whole)
+    if (!input.whole && number > this.#next) this.#skipTo(number, 0, sink)
+    if (number === this.#next) {
+      sink.push({ kind: 'deliver', packet, number })
+      this.#next = number + 1
+      this.#advance(sink)
+      return
+    }
+    this.#hold(number, packet, bytes, sink)
+  }
+
+  #begin(number: number, whole: boolean): void {
+    this.#opening = whole
+    this.#next = whole ? Math.max(1, number - this.#limits.repair) : number
+  }
+
+  #hear(number: number, sink: Sink<StreamEffect<P>>): void {
+    if (this.seen(number)) return
+    if (this.#next === 0) this.#begin(number, true)
+    this.#told = Math.max(this.#told, number)
+    this.#await(sink)
+  }
+
+  #await(sink: Sink<StreamEffect<P>>): void {
+    if (this.#timing) return
+    this.#timing = true
+    sink.push({ kind: 'set-timer', ms: this.#opening ? this.#limits.opening : this.#limits.patience })
+  }
+
+  #hold(number: number, packet: P, bytes: number, sink: Sink<StreamEffect<P>>): void {
+    this.#held.set(number, { packet, bytes })
+    this.#heldBytes += bytes
+    const { held } = this.#limits
+    if (this.#held.size > held.packets || this.#heldBytes > held.bytes) {
+      const lowest = this.#lowest()
+      this.#skipTo(lowest, lowest - this.#next, sink)
+      this.#advance(sink)
+    } else this.#await(sink)
+  }
+
+  #lowest(): number {
+    let lowest = Number.POSITIVE_INFINITY
+    for (const number of this.#held.keys()) if (number < lowest) lowest = number
+    return lowest
+  }
+
+  /** Skips to `number`, delivering the buffered packets below it in order. */
+  #skipTo(number: number, lost: number, sink: Sink<StreamEffect<P>>): void {
+    if (lost > 0 && !this.#opening) sink.push({ kind: 'lost', packets: lost })
+    if (this.#held.size > 0) {
+      for (const held of [...this.#held.keys()].sort((a, b) => a - b)) {
+        if (held >= number) break
+        this.#release(held, sink)
+      }
+    }
+    this.#next = Math.max(this.#next, number)
+  }
+
+  #release(number: number, sink: Sink<StreamEffect<P>>): boolean {
+    const held = this.#held.get(number)
+    if (held === undefined) return false
+    this.#held.delete(number)
+    this.#heldBytes -= held.bytes
+    sink.push({ kind: 'deliver', packet: held.packet, number })
+    return true
+  }
+
+  #advance(sink: Sink<StreamEffect<P>>): void {
+    this.#repairAttempts = 0
+    this.#opening &&= this.#held.size > 0 && !this.#held.has(this.#next)
+    while (this.#held.size > 0 && this.#release(this.#next, sink)) this.#next++
+    if (this.#syncs.length === 0) return
+    const open = this.#syncs.filter(({ number }) => number >= this.#next)
+    for (const { number, token } of this.#syncs) if (number < this.#next) sink.push({ kind: 'synced', token })
+    this.#syncs = open
+  }
+
+  #skip({ from, to, lost }: { from: number; to: number; lost: number }, sink: Sink<StreamEffect<P>>): void {
+    if (this.#next === 0 || from > this.#next || to < this.#next) return
+    this.#skipTo(to + 1, lost, sink)
+    this.#advance(sink)
+  }
+
+  #sync({ number, token }: { number: number; token: number }, sink: Sink<StreamEffect<P>>): void {
+    // A stream without any packet has nothing to wait for.
+    if (this.#next > number || this.#next === 0) {
+      sink.push({ kind: 'synced', token })
+      return
+    }
+    if (this.#syncs.length >= MAX_SYNCS) this.#syncs.shift()
+    this.#syncs.push({ number, token })
+    if (this.#timing) return
+    this.#timing = true
+    sink.push({ kind: 'set-timer', ms: this.#limits.patience })
+  }
+
+  get #awaits(): boolean {
+    return this.#held.size > 0 || this.#syncs.length > 0 || this.#told >= this.#next
+  }
+
+  /** The exclusive end of the range in which packets may be missing. */
+  #horizon(): number {
+    let highest = this.#told < this.#next ? 0 : this.#told + 1
+    for (const number of this.#held.keys()) if (number > highest) highest = number
+    for (const { number } of this.#syncs) if (number >= highest) highest = number + 1
+    return highest
+  }
+
+  #timer(sink: Sink<StreamEffect<P>>): void {
+    this.#timing = false
+    if (!this.#awaits) return
+    const { patience, repairs, repair } = this.#limits
+    const end = Math.min(this.#held.size > 0 ? this.#lowest() : this.#horizon(), this.#horizon())
+    if (this.#repairAttempts >= repairs) {
+      this.#skipTo(end, end - this.#next, sink)
+      this.#advance(sink)
+    } else {
+      sink.push({ kind: 'repair', from: this.#next, to: Math.min(end - 1, this.#next + repair - 1) })
+      this.#repairAttempts++
+    }
+    if (!this.#awaits) return
+    this.#timing = true
+    sink.push({ kind: 'set-timer', ms: patience * 2 ** this.#repairAttempts })
+  }
+}

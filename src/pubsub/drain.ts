@@ -1,0 +1,139 @@
+/** Flushes publications to subscribers before the node stops. */
+
+import { encodeSync } from '../../protocols/publish-subscribe/codec.ts'
+import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
+import type { Clock } from '../base/ports.ts'
+import type { Acknowledgements } from './acknowledgements.ts'
+import type { BroadcastPublisher } from './broadcast-publisher.ts'
+import type { InterestView } from './interest.ts'
+import type { PubSubLimits } from './limits.ts'
+import type { LogManager } from './log/log-manager.ts'
+import type { OrderedPublisher } from './ordered/ordered-publisher.ts'
+import type { Publisher } from './publisher.ts'
+import type { PublisherLinks } from './publisher-links.ts'
+import type { QueueDispatcher } from './queue-dispatcher.ts'
+import type { QueueMembers } from './queue-members.ts'
+import type { ReliablePublisher } from './reliable-publisher.ts'
+
+export interface DrainComponents {
+  readonly clock: Clock
+  readonly limits: PubSubLimits
+  readonly view: InterestView
+  readonly outbound: PublisherLinks
+  readonly acknowledgements: Acknowledgements
+  readonly publisher: Publisher
+  readonly ordered: OrderedPublisher | undefined
+  readonly wide: BroadcastPublisher
+  readonly assuring: ReliablePublisher
+  readonly logs: LogManager
+  readonly queues: QueueDispatcher
+  readonly queueMembers: QueueMembers
+  readonly stopped: AbortSignal
+}
+
+const POLL_MS = 5
+const SYNC_TIMEOUT_MS = 2_000
+/** Bounds the connections that a stopping node opens in a large mesh. */
+const MAX_DIALS = 64
+
+/** Graceful shutdown of publish-subscribe: gets what this node has published to the connected subscribers. */
+export class Drain {
+  readonly #c: DrainComponents
+  readonly #stopped: Promise<void>
+  /** Peers that have let a sync time out are not waited for again. */
+  readonly #silent = new Set<string>()
+  #stalled = false
+  /** The value of `#published()` at the last flush. */
+  #flushed: number | undefined
+  #running: Promise<void> = Promise.resolve()
+
+  constructor(components: DrainComponents) {
+    this.#c = components
+    this.#stopped = new Promise((resolve) => components.stopped.addEventListener('abort', () => resolve()))
+  }
+
+  /** Calls run one after another, and each covers what was published since the previous one. */
+  run(): Promise<void> {
+    this.#c.queueMembers.drain()
+    return (this.#running = this.#running.then(() => this.#drain()))
+  }
+
+  async #drain(): Promise<void> {
+    const { clock, queueMembers, queues, logs, stopped } = this.#c
+    this.#flushed ??= logs.log.began
+    // Signed publications leave at the end of the turn.
+    await new Promise<void>((resolve) => clock.endOfTurn(resolve))
+    while (!stopped.aborted) {
+      // A loop that is still working may publish its result, which needs another flush.
+      if (this.#published() !== this.#flushed) {
+        const wasBusy = queueMembers.busy
+        this.#flushed = this.#published()
+        await this.#flush()
+        if (!wasBusy && !queueMembers.busy) return
+      } else if (queueMembers.busy) {
+        queues.drain()
+        await this.#pause()
+      } else return
+    }
+  }
+
+  /** Changes whenever something is published. */
+  #published(): number {
+    const { logs, publisher, ordered } = this.#c
+    return logs.log.newest + publisher.waiting + (ordered?.proposed ?? 0)
+  }
+
+  async #flush(): Promise<void> {
+    const { view, outbound, publisher, wide, logs } = this.#c
+    publisher.flush()
+    await logs.reportHead()
+    // Log readers are not announced. A peer's answer to a sync follows the fetches that it sent on meeting this node.
+    const met = this.#sync(view.newest(MAX_DIALS))
+    await this.#awaitSent()
+    await met
+    await this.#awaitSent()
+    const tails = await wide.resendTails(MAX_DIALS, (peer) => view.knows(peer))
+    await Promise.all(tails.map(({ peer, channel, number }) => this.#sync([peer], channel, number)))
+    await this.#sync(outbound.peers)
+  }
+
+  /** Waits until nothing is left to send, or until the remainder has not shrunk for `limits.stall` ms. */
+  async #awaitSent(): Promise<void> {
+    const { clock, limits, publisher, ordered, assuring, logs, queues, stopped } = this.#c
+    let least = Number.POSITIVE_INFINITY
+    let deadline = 0
+    while (!stopped.aborted && !this.#stalled) {
+      publisher.flush()
+      const left = publisher.waiting + (ordered?.pending ?? 0) + assuring.unconfirmed + logs.unsent + queues.drain()
+      if (left === 0) return
+      if (left < least) [least, deadline] = [left, clock.monotonic() + limits.stall]
+      this.#stalled = clock.monotonic() >= deadline
+      await this.#pause()
+    }
+  }
+
+  /** Resolves when the peers have processed every frame sent to them so far, have gone, or have timed out. */
+  #sync(peers: readonly string[], channel = 0, number = 0): Promise<void> {
+    const { view, outbound, acknowledgements, stopped } = this.#c
+    const pending = new Set(peers.filter((peer) => view.knows(peer) && !this.#silent.has(peer)))
+    if (pending.size === 0 || stopped.aborted) return Promise.resolve()
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const finish = (): void => {
+      for (const peer of pending) this.#silent.add(peer)
+
+      resolve()
+    }
+    const heard = (peer: string): void => {
+      pending.delete(peer)
+      if (pending.size === 0) finish()
+    }
+
+    const token = acknowledgements.askFor(SYNC_TIMEOUT_MS, pending, heard, finish)
+    outbound.send([...pending], FRAME.sync, encodeSync({ token, channel, number }))
+    return Promise.race([promise, this.#stopped])
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#c.clock.after(POLL_MS, resolve))
+  }
+}

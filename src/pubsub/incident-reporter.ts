@@ -1,0 +1,45 @@
+import type { Coalescer } from '../telemetry/coalesce.ts'
+import type { QueueDropReason } from './core/queue-group.ts'
+import type { PubSubStats, RefusalReason } from './stats.ts'
+import type { PubSubComponents } from './types.ts'
+
+/** Counts dropped and refused messages, and reports each kind at most once a second. */
+export class IncidentReporter {
+  readonly #components: Pick<PubSubComponents, 'order' | 'emit' | 'overflow'>
+  readonly #stats: PubSubStats
+  readonly #coalescer: Coalescer
+
+  constructor(
+    components: Pick<PubSubComponents, 'order' | 'emit' | 'overflow'>,
+    stats: PubSubStats,
+    coalescer: Coalescer
+  ) {
+    this.#components = components
+    this.#stats = stats
+    this.#coalescer = coalescer
+  }
+
+  queueDropped(queue: string, count: number, reason: QueueDropReason): void {
+    this.#components.overflow.dropped(count)
+    this.#coalescer.note(`queue ${reason} ${queue}`, count, (_notes, messages) =>
+      this.#components.emit({ kind: 'queue-dropped', queue, reason, messages })
+    )
+  }
+
+  refused(peer: string, reason: RefusalReason): void {
+    this.#stats.refused[reason]++
+    this.#coalescer.note(`refused ${reason} ${peer}`, 0, (count) =>
+      this.#components.emit({ kind: 'refused', peer, reason, count })
+    )
+  }
+
+  /** `peer` is empty for a broadcast. */
+  undelivered(peer: string, reason: string): void {
+    this.#stats.undelivered++
+    // The frame may have used causal sequence numbers, so the receiver must learn not to wait for them.
+    if (peer !== '') this.#components.order?.severed(peer)
+    this.#coalescer.note(`undelivered ${reason} ${peer}`, 0, (frames) =>
+      this.#components.emit({ kind: 'undelivered', peer, reason, frames })
+    )
+  }
+}

@@ -1,0 +1,90 @@
+/** Persists the cursors of durable subscriptions. */
+
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
+import type { Change, Store } from '../../storage/types.ts'
+import type { LogCheckpoint } from '../core/log-reader.ts'
+import type { LogStart } from './log-start.ts'
+
+/** The stored state of a durable subscription. */
+export interface StoredCursor {
+  pattern: string
+  /** Creation time in wall-clock ms. */
+  created: number
+  from: LogStart
+  /** The position in each publisher's log. */
+  positions: Map<string, StoredPosition>
+}
+
+export interface StoredPosition extends LogCheckpoint {
+  /** When the publisher was last known to be alive, in wall-clock ms. Absent in older records. */
+  lived: number | undefined
+}
+
+const KINDS = ['now', 'start', 'time', 'sequence'] as const
+
+/**
+ * `cursors/<agent>/<name>` describes the subscription, and `cursors/<agent>/<name>/<publisher>` holds each position.
+ */
+export class CursorStore {
+  readonly #store: Store
+  readonly #key: string
+
+  constructor(store: Store, agent: string, name: string) {
+    this.#store = store
+    this.#key = `cursors/${encodeURIComponent(agent)}/${encodeURIComponent(name)}`
+  }
+
+  /** Rejects with `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_MALFORMED`. */
+  async load(): Promise<StoredCursor | undefined> {
+    const value = await this.#store.get(this.#key)
+    if (value === undefined) return undefined
+    const from = new ByteReader(value)
+    const pattern = from.text(MAX_TOPIC_BYTES)
+    const created = from.number()
+    const beginning = { kind: KINDS[from.number(KINDS.length - 1)]!, value: from.number() }
+    const publisher = from.text(MAX_PEER_BYTES)
+    const positions = new Map<string, StoredPosition>()
+    const below = `${this.#key}/`
+    for await (const [key, bytes] of this.#store.entries(below)) {
+      const position = new ByteReader(bytes)
+      const at = { epoch: position.number(), sequence: position.number() }
+      // Earlier versions wrote fewer fields.
+      const lived = position.left > 0 ? position.number() : undefined
+      const mark = position.left > 0 ? { sequence: position.number(), time: position.number() } : undefined
+      const hole = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
+      positions.set(key.slice(below.length), { ...at, lived, mark, hole })
+    }
+    return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
+  }
+
+  /** Builds the record of a new subscription. */
+  made({ pattern, created, from }: Omit<StoredCursor, 'positions'>): Change {
+    const writer = new ByteWriter(64).text(pattern).number(created)
+    writer.number(KINDS.indexOf(from.kind)).number(from.value)
+    return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }
+  }
+
+  at(publisher: string, { epoch, sequence, mark, hole }: LogCheckpoint, lived: number): Change {
+    const writer = new ByteWriter(64).number(epoch).number(sequence).number(lived)
+    writer.number(mark?.sequence ?? 0).number(mark?.time ?? 0)
+    if (hole !== undefined) writer.number(hole.after).number(hole.to)
+    return { key: `${this.#key}/${publisher}`, value: writer.finish() }
+  }
+
+  /** Builds the deletion of a publisher's position. */
+  without(publisher: string): Change {
+    return { key: `${this.#key}/${publisher}`, value: undefined }
+  }
+
+  write(changes: readonly Change[]): Promise<void> {
+    return this.#store.write(changes)
+  }
+
+  /** Deletes all records. Rejects with `ERR_STORAGE`. */
+  async forget(): Promise<void> {
+    const changes: Change[] = [{ key: this.#key, value: undefined }]
+    for await (const [key] of this.#store.entries(`${this.#key}/`)) changes.push({ key, value: undefined })
+    await this.#store.write(changes)
+  }
+}

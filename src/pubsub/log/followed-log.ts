@@ -1,0 +1,257 @@
+/** Reads one publisher's log for one subscription, falling back to peers' replicas. */
+
+import type { Entries, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { FetchCapacity, FetchResult, LogPosition, LogReader } from '../core/log-reader.ts'
+import type { LogTailLimits } from '../core/log-tail.ts'
+import { mayHaveHeard } from '../core/witness.ts'
+import { LogReplica } from './log-replica.ts'
+
+export interface FollowedLogComponents {
+  clock: Clock
+  /** Undefined if no replica is kept. */
+  replica: LogTailLimits | undefined
+  ask(peer: string, fetch: Fetch): void
+  /** The live peers. */
+  others(): Iterable<string>
+  room(): FetchCapacity
+  brought(log: FollowedLog, brought: FetchResult): void
+  /** Called when no peer has further entries. */
+  nobody?(): void
+  /** The publisher is gone and no peer holds these entries. */
+  unavailable(from: number, to: number): void
+  /** True for a subscription that reads logs, false for a gap repair. Only the former passes over unavailable entries. */
+  isFeed: boolean
+}
+
+/** How long to collect peers' digests. */
+const DIGEST_WAIT_MS = 500
+/** ms for which an absent publisher is expected back before its entries count as unavailable. */
+const RESTART_GRACE_MS = 8_000
+/** Exponential backoff for reopening a reader after a link failure. */
+const RETRY_MS = 250
+const MAX_BACKOFF_EXPONENT = 4
+/** Searches for replicas repeat after 1, 2, 4, ... polls, for about three hours by default. */
+const MAX_SEARCHES = 11
+
+/**
+ * Reads from the publisher while it is alive, and otherwise from a peer that has more. It collects digests first, so
+ * that only one peer sends entries (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987).
+ */
+export class FollowedLog {
+  readonly reader: LogReader
+  readonly replica: LogReplica | undefined
+  /** Resolves on the first response, when the publisher leaves, or on stop. */
+  readonly answered = Promise.withResolvers<void>()
+  readonly #c: FollowedLogComponents
+  /** The last sequence number of the chosen replica. */
+  aim = 0
+  /** Where reading began in the current epoch. */
+  origin: LogPosition | undefined
+  /** Whether any entry has matched. */
+  hasEntries = false
+  /** The peer being read. */
+  #source: string | undefined
+  #heard = false
+  #tries = 0
+  /** The number of unsuccessful searches, and the polls left until the next. */
+  #searches = 0
+  #pollsUntilSearch = 0
+  /** When the publisher was last known to be alive, in wall-clock ms. */
+  #livedAt: number
+  #timer: Timer | undefined
+  /** Defined while digests are being collected. */
+  #digests: { peer: string; first: number; last: number }[] | undefined
+  /** Monotonic ms since when this reader has missed the publisher. */
+  #absentSince: number
+  /** The end of the last range reported as unavailable. */
+  #reported = 0
+
+  constructor(reader: LogReader, components: FollowedLogComponents) {
+    this.reader = reader
+    this.#c = components
+    this.#livedAt = components.clock.now()
+    this.#absentSince = components.clock.monotonic()
+    this.replica = components.replica && new LogReplica(components.replica)
+  }
+
+  get publisher(): string {
+    return this.reader.publisher
+  }
+
+  /** Switches to the publisher, which is alive. */
+  up(): void {
+    if (this.#source !== undefined && this.#source !== this.publisher) this.#c.ask(this.#source, this.reader.leave())
+    this.#tries = 0
+    this.#reported = 0
+    this.reader.rewind()
+    this.#read(this.publisher)
+  }
+
+  #read(source: string): void {
+    this.#digests = undefined
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#source = source
+    // A gap repair may read stream replicas, whose entries have arrival times and so make no marks.
+    if (this.#c.isFeed) this.#c.ask(source, this.reader.presentMark())
+    this.#c.ask(source, this.#addressed(this.reader.open(this.#c.room())))
+  }
+
+  /** An empty `publisher` field requests the peer's own log. */
+  #addressed(fetch: Fetch): Fetch {
+    return this.#source === this.publisher ? { ...fetch, publisher: '' } : fetch
+  }
+
+  /** Looks for another source if the current one has left. */
+  down(peer: string): void {
+    if (peer === this.publisher) {
+      this.#livedAt = this.#c.clock.now()
+      this.#absentSince = this.#c.clock.monotonic()
+      this.answered.resolve()
+    }
+    if (peer === this.#source) this.#restartSearch()
+  }
+
+  /** Searches for replicas. With `began`, does so only if a peer started at that wall-clock time could have one. */
+  seek(began = 0): void {
+    if (this.#source === undefined && mayHaveHeard(began, this.#livedAt)) this.#restartSearch()
+  }
+
+  #restartSearch(): void {
+    this.#searches = this.#pollsUntilSearch = 0
+    this.#seek()
+  }
+
+  #seek(): void {
+    this.#source = undefined
+    this.#timer?.cancel()
+    this.#timer = undefined
+    if (this.reader.received === undefined) {
+      this.#c.nobody?.()
+      return
+    }
+    this.#digests = []
+    for (const peer of this.#c.others()) this.#c.ask(peer, this.reader.digest())
+    this.#timer = this.#c.clock.after(DIGEST_WAIT_MS, () => this.#choose())
+  }
+
+  #choose(): void {
+    const digests = this.#digests ?? []
+    this.#digests = undefined
+    this.#timer = undefined
+    const next = this.reader.received!.sequence + 1
+    // The smallest gap wins, then the longest replica.
+    const [nearest] = digests.sort((a, b) => Math.max(a.first, next) - Math.max(b.first, next) || b.last - a.last)
+    const gapEnd = nearest === undefined ? this.reader.head : nearest.first - 1
+    const best = gapEnd < next || this.#passGap(next, gapEnd, nearest !== undefined) ? nearest : undefined
+    this.aim = best?.last ?? this.aim
+    if (best !== undefined) this.#read(best.peer)
+    else this.#c.nobody?.()
+  }
+
+  /** Reports entries that no peer holds. Returns whether the reader has moved past them. */
+  #passGap(from: number, to: number, hasLater: boolean): boolean {
+    const { clock, isFeed, unavailable, brought } = this.#c
+    const grace = this.#absentSince + RESTART_GRACE_MS - clock.monotonic()
+    if (isFeed && grace > 0) {
+      this.#timer = clock.after(grace, () => this.#seek())
+      return false
+    }
+    if (to > this.#reported) unavailable(from, to)
+    this.#reported = to
+    if (!isFeed || !hasLater) return false
+    // Skipping gives up the publisher's order, so it waits until the subscriber has nothing else to do.
+    if (this.reader.position!.sequence < from - 1) {
+      this.#timer = clock.after(RESTART_GRACE_MS, () => this.#seek())
+      return false
+    }
+    brought(this, this.reader.skip(to))
+    return true
+  }
+
+  entries(peer: string, frame: Entries): void {
+    const { received } = this.reader
+    if (this.#digests !== undefined) {
+      this.#noteDigest(peer, frame)
+      return
+    }
+    if (peer !== this.#source) return
+    const foreign = peer !== this.publisher
+    if (frame.turn === 0) {
+      if (foreign) this.#source = undefined
+      else this.#retry()
+    } else if (foreign && (frame.epoch !== received?.epoch || frame.after !== received.sequence)) {
+      this.#source = undefined
+    } else this.#take(frame)
+  }
+
+  #noteDigest(peer: string, { epoch, first, last }: Entries): void {
+    const { reader } = this
+    if (epoch !== reader.received?.epoch || last <= reader.received.sequence) return
+    reader.head = Math.max(reader.head, last)
+    if (first <= last && peer !== this.publisher) this.#digests!.push({ peer, first, last })
+  }
+
+  #take(frame: Entries): void {
+    const brought = this.reader.take(frame)
+    if (brought === undefined) return
+    if (this.origin?.epoch !== frame.epoch) this.origin = { epoch: frame.epoch, sequence: frame.after }
+    this.hasEntries ||= frame.entries.length > 0
+    this.#heard = true
+    this.#tries = 0
+    this.replica?.extend(frame.epoch, frame.after, frame.to, frame.entries)
+    this.answered.resolve()
+    this.#c.brought(this, brought)
+  }
+
+  settled(epoch: number, sequence: number, room: FetchCapacity, time?: number): void {
+    this.reader.settle(epoch, sequence, room, time)
+    if (this.#source === undefined || !this.reader.due(this.#c.room())) return
+    this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.room())))
+  }
+
+  /** Repeats the request or search if nothing has arrived since the last poll. */
+  poll(): void {
+    const quiet = !this.#heard
+    this.#heard = false
+    if (!quiet || this.#timer !== undefined) return
+    if (this.#source !== undefined) this.#renew(this.#source)
+    else if (this.#searches < MAX_SEARCHES && --this.#pollsUntilSearch <= 0) {
+      this.#pollsUntilSearch = 2 ** this.#searches++
+      this.#seek()
+    }
+  }
+
+  #renew(source: string): void {
+    const { received, unfetched } = this.reader
+    if (received === undefined) this.#read(source)
+    else if (source !== this.publisher && received.sequence >= this.aim && unfetched > 0) {
+      // This replica is exhausted, and more is known to exist.
+      this.#c.ask(source, this.reader.leave())
+      this.#restartSearch()
+    } else this.#c.ask(source, this.#addressed(this.reader.renew(this.#c.room())))
+  }
+
+  /** Handles a closed link, whose frames may have been lost. */
+  broken(peer: string): void {
+    if (peer === this.#source) this.#retry()
+  }
+
+  #retry(): void {
+    const source = this.#source!
+    const ms = RETRY_MS * 2 ** Math.min(this.#tries, MAX_BACKOFF_EXPONENT)
+    this.#timer ??= this.#c.clock.after(ms, () => {
+      this.#tries++
+      this.#read(source)
+    })
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+    if (this.#source !== undefined) this.#c.ask(this.#source, this.reader.leave())
+    this.#source = undefined
+    this.#digests = undefined
+    this.answered.resolve()
+  }
+}

@@ -1,0 +1,170 @@
+/** Fetches the log entries that one subscription missed on an at-least-once stream. */
+
+import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Clock } from '../../base/ports.ts'
+import { type FetchCapacity, type FetchResult, LogReader } from '../core/log-reader.ts'
+import type { ReliableSubscription } from '../reliable-subscription.ts'
+import type { LogOffset } from '../types.ts'
+import { FollowedLog } from './followed-log.ts'
+
+/** A range of a publisher's log that its stream did not deliver. */
+export interface LogGap {
+  publisher: string
+  /** The log's epoch. */
+  epoch: number
+  /** The last sequence number before the gap. */
+  after: number
+  /** Undefined to fetch all that peers have of a departed publisher. */
+  to: number | undefined
+  /**
+   * When the stream was last complete, in wall-clock ms. A newer subscription gets nothing from before its creation.
+   */
+  known: number
+}
+
+export interface GapRepairComponents {
+  clock: Clock
+  gap: LogGap
+  subscription: ReliableSubscription
+  /** Assigns the reader ID that responses are routed by. */
+  register(make: (id: number) => FollowedLog): FollowedLog
+  ask(peer: string, fetch: Fetch): void
+  /** The live peers. */
+  others(): string[]
+  /** Reports entries that no log holds. */
+  lost(messages: number): void
+  /** Peers know of these entries of an absent publisher but no longer hold them. */
+  unavailable(from: number, to: number): void
+  /** Called once every entry is delivered or reported as lost. */
+  done(repair: GapRepair): void
+}
+
+/** After this many polls of a live publisher without progress (one minute), the rest is reported as missing. */
+const MAX_IDLE_POLLS = 12
+
+/** Reads from the publisher's log, or from replicas while the publisher is gone. */
+export class GapRepair {
+  readonly pattern: string
+  readonly log: FollowedLog
+  readonly #c: GapRepairComponents
+  /** Entries up to this one are delivered or reported as lost. */
+  at: number
+  #idlePolls = 0
+  #stopped = false
+
+  constructor(components: GapRepairComponents) {
+    const { clock, gap, subscription, register, ask, others } = components
+    this.#c = components
+    this.pattern = subscription.pattern
+    this.at = gap.after
+    const begin = { beginning: 'position' as const, value: gap.after }
+    const at = { epoch: gap.epoch, sequence: gap.after }
+    this.log = register((id) => {
+      const reader = new LogReader(id, gap.publisher, this.pattern, begin, at)
+      return new FollowedLog(reader, {
+        ...{ clock, ask, others, replica: undefined },
+        room: () => this.#room(),
+        brought: (_log, brought) => this.#deliver(brought),
+        unavailable: components.unavailable,
+        isFeed: false,
+        nobody: () => this.#nobody()
+      })
+    })
+  }
+
+  #nobody(): void {
+    if (this.#c.gap.to === undefined) this.#end()
+  }
+
+  /** A repair keeps no replica. */
+  get logs(): Iterable<FollowedLog> {
+    return []
+  }
+
+  #room(): FetchCapacity {
+    return this.#c.subscription.room
+  }
+
+  start(): void {
+    if (this.#c.gap.to === undefined) this.log.seek()
+    else this.log.up()
+  }
+
+  /** An open-ended repair stops when the publisher returns, because only its stream preserves causal order. */
+  up(peer: string): void {
+    if (peer !== this.log.publisher) return
+    if (this.#c.gap.to === undefined) this.#end()
+    else this.log.up()
+  }
+
+  /** A bounded repair stops if the publisher leaves again. */
+  down(peer: string): void {
+    if (peer === this.log.publisher && this.#c.gap.to !== undefined) this.#end()
+    else this.log.down(peer)
+  }
+
+  broken(peer: string): void {
+    this.log.broken(peer)
+  }
+
+  poll(): void {
+    const { others, gap } = this.#c
+    this.#idlePolls = others().includes(gap.publisher) ? this.#idlePolls + 1 : 0
+    if (this.#idlePolls < MAX_IDLE_POLLS) this.log.poll()
+    else this.#reached(gap.to ?? this.at)
+  }
+
+  #deliver({ after, entries, restarted }: FetchResult): void {
+    const { subscription, gap } = this.#c
+    const { publisher, epoch, known } = gap
+    const to = gap.to ?? Number.POSITIVE_INFINITY
+    // An empty response does not count as progress.
+    if (this.log.reader.received!.sequence > this.at) this.#idlePolls = 0
+    // The log was replaced or rolled back, so the requested entries are gone.
+    if (restarted) {
+      this.#reached(to)
+      return
+    }
+    this.#missing(Math.min(after, to))
+    for (const { sequence, time, topic, bytes } of entries) {
+      const place = { publisher, epoch, sequence, time }
+      const wanted = sequence <= to && (subscription.created <= known || time >= subscription.created)
+      if (!wanted || !subscription.offerLogged(publisher, topic, bytes, place, this)) this.settled(place, bytes.length)
+    }
+    this.at = Math.min(this.log.reader.received!.sequence, to)
+    if (this.at >= (gap.to ?? this.log.aim)) this.#end()
+  }
+
+  /** Reports the remainder up to `to` as lost and ends the repair. */
+  #reached(to: number): void {
+    this.#missing(to)
+    this.#end()
+  }
+
+  #missing(before: number): void {
+    const messages = before - this.at
+    if (messages <= 0) return
+    const { publisher, epoch } = this.#c.gap
+    this.#c.subscription.missed({ publisher, epoch, sequence: before, time: 0 }, messages, this)
+    this.#c.lost(messages)
+    this.at = before
+  }
+
+  /** Returns the credit of a settled message. `bytes` is undefined for a gap notice. */
+  settled({ epoch, sequence }: LogOffset, bytes: number | undefined): void {
+    if (this.#stopped) return
+    this.#idlePolls = 0
+    const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
+    this.log.settled(epoch, sequence, room)
+  }
+
+  #end(): void {
+    this.stop()
+    this.#c.done(this)
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.log.stop()
+  }
+}

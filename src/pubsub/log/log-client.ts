@@ -1,0 +1,215 @@
+/** Manages this node's log readers: the feeds of log-based subscriptions, and gap repairs. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_DEPARTED } from '../../../protocols/publish-subscribe/constants.ts'
+import type { DepartedLog, DepartedLogs, Entries, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import { covers } from '../../base/core/topic-pattern.ts'
+import type { QueueLimits } from '../../base/core/watermarks.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { Membership } from '../../membership/types.ts'
+import type { Store } from '../../storage/types.ts'
+import type { LogLimits } from '../limits.ts'
+import type { ReliableSubscription } from '../reliable-subscription.ts'
+import type { PubSubEvent, SubscribeOptions } from '../types.ts'
+import { CursorStore } from './cursor-store.ts'
+import type { FollowedLog } from './followed-log.ts'
+import { GapRepair, type LogGap } from './gap-repair.ts'
+import { LogFeed } from './log-feed.ts'
+import { LogReplicas } from './log-replicas.ts'
+import { logStartOf } from './log-start.ts'
+import type { Feed, ReadableLog } from './types.ts'
+
+export interface LogClientComponents {
+  clock: Clock
+  membership: Membership
+  limits: LogLimits
+  /** Sends a fetch request. The peer may be this node. */
+  ask(peer: string, fetch: Fetch): void
+  emit(event: PubSubEvent): void
+}
+
+export class LogClient {
+  readonly #c: LogClientComponents
+  readonly #unsubscribe: () => void
+  readonly #feeds = new Set<LogFeed | GapRepair>()
+  readonly #readers = new Map<number, FollowedLog>()
+  readonly #replicas = new LogReplicas()
+  /** The agent and name of each open durable subscription. */
+  readonly #names = new Set<string>()
+  #store: Store | undefined
+  #serial = 0
+  #timer: Timer | undefined
+
+  constructor(components: LogClientComponents) {
+    this.#c = components
+    this.#unsubscribe = components.membership.subscribe((event) => {
+      if (event.kind !== 'member-up' && event.kind !== 'member-down') return
+      const { peer, incarnation } = event.member.record
+      for (const feed of this.#feeds) {
+        if (event.kind === 'member-up') feed.up(peer, incarnation)
+        else feed.down(peer)
+      }
+    })
+  }
+
+  /** Sets the store for cursors. */
+  open(store: Store): void {
+    this.#store = store
+  }
+
+  /** Throws `ERR_NO_DATA_DIR`, `ERR_ALREADY_REGISTERED`. */
+  check(owner: string, { durable, name }: SubscribeOptions): void {
+    if (!durable) return
+    if (!this.#store?.durable) {
+      throw new MeshError('ERR_NO_DATA_DIR', 'A durable subscription requires a node with a dataDir.', {
+        details: { key: 'durable' }
+      })
+    }
+    if (this.#names.has(keyOf(owner, name!))) {
+      const message = `Agent "${owner}" already has an open durable subscription named "${name}".`
+      throw new MeshError('ERR_ALREADY_REGISTERED', message, { details: { name } })
+    }
+  }
+
+  /** Starts the feed of a subscription that has passed `check`. */
+  feed(subscription: ReliableSubscription, options: SubscribeOptions, limits: QueueLimits): Feed {
+    const { pattern, owner } = subscription
+    const { clock, ask, emit, membership } = this.#c
+    const { durable, name } = options
+    const cursors = durable ? new CursorStore(this.#store!, owner, name!) : undefined
+    const feed = new LogFeed({
+      ...{ clock, ask, emit, limits: this.#c.limits, pattern, cursors, subscription },
+      from: logStartOf(options.from),
+      room: limits.maxQueue,
+      members: () => [membership.self.peer, ...this.#others()],
+      register: (make) => this.#register(make),
+      unregister: ({ reader, replica }) => {
+        this.#readers.delete(reader.id)
+        if (replica !== undefined) this.#replicas.forget(replica)
+      }
+    })
+    this.#feeds.add(feed)
+    const key = keyOf(owner, name ?? '')
+    if (durable) this.#names.add(key)
+    this.#watch()
+    const ready = feed.start()
+    let forgetting = false
+    const close = async () => {
+      try {
+        await feed.close()
+      } finally {
+        this.#feeds.delete(feed)
+        if (durable && !forgetting) this.#names.delete(key)
+      }
+    }
+    const forget = async (closed: Promise<void>) => {
+      if (cursors === undefined) return closed
+      if (!this.#feeds.has(feed)) this.check(owner, options)
+      this.#names.add(key)
+      forgetting = true
+      try {
+        await closed
+        await cursors.forget()
+      } finally {
+        this.#names.delete(key)
+      }
+    }
+    return {
+      ready,
+      settled: (place, bytes) => feed.settled(place, bytes),
+      unfetched: () => feed.unfetched(),
+      close,
+      forget
+    }
+  }
+
+  #others(): string[] {
+    return [...this.#c.membership.members()].map(({ record }) => record.peer)
+  }
+
+  #register(make: (id: number) => FollowedLog): FollowedLog {
+    const log = make(++this.#serial)
+    this.#readers.set(log.reader.id, log)
+    return log
+  }
+
+  /** Repairs a gap. Resolves with the position reached once the gap is filled, reported as lost or abandoned. */
+  repair(subscription: ReliableSubscription, gap: LogGap): Promise<number> {
+    const { clock, ask, emit } = this.#c
+    const { promise, resolve } = Promise.withResolvers<number>()
+    const end = () => {
+      this.#feeds.delete(repair)
+      this.#readers.delete(repair.log.reader.id)
+      resolve(repair.at)
+    }
+    const repair = new GapRepair({
+      ...{ clock, ask, gap, subscription, done: end },
+      register: (make) => this.#register(make),
+      others: () => this.#others(),
+      unavailable: (from, to) => {
+        const { owner, pattern } = subscription
+        emit({ kind: 'publications-unavailable', owner, pattern, publisher: gap.publisher, from, to })
+      },
+      lost: (packets) => emit({ kind: 'lost', publisher: gap.publisher, channel: undefined, packets })
+    })
+    const closed = () => {
+      repair.stop()
+      end()
+    }
+    subscription.signal.addEventListener('abort', closed, { once: true })
+    this.#feeds.add(repair)
+    this.#watch()
+    repair.start()
+    return promise.finally(() => subscription.signal.removeEventListener('abort', closed))
+  }
+
+  #watch(): void {
+    this.#timer ??= this.#c.clock.after(this.#c.limits.poll, () => {
+      this.#timer = undefined
+      for (const feed of this.#feeds) feed.poll()
+      if (this.#feeds.size > 0) this.#watch()
+    })
+  }
+
+  entries(peer: string, frame: Entries): void {
+    const log = this.#readers.get(frame.reader)
+    log?.entries(peer, frame)
+    if (log?.replica !== undefined) this.#replicas.extended(log.replica)
+  }
+
+  /** The publishers that subscriptions here have read and that left after `since` (wall-clock ms). */
+  departedSince(pattern: string, since: number): DepartedLog[] {
+    return [...this.#feeds]
+      .flatMap((feed) => (feed instanceof LogFeed && covers(feed.pattern, pattern) ? feed.departedSince(since) : []))
+      .slice(-MAX_DEPARTED)
+  }
+
+  discovered(peer: string, departed: DepartedLogs): void {
+    for (const feed of this.#feeds) if (feed instanceof LogFeed) feed.discovered(peer, departed)
+  }
+
+  broken(peer: string): void {
+    for (const feed of this.#feeds) feed.broken(peer)
+  }
+
+  /** Returns the most advanced local replica of the publisher that is complete for the pattern. */
+  replica(publisher: string, pattern: string): ReadableLog | undefined {
+    let best: ReadableLog | undefined
+    for (const feed of this.#feeds) {
+      if (!covers(feed.pattern, pattern)) continue
+      for (const { publisher: of, replica } of feed.logs) {
+        if (of === publisher && replica !== undefined && replica.last > (best?.last ?? 0)) best = replica
+      }
+    }
+    return best
+  }
+
+  stop(): void {
+    this.#unsubscribe()
+    this.#timer?.cancel()
+  }
+}
+
+function keyOf(owner: string, name: string): string {
+  return `${owner}\n${name}`
+}

@@ -1,0 +1,287 @@
+/** Feeds one subscription from the logs of all publishers and saves its cursors. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import { ANY_PUBLISHER } from '../../../protocols/publish-subscribe/constants.ts'
+import type { DepartedLog, DepartedLogs, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import type { Clock } from '../../base/ports.ts'
+import { WriteBehind } from '../../storage/write-behind.ts'
+import { CursorExpiry } from '../core/cursor-expiry.ts'
+import { type FetchCapacity, type FetchResult, type LogCheckpoint, LogReader } from '../core/log-reader.ts'
+import { mayHaveHeard } from '../core/witness.ts'
+import type { LogLimits } from '../limits.ts'
+import type { ReliableSubscription } from '../reliable-subscription.ts'
+import type { LogOffset, PubSubEvent } from '../types.ts'
+import type { CursorStore } from './cursor-store.ts'
+import { FollowedLog } from './followed-log.ts'
+import { beginningWith, type LogStart } from './log-start.ts'
+
+export interface LogFeedComponents {
+  clock: Clock
+  limits: LogLimits
+  pattern: string
+  from: LogStart
+  /** The subscription's capacity, shared by all publishers. */
+  room: FetchCapacity
+  /** Undefined unless the subscription is durable. */
+  cursors: CursorStore | undefined
+  subscription: ReliableSubscription
+  /** Assigns the reader ID that responses are routed by. */
+  register(make: (id: number) => FollowedLog): FollowedLog
+  unregister(log: FollowedLog): void
+  ask(peer: string, fetch: Fetch): void
+  /** All live members, including this node. */
+  members(): string[]
+  emit(event: PubSubEvent): void
+}
+
+/** Delay before retrying a failed cursor write. */
+const RETRY_MS = 1_000
+
+/** Holds one reader per publisher. A stored cursor may lag behind the acknowledgements but is never ahead of them. */
+export class LogFeed {
+  readonly pattern: string
+  readonly #c: LogFeedComponents
+  readonly #logs = new Map<string, FollowedLog>()
+  readonly #live = new Set<string>()
+  readonly #departed: CursorExpiry
+  /** Batches the cursor writes of a durable subscription. */
+  readonly #cursorWriter: WriteBehind | undefined
+  #from: LogStart
+  #created: number
+  #started = false
+  /** Wall-clock ms when it resumed from stored positions; undefined for a new subscription. */
+  #resumedAt: number | undefined
+  /** Peers whose list of departed publishers is awaited. */
+  readonly #asked = new Set<string>()
+  /** Once set, newly discovered publishers are read from the subscription's creation time. */
+  #established = false
+  #closed = false
+
+  constructor(components: LogFeedComponents) {
+    this.#c = components
+    this.pattern = components.pattern
+    this.#from = components.from
+    this.#created = Math.floor(components.clock.now())
+    this.#departed = new CursorExpiry(components.limits.retention.age)
+    const { clock, cursors, limits } = components
+    const write = cursors && ((publishers: readonly string[]) => this.#write(cursors, publishers))
+    this.#cursorWriter = write && new WriteBehind({ clock, linger: limits.cursor, retry: RETRY_MS, write })
+  }
+
+  unfetched(): number {
+    return this.#logs.values().reduce((sum, { reader }) => sum + reader.unfetched, 0)
+  }
+
+  get logs(): Iterable<FollowedLog> {
+    return this.#logs.values()
+  }
+
+  /**
+   * Resolves once every live publisher has answered and durable cursors are saved. Rejects with `ERR_STORAGE` if a new
+   * subscription cannot be stored, or `ERR_CONFIG` if its name belongs to another pattern.
+   */
+  async start(): Promise<void> {
+    await this.#resume()
+    if (this.#closed) return
+    this.#started = true
+    const members = this.#c.members()
+    // Register all members first, or the first reader would get more than its share of credit.
+    for (const peer of members) {
+      this.#live.add(peer)
+      this.#departed.back(peer)
+    }
+    for (const peer of members) (this.#logs.get(peer) ?? this.#log(peer, undefined)).up()
+    this.#established = true
+    // Peers may have more entries of departed publishers.
+    for (const log of this.#logs.values()) log.seek()
+    for (const peer of members) this.#discover(peer)
+    // Only live members can answer.
+    await Promise.all(members.map((peer) => this.#logs.get(peer)!.answered.promise))
+    // A failed write is harmless: without a cursor, reading resumes from the creation time.
+    await this.#cursorWriter?.attempt()
+  }
+
+  async #resume(): Promise<void> {
+    const { cursors, pattern } = this.#c
+    const now = this.#c.clock.now()
+    for (const { publisher, epoch, sequence, time = 0 } of this.#from.after ?? []) {
+      const mark = Number.isSafeInteger(time) && time > 0 ? { sequence, time } : undefined
+      this.#log(publisher, { epoch, sequence, mark })
+      this.#departed.left(publisher, now)
+    }
+    if (cursors === undefined) return
+    const remembered = await cursors.load()
+    if (this.#closed) return
+    if (remembered === undefined) {
+      await cursors.write([cursors.made({ pattern, created: this.#created, from: this.#from })])
+      return
+    }
+    if (remembered.pattern !== pattern) {
+      throw new MeshError(
+        'ERR_CONFIG',
+        `name: this durable subscription already exists with the pattern "${remembered.pattern}". Use that pattern or another name.`,
+        {
+          details: { key: 'name', pattern: remembered.pattern }
+        }
+      )
+    }
+    this.#created = remembered.created
+    this.#resumedAt = now
+    this.#from = remembered.from
+    this.#established = true
+    const positions = [...remembered.positions].sort(([, a], [, b]) => (a.lived ?? now) - (b.lived ?? now))
+    for (const [publisher, at] of positions) {
+      this.#log(publisher, at)
+      this.#departed.left(publisher, at.lived ?? now)
+    }
+  }
+
+  #log(publisher: string, at: LogCheckpoint | undefined): FollowedLog {
+    const { clock, limits, cursors, ask, members, register } = this.#c
+    const begin = beginningWith(publisher, this.#from, this.#created, this.#established)
+    const log = register((id) => {
+      const reader = new LogReader(id, publisher, this.pattern, begin, at)
+      return new FollowedLog(reader, {
+        ...{ clock, ask, replica: cursors && limits.replica },
+        others: () => members().filter((peer) => peer !== publisher),
+        room: () => this.#creditShare(),
+        isFeed: true,
+        unavailable: (from, to) => {
+          const { owner, pattern } = this.#c.subscription
+          this.#c.emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
+        },
+        brought: (log, brought) => this.#deliver(log, brought)
+      })
+    })
+    this.#logs.set(publisher, log)
+    return log
+  }
+
+  /** Divides the capacity among live publishers. Departed ones supply too little to need a share. */
+  #creditShare(): FetchCapacity {
+    const { messages, bytes } = this.#c.room
+    const share = (whole: number) => Math.max(1, Math.floor(whole / Math.max(1, this.#live.size)))
+    return { messages: share(messages), bytes: share(bytes) }
+  }
+
+  /** Handles a member that joined. `began` is its start time in wall-clock ms. */
+  up(peer: string, began: number): void {
+    if (!this.#started || this.#closed) return
+    this.#live.add(peer)
+    this.#departed.back(peer)
+    const log = this.#logs.get(peer) ?? this.#log(peer, undefined)
+    log.up()
+    // It may have replicas of departed publishers.
+    for (const other of this.#logs.values()) other.seek(began)
+    this.#discover(peer, began)
+  }
+
+  /** Asks a peer, running since `began`, for publishers that came and went while this subscription was closed. */
+  #discover(peer: string, began = 0): void {
+    const { kind } = this.#from
+    if (this.#resumedAt === undefined || !mayHaveHeard(began, this.#resumedAt) || kind === 'sequence') return
+    const since = kind === 'time' ? this.#from.value : this.#created
+    this.#asked.add(peer)
+    this.#c.ask(peer, { ...this.#logs.get(peer)!.reader.digest(), publisher: ANY_PUBLISHER, value: since })
+  }
+
+  departedSince(since: number): DepartedLog[] {
+    return [...this.#logs].flatMap(([publisher, { origin, hasEntries, replica }]) => {
+      const isRecent =
+        (this.#departed.since(publisher) ?? -1) >= Math.max(since, this.#c.clock.now() - this.#c.limits.retention.age)
+      return isRecent && hasEntries && origin && replica ? [{ publisher, ...origin }] : []
+    })
+  }
+
+  discovered(peer: string, { reader, logs }: DepartedLogs): void {
+    if (this.#closed || this.#logs.get(peer)?.reader.id !== reader || !this.#asked.delete(peer)) return
+    for (const { publisher, epoch, sequence } of logs) {
+      if (publisher === '' || this.#logs.has(publisher)) continue
+      this.#departed.left(publisher, this.#c.clock.now())
+      this.#log(publisher, { epoch, sequence: this.#from.kind === 'start' ? 0 : sequence }).seek()
+    }
+  }
+
+  down(peer: string): void {
+    this.#asked.delete(peer)
+    if (this.#live.delete(peer)) {
+      this.#departed.left(peer, this.#c.clock.now())
+      this.#cursorWriter?.changed(peer)
+    }
+    for (const log of this.#logs.values()) log.down(peer)
+  }
+
+  broken(peer: string): void {
+    for (const log of this.#logs.values()) log.broken(peer)
+  }
+
+  poll(): void {
+    for (const log of this.#logs.values()) log.poll()
+    // Starting again from a fixed sequence number would report a false gap.
+    if (this.#from.kind !== 'sequence') this.#forgetDeparted()
+  }
+
+  #forgetDeparted(): void {
+    const isSilent = (publisher: string): boolean => (this.#logs.get(publisher)?.reader.received?.sequence ?? 0) === 0
+    for (const publisher of this.#departed.forgettable(this.#c.clock.now(), isSilent)) {
+      const log = this.#logs.get(publisher)!
+      const { position, received } = log.reader
+      // Some of its messages are still unacknowledged.
+      if (position?.sequence !== received?.sequence) continue
+      log.stop()
+      this.#c.unregister(log)
+      this.#logs.delete(publisher)
+      this.#departed.back(publisher)
+      this.#cursorWriter?.changed(publisher)
+    }
+  }
+
+  #deliver(log: FollowedLog, { after, entries, missing, restarted }: FetchResult): void {
+    const { subscription, emit } = this.#c
+    const { publisher, reader } = log
+    const { epoch } = reader.received!
+    if (restarted) emit({ kind: 'lost', publisher, channel: undefined, packets: undefined })
+    if (missing > 0) {
+      emit({ kind: 'lost', publisher, channel: undefined, packets: missing })
+      subscription.missed({ publisher, epoch, sequence: after, time: 0 }, missing)
+    }
+    for (const { sequence, time, topic, bytes } of entries) {
+      const place = { publisher, epoch, sequence, time }
+      const taken = !reader.wasProcessed(sequence) && subscription.offerLogged(publisher, topic, bytes, place)
+      if (!taken) this.settled(place, bytes.length)
+    }
+    this.#cursorWriter?.changed(publisher)
+  }
+
+  /** Advances the cursor and returns credit. `bytes` is undefined for a gap notice. */
+  settled({ publisher, epoch, sequence, time }: LogOffset, bytes: number | undefined): void {
+    if (this.#closed) return
+    const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
+    this.#logs.get(publisher)?.settled(epoch, sequence, room, time)
+    this.#cursorWriter?.changed(publisher)
+  }
+
+  /** Saves the cursors of these publishers. */
+  async #write(cursors: CursorStore, publishers: readonly string[]): Promise<void> {
+    const now = this.#c.clock.now()
+    const changes = publishers.flatMap((publisher) => {
+      const log = this.#logs.get(publisher)
+      if (log === undefined) return [cursors.without(publisher)]
+      const position = log.reader.checkpoint
+      const lived = Math.floor(this.#departed.since(publisher) ?? now)
+      return position === undefined ? [] : [cursors.at(publisher, position, lived)]
+    })
+    if (changes.length > 0) await cursors.write(changes)
+  }
+
+  /** Resolves once the cursors are on disk. Rejects with `ERR_STORAGE`. */
+  async close(): Promise<void> {
+    if (this.#closed) return
+    this.#closed = true
+    for (const log of this.#logs.values()) {
+      log.stop()
+      this.#c.unregister(log)
+    }
+    await this.#cursorWriter?.close()
+  }
+}

@@ -1,0 +1,53 @@
+import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
+import { LogTail, type LogTailLimits } from '../core/log-tail.ts'
+import { TailScan } from './scan.ts'
+import type { LogScan, ReadableLog } from './types.ts'
+
+/**
+ * In-memory replica of the latest entries that a subscription read from a publisher. Peers fetch from it when the
+ * publisher is gone.
+ */
+export class LogReplica implements ReadableLog {
+  readonly #limits: LogTailLimits
+  #recent: LogTail
+  epoch = 0
+  last = 0
+
+  constructor(limits: LogTailLimits) {
+    this.#limits = limits
+    this.#recent = new LogTail(limits)
+  }
+
+  get first(): number {
+    return this.#recent.base + 1
+  }
+
+  get bytes(): number {
+    return this.#recent.bytes
+  }
+
+  clear(): void {
+    this.#recent.clear(this.last)
+  }
+
+  /** Appends the matching entries in `(after, to]`. Starts afresh unless that range continues from `last`. */
+  extend(epoch: number, after: number, to: number, entries: readonly LogEntry[]): void {
+    if (epoch !== this.epoch || after !== this.last) this.#recent = new LogTail(this.#limits, after)
+    for (const { sequence, time, topic, bytes } of entries) this.#recent.push(sequence, time, topic, bytes)
+    this.epoch = epoch
+    this.last = to
+  }
+
+  end(): number {
+    return this.last
+  }
+
+  /** Replicas have no time index. */
+  before(): number {
+    return this.#recent.base
+  }
+
+  scan(after: number): LogScan {
+    return new TailScan(this, this.#recent, after)
+  }
+}

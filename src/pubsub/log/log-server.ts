@@ -1,0 +1,321 @@
+/** Serves fetch requests from this node's publication log and its replicas of other logs. */
+
+import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
+import { EntriesWriter, markEntries } from '../../../protocols/publish-subscribe/log-codec.ts'
+import type { Fetch, LogEntry, LogMark } from '../../../protocols/publish-subscribe/messages.ts'
+import { matches } from '../../base/core/topic-pattern.ts'
+import { findDivergence } from './divergence.ts'
+import type { LogScan, ReadableLog } from './types.ts'
+import { Watches } from './watches.ts'
+
+export interface LogServerComponents {
+  own: ReadableLog
+  /** Returns a local replica that is complete for the pattern. */
+  replica(publisher: string, pattern: string, epoch: number): ReadableLog | undefined
+  /** Whether the peer may receive matching entries. The log's length is never restricted. */
+  reads(peer: string, pattern: string): boolean
+  /** Returns false if the link is full. `pump` is called when it drains. */
+  send(peer: string, kind: number, body: Uint8Array): boolean
+  unreadable(peer: string, error: unknown): void
+  /** Maximum readers per peer. */
+  readers: number
+  /** Called with true when a reader opens, and with false when the last one closes. */
+  read(somebody: boolean): void
+}
+
+/** Server-side state of one reader. */
+interface Reader {
+  readonly peer: string
+  readonly fetch: Fetch
+  readonly log: ReadableLog
+  /** The reader sent a mark, so it understands `markedEntries`. */
+  readonly marked: boolean
+  /** The next frame tells it that its mark is not in the log. */
+  diverged: boolean
+  scan: LogScan
+  /** The last sequence number scanned. */
+  at: number
+  /** The last sequence number covered by an encoded frame. */
+  told: number
+  /** The last sequence number passed to the link. */
+  handed: number
+  granted: { messages: number; bytes: number }
+  sent: { messages: number; bytes: number }
+  /** A response is due even if no entry matches. */
+  owed: boolean
+  /** A disk read is in progress. */
+  busy: boolean
+  gone: boolean
+  /** Entries read but not yet sent. */
+  ahead: { to: number; entries: readonly LogEntry[] } | undefined
+  /** A frame waiting for the link. */
+  frame: { body: Uint8Array; to: number } | undefined
+}
+
+/** About the size of one link write. */
+const FRAME_BYTES = 65_536
+/** After this many non-matching entries, an empty frame advances the reader's cursor. */
+const MAX_SKIPPED_ENTRIES = 1_024
+/** The response for an unknown reader, which makes the subscriber reopen it. */
+const UNKNOWN = { turn: 0, epoch: 0, first: 1, last: 0, to: 0 }
+
+/** Each reader advances on its own credit and never slows the publisher. */
+export class LogServer {
+  readonly #c: LogServerComponents
+  readonly #readers = new Map<string, Map<number, Reader>>()
+  /** Each peer's latest mark, which applies to the fetch that follows it. */
+  readonly #marks = new Map<string, LogMark & { reader: number }>()
+  readonly #watches = new Watches<Reader>()
+
+  constructor(components: LogServerComponents) {
+    this.#c = components
+  }
+
+  fetch(peer: string, fetch: Fetch): void {
+    const readers = this.#readers.get(peer)
+    const known = readers?.get(fetch.reader)
+    const mark = this.#marks.get(peer)
+    this.#marks.delete(peer)
+    if (fetch.turn === 0 && fetch.beginning === 'position') {
+      this.#marks.set(peer, { reader: fetch.reader, sequence: fetch.value, time: fetch.epoch })
+    }
+    if (fetch.turn === 0) this.#drop(known)
+    else if (fetch.beginning !== 'more')
+      this.#open(peer, fetch, known, mark?.reader === fetch.reader ? mark : undefined)
+    else if (known?.fetch.turn === fetch.turn) this.#renew(known, fetch)
+    else this.#c.send(peer, FRAME.entries, new EntriesWriter(0).finish({ ...UNKNOWN, reader: fetch.reader }))
+  }
+
+  #renew(reader: Reader, { messages, bytes, value }: Fetch): void {
+    reader.granted.messages = Math.max(reader.granted.messages, messages)
+    reader.granted.bytes = Math.max(reader.granted.bytes, bytes)
+    // Nothing is in flight, so respond to confirm that the reader is still open.
+    if (value >= reader.told) reader.owed = true
+    this.#serve(reader)
+  }
+
+  #open(peer: string, fetch: Fetch, known: Reader | undefined, mark: LogMark | undefined): void {
+    const log = fetch.publisher === '' ? this.#c.own : this.#c.replica(fetch.publisher, fetch.pattern, fetch.epoch)
+    const digest = fetch.beginning === 'digest'
+    if (!digest) this.#drop(known)
+    if (log === undefined) return
+    const end = fetch.beginning === 'now' ? log.end() : undefined
+    const at = typeof end === 'number' ? end : beginningOf(fetch, log, (mark?.sequence ?? 0) > 0)
+    const { messages, bytes } = fetch
+    const reader: Reader = {
+      marked: mark !== undefined && log.mark !== undefined,
+      diverged: false,
+      ...{ peer, fetch, log, at, told: at, handed: at, scan: log.scan(at) },
+      ...{ granted: { messages, bytes }, sent: { messages: 0, bytes: 0 } },
+      ...{ owed: true, busy: false, gone: false, ahead: undefined, frame: undefined }
+    }
+    if (digest) {
+      this.#c.send(peer, FRAME.entries, this.#finish(reader, new EntriesWriter(at), at))
+      return
+    }
+    const readers = this.#readers.get(peer) ?? new Map<number, Reader>()
+    if (readers.size >= this.#c.readers) return
+    this.#readers.set(peer, readers.set(fetch.reader, reader))
+    this.#c.read(true)
+    if (end instanceof Promise) this.#await(reader, end)
+    else if (mark !== undefined && needsCheck(fetch, log, mark)) this.#await(reader, this.#resume(reader, mark))
+    else this.#serve(reader)
+  }
+
+  /** Finds where a reader continues, which is before its position if the log was restored from a copy. */
+  async #resume(reader: Reader, mark: LogMark): Promise<number> {
+    const { log, peer, at } = reader
+    try {
+      const common = await findDivergence(log, mark)
+      if (common === undefined) return at
+      reader.diverged = true
+      if (log === this.#c.own) return Math.max(log.first - 1, Math.min(at, common))
+    } catch (error) {
+      this.#c.unreadable(peer, error)
+    }
+    // A replica of another history is of no use to the reader.
+    this.#drop(reader)
+    return at
+  }
+
+  /** Serves the reader once its starting point is known. */
+  #await(reader: Reader, end: Promise<number>): void {
+    reader.busy = true
+    void end.then((at) => {
+      reader.busy = false
+      if (reader.gone) return
+      reader.scan.close()
+      reader.scan = reader.log.scan(at)
+      reader.at = reader.told = reader.handed = at
+      this.#serve(reader)
+    })
+  }
+
+  #drop(reader: Reader | undefined): void {
+    if (reader === undefined || reader.gone) return
+    reader.gone = true
+    reader.scan.close()
+    const readers = this.#readers.get(reader.peer)
+    readers?.delete(reader.fetch.reader)
+    if (readers?.size === 0) this.#readers.delete(reader.peer)
+    if (this.#readers.size === 0) this.#c.read(false)
+  }
+
+  /** Sends entries until the log, the credit or the link's capacity runs out. */
+  #serve(reader: Reader): void {
+    while (!reader.busy && !reader.gone && this.#flush(reader)) {
+      const room = reader.sent.messages < reader.granted.messages && reader.sent.bytes < reader.granted.bytes
+      if (reader.ahead !== undefined && room) {
+        this.#frame(reader, reader.ahead.entries, reader.ahead.to)
+        continue
+      }
+      if (reader.ahead === undefined && room && reader.at < reader.log.last) {
+        const chunk = reader.scan.next(FRAME_BYTES)
+        if (chunk instanceof Promise) {
+          reader.busy = true
+          chunk
+            .then(
+              (found) => this.#found(reader, found),
+              (error) => {
+                if (!reader.gone) this.#c.unreadable(reader.peer, error)
+                this.#drop(reader)
+              }
+            )
+            .finally(() => {
+              reader.busy = false
+              this.#serve(reader)
+            })
+        } else this.#found(reader, chunk)
+        continue
+      }
+      if (!reader.owed) return
+      this.#queueFrame(reader, new EntriesWriter(reader.told), reader.at)
+    }
+  }
+
+  #found(reader: Reader, { after, to, entries }: { after: number; to: number; entries: readonly LogEntry[] }): void {
+    if (after > reader.at) {
+      // Entries are missing. Report the progress before them first, so that the next frame shows the exact gap.
+      if (reader.told < reader.at) this.#queueFrame(reader, new EntriesWriter(reader.told), reader.at)
+      reader.told = reader.at = after
+      reader.owed = true
+    }
+    reader.ahead = { to, entries }
+  }
+
+  /** Encodes the matching entries that fit the frame and the credit. The rest stay in `ahead`. */
+  #frame(reader: Reader, entries: readonly LogEntry[], to: number): void {
+    const { granted, sent, fetch } = reader
+    const writer = new EntriesWriter(reader.told)
+    const isAllowed = this.#c.reads(reader.peer, fetch.pattern)
+    const since = fetch.beginning === 'time' ? fetch.value : 0
+    let count = 0
+    for (const entry of entries) {
+      if (sent.messages >= granted.messages || sent.bytes >= granted.bytes || writer.length >= FRAME_BYTES) break
+      count++
+      if (!isAllowed || entry.time < since || !matches(fetch.pattern, entry.topic)) continue
+      writer.add(entry)
+      sent.messages++
+      sent.bytes += entry.bytes.length
+    }
+    const whole = count === entries.length
+    reader.ahead = whole ? undefined : { to, entries: entries.slice(count) }
+    reader.at = whole ? to : entries[count]!.sequence - 1
+    if (writer.length > 0 || reader.owed || reader.at - reader.told >= MAX_SKIPPED_ENTRIES)
+      this.#queueFrame(reader, writer, reader.at)
+  }
+
+  #queueFrame(reader: Reader, writer: EntriesWriter, to: number): void {
+    const body = this.#finish(reader, writer, to)
+    reader.frame = { body: reader.marked ? markEntries(reader.log.mark!, reader.diverged, body) : body, to }
+    reader.diverged = false
+    reader.told = to
+    reader.owed = false
+  }
+
+  #finish(
+    { fetch: { reader, turn }, log: { epoch, first, last } }: Reader,
+    writer: EntriesWriter,
+    to: number
+  ): Uint8Array {
+    return writer.finish({ reader, turn, epoch, first, last, to })
+  }
+
+  #flush(reader: Reader): boolean {
+    if (reader.frame === undefined) return true
+    if (!this.#c.send(reader.peer, reader.marked ? FRAME.markedEntries : FRAME.entries, reader.frame.body)) return false
+    reader.handed = reader.frame.to
+    reader.frame = undefined
+    this.#watches.handed(reader)
+    return true
+  }
+
+  #ownReaders(): Reader[] {
+    return [...this.#readers.values()].flatMap((readers) =>
+      [...readers.values()].filter(({ log }) => log === this.#c.own)
+    )
+  }
+
+  /** For each reader of this node's log that is behind `newest`: its peer and the entries still to send. */
+  behind(newest: number): { peer: string; entries: number }[] {
+    return this.#ownReaders()
+      .map(({ peer, at, handed, frame }) => ({ peer, entries: newest - (frame === undefined ? at : handed) }))
+      .filter(({ entries }) => entries > 0)
+  }
+
+  /** Tells every reader how long the log is, including readers that have no room for more. */
+  reportHead(): void {
+    for (const reader of this.#ownReaders()) reader.owed = true
+    this.pump()
+  }
+
+  /** The authorized readers of this node's log that match the topic. */
+  wanting(topic: string): Reader[] {
+    return this.#ownReaders().filter(({ peer, fetch: { pattern } }) => {
+      return matches(pattern, topic) && this.#c.reads(peer, pattern)
+    })
+  }
+
+  /**
+   * Counts the topic's readers. After `begin`, calls `reached` as each is sent `sequence`. `begin` returns a cancel
+   * function.
+   */
+  watch(topic: string, sequence: number, reached: (peer: string) => void): { readers: number; begin(): () => void } {
+    const readers = this.wanting(topic)
+    return { readers: readers.length, begin: () => this.#watches.begin(readers, sequence, reached) }
+  }
+
+  /** Resumes all readers after the log grows or a link drains. */
+  pump(): void {
+    for (const readers of this.#readers.values()) for (const reader of [...readers.values()]) this.#serve(reader)
+  }
+
+  /** Drops the peer's readers after a link failure. The peer will reopen them. */
+  forget(peer: string): void {
+    this.#marks.delete(peer)
+    for (const reader of [...(this.#readers.get(peer)?.values() ?? [])]) this.#drop(reader)
+  }
+
+  stop(): void {
+    for (const peer of [...this.#readers.keys()]) this.forget(peer)
+  }
+}
+
+function needsCheck({ beginning, epoch }: Fetch, log: ReadableLog, { sequence, time }: LogMark): boolean {
+  if (beginning !== 'position' || epoch !== log.epoch || sequence === 0) return false
+  // A replica may simply end before the mark.
+  if (log.mark === undefined) return sequence <= log.last
+  return log.mark.sequence !== sequence || log.mark.time !== time
+}
+
+/** Returns the sequence number after which the scan starts. */
+function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog, hasMark: boolean): number {
+  const start = log.first - 1
+  if (beginning === 'now' || beginning === 'digest') return log.last
+  if (beginning === 'time') return Math.max(start, log.before(value))
+  if (beginning === 'sequence') return Math.max(start, value - 1)
+  if (beginning === 'start' || epoch !== log.epoch) return start
+  // Without a mark, a position beyond the end is the only sign of a restore.
+  if (value > (log.newest ?? log.last) && !hasMark) return Math.max(start, log.began ?? log.last)
+  return Math.max(start, Math.min(value, log.last))
+}

@@ -1,0 +1,41 @@
+import type { StartPosition } from '../../../protocols/publish-subscribe/messages.ts'
+import type { LogOffset, SubscribeOptions } from '../types.ts'
+
+/** The normalised `from` option: where a subscription starts in publishers' logs. */
+export interface LogStart {
+  kind: 'now' | 'start' | 'time' | 'sequence'
+  value: number
+  /** If set, `kind` applies only to this publisher, and the others are read from now on. */
+  publisher: string | undefined
+  /** Positions to resume from, by publisher. */
+  after?: readonly (Omit<LogOffset, 'time'> & { time?: number })[]
+}
+
+export function logStartOf(from: SubscribeOptions['from']): LogStart {
+  if (from === undefined || from === 'now' || from === 'start') {
+    return { kind: from ?? 'now', value: 0, publisher: undefined }
+  }
+  if ('after' in from) return { kind: 'time', value: wholeMs(from.time), publisher: undefined, after: from.after }
+  const publisher = from.publisher?.toString()
+  if (from.sequence !== undefined) return { kind: 'sequence', value: from.sequence, publisher }
+  return { kind: 'time', value: wholeMs(from.time), publisher }
+}
+
+function wholeMs(time: Date | number): number {
+  return Math.max(0, Math.floor(Number(time)))
+}
+
+/**
+ * The start position for a publisher without a cursor. One that is discovered `late` is read from the subscription's
+ * creation time, subject to clock skew.
+ */
+export function beginningWith(
+  publisher: string,
+  { kind, value, publisher: only }: LogStart,
+  created: number,
+  late: boolean
+): { beginning: StartPosition; value: number } {
+  const meant = only === undefined || only === publisher ? kind : 'now'
+  if (meant !== 'now') return { beginning: meant, value }
+  return late ? { beginning: 'time', value: created } : { beginning: 'now', value: 0 }
+}

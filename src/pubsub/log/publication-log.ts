@@ -1,0 +1,217 @@
+/** The append-only log of this node's publications. */
+
+import { decodeRecord, encodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
+import type { LogMark } from '../../../protocols/publish-subscribe/messages.ts'
+import { fingerprint } from '../../base/core/fingerprint.ts'
+import type { Clock, Disk, Timer } from '../../base/ports.ts'
+import { openLog } from '../../storage/open-log.ts'
+import type { SegmentLog } from '../../storage/segment-log.ts'
+import type { StorageReport } from '../../storage/types.ts'
+import { LogTail } from '../core/log-tail.ts'
+import { Retention } from '../core/retention.ts'
+import type { LogLimits } from '../limits.ts'
+import { readEpoch } from './epoch.ts'
+import { DiskScan, TailScan } from './scan.ts'
+import type { LogScan, ReadableLog } from './types.ts'
+
+/** Estimated size of a record's header and topic. */
+const RECORD_OVERHEAD_BYTES = 64
+
+export interface PublicationLogComponents {
+  clock: Clock
+  limits: LogLimits
+  /** The epoch of a new log: this node's incarnation. */
+  epoch: number
+  report: StorageReport
+  /** Called when more entries become readable. */
+  grown(): void
+  /** Called when the write buffer has capacity again. */
+  open(): void
+  /** Called with the number of latest publications that could not be written. */
+  failed(messages: number): void
+}
+
+/**
+ * Entries are numbered from 1. The tail is in memory; with a data folder, the log is also on disk within
+ * `limits.retention`.
+ *
+ * Invariant: readers never see an entry above `last`, because its number may be reused until it is on disk.
+ */
+export class PublicationLog implements ReadableLog {
+  readonly #c: PublicationLogComponents
+  readonly #recent: LogTail
+  readonly #retention: Retention
+  #disk: SegmentLog | undefined
+  epoch: number
+  /** The last sequence number assigned. */
+  #newest = 0
+  last = 0
+  /** The last sequence number written by a previous run. */
+  began = 0
+  /** The last entry's timestamp. It never decreases, even if the clock does. */
+  #time = 0
+  /** The newest entry known to be on disk. */
+  #stored: LogMark = { sequence: 0, time: 0 }
+  /** Bytes awaiting a write. */
+  #unwritten = 0
+  #timer: Timer | undefined
+  #due = false
+  #trimming = false
+  /** Set while there are readers, so that entries are written without delay. */
+  eager = false
+
+  constructor(components: PublicationLogComponents) {
+    this.#c = components
+    this.epoch = components.epoch
+    this.#recent = new LogTail(components.limits.recent)
+    this.#retention = new Retention(components.limits.retention)
+  }
+
+  get durable(): boolean {
+    return this.#disk !== undefined
+  }
+
+  get mark(): LogMark {
+    return this.#disk === undefined ? { sequence: this.last, time: this.#time } : this.#stored
+  }
+
+  get newest(): number {
+    return this.#newest
+  }
+
+  get first(): number {
+    return this.#disk === undefined ? this.#recent.base + 1 : (this.#retention.oldest(this.#c.clock.now()) ?? 1)
+  }
+
+  /** Whether publishers must wait for the disk. */
+  get full(): boolean {
+    return this.#unwritten >= this.#c.limits.unwritten
+  }
+
+  /** Opens or creates the log on disk. Rejects with `ERR_STORAGE`. */
+  async open(disk: Disk): Promise<void> {
+    const { limits, report, epoch } = this.#c
+    this.epoch = await readEpoch(disk, epoch)
+    const log = await openLog(disk, {
+      // Trimming drops whole segments, so small ones keep disk use close to the limit.
+      segmentBytes: Math.ceil(limits.retention.bytes / 16),
+      report,
+      visit: ({ index, payload }) => {
+        const { time } = decodeRecord(index, payload)
+        this.#time = Math.max(time, this.#time)
+        this.#stored = { sequence: index, time }
+        this.#retention.add(index, this.#time, payload.length)
+      },
+      onWritten: (_segment, _base, last) => this.#written(last),
+      onFailed: (last) => this.#lost(last)
+    })
+    this.#disk = log
+    this.#newest = this.last = this.began = this.#recent.base = log.last
+    this.#separateTimes()
+    this.#trim()
+  }
+
+  /**
+   * Readers detect a restored log by its entries' times. While the clock is behind the log, every process would repeat
+   * the last entry's time, so each one moves it forward by its own amount, of up to four seconds.
+   */
+  #separateTimes(): void {
+    const { clock } = this.#c
+    if (clock.now() < this.#time) this.#time += 1 + (fingerprint(`${clock.now()} ${clock.monotonic()}`) % 4_096)
+  }
+
+  /** Returns the entry's sequence number. */
+  append(topic: string, bytes: Uint8Array): number {
+    const time = (this.#time = Math.max(this.#time, Math.floor(this.#c.clock.now())))
+    const sequence = ++this.#newest
+    this.#recent.push(sequence, time, topic, bytes)
+    if (this.#disk === undefined) {
+      this.last = sequence
+      if (this.eager) this.#schedule()
+      return sequence
+    }
+    this.#disk.append(encodeRecord({ time, topic, bytes }))
+    const size = bytes.length + RECORD_OVERHEAD_BYTES
+    this.#unwritten += size
+    if (this.#retention.add(sequence, time, size)) this.#trim()
+    if (this.eager || this.#unwritten >= this.#c.limits.group) this.#schedule()
+    else this.#timer ??= this.#c.clock.after(this.#c.limits.linger, () => this.#write())
+    return sequence
+  }
+
+  /** Batches the writes and reader notifications of one turn. */
+  #schedule(): void {
+    if (this.#due) return
+    this.#due = true
+    this.#c.clock.endOfTurn(() => {
+      this.#due = false
+      if (this.#disk === undefined) this.#c.grown()
+      else this.#write()
+    })
+  }
+
+  #write(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    // Failures are reported through `synced` and `failed`.
+    this.#disk!.sync().catch(() => {})
+  }
+
+  /** Resolves once all appended entries are on disk. Rejects with `ERR_STORAGE`. */
+  async synced(): Promise<void> {
+    await this.#disk?.sync()
+  }
+
+  #written(last: number): void {
+    const time = this.#recent.timeOf(last)
+    if (time !== undefined) this.#stored = { sequence: last, time }
+    this.last = last
+    if (last === this.#newest) this.#unwritten = 0
+    else this.#unwritten = this.#recent.sizeAbove(last, RECORD_OVERHEAD_BYTES)
+    this.#c.grown()
+    this.#c.open()
+  }
+
+  #lost(last: number): void {
+    this.#c.failed(this.#newest - last)
+    this.#newest = last
+    this.#unwritten = 0
+    this.#recent.truncate(last)
+    this.#retention.truncate(last)
+    this.#c.open()
+  }
+
+  /** Runs one trim at a time. The next trim makes up for a skipped or failed one. */
+  #trim(): void {
+    const oldest = this.#retention.oldest(this.#c.clock.now())
+    if (oldest === undefined || this.#trimming) return
+    this.#trimming = true
+    this.#disk!.dropBefore(oldest)
+      .catch(() => {})
+      .finally(() => {
+        this.#trimming = false
+      })
+  }
+
+  end(): number | Promise<number> {
+    const newest = this.#newest
+    if (this.last === newest) return newest
+    // After a failed write, the lost numbers are reused.
+    const reached = () => Math.min(newest, this.last)
+    return this.synced().then(reached, reached)
+  }
+
+  before(time: number): number {
+    return this.#disk === undefined ? this.#recent.base : Math.max(this.first - 1, this.#retention.before(time))
+  }
+
+  scan(after: number): LogScan {
+    const recent = new TailScan(this, this.#recent, after)
+    return this.#disk === undefined ? recent : new DiskScan(this, this.#recent, this.#disk, recent)
+  }
+
+  async close(): Promise<void> {
+    this.#timer?.cancel()
+    await this.#disk?.close()
+  }
+}

@@ -1,0 +1,51 @@
+/** Interfaces shared by publication logs, their replicas and their readers. */
+
+import type { LogEntry, LogMark } from '../../../protocols/publish-subscribe/messages.ts'
+import type { LogOffset } from '../types.ts'
+
+/** All entries in `(after, to]`. */
+export interface Chunk {
+  after: number
+  to: number
+  entries: readonly LogEntry[]
+}
+
+export interface LogScan {
+  /** Returns about `bytes` of entries. At the end, `to` equals `after`. Rejects with `ERR_STORAGE`. */
+  next(bytes: number): Chunk | Promise<Chunk>
+  /** Releases any open file. */
+  close(): void
+}
+
+export interface ReadableLog {
+  readonly epoch: number
+  /** The oldest sequence number, or `last + 1` if the log is empty. */
+  readonly first: number
+  /** The newest readable sequence number. */
+  readonly last: number
+  /** The newest readable entry. Undefined for a replica. */
+  readonly mark?: LogMark
+  /** The newest number written before this run. Undefined for a replica. */
+  readonly began?: number
+  /** The newest number assigned, which may not be readable yet. Undefined for a replica. */
+  readonly newest?: number
+  /** Returns the current end of the log once pending writes have succeeded or failed. */
+  end(): number | Promise<number>
+  /** Returns a sequence number below all entries published at or after `time` (wall-clock ms). */
+  before(time: number): number
+  scan(after: number): LogScan
+}
+
+/** A subscription's handle on its log readers. */
+export interface Feed {
+  readonly ready: Promise<void>
+  /** The number of entries known to be in publishers' logs and not yet fetched. */
+  unfetched(): number
+  settled(place: LogOffset, bytes: number | undefined): void
+  close(): Promise<void>
+  /**
+   * Deletes the stored cursors after `closed`, reserving the name until then. Rejects with `ERR_STORAGE`, or
+   * `ERR_ALREADY_REGISTERED` if another subscription has taken the name.
+   */
+  forget(closed: Promise<void>): Promise<void>
+}

@@ -1,0 +1,52 @@
+import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
+import type { SequenceMark } from '../../consensus/total-order/sequence-reader.ts'
+import type { Store } from '../../storage/types.ts'
+
+/**
+ * Persists a durable subscription's total-order cursors. `ordered/<agent>/<name>/<group>` holds the log index up to
+ * which all is settled.
+ */
+export class OrderedCursors {
+  readonly #store: Store
+  readonly #below: string
+
+  constructor(store: Store, agent: string, name: string) {
+    this.#store = store
+    this.#below = `ordered/${encodeURIComponent(agent)}/${encodeURIComponent(name)}/`
+  }
+
+  /** Rejects with `ERR_STORAGE` or `ERR_MALFORMED`. */
+  async load(group: string): Promise<{ position: number; mark: SequenceMark | undefined } | undefined> {
+    const value = await this.#store.get(this.#key(group))
+    if (value === undefined) return undefined
+    const reader = new ByteReader(value)
+    const position = reader.number()
+    const mark = reader.done
+      ? undefined
+      : { sequence: reader.text(value.length), index: reader.number(), checksum: reader.number() }
+    return { position, mark }
+  }
+
+  /** Rejects with `ERR_STORAGE`. */
+  write(
+    positions: Iterable<readonly [group: string, position: number, mark: SequenceMark | undefined]>
+  ): Promise<void> {
+    const changes = Array.from(positions, ([group, position, mark]) => {
+      const writer = new ByteWriter(64).number(position)
+      if (mark !== undefined) writer.text(mark.sequence).number(mark.index).number(mark.checksum)
+      return { key: this.#key(group), value: writer.finish() }
+    })
+    return changes.length === 0 ? Promise.resolve() : this.#store.write(changes)
+  }
+
+  /** Rejects with `ERR_STORAGE`. */
+  async forget(): Promise<void> {
+    const changes = []
+    for await (const [key] of this.#store.entries(this.#below)) changes.push({ key, value: undefined })
+    if (changes.length > 0) await this.#store.write(changes)
+  }
+
+  #key(group: string): string {
+    return this.#below + encodeURIComponent(group)
+  }
+}

@@ -1,0 +1,70 @@
+/** Proposes totally ordered publications to a consensus group. */
+
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_COMMAND_BYTES } from '../../../protocols/raft/constants.ts'
+import { numberIn } from '../../consensus/core/state/sequences.ts'
+import { dataOf } from '../../consensus/total-order/sequence-reader.ts'
+import { publicationSequence } from '../../consensus/total-order/sequences.ts'
+import type { Publication } from '../publisher.ts'
+import type { PublishOptions } from '../types.ts'
+import type { PublicationOrdering } from './types.ts'
+
+/** Space reserved in a command for its IDs, key, topic and peer ID. */
+const COMMAND_OVERHEAD_BYTES = 16_384
+
+const DEFAULT_TIMEOUT_MS = 5_000
+
+export class OrderedPublisher {
+  /** Proposals made so far, and those still awaiting their result. */
+  proposed = 0
+  pending = 0
+  readonly #self: string
+  readonly #ordering: PublicationOrdering
+  readonly #unread: (topic: string, group: string) => void
+
+  /** `unread` is called before each proposal to report subscribers that will miss it. */
+  constructor(self: string, ordering: PublicationOrdering, unread: (topic: string, group: string) => void) {
+    this.#self = self
+    this.#ordering = ordering
+    this.#unread = unread
+  }
+
+  /**
+   * Resolves with the sequence number once committed. A non-zero `token` requests acknowledgements. Rejects with
+   * `ERR_MESSAGE_TOO_LARGE` or `ERR_NO_QUORUM`; after the latter, the message may still be delivered.
+   */
+  async publish(message: Message, publication: Publication, token: number, options: PublishOptions): Promise<number> {
+    const { topic, bytes } = publication
+    const { group = '' } = message.guarantee ?? {}
+    const client = this.#ordering.groups.find(group)
+    if (client === undefined)
+      throw new MeshError('ERR_NO_CONSENSUS', `Consensus group "${group}" is not open on this node.`)
+    if (bytes.length > MAX_COMMAND_BYTES - COMMAND_OVERHEAD_BYTES) {
+      const limit = MAX_COMMAND_BYTES - COMMAND_OVERHEAD_BYTES
+      throw new MeshError(
+        'ERR_MESSAGE_TOO_LARGE',
+        `The publication has ${bytes.length} bytes; the limit for total order is ${limit}.`
+      )
+    }
+    const command = {
+      next: publicationSequence(topic, message.routing?.key),
+      id: `${message.source}\n${message.id}`,
+      data: dataOf({ topic, bytes, publisher: this.#self, token })
+    }
+    this.#unread(topic, group)
+    const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
+    this.proposed++
+    this.pending++
+    try {
+      const { value } = await client.propose('sequences', command, { timeout, signal })
+      return numberIn(value)
+    } finally {
+      this.pending--
+    }
+  }
+}
+
+export function isOrdered({ guarantee }: Message): boolean {
+  return guarantee?.ordering === 'total'
+}

@@ -1,0 +1,75 @@
+import { MeshError } from '../../protocols/errors.ts'
+import type { IntrusiveSetMember } from '../base/core/intrusive-set.ts'
+import type { Clock, Timer } from '../base/ports.ts'
+import type { PublishResult } from './types.ts'
+
+/** Collects the acknowledgements of one publication and settles its result. */
+export class PendingPublish implements IntrusiveSetMember {
+  place = -1
+  readonly evidence: PublishResult
+  readonly settled = Promise.withResolvers<PublishResult>()
+  /** The error code to use on timeout. */
+  late: 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' = 'ERR_TIMEOUT'
+  readonly #wanted: number
+  readonly #clock: Clock
+  readonly #grace: number
+  #left = 0
+  #timer: Timer | undefined
+
+  constructor(id: string, topic: string, wanted: number, clock: Clock, grace: number) {
+    this.evidence = { id, topic, path: 'local', subscribers: 0, peers: [], acknowledged: true }
+    this.#wanted = wanted
+    this.#clock = clock
+    this.#grace = grace
+    // The promise may reject before it is awaited.
+    this.settled.promise.catch(() => {})
+  }
+
+  get met(): boolean {
+    return this.evidence.subscribers >= this.#wanted
+  }
+
+  /** Records that the message reached `local` subscriptions here and that `asked` answers are expected. */
+  sent(self: string, local: number, path: PublishResult['path'], asked: number): void {
+    this.evidence.path = path
+    this.#left = asked
+    if (local > 0) this.#add(self, local)
+    this.#judge()
+  }
+
+  heard(peer: string, subscribers: number, left: number): void {
+    this.#left = left
+    if (subscribers > 0) this.#add(peer, subscribers)
+    this.#judge()
+  }
+
+  #add(peer: string, subscribers: number): void {
+    this.evidence.subscribers += subscribers
+    const known = this.evidence.peers.find((other) => other.peer === peer)
+    if (known === undefined) this.evidence.peers.push({ peer, subscribers })
+    else known.subscribers += subscribers
+  }
+
+  /** Once the target is met, a short grace period lets the remaining peers appear in the result. */
+  #judge(): void {
+    if (this.#left === 0 && this.met) this.settled.resolve(this.evidence)
+    else if (this.#left === 0) {
+      this.fail(
+        'ERR_NO_RESPONDERS',
+        `The publication to "${this.evidence.topic}" reached ${this.evidence.subscribers} of ${this.#wanted} subscriptions.`
+      )
+    } else if (this.met) this.#timer ??= this.#clock.after(this.#grace, () => this.settled.resolve(this.evidence))
+  }
+
+  fail(
+    code: 'ERR_NO_RESPONDERS' | 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' | 'ERR_ABORTED' | 'ERR_STOPPED',
+    message: string,
+    cause?: unknown
+  ): void {
+    this.settled.reject(new MeshError(code, message, { cause, details: { evidence: this.evidence } }))
+  }
+
+  end(): void {
+    this.#timer?.cancel()
+  }
+}

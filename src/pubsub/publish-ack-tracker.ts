@@ -1,0 +1,155 @@
+/** Implements `publish()` calls that wait for subscribers and their acknowledgements. */
+
+import type { Message } from '../../protocols/envelope/message.ts'
+import { IntrusiveSet } from '../base/core/intrusive-set.ts'
+import type { Clock } from '../base/ports.ts'
+import type { Acknowledgements } from './acknowledgements.ts'
+import type { InterestView } from './interest.ts'
+import type { LocalSubscriptions } from './local-subscriptions.ts'
+import type { LogManager } from './log/log-manager.ts'
+import { isOrdered, type OrderedPublisher } from './ordered/ordered-publisher.ts'
+import { PendingPublish } from './pending-publish.ts'
+import type { Publication, Publisher } from './publisher.ts'
+import type { QueueDispatcher } from './queue-dispatcher.ts'
+import type { ReliableSubscription } from './reliable-subscription.ts'
+import type { LocalSubscription } from './subscription.ts'
+import type { PublishOptions, PublishResult } from './types.ts'
+
+export interface EvidenceComponents {
+  self: string
+  clock: Clock
+  view: InterestView
+  local: LocalSubscriptions<LocalSubscription>
+  reliableLocal: LocalSubscriptions<ReliableSubscription>
+  acknowledgements: Acknowledgements
+  publisher: Publisher
+  ordered: OrderedPublisher | undefined
+  /** Log readers count as subscriptions. */
+  logs: Pick<LogManager, 'readers' | 'watch'>
+  grace: number
+  queues: Pick<QueueDispatcher, 'count'>
+}
+
+const DEFAULT_TIMEOUT_MS = 5_000
+
+export class PublishAckTracker {
+  readonly #c: EvidenceComponents
+  readonly #waiting = new Set<() => void>()
+  readonly #open = new IntrusiveSet<PendingPublish>()
+
+  constructor(components: EvidenceComponents) {
+    this.#c = components
+  }
+
+  /** Called when local or remote subscriptions change. */
+  changed(): void {
+    for (const check of [...this.#waiting]) check()
+  }
+
+  async publish(message: Message, wanted: number, options: PublishOptions): Promise<PublishResult> {
+    const { clock, publisher, grace } = this.#c
+    const { timeout = DEFAULT_TIMEOUT_MS, signal } = options
+    const publication = publisher.encode(message)
+    const { topic } = publication
+    const reach = new PendingPublish(message.id, topic, wanted, clock, grace)
+    const expire = () =>
+      reach.fail(
+        reach.late,
+        `The publication to "${topic}" did not reach ${wanted} subscriptions within ${timeout} ms.`
+      )
+    const timer = clock.after(timeout, expire)
+    this.#open.add(reach)
+    const abort = () => reach.fail('ERR_ABORTED', 'The publication was aborted.', signal?.reason)
+    if (signal?.aborted) abort()
+    signal?.addEventListener('abort', abort, { once: true })
+    try {
+      const { promise } = reach.settled
+      if (this.#known(topic) < wanted) await Promise.race([this.#subscribers(topic, wanted, promise), promise])
+      if (isOrdered(message)) await this.#askOrdered(reach, message, publication, options, timeout)
+      else await this.#ask(reach, publication, options, timeout)
+      return await reach.settled.promise
+    } finally {
+      this.#open.delete(reach)
+      timer.cancel()
+      reach.end()
+      signal?.removeEventListener('abort', abort)
+    }
+  }
+
+  stop(): void {
+    for (const reach of this.#open.values()) reach.fail('ERR_STOPPED', 'Publish-subscribe has stopped.')
+  }
+
+  #known(topic: string): number {
+    return this.#c.publisher.known(topic) + this.#c.logs.readers(topic)
+  }
+
+  /** Resolves once `wanted` subscriptions are known. Stops watching when `settled` settles. */
+  #subscribers(topic: string, wanted: number, settled: Promise<unknown>): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const check = () => {
+      if (this.#known(topic) < wanted) return
+      this.#waiting.delete(check)
+      resolve()
+    }
+    this.#waiting.add(check)
+    const forget = () => void this.#waiting.delete(check)
+    settled.then(forget, forget)
+    return promise
+  }
+
+  /** Each node, including this one, acknowledges when it reads the message from the group's log. */
+  async #askOrdered(
+    reach: PendingPublish,
+    message: Message,
+    publication: Publication,
+    options: PublishOptions,
+    ms: number
+  ): Promise<void> {
+    const { acknowledgements, view, self, ordered } = this.#c
+    const { topic } = publication
+    const interested = [...view.table.match(topic), ...view.reliableOf(topic)].map(({ peer }) => peer)
+    const peers = new Set([self, ...interested])
+    let left = peers.size
+    const token = acknowledgements.ask(peers, (peer, many) => reach.heard(peer, many, --left))
+    try {
+      reach.late = 'ERR_NO_QUORUM'
+      const committed = ordered!.publish(message, publication, token, { ...options, timeout: ms })
+      // An acknowledgement can overtake the leader's reply. The message is then committed, and its number will follow.
+      await Promise.race([committed, reach.settled.promise])
+      reach.evidence.sequence = await committed
+      reach.late = 'ERR_TIMEOUT'
+      reach.sent(self, this.#c.queues.count(topic), 'group', left)
+      await reach.settled.promise
+    } finally {
+      acknowledgements.forget(token)
+    }
+  }
+
+  async #ask(reach: PendingPublish, publication: Publication, options: PublishOptions, ms: number): Promise<void> {
+    const { topic } = publication
+    const { acknowledgements, publisher, view, self, logs } = this.#c
+    const once = view.table.match(topic).map(({ peer }) => peer)
+    const reliable = view.reliableOf(topic).map(({ peer }) => peer)
+    let left = once.length + reliable.length
+    const heard = (peer: string, subscribers: number) => reach.heard(peer, subscribers, --left)
+    const tokens = { once: acknowledgements.ask(once, heard), reliable: acknowledgements.ask(reliable, heard) }
+    let unwatch: (() => void) | undefined
+    try {
+      const handed = await Promise.race([
+        publisher.submit(publication, tokens, { ...options, timeout: ms }),
+        reach.settled.promise
+      ])
+      if (!('local' in handed)) return
+      const { readers, begin } = logs.watch(topic, handed.sequence, (peer) => heard(peer, 1))
+      left += readers
+      reach.sent(self, handed.local + handed.groups, handed.path, left)
+      unwatch = begin()
+      await reach.settled.promise
+    } finally {
+      unwatch?.()
+      acknowledgements.forget(tokens.once)
+      acknowledgements.forget(tokens.reliable)
+    }
+  }
+}

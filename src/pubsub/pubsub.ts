@@ -1,0 +1,124 @@
+import type { Message } from '../../protocols/envelope/message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { PubSubAssembly } from './assembly.ts'
+import type { RouteExplanation } from './core/explain.ts'
+import { checkPublish } from './options.ts'
+import { isOrdered } from './ordered/ordered-publisher.ts'
+import type { PubSubStats } from './stats.ts'
+import type {
+  Memory,
+  PublishOptions,
+  PublishResult,
+  PubSub,
+  PubSubComponents,
+  SubscribeOptions,
+  Subscription,
+  SubscriptionLag
+} from './types.ts'
+
+/**
+ * Creates the publish-subscribe service, which implements protocols/publish-subscribe/README.md. It immediately
+ * registers a link handler and sets `broadcast.onMessage`.
+ *
+ * @example
+ * const pubsub = createPubSub({ membership, links, broadcast, host, clock, dice, codec, emit: (event) => log(event) })
+ * const subscription = pubsub.subscribe('orders.>')
+ * await subscription.ready
+ */
+export function createPubSub(components: PubSubComponents): PubSub {
+  return new MeshPubSub(components)
+}
+
+class MeshPubSub implements PubSub {
+  readonly #components: PubSubComponents
+  readonly #assembly: PubSubAssembly
+
+  constructor(components: PubSubComponents) {
+    this.#components = components
+    this.#assembly = new PubSubAssembly(components)
+  }
+
+  async open(memory: Memory): Promise<void> {
+    const { freshness, ordered, logs } = this.#assembly
+    await freshness.open(memory.store)
+    ordered?.open(memory.store)
+    await logs.open(memory)
+  }
+
+  async publish(message: Message, options: PublishOptions = {}): Promise<PublishResult> {
+    this.#check()
+    checkPublish(options)
+    if (options.signal?.aborted) {
+      throw new MeshError('ERR_ABORTED', 'The publication was aborted.', { cause: options.signal.reason })
+    }
+    const { logs } = this.#assembly
+    // A totally ordered publication is already durable in its group's log.
+    const isLogged = options.durable === true && !isOrdered(message)
+    if (isLogged) logs.checkDurable()
+    const evidence = await this.#publish(message, options)
+    if (isLogged) await logs.log.synced()
+    this.#components.published?.(message, evidence)
+    return evidence
+  }
+
+  #publish(message: Message, options: PublishOptions): Promise<PublishResult> {
+    const { evidence, ordered, publisher } = this.#assembly
+    const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
+    if (wanted > 0) return evidence.publish(message, wanted, options)
+    if (!isOrdered(message)) return publisher.publish(message, options)
+    if (ordered === undefined) throw new MeshError('ERR_NO_CONSENSUS', 'Total ordering requires a consensus group.')
+    return ordered.publish(message, options)
+  }
+
+  /** For total order, the commit is the acknowledgement. */
+  #known(message: Message): number {
+    return isOrdered(message) ? 0 : this.#assembly.publisher.known(message.routing?.topic ?? '')
+  }
+
+  subscribe(
+    pattern: string,
+    options: SubscribeOptions = {},
+    owner = '',
+    onClosed: (subscription: Subscription) => void = () => {}
+  ): Subscription {
+    this.#check()
+    return this.#assembly.subscriptions.open(pattern, options, owner, onClosed)
+  }
+
+  #check(): void {
+    if (this.#assembly.stopped) throw new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
+  }
+
+  explain(topic: string): RouteExplanation {
+    return this.#assembly.publisher.explain(topic)
+  }
+
+  stats(): PubSubStats & { retained: number } {
+    const { newest, first } = this.#assembly.logs.log
+    return { ...structuredClone(this.#assembly.stats), retained: Math.max(0, newest - first + 1) }
+  }
+
+  drained(): Promise<void> {
+    return this.#assembly.drain.run()
+  }
+
+  lag(): SubscriptionLag[] {
+    return this.#assembly.subscriptions.lag()
+  }
+
+  backlogs(): [queue: string, messages: number][] {
+    return this.#assembly.queues.backlogs()
+  }
+
+  flush(): void {
+    this.#assembly.publisher.flush()
+  }
+
+  /**
+   * Sends pending batches, fails blocked publications with `ERR_STOPPED` and closes subscriptions. Does not wait for
+   * peers.
+   */
+  stop(): Promise<void> {
+    return this.#assembly.stop()
+  }
+}

@@ -1,0 +1,245 @@
+/** The subscription returned for the `queue` option. */
+
+import type { Message } from '../../protocols/envelope/message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import type { QueueAssignment, QueueReport } from '../../protocols/publish-subscribe/messages.ts'
+import { matches } from '../base/core/topic-pattern.ts'
+import type { QueueLimits } from '../base/core/watermarks.ts'
+import type { Clock, Timer } from '../base/ports.ts'
+import type { QueueInterest } from './core/interest.ts'
+import type { QueueDropReason } from './core/queue-group.ts'
+import { QueueWorker, type Task } from './core/queue-worker.ts'
+import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
+import type { OrderedSubscription } from './ordered/ordered-subscription.ts'
+import { PendingReads } from './pending-reads.ts'
+import type { Publication } from './subscription-spill.ts'
+import type { TopicAuthorizer } from './topic-authorizer.ts'
+import type { SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
+
+export interface QueueSubscriptionComponents extends MessageFilterComponents {
+  readonly self: string
+  readonly clock: Clock
+  readonly admission: Pick<TopicAuthorizer, 'hears'>
+  report(peer: string, report: QueueReport): void
+  /** Whether this member is the one to take a message that all members receive. */
+  isChosen(topic: string, bytes: Uint8Array): boolean
+  dropped(messages: number, reason: QueueDropReason): void
+  closed(): void
+}
+
+export interface QueueIterator extends AsyncIterator<Message> {
+  /** Passes the current message to the other members, because this member may not read it or filters it out. */
+  decline(): void
+}
+
+type Loop = QueueIterator
+
+/** A member of a queue group. It connects the application's loops to a `QueueWorker`. */
+export class QueueSubscription implements Subscription, OrderedSubscription {
+  readonly pattern: string
+  readonly owner: string
+  readonly position = undefined
+  readonly paced = true
+  readonly tellsGaps = false
+  ready: Promise<void> = Promise.resolve()
+  onRoom: (() => void) | undefined
+  readonly #c: QueueSubscriptionComponents
+  readonly #worker: QueueWorker
+  readonly #screen: MessageFilter
+  readonly #room: QueueLimits['maxQueue']
+  /** The outcome of a message whose loop ends without asking for the next. */
+  readonly #abandoned: 'failed' | 'done'
+  readonly #idle = new PendingReads<Loop>()
+  readonly #running = new Map<Loop, { task: Task; since: number }>()
+  readonly #aborter = new AbortController()
+  readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
+  #scheduled = false
+  #timer: Timer | undefined
+
+  constructor(
+    { pattern, member, delivery }: QueueInterest,
+    options: SubscribeOptions,
+    limits: QueueLimits,
+    owner: string,
+    components: QueueSubscriptionComponents
+  ) {
+    this.pattern = pattern
+    this.owner = owner
+    this.#c = components
+    this.#room = limits.maxQueue
+    this.#abandoned = delivery === 'at-least-once' ? 'failed' : 'done'
+    this.#worker = new QueueWorker(member, components.self, limits.maxQueue.messages)
+    this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
+  }
+
+  get signal(): AbortSignal {
+    return this.#aborter.signal
+  }
+
+  get full(): boolean {
+    return this.#worker.unstarted.length >= this.#room.messages || this.#worker.bytes >= this.#room.bytes
+  }
+
+  /** Whether a loop is working on a message. */
+  get busy(): boolean {
+    return this.#running.size > 0
+  }
+
+  /** The size of the unstarted messages. */
+  get bufferedBytes(): number {
+    return this.#worker.bytes
+  }
+
+  buffered(): Iterable<Publication> {
+    return this.#worker.unstarted
+  }
+
+  assigned(peer: string, assignment: QueueAssignment): void {
+    this.#stats.received += assignment.messages.length
+    this.#worker.assigned(peer, assignment, this.#c.clock.monotonic())
+    this.#serve()
+  }
+
+  /** Offers a message that every member receives. Returns whether this member took it. */
+  offerShared(publisher: string, topic: string, bytes: Uint8Array): boolean {
+    if (!matches(this.pattern, topic) || !this.#c.isChosen(topic, bytes)) return false
+    this.#stats.received++
+    if (this.full) {
+      this.#drop(1, 'backlog-full')
+      return false
+    }
+    this.#worker.add({ publisher, topic, bytes: new Uint8Array(bytes), tag: 0, redelivered: false, source: undefined })
+    this.#serve()
+    return true
+  }
+
+  /** Returns false because a member keeps no position in the group's log. */
+  offerOrdered(publisher: string, topic: string, bytes: Uint8Array): boolean {
+    this.offerShared(publisher, topic, bytes)
+    return false
+  }
+
+  gapOrdered(): void {}
+
+  unlinked(peer: string): void {
+    this.#worker.unlinked(peer)
+    this.#schedule()
+  }
+
+  forget(peer: string): void {
+    this.#worker.forget(peer)
+    this.#schedule()
+  }
+
+  /** Stops taking work from other nodes. */
+  drain(): void {
+    if (this.#worker.state !== 'active') return
+    this.#worker.state = 'draining'
+    this.#worker.returnUnstarted()
+    this.#schedule()
+  }
+
+  [Symbol.asyncIterator](): QueueIterator {
+    const loop: Loop = {
+      next: () => {
+        if (this.signal.aborted) return Promise.resolve({ done: true, value: undefined })
+        this.#finish(loop, 'done')
+        // Deferred, so that `next()` followed by `close()` acknowledges a message without starting another.
+        queueMicrotask(this.#serve)
+        return this.#idle.wait(loop)
+      },
+      return: () => {
+        this.#finish(loop, this.#abandoned)
+        this.#idle.leave(loop)
+        this.#serve()
+        return Promise.resolve({ done: true, value: undefined })
+      },
+      decline: () => this.#finish(loop, 'declined')
+    }
+    return loop
+  }
+
+  #finish(loop: Loop, outcome: 'done' | 'failed' | 'declined'): void {
+    const running = this.#running.get(loop)
+    if (running === undefined) return
+    this.#running.delete(loop)
+    this.#worker.settle(running.task, outcome)
+    if (outcome === 'done') this.#worker.measured(this.#c.clock.monotonic() - running.since)
+  }
+
+  readonly #serve = (): void => {
+    const now = this.#c.clock.monotonic()
+    for (let loop = this.#idle.first; loop !== undefined; loop = this.#idle.first) {
+      // A loop that called `next()` twice has acknowledged the first result in advance.
+      this.#finish(loop, 'done')
+      const task = this.#worker.start(now)
+      if (task === undefined) break
+      const message = this.#read(task)
+      if (message === undefined) continue
+      this.#stats[task.redelivered ? 'redelivered' : 'delivered']++
+      this.#running.set(loop, { task, since: now })
+      this.#idle.answer(message)
+    }
+    this.#schedule()
+  }
+
+  /** Decodes the task, or settles it if it is not to be handed out. */
+  #read(task: Task): Message | undefined {
+    const { publisher, topic, bytes } = task
+    const admitted =
+      matches(this.pattern, topic) && this.#c.admission.hears(publisher, topic, bytes) && this.#screen.admit(task)
+    const message = admitted === false ? undefined : this.#screen.read(task, admitted)
+    if (message === undefined) this.#worker.settle(task, admitted === false ? 'declined' : 'done')
+    return message
+  }
+
+  #schedule(): void {
+    if (this.#scheduled) return
+    this.#scheduled = true
+    this.#c.clock.endOfTurn(() => {
+      this.#scheduled = false
+      this.#flush()
+    })
+  }
+
+  #flush(): void {
+    const { clock, report } = this.#c
+    const now = clock.monotonic()
+    for (const [peer, one] of this.#worker.flush(this.#idle.length, now)) report(peer, one)
+    this.#timer?.cancel()
+    if (this.signal.aborted) return
+    const { due } = this.#worker
+    if (Number.isFinite(due)) this.#timer = clock.after(Math.max(1, due - now), () => this.#flush())
+    if (!this.full) this.onRoom?.()
+  }
+
+  #drop(messages: number, reason: QueueDropReason): void {
+    this.#stats.dropped += messages
+    if (messages > 0) this.#c.dropped(messages, reason)
+  }
+
+  close(): Promise<void> {
+    if (this.signal.aborted) return Promise.resolve()
+    this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
+    this.#idle.end()
+    for (const loop of this.#running.keys()) this.#finish(loop, this.#abandoned)
+    this.#drop(this.#worker.close(), 'closed')
+    this.#flush()
+    this.#c.closed()
+    return Promise.resolve()
+  }
+
+  unsubscribe(): Promise<void> {
+    return this.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  stats(): SubscriptionStats {
+    const queued = this.#worker.unstarted.length + this.#running.size
+    const queuedBytes = this.#running.values().reduce((sum, { task }) => sum + task.bytes.length, this.#worker.bytes)
+    return { ...this.#stats, ...this.#screen.counts, queued, queuedBytes }
+  }
+}

@@ -1,0 +1,184 @@
+import { MeshError } from '../../protocols/errors.ts'
+import { PROMISE } from '../../protocols/rate-limits/constants.ts'
+import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
+import type { Clock, Timer } from '../base/ports.ts'
+import { Wakeup } from '../base/wakeup.ts'
+import { LeaseBucket } from './core/lease-bucket.ts'
+import type { LeaseEffect, LeaseInput } from './core/lease-types.ts'
+import type { Acquired, AcquireOptions, RateLimit } from './types.ts'
+
+export interface RateLimiterComponents {
+  self: string
+  clock: Clock
+  send: (to: string, message: RateMessage) => void
+  /** Tells the mesh that this node takes part; resolves once everybody who lives knows. */
+  announce: (id: string, entry: RateEntry) => Promise<void>
+}
+
+interface Waiting {
+  key: string
+  resolve: (acquired: Acquired) => void
+  reject: (error: unknown) => void
+  timer: Timer | undefined
+  signal: AbortSignal | undefined
+  abort: (() => void) | undefined
+}
+
+type Definition = Omit<RateLimit, 'ready'>
+
+/** Keys of one limit, and requests that wait for it, at most. Guesses: some MB. */
+const MAX = 10_000
+/** ms for which a node that was lost may only be cut off. A guess: most partitions are over by then. */
+const FORGET_AFTER = 600_000
+
+/** The driver of one limit: the machine's timer, and a promise for each ticket. */
+export class RateLimiter {
+  readonly definition: Definition
+  readonly ready: Promise<void>
+  readonly #components: RateLimiterComponents
+  readonly #machine: LeaseBucket
+  /** No former life of this node had the same, whatever was lost with it. */
+  readonly #life: number
+  readonly #waiting = new Map<number, Waiting>()
+  readonly #ready = Promise.withResolvers<void>()
+  /** What is asked before the others know of this node: "nothing is left" would be no answer. Undefined from then on. */
+  #early: (() => void)[] | undefined
+  #ticket = 0
+  readonly #wakeup: Wakeup
+  #settling: Timer | undefined
+  #closed = false
+
+  constructor(components: RateLimiterComponents, definition: Definition) {
+    this.#components = components
+    this.definition = definition
+    this.ready = this.#ready.promise
+    // Who never looks at it need not care.
+    this.ready.catch(() => {})
+    const { id, distributed: shared } = definition
+    const { self, clock } = components
+    const bounds = { keys: MAX, waiting: MAX, forgetAfter: FORGET_AFTER }
+    this.#life = Math.floor(clock.now())
+    this.#machine = new LeaseBucket({ self, life: this.#life, id, definition, shared, ...bounds }, clock.monotonic())
+    this.#wakeup = new Wakeup(
+      clock,
+      () => this.#machine.wakeAt,
+      () => this.handle({ kind: 'tick' })
+    )
+    if (shared) this.#early = []
+    else this.#ready.resolve()
+  }
+
+  /** Begins to take part. `alone`: there is nobody who would have to be told. */
+  join(alone: boolean): void {
+    const announced = this.#announce()
+    if (alone) {
+      // Nobody waits for it: a node that stops before must not end the process.
+      announced.catch(() => {})
+      this.#settle()
+      return
+    }
+    const { clock } = this.#components
+    announced.then(
+      () => {
+        // What a former life of this node pledged has lapsed by then, and what the others pledged before they knew of us.
+        if (!this.#closed) this.#settling = clock.after(PROMISE, () => this.#settle())
+      },
+      () => {}
+    )
+  }
+
+  #settle(): void {
+    this.handle({ kind: 'settle' })
+    const early = this.#early ?? []
+    this.#early = undefined
+    for (const ask of early) ask()
+    this.#ready.resolve()
+  }
+
+  #announce(pledged?: { among: number }): Promise<void> {
+    const { id, capacity, refillRate, burst } = this.definition
+    return this.#components.announce(id, { capacity, refillRate, burst, life: this.#life, ...pledged })
+  }
+
+  acquire(tokens: number, { key = '', wait = false, signal, timeout }: AcquireOptions): Promise<Acquired> {
+    const { promise, resolve, reject } = Promise.withResolvers<Acquired>()
+    if (signal?.aborted) {
+      reject(aborted(signal))
+      return promise
+    }
+    const ticket = ++this.#ticket
+    const waiting: Waiting = { key, resolve, reject, timer: undefined, signal, abort: undefined }
+    this.#waiting.set(ticket, waiting)
+    if (this.#early === undefined || wait) this.handle({ kind: 'acquire', ticket, key, tokens, wait })
+    else this.#askLater(ticket, () => this.handle({ kind: 'acquire', ticket, key, tokens, wait }))
+    if (!this.#waiting.has(ticket)) return promise
+    if (timeout !== undefined && timeout < Number.POSITIVE_INFINITY) {
+      const late = (): void => this.#giveUp(ticket, new MeshError('ERR_TIMEOUT', `no tokens within ${timeout} ms`))
+      waiting.timer = this.#components.clock.after(timeout, late)
+    }
+    if (signal !== undefined) {
+      waiting.abort = () => this.#giveUp(ticket, aborted(signal))
+      signal.addEventListener('abort', waiting.abort, { once: true })
+    }
+    return promise
+  }
+
+  #askLater(ticket: number, ask: () => void): void {
+    if (this.#early!.length >= MAX) this.#apply({ kind: 'full', ticket })
+    else this.#early!.push(() => this.#waiting.has(ticket) && ask())
+  }
+
+  handle(input: LeaseInput): void {
+    if (this.#closed) return
+    const effects: LeaseEffect[] = []
+    this.#machine.handle(input, this.#components.clock.monotonic(), effects)
+    for (const effect of effects) this.#apply(effect)
+    this.#wakeup.arm()
+  }
+
+  #apply(effect: LeaseEffect): void {
+    switch (effect.kind) {
+      case 'send':
+        this.#components.send(effect.to, effect.message)
+        break
+      case 'end':
+        this.#take(effect.ticket)?.resolve({ granted: effect.granted, remaining: effect.remaining })
+        break
+      case 'full':
+        this.#take(effect.ticket)?.reject(new MeshError('ERR_QUEUE_FULL', `too many wait for ${this.definition.id}`))
+        break
+      case 'pledged':
+        this.#announce({ among: effect.among }).catch(() => {})
+        break
+    }
+  }
+
+  #giveUp(ticket: number, error: MeshError): void {
+    const waiting = this.#take(ticket)
+    if (waiting === undefined) return
+    waiting.reject(error)
+    this.handle({ kind: 'cancel', ticket, key: waiting.key })
+  }
+
+  #take(ticket: number): Waiting | undefined {
+    const waiting = this.#waiting.get(ticket)
+    if (waiting === undefined) return undefined
+    this.#waiting.delete(ticket)
+    waiting.timer?.cancel()
+    if (waiting.abort !== undefined) waiting.signal?.removeEventListener('abort', waiting.abort)
+    return waiting
+  }
+
+  /** Whoever waits gets the error. */
+  close(error: MeshError): void {
+    this.#closed = true
+    this.#wakeup.stop()
+    this.#settling?.cancel()
+    for (const ticket of [...this.#waiting.keys()]) this.#take(ticket)?.reject(error)
+    this.#ready.reject(error)
+  }
+}
+
+function aborted(signal: AbortSignal): MeshError {
+  return new MeshError('ERR_ABORTED', 'the caller aborted', { cause: signal.reason })
+}

@@ -1,0 +1,311 @@
+import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
+import type { Random, Sink } from '../../base/core/machine.ts'
+import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
+import { explainChoice, type RoutingExplanation } from './explain.ts'
+import type { Defer } from './flow.ts'
+import type { CallOutcome } from './outcome.ts'
+import { RandomIntegers } from './random-integers.ts'
+import { choose, fits, only, type RouteConstraints } from './route-constraints.ts'
+import { ROUTING_DEFAULTS, type RoutingSettings } from './settings.ts'
+import { admits, flowAt, type Member, type Target, TargetGroup } from './target-group.ts'
+import type { Waiter, WaitQueue } from './wait-queue.ts'
+
+export interface RouterOptions {
+  self: Location
+  random: Random
+  /** Takes the transitions of circuits. */
+  events: Sink<CircuitEvent>
+  defer: Defer
+  settings?: Partial<RoutingSettings>
+}
+
+/**
+ * Which member of a group takes the next message. Told by its owner who is where (`place`, `add`, `remove`), how calls
+ * went (`began`, `ended`), and what time it is (monotonic ms).
+ *
+ * @example
+ * const router = new Router({ self, random, events, defer: queueMicrotask })
+ * router.place({ peer, region: 'eu', zone: 'eu-a' }).rtt = 0.4
+ * router.add('worker', peer, 'w1')
+ * const member = router.choose('worker', type, now)
+ * if (member === undefined) // router.has('worker') ? ERR_CIRCUIT_OPEN : ERR_NO_RESPONDERS
+ * router.began(member, type); …; router.ended(member, type, ok ? 'success' : 'failure', now)
+ */
+export class Router {
+  readonly settings: RoutingSettings
+  readonly #self: Location
+  readonly #random: Random
+  readonly #draws: RandomIntegers
+  readonly #events: Sink<CircuitEvent>
+  readonly #defer: Defer
+  readonly #places = new Map<string, Locality>()
+  /** Targets on each node that only `add` told of: its place goes with the last of them. */
+  readonly #assumed = new Map<string, number>()
+  readonly #groups = new Map<string, TargetGroup>()
+  /** Targets that have a circuit, the one longest without a failure first. At most `maxCircuits`. */
+  readonly troubled = new Set<Target>()
+  /** When somebody was last chosen. */
+  #now = 0
+
+  constructor(options: RouterOptions) {
+    this.settings = { ...ROUTING_DEFAULTS, ...options.settings }
+    this.#self = options.self
+    this.#random = options.random
+    this.#draws = new RandomIntegers(options.random)
+    this.#events = options.events
+    this.#defer = options.defer
+    this.place(options.self)
+  }
+
+  /** The node at that location, remembered where new. Write `rtt` and `load` on it as they are measured. */
+  place(location: Location): Locality {
+    this.#assumed.delete(location.peer)
+    const known = this.#places.get(location.peer)
+    if (known !== undefined && known.region === location.region && known.zone === location.zone) return known
+    const { peer, region, zone, foreign } = location
+    const place: Locality = {
+      ...{ peer, region, zone, foreign },
+      tier: tierOf(this.#self, location),
+      rtt: known?.rtt,
+      load: known?.load ?? 0
+    }
+    this.#places.set(peer, place)
+    if (known !== undefined) this.#resettle(known, place)
+    return place
+  }
+
+  /**
+   * A node that is unknown stands elsewhere until `place` says more. One that is not `listed` is there for whoever names its
+   * host, and for nobody else.
+   */
+  add(name: string, peer: string, instance: string, coordinated?: string, listed = true): Member {
+    let place = this.#places.get(peer)
+    if (place === undefined) {
+      place = this.place({ peer, region: undefined, zone: undefined })
+      this.#assumed.set(peer, 0)
+    }
+    let group = this.#groups.get(name)
+    if (group === undefined) this.#groups.set(name, (group = new TargetGroup(name, this.settings, this.#draws)))
+    const targets = this.#assumed.get(peer)
+    const known = group.targets.has(peer)
+    if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
+    const member = group.add(place, instance, coordinated, listed)
+    // There is room that nobody's end tells of.
+    if (!known) this.#callAll(group.flows.all())
+    return member
+  }
+
+  remove(name: string, peer: string, instance: string): void {
+    const group = this.#groups.get(name)
+    if (group === undefined) return
+    const target = group.remove(peer, instance)
+    if (target !== undefined) this.#gone(target)
+    if (group.size === 0) this.#groups.delete(name)
+  }
+
+  /** Forgets the node and every member on it. */
+  removePeer(peer: string): void {
+    for (const group of this.#groups.values()) {
+      const instances = group.targets.get(peer)?.members.map((member) => member.instance) ?? []
+      for (const instance of instances) this.remove(group.name, peer, instance)
+    }
+    if (peer !== this.#self.peer) this.#places.delete(peer)
+  }
+
+  /** Nodes remembered, our own included: for proving that nothing leaks. */
+  get places(): number {
+    return this.#places.size
+  }
+
+  has(name: string): boolean {
+    return this.#groups.has(name)
+  }
+
+  group(name: string): TargetGroup | undefined {
+    return this.#groups.get(name)
+  }
+
+  /**
+   * The member that takes the next message; undefined where nobody of that name is known (`has` is false then), where
+   * nobody fits the wish, where all circuits are open, or where as much is under way as they answer in time (`throttled` tells,
+   * `wait` waits for room). A choice counts as a probe of a circuit that is half open. `type`: of a call that `began` and
+   * `ended` are told of; undefined where nobody answers, which weighs on nobody.
+   */
+  choose(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): Member | undefined {
+    const group = this.#groups.get(name)
+    if (group === undefined) return undefined
+    this.#now = now
+    const member = choose(group, now, constraints, type === undefined ? undefined : group.flows.of(type))
+    member?.target.circuit?.enter(now)
+    return member
+  }
+
+  /** What `choose` would say now, and why. Changes nothing but the dice. */
+  explain(name: string, now: number, constraints?: RouteConstraints): RoutingExplanation {
+    const group = this.#groups.get(name)
+    if (group === undefined) return { chosen: undefined, coordinated: undefined, candidates: [] }
+    const chosen = choose(group, now, constraints, undefined)
+    return explainChoice(group, chosen, now, this.settings.penalties, constraints?.key !== undefined)
+  }
+
+  /** A call that will be answered is on its way: until `ended` it weighs on the member. */
+  began(member: Member, type: string): void {
+    member.inFlight++
+    const { target } = member
+    flowAt(target, target.group.flows.of(type), this.settings).throttle.began(this.#now)
+  }
+
+  /** The first of many replies: how long they go on says nothing of a queue. `ended` is told of no type then. */
+  answered(member: Member, type: string, now: number): void {
+    this.#released(member.target, type, 'success', now)
+    this.report(member, 'success', now)
+  }
+
+  /** `began`: monotonic ms when the call did. `cause`: the error, which calls that ended together may share. */
+  ended(
+    member: Member,
+    type: string | undefined,
+    outcome: CallOutcome,
+    now: number,
+    began?: number,
+    cause?: unknown
+  ): void {
+    if (member.inFlight > 0) member.inFlight--
+    if (type !== undefined) this.#released(member.target, type, outcome, now)
+    this.report(member, outcome, now, began, cause)
+  }
+
+  #released(target: Target, type: string, outcome: CallOutcome, now: number): void {
+    const flow = target.group.flows.of(type)
+    const there = target.flows[flow.index]
+    there?.throttle.ended(now, HOW[outcome])
+    there?.call(flow, now, this.#defer)
+  }
+
+  #callAll(flows: Iterable<{ readonly line: WaitQueue } | undefined>): void {
+    for (const flow of flows) {
+      if (flow !== undefined && flow.line.length > 0) this.#defer(() => flow.line.callAll(this.#now))
+    }
+  }
+
+  /** Whether somebody who fits the wish could be called, but for what is under way there or waits to be. */
+  throttled(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): boolean {
+    const group = this.#groups.get(name)
+    if (group === undefined || type === undefined || constraints?.urgent) return false
+    // Others that may be called are no use to whoever takes one alone: nothing is under way there, so nobody would call.
+    const target = constraints && only(group, constraints)
+    if (target !== undefined) return admits(target, now, undefined)
+    for (const member of group.members()) {
+      if (fits(member, constraints) && admits(member.target, now, undefined)) return true
+    }
+    return false
+  }
+
+  /**
+   * ms until the first of those who fit the wish may be probed whose circuits keep calls back; 0 while one is being probed. Undefined
+   * where no circuit does.
+   */
+  coolDown(name: string, now: number, constraints?: RouteConstraints): number | undefined {
+    const group = this.#groups.get(name)
+    if (group === undefined) return undefined
+    const target = constraints && only(group, constraints)
+    if (target !== undefined) return target.circuit?.rest(now)
+    let least: number | undefined
+    for (const member of group.members()) {
+      const rest = fits(member, constraints) ? member.target.circuit?.rest(now) : undefined
+      if (rest !== undefined) least = Math.min(rest, least ?? rest)
+    }
+    return least
+  }
+
+  /**
+   * Calls back when there may be room for a call of that type: then somebody is to be chosen again, at once, or soon where whoever
+   * waits is `late`: others may take its place then. Undefined where nobody has the name. Whoever gives up leaves.
+   */
+  wait(
+    name: string,
+    type: string,
+    constraints: RouteConstraints | undefined,
+    resume: () => void,
+    late = false
+  ): Waiter | undefined {
+    const group = this.#groups.get(name)
+    if (group === undefined) return undefined
+    const flow = group.flows.of(type)
+    const target = constraints && only(group, constraints)
+    return flow.wait(target && flowAt(target, flow, this.settings), resume, late)
+  }
+
+  /** The member was chosen, and nobody will say how it went (nobody answers, or nothing was sent): that probed no circuit. */
+  unanswered(member: Member): void {
+    member.target.circuit?.abandoned()
+  }
+
+  /** How a call went that was not counted by `began`. */
+  report(member: Member, outcome: CallOutcome, now: number, began?: number, cause?: unknown): void {
+    const { target } = member
+    if (outcome === 'failure') {
+      this.#failed(target, now, began, cause)
+      return
+    }
+    const { circuit } = target
+    if (circuit === undefined) return
+    if (outcome === 'success') circuit.succeeded()
+    else circuit.abandoned()
+    if (circuit.forgettable) this.#forget(target)
+  }
+
+  #failed(target: Target, now: number, began: number | undefined, cause: unknown): void {
+    // What ends after its target is gone must not bring back a circuit that nobody would remove.
+    if (this.#groups.get(target.agent)?.targets.get(target.place.peer) !== target) return
+    this.troubled.delete(target)
+    if (this.troubled.size >= this.settings.maxCircuits) this.#forget(this.troubled.values().next().value!)
+    this.troubled.add(target)
+    const { peer } = target.place
+    const { settings } = this
+    target.circuit ??= new CircuitBreaker(
+      peer,
+      target.agent,
+      settings.circuit,
+      this.#random,
+      this.#events,
+      target.probedAt
+    )
+    target.circuit.failed(now, began, cause)
+  }
+
+  /** A target's last member went. */
+  #gone(target: Target): void {
+    this.troubled.delete(target)
+    this.#callAll(target.flows)
+    this.#callAll(target.group.flows.all())
+    const { peer } = target.place
+    const targets = this.#assumed.get(peer)
+    if (targets === undefined) return
+    if (targets > 1) this.#assumed.set(peer, targets - 1)
+    else {
+      this.#assumed.delete(peer)
+      this.#places.delete(peer)
+    }
+  }
+
+  #forget(target: Target): void {
+    target.probedAt = target.circuit?.probedAt
+    target.circuit = undefined
+    this.troubled.delete(target)
+  }
+
+  /** A node that moved to another zone: its members change tier. */
+  #resettle(from: Locality, to: Locality): void {
+    for (const group of [...this.#groups.values()]) {
+      const target = group.targets.get(from.peer)
+      if (target === undefined) continue
+      const members = [...target.members]
+      for (const { instance } of members) this.remove(group.name, from.peer, instance)
+      for (const member of members) this.add(group.name, to.peer, member.instance, member.coordinated, member.listed)
+    }
+  }
+}
+
+/** What the end of a call says of how much its target can take. */
+const HOW = { success: 'answered', failure: 'overloaded', refused: 'overloaded', neutral: 'unknown' } as const

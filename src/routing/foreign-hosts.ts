@@ -1,0 +1,87 @@
+import type { NodeEventBody } from '../node/events.ts'
+import type { Router } from './core/router.ts'
+import type { ForeignHost, ForeignHosts } from './foreign-types.ts'
+import type { AgentLocation, Claims } from './route-sync.ts'
+
+/** The one instance that a foreign host is said to have of each agent: which of them answers is its own affair. */
+export const FOREIGN_INSTANCE = 'foreign'
+
+interface Known {
+  host: ForeignHost
+  readonly agents: Set<string>
+}
+
+/**
+ * Hosts outside the mesh, as members of the routing table. What nobody announced is there for whoever names its host, and
+ * for nobody else.
+ */
+export class ForeignTable implements ForeignHosts {
+  readonly #hosts = new Map<string, Known>()
+  readonly #router: Router
+  readonly #emit: (event: NodeEventBody) => void
+  readonly #claims: Claims
+
+  constructor(router: Router, emit: (event: NodeEventBody) => void, claims: Claims) {
+    this.#claims = claims
+    this.#router = router
+    this.#emit = emit
+  }
+
+  /** Who takes what is for that host; undefined where the links do, as for nearly all. */
+  at(peer: string): ForeignHost | undefined {
+    return this.#hosts.size === 0 ? undefined : this.#hosts.get(peer)?.host
+  }
+
+  up(host: ForeignHost): void {
+    const { peer, region, zone } = host
+    const known = this.#hosts.get(peer)
+    if (known === undefined) this.#hosts.set(peer, { host, agents: new Set() })
+    else known.host = host
+    this.#router.place({ peer, region, zone, foreign: true })
+  }
+
+  announce(peer: string, agent: string): void {
+    const known = this.#hosts.get(peer)
+    if (known === undefined || known.agents.has(agent)) return
+    known.agents.add(agent)
+    this.#settle(peer, agent)
+  }
+
+  /** Other names count than before. */
+  review(): void {
+    for (const [peer, { agents }] of this.#hosts) for (const agent of agents) this.#settle(peer, agent)
+  }
+
+  #settle(peer: string, agent: string): void {
+    const counts = this.#hosts.get(peer)?.agents.has(agent) === true && !this.#claims.refuses(agent, peer)
+    if (counts === (this.#router.group(agent)?.member(peer, FOREIGN_INSTANCE) !== undefined)) return
+    if (counts) this.#router.add(agent, peer, FOREIGN_INSTANCE)
+    else this.#router.remove(agent, peer, FOREIGN_INSTANCE)
+    this.#emit({ kind: counts ? 'agent-up' : 'agent-down', name: agent, instance: FOREIGN_INSTANCE, peer })
+  }
+
+  withdraw(peer: string, agent: string): void {
+    if (this.#hosts.get(peer)?.agents.delete(agent) === true) this.#settle(peer, agent)
+  }
+
+  measured(peer: string, rtt: number): void {
+    const host = this.at(peer)
+    if (host !== undefined) this.#router.place({ ...host, foreign: true }).rtt = rtt
+  }
+
+  down(peer: string): void {
+    for (const agent of [...(this.#hosts.get(peer)?.agents ?? [])]) this.withdraw(peer, agent)
+    this.#hosts.delete(peer)
+    this.#router.removePeer(peer)
+  }
+
+  *locations(name: string | undefined): Iterable<AgentLocation> {
+    for (const { host, agents } of this.#hosts.values()) {
+      const { peer, region, zone } = host
+      for (const agent of agents) {
+        if ((name !== undefined && agent !== name) || !this.#claims.mayHost(agent, peer)) continue
+        yield { name: agent, instance: FOREIGN_INSTANCE, peer, host: peer, region, zone, local: false }
+      }
+    }
+  }
+}

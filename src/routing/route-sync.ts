@@ -1,0 +1,217 @@
+import type { Clock, Timer } from '../base/ports.ts'
+import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
+import type { Membership } from '../membership/types.ts'
+import type { NodeEventBody } from '../node/events.ts'
+import type { Router } from './core/router.ts'
+
+/** Where an agent of some name lives. */
+export interface AgentLocation {
+  name: string
+  instance: string
+  peer: string
+  /** The host's label, region and zone. */
+  host: string
+  region: string | undefined
+  zone: string | undefined
+  local: boolean
+}
+
+/** Whose agents' names count. */
+export interface Claims {
+  mayHost(name: string, peer: string): boolean
+  /** The opposite, and whoever claims it is told of. */
+  refuses(name: string, peer: string): boolean
+}
+
+const BELIEVED: Claims = { mayHost: () => true, refuses: () => false }
+
+const PREFIX = 'agent/'
+/** Names of which is remembered where they were last. A guess. */
+const MAX_HOMES = 10_000
+/** ms between two looks at measured round trips. */
+const REFRESH = 1_000
+
+/** The key under which a node announces an instance of an agent. */
+export function agentKey(name: string, instance: string): string {
+  return `${PREFIX}${name}/${instance}`
+}
+
+/** Draws the router's map from the membership view: who hosts what, how far away, how busy. */
+export class RouteSync {
+  readonly #membership: Membership & { rtt(peer: string): number | undefined }
+  readonly #router: Router
+  readonly #clock: Clock
+  readonly #emit: (event: NodeEventBody) => void
+  readonly #claims: Claims
+  /** Where a name that nobody has now was seen last, so that one that comes back elsewhere has moved. */
+  readonly #homes = new Map<string, string>()
+  #timer: Timer | undefined
+
+  constructor(
+    membership: Membership & { rtt(peer: string): number | undefined },
+    router: Router,
+    clock: Clock,
+    emit: (event: NodeEventBody) => void,
+    claims: Claims = BELIEVED
+  ) {
+    this.#claims = claims
+    this.#membership = membership
+    this.#router = router
+    this.#clock = clock
+    this.#emit = emit
+    membership.subscribe((event) => this.#changed(event))
+    this.#refresh()
+  }
+
+  stop(): void {
+    this.#timer?.cancel()
+  }
+
+  /** An instance on this node. */
+  localUp(name: string, instance: string, coordinated: string | undefined): void {
+    const { peer } = this.#membership.self
+    this.#router.add(name, peer, instance, coordinated)
+    this.#up(name, instance, peer)
+  }
+
+  localDown(name: string, instance: string): void {
+    const { peer } = this.#membership.self
+    this.#router.remove(name, peer, instance)
+    this.#down(name, instance, peer)
+  }
+
+  /** Every location known of a name, or of all names. */
+  *locations(name: string | undefined, local: Iterable<{ name: string; instance: string }>): Iterable<AgentLocation> {
+    const { self } = this.#membership
+    for (const agent of local) {
+      if (name !== undefined && agent.name !== name) continue
+      yield { ...located(agent.name, agent.instance, self), local: true }
+    }
+    for (const member of this.#membership.members()) {
+      for (const entry of member.entries.values()) {
+        const agent = agentOf(entry)
+        if (agent === undefined || (name !== undefined && agent.name !== name)) continue
+        if (!this.#claims.mayHost(agent.name, member.record.peer)) continue
+        yield { ...located(agent.name, agent.instance, member.record), local: false }
+      }
+    }
+  }
+
+  /** How many hosts are said to have an agent of that name, and may not. */
+  unbelieved(name: string): number {
+    const hosts = [...this.#membership.members()].filter(({ record, entries }) => {
+      return !this.#claims.mayHost(name, record.peer) && entries.values().some((entry) => agentOf(entry)?.name === name)
+    })
+    return hosts.length
+  }
+
+  #changed(event: MembershipEvent): void {
+    const { record } = event.member
+    const { peer, name } = record
+    switch (event.kind) {
+      case 'member-up':
+        this.#router.place(record).rtt = this.#membership.rtt(peer)
+        this.#emit({ kind: 'peer-joined', peer, name })
+        break
+      case 'member-down':
+        this.#router.removePeer(peer)
+        for (const entry of event.member.entries.values()) {
+          const agent = agentOf(entry)
+          if (agent !== undefined && this.#claims.mayHost(agent.name, peer)) {
+            this.#down(agent.name, agent.instance, peer)
+          }
+        }
+        this.#emit({ kind: 'peer-left', peer, name, reason: event.reason })
+        break
+      case 'member-suspect':
+        this.#emit({ kind: 'peer-suspect', peer, name })
+        break
+      case 'entry':
+        this.#entry(event.member, event.entry)
+        break
+    }
+  }
+
+  #entry(member: Member, entry: Entry): void {
+    if (entry.key === 'load') {
+      if (isLoad(entry.value)) this.#router.place(member.record).load = entry.value
+      return
+    }
+    const agent = parse(entry.key)
+    if (agent === undefined) return
+    this.#settle(member, agent, entry.value)
+  }
+
+  /** Other names count than before. */
+  review(): void {
+    for (const member of this.#membership.members()) {
+      for (const entry of member.entries.values()) {
+        const agent = agentOf(entry)
+        if (agent !== undefined) this.#settle(member, agent, entry.value)
+      }
+    }
+  }
+
+  /** A name that its host may not have is as one that nobody has. */
+  #settle({ record }: Member, { name, instance }: { name: string; instance: string }, value: unknown): void {
+    const { peer } = record
+    const known = this.#router.group(name)?.member(peer, instance) !== undefined
+    if (value === undefined || this.#claims.refuses(name, peer)) {
+      this.#router.remove(name, peer, instance)
+      if (known) this.#down(name, instance, peer)
+    } else {
+      this.#router.place(record)
+      this.#router.add(name, peer, instance, coordinatedBy(value))
+      if (!known) this.#up(name, instance, peer)
+    }
+  }
+
+  #up(name: string, instance: string, peer: string): void {
+    this.#emit({ kind: 'agent-up', name, instance, peer })
+    const from = this.#homes.get(name)
+    if (from === undefined) return
+    this.#homes.delete(name)
+    if (from !== peer) this.#emit({ kind: 'agent-moved', name, instance, peer, from })
+  }
+
+  #down(name: string, instance: string, peer: string): void {
+    this.#emit({ kind: 'agent-down', name, instance, peer })
+    if (this.#router.has(name)) return
+    if (this.#homes.size >= MAX_HOMES) this.#homes.delete(this.#homes.keys().next().value!)
+    this.#homes.set(name, peer)
+  }
+
+  #refresh(): void {
+    for (const { record } of this.#membership.members()) {
+      this.#router.place(record).rtt = this.#membership.rtt(record.peer)
+    }
+    this.#timer = this.#clock.after(REFRESH, () => this.#refresh())
+  }
+}
+
+/** The group that the instance shares its deliveries by. */
+function coordinatedBy(value: unknown): string | undefined {
+  const group = typeof value === 'object' && value !== null && 'coordinated' in value ? value.coordinated : undefined
+  return typeof group === 'string' ? group : undefined
+}
+
+/** Another's word: what is no share of its time would make every comparison with it false. */
+function isLoad(value: unknown): value is number {
+  return typeof value === 'number' && value >= 0 && value <= 1
+}
+
+function located(name: string, instance: string, record: Member['record']): Omit<AgentLocation, 'local'> {
+  return { name, instance, peer: record.peer, host: record.name, region: record.region, zone: record.zone }
+}
+
+function agentOf(entry: Entry): { name: string; instance: string } | undefined {
+  return entry.value === undefined ? undefined : parse(entry.key)
+}
+
+/** Names may hold slashes; instances do not. */
+function parse(key: string): { name: string; instance: string } | undefined {
+  if (!key.startsWith(PREFIX)) return undefined
+  const slash = key.lastIndexOf('/')
+  if (slash <= PREFIX.length) return undefined
+  return { name: key.slice(PREFIX.length, slash), instance: key.slice(slash + 1) }
+}

@@ -1,0 +1,221 @@
+import { writeVarint } from '../../../protocols/envelope/varint.ts'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
+import { encodeRefusal } from '../../../protocols/secure-channel/codec.ts'
+import { Kind, MAX_HANDSHAKE, MAX_RECORD } from '../../../protocols/secure-channel/constants.ts'
+import type { Channel, Clock, Timer } from '../../base/ports.ts'
+import type { ChannelSecuritySpec } from '../../links/types.ts'
+import type { ChannelHandshake } from './handshake.ts'
+import { RecordReader, RecordWriter } from './records.ts'
+import type { Session } from './session.ts'
+import type { VerifiedRecord } from './verified-record.ts'
+
+const ignore = (): void => {}
+
+interface Frame {
+  readonly kind: number
+  readonly body: Uint8Array
+}
+
+export interface SecureChannelComponents {
+  readonly clock: Clock
+  readonly handshake: ChannelHandshake
+  /** ms within which both ends have to have met. */
+  readonly timeout: number
+}
+
+/**
+ * A channel between two agents over one between their hosts. What is written is one record, which is checked whole before
+ * any of it is handed out. Invariant: nothing passes either way before both ends have met, and nothing after the first
+ * record that is not as it was written.
+ */
+export class SecureChannel implements Channel {
+  onBytes: (chunk: Uint8Array) => void = ignore
+  onDrain: () => void = ignore
+  onClose: (error?: Error) => void = ignore
+  /** Where what is handed out now comes from. */
+  record: VerifiedRecord | undefined
+  session: Session | undefined
+  /** Monotonic ms since when an unfinished record is held; -1: none. */
+  unfinishedSince = -1
+  readonly #inner: Channel
+  readonly #components: SecureChannelComponents
+  readonly #reader = new FrameReader(MAX_RECORD + 1, (kind, body) => this.#frame({ kind, body }))
+  readonly #met = Promise.withResolvers<void>()
+  readonly #timer: Timer
+  /** Written before both ends had met. */
+  readonly #unsent: { bytes: Uint8Array; leaves: Uint8Array | undefined }[] = []
+  /** Came while nobody could take it. */
+  #unread: Frame[] = []
+  #complete: ((answer: Uint8Array) => Promise<Session>) | undefined
+  #writer: RecordWriter | undefined
+  #records: RecordReader | undefined
+  #meeting = false
+  #paused = false
+  #over = false
+
+  /** `securitySpec`: where this end opened the channel. */
+  constructor(inner: Channel, parts: SecureChannelComponents, securitySpec: ChannelSecuritySpec | undefined) {
+    this.#inner = inner
+    this.#components = parts
+    this.#met.promise.catch(ignore)
+    this.#timer = parts.clock.after(parts.timeout, () =>
+      this.abort(new MeshError('ERR_LIMIT', `${inner.peer} answers no offer of a secure channel`))
+    )
+    inner.onBytes = (chunk) => this.#bytes(chunk)
+    inner.onDrain = () => {
+      if (this.#writer !== undefined) this.onDrain()
+    }
+    inner.onClose = (error) => this.#close(error)
+    if (securitySpec === undefined) return
+    const { offer, complete } = parts.handshake.offer(inner, securitySpec)
+    this.#complete = complete
+    inner.write(framed(Kind.handshake, [offer]))
+  }
+
+  get peer(): string {
+    return this.#inner.peer
+  }
+  get protocol(): string {
+    return this.#inner.protocol
+  }
+  get direction(): 'inbound' | 'outbound' {
+    return this.#inner.direction
+  }
+
+  write(bytes: Uint8Array, leaves?: Uint8Array): boolean {
+    if (this.#over) return true
+    if (this.#writer === undefined) {
+      this.#unsent.push({ bytes, leaves })
+      return false
+    }
+    return this.#inner.write(framed(Kind.record, this.#writer.write(bytes, leaves, this.#components.clock.now())))
+  }
+
+  pause(): void {
+    this.#paused = true
+    this.#inner.pause()
+  }
+
+  resume(): void {
+    this.#paused = false
+    this.#read()
+  }
+
+  async close(): Promise<void> {
+    if (this.#unsent.length > 0) await this.#met.promise.catch(ignore)
+    this.#timer.cancel()
+    await this.#inner.close()
+  }
+
+  abort(error: Error): void {
+    if (this.#over) return
+    this.#inner.abort(error)
+    this.#close(error)
+  }
+
+  #close(error: Error | undefined): void {
+    if (this.#over) return
+    this.#over = true
+    this.#timer.cancel()
+    this.#unsent.length = this.#unread.length = 0
+    this.#met.reject(error)
+    this.onClose(error)
+  }
+
+  // ---- reading -----------------------------------------------------------------------------------------------------
+
+  #bytes(chunk: Uint8Array): void {
+    if (this.#over) return
+    try {
+      this.#reader.push(chunk)
+      if (this.#reader.held === 0) this.unfinishedSince = -1
+      else if (this.unfinishedSince < 0) this.unfinishedSince = this.#components.clock.monotonic()
+      if (this.session === undefined && this.#reader.held > MAX_HANDSHAKE) throw tooLong()
+    } catch (error) {
+      this.abort(error as Error)
+    }
+  }
+
+  #frame(frame: Frame): void {
+    if (this.#over) return
+    this.unfinishedSince = -1
+    if (this.#meeting || this.#paused || this.#unread.length > 0) this.#unread.push(frame)
+    else this.#take(frame)
+  }
+
+  #take({ kind, body }: Frame): void {
+    if (this.#records !== undefined && kind === Kind.record) {
+      const { content, record } = this.#records.read(body)
+      this.record = record
+      this.onBytes(content)
+    } else if (this.session === undefined && kind === Kind.handshake) {
+      if (body.length > MAX_HANDSHAKE) throw tooLong()
+      const session = this.#complete?.(body) ?? this.#answer(body)
+      this.#meeting = true
+      this.#inner.pause()
+      const met = (between: Session): void => {
+        this.#begin(between)
+        this.#complete = undefined
+        this.#read()
+      }
+      session.then(met).catch((error) => this.#refuse(error))
+    } else {
+      throw new MeshError('ERR_PROTOCOL', `unexpected frame of kind ${kind} on a secure channel`)
+    }
+  }
+
+  /** What came meanwhile, and what comes from now on. */
+  #read(): void {
+    this.#meeting = false
+    try {
+      while (this.#unread.length > 0 && !this.#paused && !this.#over) this.#take(this.#unread.shift()!)
+    } catch (error) {
+      this.abort(error as Error)
+    }
+    if (!this.#paused && !this.#over) this.#inner.resume()
+  }
+
+  // ---- meeting -----------------------------------------------------------------------------------------------------
+
+  async #answer(body: Uint8Array): Promise<Session> {
+    const { answer, session } = await this.#components.handshake.answer(this.#inner, body)
+    if (!this.#over) this.#inner.write(framed(Kind.handshake, [answer]))
+    return session
+  }
+
+  #begin(session: Session): void {
+    if (this.#over) return
+    this.#timer.cancel()
+    this.session = session
+    this.#writer = new RecordWriter(session)
+    this.#records = new RecordReader(session)
+    let free = true
+    for (const { bytes, leaves } of this.#unsent.splice(0)) free = this.write(bytes, leaves)
+    this.#met.resolve()
+    if (free) this.onDrain()
+  }
+
+  /** Whoever opened the channel hears why nobody answers. */
+  #refuse(error: MeshError): void {
+    if (this.#over) return
+    if (this.#complete === undefined && this.session === undefined) {
+      const { code, message } = toRemoteShape(error)
+      this.#inner.write(framed(Kind.handshake, [encodeRefusal({ code, message })]))
+      void this.#inner.close().catch(ignore)
+      this.#close(error)
+    } else this.abort(error)
+  }
+}
+
+function framed(kind: number, parts: readonly Uint8Array[]): Uint8Array {
+  const length = parts.reduce((sum, part) => sum + part.length, 1)
+  const head = new Uint8Array(5)
+  const at = writeVarint(head, 0, length)
+  head[at] = kind
+  return Buffer.concat([head.subarray(0, at + 1), ...parts])
+}
+
+function tooLong(): MeshError {
+  return new MeshError('ERR_LIMIT', `more than ${MAX_HANDSHAKE} bytes before a secure channel is open`)
+}

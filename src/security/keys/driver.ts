@@ -1,0 +1,258 @@
+import { MeshError } from '../../../protocols/errors.ts'
+import { ENTRY_PREFIX } from '../../../protocols/keys/constants.ts'
+import type { Revocation, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
+import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
+import type { Links } from '../../links/types.ts'
+import type { MembershipEvent } from '../../membership/core/types.ts'
+import type { Membership } from '../../membership/types.ts'
+import type { Store } from '../../storage/types.ts'
+import type { Coalescer } from '../../telemetry/coalesce.ts'
+import type { Counters } from '../../telemetry/core/counters.ts'
+import { untrusted } from './certificate.ts'
+import { CertificateResolver } from './certificate-resolver.ts'
+import type { RotationOptions } from './core/key-ring.ts'
+import type { KeyEvent } from './events.ts'
+import { KeysExchange } from './exchange.ts'
+import { type HostKey, isHost } from './host-key.ts'
+import { OwnKeys } from './own-keys.ts'
+import { type ProvenMessage, verifyProof } from './proof.ts'
+import { RevocationStore } from './revocations.ts'
+import type { FindOptions, KeyCertificate, Keys, OwnKey } from './types.ts'
+
+export interface KeysComponents {
+  readonly host: HostKey
+  readonly clock: Clock
+  readonly rng: RandomSource
+  readonly links: Links
+  readonly membership: Membership
+  readonly store: () => Store
+  readonly options: RotationOptions & { readonly algorithm: SigningAlgorithm; readonly clockSkew: number }
+  /** Whether an agent of that name is here. */
+  readonly hosts: (agent: string) => boolean
+  readonly isConnected: (peer: string) => boolean
+  /** Whether one host may revoke keys of another: its own it always may. */
+  readonly mayRevoke: (issuer: string, peer: string) => boolean
+  /** Ends the connection with a host that is revoked. */
+  readonly hangUp: (peer: string) => void
+  readonly counters: Pick<Counters, 'keysRefused'>
+  readonly coalescer: Coalescer
+  readonly emit: (event: KeyEvent) => void
+}
+
+/** ms between comparisons of revocations with somebody drawn by lot, once there are any. A guess: who connects compares at once. */
+const COMPARE_INTERVAL = 30_000
+/**
+ * ms that a host stays revoked: the longest that NIST SP 800-57 (part 1, table 1) lets a private key sign, three years. Its identity has no
+ * end of its own.
+ */
+const HOST_REVOKED = 3 * 365 * 86_400_000
+
+/** Keys of agents: our own, those of the others, and what was revoked of either. */
+export class KeysDriver implements Keys {
+  readonly #components: KeysComponents
+  readonly #self: string
+  readonly #own: OwnKeys
+  readonly #others: CertificateResolver
+  readonly #revocations: RevocationStore
+  readonly #exchange: KeysExchange
+  readonly #leave: () => void
+  #timer: Timer | undefined
+  #stopped = false
+
+  constructor(components: KeysComponents) {
+    const { host, clock, links, membership, store, hosts, emit } = components
+    const { clockSkew } = components.options
+    this.#components = components
+    this.#self = membership.self.peer
+    this.#own = new OwnKeys({ ...components, peer: this.#self, announce: (agent, blob) => this.#announce(agent, blob) })
+    this.#revocations = new RevocationStore({
+      ...{ host, clock, store },
+      mayRevoke: this.#mayRevoke,
+      isMember: (peer) => membership.member(peer) !== undefined,
+      applied: (revocation) => this.#apply(revocation)
+    })
+    this.#exchange = new KeysExchange({
+      ...{ clock, links },
+      certificate: async (agent, key) => {
+        const own = key !== undefined ? this.ownById(key) : hosts(agent) ? this.own(agent) : undefined
+        await this.#own.stored()
+        return own?.certificate.blob
+      },
+      revocations: () => this.#revocations,
+      revoked: (blobs, from) => this.#spread(this.#revocations.take(blobs, from), from),
+      measured: (peer, offset) => {
+        if (Math.abs(offset) > clockSkew) emit({ kind: 'clock-skew', peer, offset })
+      }
+    })
+    this.#others = new CertificateResolver({
+      ...{ clock, clockSkew, membership, emit, counters: components.counters, coalescer: components.coalescer },
+      isRevoked: (peer, key) => this.#revocations.has(peer, key),
+      ask: (peer, agent, key) => this.#exchange.ask(peer, agent, key),
+      doubtful: (peer) => {
+        if (components.isConnected(peer)) this.#exchange.compare(peer)
+      }
+    })
+    this.#leave = membership.subscribe((event) => this.#told(event))
+  }
+
+  /** Reads what was kept: before the node is heard of. */
+  async open(): Promise<void> {
+    await this.#revocations.open()
+    await this.#own.open()
+    this.#compareLater()
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#leave()
+    this.#timer?.cancel()
+    this.#own.stop()
+    this.#exchange.stop()
+  }
+
+  /** False where the host is revoked: it is shown the door. */
+  connected(peer: string): boolean {
+    if (this.#revocations.size === 0) return true
+    if (this.#revocations.has(peer)) {
+      this.#components.hangUp(peer)
+      return false
+    }
+    this.#exchange.compare(peer)
+    return true
+  }
+
+  disconnected(peer: string): void {
+    this.#exchange.disconnected(peer)
+  }
+
+  // ---- Keys --------------------------------------------------------------------------------------------------------
+
+  own(agent: string): OwnKey {
+    return this.#own.current(agent)
+  }
+
+  ownById(id: string): OwnKey | undefined {
+    return this.#own.byId(id)
+  }
+
+  async admit(blob: Uint8Array): Promise<KeyCertificate> {
+    return this.#others.admit(blob)
+  }
+
+  byId(id: string): KeyCertificate | undefined {
+    return this.#others.get(id) ?? this.#own.byId(id)?.certificate
+  }
+
+  isGood(certificate: KeyCertificate): boolean {
+    return this.#others.isGood(certificate)
+  }
+
+  async of(peer: string, agent: string, options: FindOptions = {}): Promise<KeyCertificate> {
+    if (peer !== this.#self) return this.#others.find(peer, agent, options)
+    const { key } = options
+    const own = key === undefined ? this.own(agent) : this.ownById(key)
+    if (own?.certificate.agent === agent) return own.certificate
+    throw untrusted(`this node vouches for no such key of ${agent}`, { peer, agent, key })
+  }
+
+  // ---- by hand -----------------------------------------------------------------------------------------------------
+
+  /** Of our own agents. */
+  good(): KeyCertificate[] {
+    return this.#own.good().map(({ certificate }) => certificate)
+  }
+
+  /** What an agent of ours signs with, where it has a key. */
+  inUse(agent: string): KeyCertificate | undefined {
+    return this.#own.inUse(agent)?.certificate
+  }
+
+  rotate(agent: string): KeyCertificate {
+    return this.#own.rotate(agent).certificate
+  }
+
+  /** Whether a host is, with all that it vouches for. */
+  isRevoked(peer: string): boolean {
+    return this.#revocations.has(peer)
+  }
+
+  get hasRevoked(): boolean {
+    return this.#revocations.size > 0
+  }
+
+  revoked(): Revocation[] {
+    return [...this.#revocations]
+  }
+
+  /** Throws `ERR_UNTRUSTED`, `ERR_MALFORMED`. */
+  verify(proof: Uint8Array): ProvenMessage {
+    return verifyProof(proof, (peer, key) => this.#revocations.has(peer, key))
+  }
+
+  /** By the id of a key, or the PeerId of a host. `ERR_FORBIDDEN`, `ERR_CONFIG`. */
+  async revoke(keyOrPeer: string): Promise<Revocation> {
+    const certificate = this.byId(keyOrPeer)
+    if (certificate === undefined && !isHost(keyOrPeer)) {
+      const message = `${keyOrPeer} is neither the id of a key that is good here nor a PeerId`
+      throw new MeshError('ERR_CONFIG', message, { details: { key: 'key' } })
+    }
+    const peer = certificate?.peer ?? keyOrPeer
+    if (!this.#mayRevoke(this.#self, peer)) {
+      throw new MeshError('ERR_FORBIDDEN', `this node may not revoke keys of ${peer}`, { details: { peer } })
+    }
+    const { clock, options } = this.#components
+    const at = Math.floor(clock.now())
+    const until = certificate === undefined ? at + HOST_REVOKED : certificate.until + options.clockSkew
+    const revocation = { issuer: this.#self, peer, key: certificate?.id, at, until }
+    this.#spread([await this.#revocations.issue(revocation)])
+    return revocation
+  }
+
+  readonly #mayRevoke = (issuer: string, peer: string): boolean =>
+    issuer === peer || this.#components.mayRevoke(issuer, peer)
+
+  // ---- what the mesh knows -----------------------------------------------------------------------------------------
+
+  #announce(agent: string, blob: Uint8Array | undefined): void {
+    const { membership } = this.#components
+    if (blob === undefined) membership.delete(ENTRY_PREFIX + agent)
+    else membership.set(ENTRY_PREFIX + agent, blob)
+  }
+
+  #told(event: MembershipEvent): void {
+    if (event.kind !== 'entry' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
+    this.#others.outdate(event.member.record.peer, event.entry.key.slice(ENTRY_PREFIX.length))
+  }
+
+  #apply({ issuer, peer, key }: Revocation): void {
+    this.#others.forget(peer, key)
+    const own = key === undefined || peer !== this.#self ? undefined : this.#own.byId(key)
+    if (own !== undefined) this.#own.replace(own)
+    if (key === undefined && peer !== this.#self) this.#components.hangUp(peer)
+    this.#components.emit({ kind: 'key-revoked', peer, key, issuer })
+    this.#compareLater()
+  }
+
+  #spread(blobs: readonly Uint8Array[], from?: string): void {
+    if (blobs.length === 0) return
+    for (const peer of this.#neighbours()) if (peer !== from) this.#exchange.tell(peer, blobs)
+  }
+
+  #neighbours(): string[] {
+    const { membership, isConnected } = this.#components
+    return Array.from(membership.members(), ({ record }) => record.peer).filter(isConnected)
+  }
+
+  /** What was lost on its way is found so, whoever lost it. */
+  #compareLater(): void {
+    if (this.#timer !== undefined || this.#stopped || this.#revocations.size === 0) return
+    const { clock, rng } = this.#components
+    this.#timer = clock.after(COMPARE_INTERVAL, () => {
+      this.#timer = undefined
+      this.#revocations.expire()
+      const neighbours = this.#neighbours()
+      if (neighbours.length > 0) this.#exchange.compare(neighbours[Math.floor(rng.random() * neighbours.length)]!)
+      this.#compareLater()
+    })
+  }
+}

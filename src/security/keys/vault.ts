@@ -1,0 +1,83 @@
+import { createCipheriv, createDecipheriv } from 'node:crypto'
+import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
+import type { RandomSource } from '../../base/ports.ts'
+import type { Change, Store } from '../../storage/types.ts'
+import type { Validity } from './core/key-ring.ts'
+import type { HostKey } from './host-key.ts'
+
+/** What is kept of a pair of keys: the rest follows from it. */
+export interface StoredKey extends Validity {
+  readonly agent: string
+  readonly algorithm: SigningAlgorithm
+  readonly secret: Uint8Array
+}
+
+const PREFIX = 'keys/own/'
+const CIPHER = 'aes-256-gcm'
+const NONCE_BYTES = 12
+const TAG_BYTES = 16
+
+/**
+ * Private keys of agents in the node's store, sealed with a secret of the host's identity: whoever has the store reads them
+ * only with the identity's file, and its passphrase where it has one.
+ */
+export class KeyVault {
+  readonly #rng: RandomSource
+  readonly #store: () => Store
+  readonly #key: Uint8Array
+
+  constructor(host: HostKey, rng: RandomSource, store: () => Store) {
+    this.#rng = rng
+    this.#store = store
+    this.#key = host.secret('phoenix agents keys at rest 1')
+  }
+
+  /** Resolves once it is on disk. `ERR_STORAGE`. */
+  keep(id: string, { agent, algorithm, secret, from, use, renewal, until }: StoredKey): Promise<void> {
+    const plain = pack([agent, algorithm, secret, from, use, renewal, until])
+    return this.#store().write([{ key: PREFIX + id, value: this.#seal(id, plain) }])
+  }
+
+  /** It is gone for good once the store has compacted what it held. */
+  forget(ids: readonly string[]): void {
+    const changes = ids.map((id): Change => ({ key: PREFIX + id, value: undefined }))
+    if (changes.length > 0) this.#store().writeLater(changes)
+  }
+
+  /** Those that can be read: of another identity's store none can. */
+  async *kept(): AsyncGenerator<StoredKey> {
+    for await (const [key, value] of this.#store().entries(PREFIX)) {
+      const plain = this.#open(key.slice(PREFIX.length), value)
+      if (plain === undefined) continue
+      const [agent, algorithm, secret, from, use, renewal, until] = unpack(plain) as never[]
+      yield {
+        agent: agent!,
+        algorithm: algorithm!,
+        secret: secret!,
+        from: from!,
+        use: use!,
+        renewal: renewal!,
+        until: until!
+      }
+    }
+  }
+
+  #seal(id: string, plain: Uint8Array): Uint8Array {
+    const nonce = this.#rng.bytes(NONCE_BYTES)
+    const cipher = createCipheriv(CIPHER, this.#key, nonce).setAAD(Buffer.from(id))
+    return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()])
+  }
+
+  #open(id: string, sealed: Uint8Array): Uint8Array | undefined {
+    try {
+      const decipher = createDecipheriv(CIPHER, this.#key, sealed.subarray(0, NONCE_BYTES), {
+        authTagLength: TAG_BYTES
+      })
+      decipher.setAAD(Buffer.from(id)).setAuthTag(sealed.subarray(-TAG_BYTES))
+      return Buffer.concat([decipher.update(sealed.subarray(NONCE_BYTES, -TAG_BYTES)), decipher.final()])
+    } catch {
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,85 @@
+import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { ALL, Protection } from '../../protocols/secure-channel/constants.ts'
+import { declaredProtection, describeProtection, marksOf, protectionOf } from '../base/core/protection.ts'
+import type { Inbound } from '../messaging/inbound.ts'
+import type { ServedCall } from '../messaging/served-call.ts'
+import { agentOf } from '../messaging/source.ts'
+import type { Protect } from '../messaging/templates.ts'
+import type { NodeEventBody } from '../node/events.ts'
+import type { Coalescer } from '../telemetry/coalesce.ts'
+import type { Counters } from '../telemetry/core/counters.ts'
+import { securitySpec } from './channel/security-spec.ts'
+import type { ProtectionPolicy } from './core/policy.ts'
+
+/** For the agents of this node: the stricter of what a call asks for and what the policy demands. */
+export function protectBy(policy: ProtectionPolicy): Protect {
+  return (source, to, type, options) => {
+    const protection = protectionOf(options) | policy.demands(type, to)
+    return protection === 0 ? undefined : securitySpec(protection, agentOf(source), to)
+  }
+}
+
+/** For whoever speaks through this node from outside the mesh: nothing here could prove who that is. */
+export function noProtection(policy: ProtectionPolicy): Protect {
+  return (source, to, type, options) => {
+    const protection = protectionOf(options) | policy.demands(type, to)
+    if (protection === 0) return undefined
+    throw unproven(
+      `messages of type ${type} to ${to} must be ${describeProtection(protection)}, and ${source} is outside the mesh`
+    )
+  }
+}
+
+export interface ProtectionGateComponents {
+  readonly self: string
+  readonly policy: ProtectionPolicy
+  /** The id of the key of an agent of this node. */
+  readonly keyOf: (agent: string) => string
+  readonly counters: Counters
+  readonly coalescer: Coalescer
+  readonly emit: (event: NodeEventBody) => void
+}
+
+/** Lets nothing in that lacks what the policy demands, or what it says that it has. */
+export class ProtectionGate {
+  readonly #components: ProtectionGateComponents
+
+  constructor(components: ProtectionGateComponents) {
+    this.#components = components
+  }
+
+  /** Undefined: it may come in. */
+  refusal({
+    message: given,
+    target,
+    peer
+  }: Pick<Inbound | ServedCall, 'message' | 'target' | 'peer'>): MeshError | undefined {
+    const { policy, self, keyOf, counters, coalescer, emit } = this.#components
+    const message = given as WireMessage
+    const said = message.said
+    if (said === undefined && policy.empty) return undefined
+    const demanded = policy.demands(message.type, target)
+    const wanted = demanded | (said === undefined ? 0 : declaredProtection(said))
+    if (wanted === 0) return undefined
+    // What is said within this process nobody else can say.
+    if (message.proven === undefined && peer === self && message.routing?.hops === undefined) {
+      const agent = agentOf(message.source)
+      message.proven = { protection: ALL, of: () => ({ agent, key: keyOf(agent), ...marksOf(wanted) }) }
+    }
+    const isProvable = (demanded & Protection.signed) === 0 || message.proven?.proves?.(message) !== false
+    const missing = (wanted & ~(message.proven?.protection ?? 0)) | (isProvable ? 0 : Protection.signed)
+    if (missing === 0) return undefined
+    const lacks = describeProtection(missing)
+    counters.unprotected++
+    const { type } = message
+    coalescer.note(`unprotected ${peer} ${target} ${lacks}`, 0, (count) =>
+      emit({ kind: 'unprotected', peer, agent: target, type, lacks, count })
+    )
+    return unproven(`a message of type ${type} to ${target} must be ${lacks}, and is not`)
+  }
+}
+
+function unproven(message: string): MeshError {
+  return new MeshError('ERR_UNTRUSTED', message)
+}

@@ -1,0 +1,22 @@
+import { cipher } from '../../network/cipher.ts'
+
+/** ChaCha20-Poly1305 (RFC 8439), by whatever is the fastest here for so many bytes. `covered`, at most 32 bytes, is proven and not hidden. */
+export function encrypt(key: Uint8Array, nonce: Uint8Array, plain: Uint8Array, covered: Uint8Array): Uint8Array {
+  const sealed = cipher.chaCha20Poly1305Encrypt(plain, nonce, covered, key)
+  return sealed instanceof Uint8Array ? sealed : sealed.subarray()
+}
+
+/** Undefined for what was not sealed so. */
+export function decrypt(
+  key: Uint8Array,
+  nonce: Uint8Array,
+  sealed: Uint8Array,
+  covered: Uint8Array
+): Uint8Array | undefined {
+  try {
+    const plain = cipher.chaCha20Poly1305Decrypt(sealed, nonce, covered, key)
+    return plain instanceof Uint8Array ? plain : plain.subarray()
+  } catch {
+    return undefined
+  }
+}

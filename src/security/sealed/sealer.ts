@@ -1,0 +1,107 @@
+import { DataCode } from '../../../protocols/envelope/outgoing.ts'
+import { signingInput } from '../../../protocols/proof/codec.ts'
+import { leafOfMessage, leafText } from '../../../protocols/proof/leaf.ts'
+import { branchIn, levelsOf } from '../../../protocols/proof/tree.ts'
+import { MAX_SIGNED } from '../../../protocols/sealed/constants.ts'
+import type { GroupSeal, Protection as Protected } from '../../../protocols/sealed/messages.ts'
+import { contextOf, encodeProtection, nonceOf } from '../../../protocols/sealed/protection.ts'
+import { Protection } from '../../../protocols/secure-channel/constants.ts'
+import type { Clock } from '../../base/ports.ts'
+import type { Draft } from '../../messaging/message-builder.ts'
+import type { Keys } from '../keys/types.ts'
+import { encrypt } from './aead.ts'
+import type { GroupSecrets } from './group-secrets.ts'
+
+export interface SealerComponents {
+  readonly self: string
+  readonly clock: Pick<Clock, 'now' | 'endOfTurn'>
+  readonly keys: Pick<Keys, 'own'>
+  readonly secrets: Pick<GroupSecrets, 'next'>
+}
+
+/** What an agent says in one turn of the event loop. */
+interface Turn {
+  /** Wall-clock ms. */
+  readonly time: number
+  readonly unsigned: { readonly draft: Draft; readonly seal: GroupSeal | undefined }[]
+  readonly left: PromiseWithResolvers<void>
+}
+
+const EMPTY = new Uint8Array(0)
+
+/** Protects messages that travel alone: all that an agent signs in one turn has one signature for each 64. */
+export class Sealer {
+  readonly #components: SealerComponents
+  readonly #turns = new Map<string, Turn>()
+
+  constructor(components: SealerComponents) {
+    this.#components = components
+  }
+
+  /** Nothing waits for its signature. */
+  get idle(): boolean {
+    return this.#turns.size === 0
+  }
+
+  /**
+   * Resolves once the draft may leave; undefined where it may now. What an agent says behind something that waits for its
+   * signature waits with it, so that all leaves in the order in which it was said. `protection`: `Protection` in bits.
+   */
+  protect(agent: string, topic: string, draft: Draft, protection: number): Promise<void> | undefined {
+    const turn = this.#turns.get(agent)
+    if (protection === 0) return turn?.left.promise
+    const [isSigned, isHidden] = [(protection & Protection.signed) !== 0, (protection & Protection.encrypted) !== 0]
+    const time = turn?.time ?? Math.floor(this.#components.clock.now())
+    // Whoever signs has said who it is.
+    const seal = isSigned && !isHidden ? undefined : this.#seal(agent, topic, draft, time, isHidden)
+    if (!isSigned) {
+      state(draft, { time, signature: undefined, seal })
+      return turn?.left.promise
+    }
+    const { unsigned, left } = turn ?? this.#begin(agent, time)
+    unsigned.push({ draft, seal })
+    return left.promise
+  }
+
+  #seal(agent: string, topic: string, draft: Draft, time: number, isHidden: boolean): GroupSeal {
+    const { id, number, key } = this.#components.secrets.next({ agent, topic })
+    const { code, data } = draft
+    if (isHidden) draft.data = EMPTY
+    const sealed = encrypt(key, nonceOf(time, number), isHidden ? data : EMPTY, leafOfMessage(draft))
+    if (!isHidden) return { id, number, code, tag: sealed }
+    draft.data = sealed
+    draft.code = DataCode.bytes
+    return { id, number, code, tag: undefined }
+  }
+
+  #begin(agent: string, time: number): Turn {
+    const turn: Turn = { time, unsigned: [], left: Promise.withResolvers() }
+    this.#turns.set(agent, turn)
+    this.#components.clock.endOfTurn(() => {
+      this.#turns.delete(agent)
+      try {
+        for (let from = 0; from < turn.unsigned.length; from += MAX_SIGNED) this.#sign(agent, turn, from)
+        turn.left.resolve()
+      } catch (error) {
+        turn.left.reject(error)
+      }
+    })
+    return turn
+  }
+
+  #sign(agent: string, { time, unsigned }: Turn, from: number): void {
+    const batch = unsigned.slice(from, from + MAX_SIGNED)
+    const leaves = Buffer.from(batch.map(({ draft }) => leafText(draft)).join(''), 'latin1')
+    const levels = levelsOf(leaves)
+    const own = this.#components.keys.own(agent)
+    const signature = own.sign(signingInput(levels.at(-1)!, contextOf(this.#components.self, agent, time)))
+    for (const [index, { draft, seal }] of batch.entries()) {
+      const signed = { key: own.certificate.id, signature, size: batch.length, index, branch: branchIn(levels, index) }
+      state(draft, { time, signature: signed, seal })
+    }
+  }
+}
+
+function state(draft: Draft, protection: Protected): void {
+  draft.extra = { ...draft.extra, security: { proof: encodeProtection(protection) } }
+}

@@ -1,0 +1,85 @@
+import type { Message } from '../../../protocols/envelope/message.ts'
+import { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { describeProtection } from '../../base/core/protection.ts'
+import type { Clock } from '../../base/ports.ts'
+import { agentOf } from '../../messaging/source.ts'
+import type { RefusalReason } from '../../pubsub/stats.ts'
+import type { ProtectionPolicy } from '../core/policy.ts'
+import { KeyWaiter } from './key-waiter.ts'
+import type { Author, Opener } from './opener.ts'
+
+export interface UnsealerComponents {
+  readonly clock: Clock
+  readonly opener: Pick<Opener, 'open'>
+  readonly policy: ProtectionPolicy
+  readonly refused: (peer: string, reason: RefusalReason) => void
+}
+
+/** Where publications and rumours reach the agents of this node: only what is what it says, and protected as the policy demands. */
+export class Unsealer {
+  readonly #components: UnsealerComponents
+  readonly #patience: KeyWaiter
+  /** Messages being opened, with their publishers. */
+  readonly #opening = new Map<Promise<void>, string>()
+
+  constructor(components: UnsealerComponents) {
+    this.#components = components
+    this.#patience = new KeyWaiter(components.clock)
+  }
+
+  /** Whether it has to be opened, or may have to be refused. */
+  concerns(message: Message): boolean {
+    return !this.#components.policy.empty || (message instanceof WireMessage && message.said?.proof !== undefined)
+  }
+
+  /** Fetches the keys for a publisher's unread messages while it can still be asked. Never rejects. */
+  prefetch(peer: string, unread: Iterable<[reader: string, message: Message]>): Promise<unknown> {
+    const pending = [...this.#opening].flatMap(([opening, publisher]) => (publisher === peer ? [opening] : []))
+    for (const [reader, message] of unread) {
+      if (!(message instanceof WireMessage) || message.said?.proof === undefined) continue
+      pending.push(this.#open(message, reader, { peer, agent: agentOf(message.source) }))
+    }
+    return Promise.allSettled(pending)
+  }
+
+  #open(message: WireMessage, reader: string, author: Author): Promise<void> {
+    const opening = this.#components.opener.open(message, reader, author)
+    const done = (): boolean => this.#opening.delete(opening)
+    this.#opening.set(opening, author.peer)
+    opening.then(done, done)
+    return opening
+  }
+
+  /** Undefined once it is open; else why it is not for the reader. Never rejects. */
+  async open(message: WireMessage, reader: string, author: Author): Promise<MeshError | undefined> {
+    const { policy, refused } = this.#components
+    try {
+      if (message.said?.proof !== undefined) await this.#open(message, reader, author)
+      const lacks = policy.demands(message.type, message.routing?.topic ?? '') & ~(message.proven?.protection ?? 0)
+      if (lacks === 0) return undefined
+      throw new MeshError(
+        'ERR_UNTRUSTED',
+        `a message of type ${message.type} must be ${describeProtection(lacks)}, and is not`
+      )
+    } catch (error) {
+      const refusal =
+        error instanceof MeshError ? error : new MeshError('ERR_MALFORMED', 'unreadable', { cause: error })
+      refused(author.peer, REASONS[refusal.code] ?? 'sealed')
+      return refusal
+    }
+  }
+
+  /**
+   * The same for whoever reads what others say as well: a host that does not answer holds him up for seconds only. `isKept`: he gets the
+   * message later, and so must not miss what could be opened at once.
+   */
+  openSoon(message: WireMessage, reader: string, author: Author, isKept = false): Promise<MeshError | undefined> {
+    const { peer } = author
+    const late = (): MeshError =>
+      new MeshError('ERR_PEER_UNREACHABLE', `${peer} does not answer`, { details: { peer } })
+    return this.#patience.with(peer, () => this.open(message, reader, author), late, isKept)
+  }
+}
+
+const REASONS: Readonly<Record<string, RefusalReason>> = { ERR_UNTRUSTED: 'forged', ERR_MALFORMED: 'malformed' }

@@ -1,0 +1,309 @@
+import type { Disk } from '../base/ports.ts'
+import { eachChange, encodeBatch } from './batch.ts'
+import { Compaction } from './compaction.ts'
+import { closedError, storageError } from './errors.ts'
+import { KeyDir, type ValueLocation } from './key-dir.ts'
+import { openLog } from './open-log.ts'
+import { readValue, readValues } from './read-value.ts'
+import { type Cost, Reserve } from './reserve.ts'
+import type { Segment } from './segment.ts'
+import type { SegmentLog } from './segment-log.ts'
+import type { Change, StorageReport, Store, WriteKind } from './types.ts'
+import { ValueCache } from './value-cache.ts'
+import { WriteBuffer } from './write-buffer.ts'
+
+/** Smaller than a log's own default: what is outdated takes two of them before it is cleared away. A guess. */
+const SEGMENT_BYTES = 16_777_216
+/** Keys whose values are read together. A guess: as many small values are one read's worth. */
+const READ_KEYS = 1_024
+
+/** Bytes of batches that become one record: one checksum for many small ones, and to read one value is to read them all. A guess. */
+const RECORD_BYTES = 4_096
+
+/** A record that is on its way to disk. */
+interface Placed {
+  readonly index: number
+  /** Where it begins in the group. */
+  readonly at: number
+  /** Bytes of its payload. */
+  length: number
+}
+
+/** A key's next value, on its way to disk. */
+interface Pending {
+  readonly key: string
+  /** Undefined deletes the key. */
+  readonly value: Uint8Array | undefined
+  /** 0 for what compaction writes again: the key keeps the version that it has. */
+  readonly version: number
+  readonly record: Placed
+  /** Where it begins in the record's payload. */
+  readonly offset: number
+}
+
+/** Deletes a key that is never used, for when the log needs a write. */
+const NO_CHANGE: readonly Change[] = [{ key: '\0', value: undefined }]
+
+/** Where the values of the batch begin that is being placed. Nothing awaits while it is in use. */
+const offsets: number[] = []
+
+export interface StoreOptions {
+  /** Told of what was damaged. */
+  readonly report?: StorageReport | undefined
+  /** Lets the store drain on a full disk. It must be open; the store sets its size. */
+  readonly reserve?: Reserve | undefined
+  /** Default 16 MiB. */
+  readonly segmentBytes?: number | undefined
+}
+
+/**
+ * Opens the store of a folder, or makes one. Rejects with `ERR_STORAGE` naming `dataDir` where the folder cannot be
+ * read or written, or holds a newer version's store, and with `ERR_CORRUPT` where it is damaged.
+ *
+ * @example
+ * const store = await openStore(new FileDisk('./data/store'), { report: (event) => console.warn(event) })
+ * await store.write([{ key: 'state/worker/total', value }, { key: 'inbox/12D3…', value: done }])
+ */
+export async function openStore(disk: Disk, options: StoreOptions = {}): Promise<Store> {
+  const directory = new KeyDir()
+  let version = 0
+  let store: LogStore | undefined
+  const log = await openLog(disk, {
+    segmentBytes: options.segmentBytes ?? SEGMENT_BYTES,
+    report: options.report,
+    reserve: options.reserve,
+    beforeWrite: (cost) => store!.prepare(cost),
+    visit({ offset: record, payload }, segment) {
+      version++
+      eachChange(payload, (key, offset, size) => {
+        if (size === undefined) directory.delete(key)
+        else directory.set(key, version, segment, record, payload.length, offset, size)
+      })
+    },
+    onWritten: (segment, base, last) => store!.written(segment, base, last),
+    onFailed: () => store!.failed()
+  })
+  await options.reserve?.refill(Reserve.sizeFor(directory.size, directory.bytes))
+  store = new LogStore(log, directory, version, options.reserve)
+  return store
+}
+
+class LogStore implements Store {
+  readonly durable = true
+  readonly #log: SegmentLog
+  /** What is on disk. */
+  readonly #directory: KeyDir
+  /** The newest value of each key that is on its way there: what readers see. */
+  readonly #overlay = new WriteBuffer<Pending>()
+  readonly #recent = new ValueCache()
+  readonly #compaction: Compaction
+  #pending: Pending[] = []
+  readonly #reserve: Reserve | undefined
+  /** The reserve's size at the last intake. Draining adds keys for a moment, which must not grow the reserve. */
+  #intakeReserve: number
+  /** Deferred batches whose callers want to hear of a failure, with the index of their record. */
+  #watched: { readonly index: number; readonly lost: () => void }[] = []
+  #version: number
+  #closed = false
+
+  constructor(log: SegmentLog, directory: KeyDir, version: number, reserve: Reserve | undefined) {
+    this.#log = log
+    this.#directory = directory
+    this.#version = version
+    this.#reserve = reserve
+    this.#intakeReserve = Reserve.sizeFor(directory.size, directory.bytes)
+    this.#compaction = new Compaction({
+      log,
+      directory,
+      reserve,
+      isPending: (key) => this.#overlay.has(key),
+      copy: (changes) => this.#place(changes, 0, 'drain'),
+      rollOver: () => {
+        log.rollOver()
+        return this.write(NO_CHANGE, 'drain')
+      },
+      freed: async () => {
+        const size = this.#reserveSize()
+        if (reserve !== undefined && (reserve.low || reserve.size > size + SEGMENT_BYTES / 8))
+          await reserve.resize(size).catch(() => {})
+      }
+    })
+    this.#compaction.consider()
+  }
+
+  get full(): boolean {
+    return this.#reserve?.low ?? false
+  }
+
+  async makeRoom(bytes: number): Promise<void> {
+    // Deferred deletions free their space only once they are written.
+    await this.sync().catch(() => {})
+    await this.#compaction.finish()
+    await this.#reserve?.resize(this.#reserveSize(bytes), bytes).catch((cause: unknown) => {
+      throw storageError('The disk is full. Free some space, or let the stored messages drain', cause)
+    })
+  }
+
+  /** Grows the reserve before a group is written. A backlog grows only if the space to drain it is set aside. */
+  prepare(cost: Cost): Promise<void> | undefined {
+    const reserve = this.#reserve
+    if (reserve === undefined || cost.intake + cost.normal === 0) return undefined
+    const live = this.#directory.bytes + cost.intake
+    if (cost.intake > 0) {
+      this.#intakeReserve = Reserve.sizeFor(this.#directory.size + this.#pending.length, live)
+      this.#compaction.splitBacklog()
+    }
+    const size = this.#reserveSize(cost.intake)
+    // A disk that is full of outdated records has no reason to refuse messages: compaction pays the reserve back.
+    if (this.#log.bytes > 2 * live && live < reserve.size / 2) {
+      cost.normal += cost.intake
+      cost.intake = 0
+    }
+    if (size <= reserve.size && !reserve.low) return undefined
+    return reserve.resize(Math.max(size, reserve.size)).catch((error: unknown) => {
+      if (cost.intake > 0) throw error
+    })
+  }
+
+  #reserveSize(moreBytes = 0): number {
+    const { size, bytes } = this.#directory
+    const live = bytes + moreBytes
+    const forBacklog = Math.min(this.#intakeReserve, Reserve.sizeFor(size + this.#pending.length, live))
+    return Math.max(forBacklog, Reserve.sizeFor(0, live))
+  }
+
+  async get(key: string): Promise<Uint8Array | undefined> {
+    if (this.#closed) throw closedError()
+    const pending = this.#overlay.get(key)
+    if (pending !== undefined) return pending.value
+    return this.#recent.get(key) ?? this.#read(key)
+  }
+
+  version(key: string): number {
+    const pending = this.#overlay.get(key)
+    if (pending === undefined) return this.#directory.version(key)
+    return pending.value === undefined ? 0 : pending.version
+  }
+
+  write(changes: readonly Change[], kind?: WriteKind): Promise<void> {
+    if (this.#closed) return Promise.reject(closedError())
+    this.writeLater(changes, kind)
+    return this.#log.sync()
+  }
+
+  writeLater(
+    changes: readonly Change[],
+    kind: WriteKind = kindOf(changes),
+    onLost?: (changes: readonly Change[]) => void
+  ): void {
+    if (this.#closed) return
+    this.#place(changes, ++this.#version, kind)
+    if (onLost !== undefined) this.#watched.push({ index: this.#log.last, lost: () => onLost(changes) })
+  }
+
+  sync(): Promise<void> {
+    return this.#closed ? Promise.reject(closedError()) : this.#log.sync()
+  }
+
+  async *entries(prefix: string): AsyncGenerator<readonly [string, Uint8Array]> {
+    if (this.#closed) throw closedError()
+    const found = new Set<string>()
+    for (const key of this.#directory.keys()) if (key.startsWith(prefix)) found.add(key)
+    for (const key of this.#overlay.keys()) if (key.startsWith(prefix)) found.add(key)
+    const keys = [...found].sort()
+    for (let from = 0; from < keys.length; from += READ_KEYS)
+      yield* await this.#values(keys.slice(from, from + READ_KEYS))
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return
+    this.#closed = true
+    await this.#compaction.stop()
+    await this.#log.close()
+  }
+
+  /** Batches up to the record `last` are on disk now: the directory knows them instead of the overlay. */
+  written(segment: Segment, base: number, last: number): void {
+    const pending = this.#pending
+    let count = 0
+    for (; count < pending.length && pending[count]!.record.index <= last; count++) {
+      this.#settle(pending[count]!, segment, base)
+    }
+    this.#pending = pending.slice(count)
+    this.#watched = this.#watched.filter(({ index }) => index > last)
+    this.#overlay.written(this.#pending.length === 0)
+    this.#compaction.consider()
+  }
+
+  /** Nothing that was on its way is, or will be, there. */
+  failed(): void {
+    this.#pending = []
+    this.#overlay.clear()
+    for (const { lost } of this.#watched.splice(0)) lost()
+    // The log accepts writes again once this call has returned.
+    if (this.full && !this.#compaction.running) queueMicrotask(() => this.#compaction.consider())
+  }
+
+  async #read(key: string): Promise<Uint8Array | undefined> {
+    const place = this.#directory.find(key)
+    if (place === undefined) return undefined
+    const version = this.#directory.version(key)
+    const value = await readValue(place)
+    // It may have another value by now.
+    if (this.#directory.version(key) === version) this.#recent.add(key, value)
+    return value
+  }
+
+  #place(changes: readonly Change[], version: number, kind: WriteKind): void {
+    if (changes.length === 0) return
+    const batch = encodeBatch(changes, offsets)
+    const from = this.#log.extend(batch, RECORD_BYTES)
+    let record = this.#pending.at(-1)?.record
+    if (from < 0 || record === undefined) {
+      const at = this.#log.place(batch)
+      if (at === 0) this.#overlay.begin()
+      record = { index: this.#log.last, at, length: 0 }
+    }
+    record.length += batch.length
+    this.#log.charge(kind, batch.length)
+    for (let i = 0; i < changes.length; i++) {
+      const { key, value } = changes[i]!
+      const pending = { key, value, version, record, offset: Math.max(0, from) + offsets[i]! }
+      this.#pending.push(pending)
+      // What compaction copies is on disk already, and no news.
+      if (version !== 0) this.#overlay.set(key, pending)
+    }
+  }
+
+  #settle({ key, value, version, record, offset }: Pending, segment: Segment, base: number): void {
+    const directory = this.#directory
+    if (value === undefined) directory.delete(key)
+    else {
+      const { at, length } = record
+      directory.set(key, version || directory.version(key), segment, base + at, length, offset, value.length)
+    }
+    this.#recent.update(key, value)
+  }
+
+  /** What the keys have now; a key that has nothing any more is left out. */
+  async #values(keys: readonly string[]): Promise<(readonly [string, Uint8Array])[]> {
+    const values = new Map<string, Uint8Array | undefined>()
+    const places: ValueLocation[] = []
+    const stored: string[] = []
+    for (const key of keys) {
+      const pending = this.#overlay.get(key)
+      const place = pending === undefined ? this.#directory.find(key) : undefined
+      values.set(key, pending?.value)
+      if (place === undefined) continue
+      places.push(place)
+      stored.push(key)
+    }
+    const read = await readValues(places)
+    for (const [i, key] of stored.entries()) values.set(key, read[i])
+    return [...values].filter((entry): entry is [string, Uint8Array] => entry[1] !== undefined)
+  }
+}
+
+function kindOf(changes: readonly Change[]): WriteKind {
+  return changes.every(({ value }) => value === undefined) ? 'drain' : 'normal'
+}

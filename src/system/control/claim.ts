@@ -1,0 +1,115 @@
+/** Locks a data folder by binding a Unix socket in it. */
+
+import { chmodSync } from 'node:fs'
+import { lstat, unlink } from 'node:fs/promises'
+import { createConnection, createServer, type Server } from 'node:net'
+import { dirname, resolve } from 'node:path'
+import { isMainThread } from 'node:worker_threads'
+import { MeshError } from '../../../protocols/errors.ts'
+import { makeFolder } from '../folder.ts'
+import { checkOwner } from './ownership.ts'
+
+/**
+ * Listens on a socket that only this user can open, replacing a stale one. Throws `ERR_CONFIG` if a live process holds
+ * the socket, or if the folder cannot be created or other users control it.
+ */
+export async function claim(server: Server, path: string): Promise<void> {
+  await makeFolder(dirname(path)).catch(({ code }: NodeJS.ErrnoException) => {
+    throw unwritable('made', path, code)
+  })
+  await checkOwner(dirname(path))
+  if (!(await take(server, path))) throw refusal('is taken: another node is running on this data folder', path)
+}
+
+/**
+ * Returns false if a live process holds the socket. If two processes removed the same stale socket, the second could
+ * remove the first one's new socket. Removal is therefore guarded by another socket lock, taken recursively.
+ */
+async function take(server: Server, path: string): Promise<boolean> {
+  if (await bind(server, path)) return true
+  if (await answers(path)) return false
+  const removalLock = createServer((socket) => socket.destroy())
+  if (!(await take(removalLock, siblingPath(path)))) return false
+  try {
+    if (await answers(path)) return false
+    await removeStale(path)
+    return await bind(server, path)
+  } finally {
+    await new Promise((closed) => removalLock.close(closed))
+  }
+}
+
+/** A sibling path of the same length, because socket paths are limited: `claim.socl` for `claim.sock`. */
+function siblingPath(path: string): string {
+  return path.slice(0, -1) + String.fromCharCode(path.charCodeAt(path.length - 1) + 1)
+}
+
+/** Returns false if the path exists, even as a stale socket. */
+async function bind(server: Server, path: string): Promise<boolean> {
+  const code = await listen(server, path)
+  if (code !== undefined && code !== 'EADDRINUSE') throw unwritable('written', path, code)
+  return code === undefined
+}
+
+/** Resolves with the error code, or undefined on success. */
+function listen(server: Server, path: string): Promise<string | undefined> {
+  return new Promise((resolve) => {
+    const settle = (error?: NodeJS.ErrnoException) => {
+      server.off('listening', settle).off('error', settle)
+      resolve(error === undefined ? undefined : (error.code ?? error.message))
+    }
+    server.once('listening', settle).once('error', settle)
+    // `listen` binds synchronously, so the socket never exists with wider permissions.
+    const mask = isMainThread ? process.umask(0o177) : undefined
+    try {
+      // Without `exclusive`, node:cluster gives every worker the same socket, and each would hold the lock.
+      server.listen({ path, exclusive: true })
+    } finally {
+      if (mask !== undefined) process.umask(mask)
+    }
+    // Worker threads cannot change the umask, so restrict the mode right after binding.
+    if (mask === undefined && server.listening) chmodSync(path, 0o600)
+  })
+}
+
+/** Refuses to remove anything but a socket. */
+async function removeStale(path: string): Promise<void> {
+  const there = await lstat(path).catch(() => undefined)
+  if (there !== undefined && !there.isSocket())
+    throw refusal('is taken by a file that is not a socket: move it away', path)
+  await unlink(path).catch(({ code }: NodeJS.ErrnoException) => {
+    if (code !== 'ENOENT') throw unwritable('written', path, code)
+  })
+}
+
+function answers(path: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = createConnection(path)
+    socket.once('connect', () => {
+      socket.destroy()
+      resolve(true)
+    })
+    // A full backlog or a permission error also counts as a live owner.
+    socket.once('error', ({ code }: NodeJS.ErrnoException) => resolve(code !== 'ECONNREFUSED' && code !== 'ENOENT'))
+  })
+}
+
+const REMEDIES: Readonly<Record<string, string>> = {
+  EROFS: 'its file system is mounted read-only: mount it writable',
+  EACCES: 'this user may not write there: grant write access',
+  EPERM: 'this user may not write there: grant write access',
+  ENOSPC: 'its disk is full: free some space',
+  EEXIST: 'a file is in its way: move the file',
+  ENOTDIR: 'a file is in its way: move the file'
+}
+
+function unwritable(what: 'made' | 'written', path: string, code = 'no reason given'): MeshError {
+  const folder = resolve(dirname(path))
+  const remedy = REMEDIES[code] ?? 'let this user write there'
+  const message = `dataDir: the folder ${folder} cannot be ${what} (${code}); ${remedy}, or choose another dataDir`
+  return new MeshError('ERR_CONFIG', message, { details: { key: 'dataDir', path: folder, reason: code } })
+}
+
+function refusal(what: string, path: string): MeshError {
+  return new MeshError('ERR_CONFIG', `the socket ${path} ${what}`, { details: { key: 'dataDir', path } })
+}

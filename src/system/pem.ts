@@ -1,0 +1,19 @@
+/** Reads options that hold either a PEM string or the path of a PEM file. */
+
+import { readFile } from 'node:fs/promises'
+import { MeshError } from '../../protocols/errors.ts'
+
+export function isPem(textOrFile: string): boolean {
+  return textOrFile.includes('-----BEGIN ')
+}
+
+/** Rejects with `ERR_CONFIG` naming the option `key`. */
+export async function readPem(textOrFile: string, key: string): Promise<string> {
+  if (isPem(textOrFile)) return textOrFile
+  try {
+    return await readFile(textOrFile, 'utf8')
+  } catch (cause) {
+    const message = `${key} is neither a PEM string nor a readable file`
+    throw new MeshError('ERR_CONFIG', message, { cause, details: { key } })
+  }
+}

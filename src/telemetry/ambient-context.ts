@@ -1,0 +1,43 @@
+import { context, createContextKey, createTraceState, ROOT_CONTEXT, type SpanContext, trace } from '@opentelemetry/api'
+import type { TraceContext } from '../../protocols/envelope/message.ts'
+import { formatTraceparent, parseTraceparent } from '../../protocols/envelope/trace.ts'
+import { spanOf } from './spans.ts'
+
+/** Where the process has OpenTelemetry running: what is active there, and how to make a trace the active one. */
+export interface AmbientContext {
+  active(): TraceContext | undefined
+  within<T>(trace: TraceContext, run: () => T): T
+}
+
+/** Undefined where nothing keeps a context: the process has no OpenTelemetry, or it is started later. */
+export function ambientContext(): AmbientContext | undefined {
+  const probe = createContextKey('phoenix-mesh')
+  const isKept = context.with(ROOT_CONTEXT.setValue(probe, true), () => context.active().getValue(probe) === true)
+  if (!isKept) return undefined
+  return {
+    active: () => {
+      const active = trace.getSpanContext(context.active())
+      return active && trace.isSpanContextValid(active) ? textOf(active) : undefined
+    },
+    within: (parent, run) => {
+      const span = spanOf(parent)?.inner
+      const within = span
+        ? trace.setSpan(ROOT_CONTEXT, span)
+        : trace.setSpanContext(ROOT_CONTEXT, spanContextOf(parent))
+      return context.with(within, run)
+    }
+  }
+}
+
+/** Of a trace that can be read. */
+export function spanContextOf({ traceparent, tracestate }: TraceContext): SpanContext {
+  const { traceId, spanId, flags } = parseTraceparent(traceparent)!
+  const known = { traceId, spanId, traceFlags: flags, isRemote: true }
+  return tracestate === undefined ? known : { ...known, traceState: createTraceState(tracestate) }
+}
+
+function textOf({ traceId, spanId, traceFlags, traceState }: SpanContext): TraceContext {
+  const traceparent = formatTraceparent({ traceId, spanId, flags: traceFlags & 3 })
+  const tracestate = traceState?.serialize()
+  return tracestate ? { traceparent, tracestate } : { traceparent }
+}

@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict'
+import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { LongPolls } from '../../../src/consensus/client/long-polls.ts'
+import type { LocalReplica } from '../../../src/consensus/client/types.ts'
+import { DeliveryLog, lockOf } from '../../../src/consensus/core/state/delivery-log.ts'
+import { Locks } from '../../../src/consensus/core/state/locks.ts'
+import type { Followed } from '../../../src/consensus/replica/types.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
+
+/** A leader's locks and deliveries, those who wait for a change, and how many questions that cost. */
+function ground() {
+  const locks = new Locks()
+  const parts = { locks, deliveries: new DeliveryLog(locks) }
+  const cost = { questions: 0 }
+  const told: string[] = []
+  let index = 0
+  let follower: ((followed: Followed) => void) | undefined
+  const replica = {
+    get applied() {
+      return index
+    },
+    status: () => ({ role: 'leader' }),
+    onChange: () => () => {},
+    follow: (_from: number, tell: typeof follower) => {
+      follower = tell
+      return () => (follower = undefined)
+    },
+    query: (part: keyof typeof parts, question: unknown) => {
+      cost.questions++
+      return parts[part].query(question)
+    }
+  } as Partial<Record<keyof LocalReplica, unknown>> as LocalReplica
+  const polls = new LongPolls(replica, new VirtualTime().clock(0))
+  const apply = (part: keyof typeof parts, body: object): unknown => {
+    const value = parts[part].apply(body, { index: ++index, term: 1 })
+    follower?.({ applied: [{ index, term: 1, part, body, outcome: { ok: true, value } }], index })
+    return value
+  }
+  const wait = (name: string, question: object, known: unknown): void => {
+    const done = (_index: number, value: Uint8Array): void =>
+      void told.push(`${name}: ${JSON.stringify(unpack(value))}`)
+    const waiter = { full: false, opened: () => {}, done, failed: (error: unknown) => void told.push(String(error)) }
+    polls.await({ op: 'await', part: 'locks', question: pack(question), known: pack(known) }, waiter)
+  }
+  return { apply, wait, told, cost, polls }
+}
+
+describe('LongPolls', () => {
+  it('asks anew for those who wait for a lock when somebody else may have it, not each time that somebody waits on', () => {
+    const { apply, wait, told, cost, polls } = ground()
+    const token = apply('locks', { acquire: 'x', waiter: 'holder', ttl: 1_000 })
+    const delivery = apply('locks', { acquire: lockOf('a 1'), waiter: 'host', ttl: 1_000 })
+    const waiters = Array.from({ length: 500 }, (_, i) => `waiter ${i}`)
+    for (const waiter of waiters) {
+      apply('locks', { acquire: 'x', waiter, ttl: 1_000 })
+      wait(waiter, { granted: 'x', waiter }, undefined)
+    }
+    wait('host 2', { holder: lockOf('a 1') }, { waiter: 'host', token: delivery, ttl: 1_000 })
+    cost.questions = 0
+    for (const waiter of waiters) apply('locks', { acquire: 'x', waiter, ttl: 1_000 })
+    apply('locks', { renew: 'x', token })
+    apply('locks', { acquire: 'y', waiter: 'another', ttl: 1_000 })
+    assert.equal(cost.questions, 0)
+    apply('deliveries', { step: { delivery: 'a 1', token: delivery, reads: [], changes: [] } })
+    assert.deepEqual([told.splice(0), cost.questions], [['host 2: undefined'], 1])
+    const next = apply('locks', { release: 'x', token })
+    assert.equal(next, true)
+    assert.equal(told.length, 1)
+    assert.match(told[0]!, /^waiter 0: \d+$/)
+    polls.stop()
+  })
+})

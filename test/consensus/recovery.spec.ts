@@ -1,0 +1,205 @@
+import assert from 'node:assert/strict'
+import { GROUP, OperatedGroup } from '../../scripts/simulate/scenarios/consensus/operated-group.ts'
+import { planRecovery } from '../../src/consensus/replica/recovery-plan.ts'
+import { markRestored } from '../../src/consensus/replica/restore-marker.ts'
+import { Counter, leaderOf } from './fixtures.ts'
+
+const WAIT = { timeout: 30_000 }
+const EVENTUAL = { consistency: 'eventual' } as const
+
+function phases(site: OperatedGroup, i: number): string[] {
+  return site.events[i]!.flatMap((event) => (event.kind === 'consensus-recovery' ? [event.phase] : []))
+}
+
+/** Writes from the last node and lets every replica apply it. */
+async function write(site: OperatedGroup, ...values: unknown[]): Promise<void> {
+  for (const value of values) await site.groups.at(-1)!.propose('key', value, WAIT)
+  await site.mesh.advance(1_000)
+}
+
+async function started(voters: number, clients = 1): Promise<OperatedGroup> {
+  const site = await OperatedGroup.start(voters, clients)
+  await write(site, 'old')
+  return site
+}
+
+describe('restored voters', () => {
+  it('explain a missing quorum when a majority was restored, and rejoin after a recovery', async () => {
+    await using site = await started(3)
+    const backups = [await site.backup(0), await site.backup(1)]
+    await write(site, 'new')
+    for (const [i, backup] of backups.entries()) await site.restore(i, backup)
+    await site.restart(0, 1)
+    await assert.rejects(site.groups[0]!.propose('other', 1), { code: 'ERR_NO_QUORUM', message: /consensus recover/ })
+    await site.recover(2)
+    await site.restart(2)
+    await site.mesh.advance(3_000)
+    await site.groups[2]!.changeVoters(site.peers(), WAIT)
+    await site.mesh.advance(1_000)
+    site.crash(2)
+    assert.equal(await site.groups[0]!.read('key', WAIT), 'new')
+    assert.deepEqual([...new Set(phases(site, 0))], ['restored', 'fenced', 'rejoined'])
+  })
+
+  for (const lost of ['b', 'w/0000000000000002']) {
+    it(`catch up after a repair dropped the record ${lost}`, async () => {
+      await using site = await started(3)
+      await site.offline(0, async (store, marks) => {
+        await markRestored(marks)
+        await store.write([{ key: `raft/${GROUP}/${lost}`, value: undefined }])
+      })
+      await site.restart(0)
+      await site.mesh.advance(8_000)
+      assert.deepEqual(phases(site, 0), ['restored', 'rejoined'])
+      await site.restart(0)
+      assert.equal(await site.groups[0]!.read('key', EVENTUAL), 'old')
+    })
+  }
+
+  for (const count of [1, 2, 3]) {
+    it(`found a new group when ${count} of 3 were once restored`, async () => {
+      await using site = await started(3)
+      for (let i = 0; i < count; i++) await site.offline(i, (_, marks) => markRestored(marks))
+      await site.restart(0, 1, 2)
+      const groups = await Promise.all(site.mesh.nodes.map((node) => node.consensus('new', { voters: site.peers() })))
+      await groups[0]!.propose('key', 1)
+      await site.mesh.advance(3_000)
+      for (const group of groups) assert.deepEqual([await group.read('key'), group.status().recovery], [1, undefined])
+    })
+  }
+
+  it('rejoin a group that had one voter at the time of the backup and has grown since', async () => {
+    await using site = await started(1, 2)
+    const backup = await site.backup(0)
+    await site.groups[0]!.changeVoters(site.peers([0, 1, 2]), WAIT)
+    await write(site, 'new')
+    await site.restore(0, backup)
+    await site.mesh.advance(20_000)
+    await site.restart(0)
+    await site.mesh.advance(30_000)
+    assert.deepEqual(phases(site, 0), ['restored', 'rejoined'])
+    assert.equal(await site.groups[0]!.read('key', EVENTUAL), 'new')
+  })
+
+  it('do not apply a replaced entry that a copied folder brings back', async () => {
+    await using site = await started(3)
+    const leader = await leaderOf(site.mesh, site.groups)
+    await site.groups[leader]!.propose('key', 'old')
+    site.mesh.partition(
+      [leader],
+      [0, 1, 2, 3].filter((i) => i !== leader)
+    )
+    await Promise.allSettled(
+      Array.from({ length: 20 }, () => site.groups[leader]!.propose('stale', 1, { timeout: 500 }))
+    )
+    const backup = await site.backup(leader)
+    await write(site, 'new')
+    site.mesh.heal()
+    await site.mesh.advance(20_000)
+    await site.copyBack(leader, backup)
+    await site.restart(leader)
+    await site.mesh.advance(5_000)
+    assert.equal(await site.groups[leader]!.read('stale', EVENTUAL), undefined)
+    assert.equal(await site.groups[leader]!.read('key', EVENTUAL), 'new')
+  })
+
+  it("do not take a client's write for a repeat when copied-back folders reuse session ids", async () => {
+    await using site = await started(3, 3)
+    const backups = [await site.backup(0), await site.backup(1), await site.backup(2)]
+    const [first, second] = [site.groups[3]!, site.groups[4]!]
+    const ids: string[] = []
+    for (const client of [first, second]) {
+      for (const [i, backup] of backups.entries()) await site.copyBack(i, backup)
+      await site.restart(0, 1, 2)
+      ids.push((await client.propose('key', 1, WAIT)).id)
+    }
+    assert.equal(ids[0], ids[1], 'both clients were given the same session')
+    await second.propose('key', 'second', WAIT)
+    await first.propose('key', 'first', WAIT)
+    assert.equal(await first.read('key'), 'first')
+  })
+
+  it('report a conflict when all folders were copied back and a client has seen more', async () => {
+    await using site = await started(3)
+    const backups = [await site.backup(0), await site.backup(1), await site.backup(2)]
+    await write(site, 1, 2, 3, 4, 5)
+    for (const [i, backup] of backups.entries()) await site.copyBack(i, backup)
+    await site.restart(0, 1, 2)
+    await write(site, 'new')
+    assert.deepEqual(
+      site.voters.flatMap((i) => phases(site, i)),
+      ['conflict']
+    )
+  })
+})
+
+describe('a recovered group', () => {
+  it("keeps a program's own state machine, and grows with new nodes", async () => {
+    await using site = await started(3, 2)
+    const open = (i: number) =>
+      site.mesh.nodes[i]!.consensus('counter', { voters: site.peers(), machine: new Counter() })
+    const [counter, , , joiner] = await Promise.all([0, 1, 2, 3, 4].map(open))
+    await counter!.propose({ add: 1 }, WAIT)
+    await counter!.snapshot()
+    await counter!.propose({ add: 10 })
+    await counter!.read(null)
+    site.crash(1, 2)
+    await site.offline(0, async (store, marks) =>
+      (await planRecovery(store, marks, 'counter', site.peers()[0]!)).confirm()
+    )
+    await site.restart(0)
+    await (await open(0)).changeVoters(site.peers([0, 3, 4]), WAIT)
+    site.crash(0)
+    assert.equal((await joiner!.propose({ add: 100 }, WAIT)).result, 111)
+  })
+
+  it('delivers new totally ordered messages to a receiver that has seen lost ones', async () => {
+    await using site = await started(1, 2)
+    const received: unknown[] = []
+    await site.mesh.nodes[1]!.agent('ledger', { receive: { entry: ({ data }) => void received.push(data) } })
+    const sender = await site.mesh.nodes[2]!.agent('sender')
+    const send = (data: number) =>
+      sender.send('ledger', data, {
+        type: 'entry',
+        delivery: 'at-least-once',
+        ordering: 'total',
+        key: 'k',
+        group: site.groups[2],
+        ...WAIT
+      })
+    await send(1)
+    const backup = await site.backup(0)
+    await send(2)
+    await site.restore(0, backup)
+    await site.restart(0)
+    await send(3)
+    await site.mesh.advance(30_000)
+    assert.deepEqual(received, [1, 2, 3])
+  })
+
+  it('yields to a later recovery of another survivor', async () => {
+    await using site = await started(3)
+    site.crash(0, 1, 2)
+    for (const i of [0, 1]) {
+      await site.recover(i)
+      await site.restart(i)
+      await site.mesh.advance(5_000)
+    }
+    assert.deepEqual([phases(site, 0), phases(site, 1)], [['recovered', 'fenced'], ['recovered']])
+  })
+
+  it('opens from a backup restored just before, and is not recovered again by a later restore', async () => {
+    await using site = await started(3)
+    const backup = await site.backup(0)
+    site.crash(1, 2)
+    await site.restore(0, backup)
+    await site.recover(0)
+    await site.offline(0, (_, marks) => markRestored(marks))
+    await site.restart(0)
+    assert.deepEqual(site.groups[0]!.status().voters, site.peers())
+    await site.restore(0, backup)
+    await site.recover(0)
+    await site.restart(0)
+    assert.equal(await site.groups[0]!.read('key'), 'old')
+  })
+})

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { PathHealth } from '../../../src/datagram/core/path-health.ts'
+import { seeded } from '../../base/core/seeded.ts'
+
+describe('core/datagram/standing', () => {
+  it('closes after three time-outs, and is tried again ever later, up to five minutes', () => {
+    const standing = new PathHealth(() => 1)
+    assert.equal(standing.tries(0), true)
+    assert.equal(standing.tries(0), false, 'once')
+    const waits: number[] = []
+    let now = 0
+    for (let i = 0; i < 12; i++) {
+      assert.equal(standing.silent(2, now), false)
+      assert.equal(standing.silent(3, now), true)
+      const from = now
+      while (!standing.tries(now)) now += 100
+      waits.push(now - from)
+    }
+    assert.deepEqual(waits.slice(0, 4), [1_000, 2_000, 4_000, 8_000])
+    assert.equal(waits.at(-1), 300_000)
+  })
+
+  it('forgets old failures once the path has held for a minute', () => {
+    const standing = new PathHealth(() => 1)
+    standing.silent(3, 0)
+    standing.silent(3, 0)
+    standing.proved(10_000)
+    standing.silent(3, 80_000)
+    assert.equal(standing.tries(81_000), true)
+  })
+
+  it('bears a tenth of losses for a million datagrams, and half of them not for a hundred', () => {
+    const random = seeded(7)
+    const standing = new PathHealth(random)
+    standing.proved(0)
+    for (let i = 0; i < 1_000_000; i++) {
+      if (random() < 0.1) assert.equal(standing.lost(i), false, `after ${i}`)
+      else standing.arrived()
+    }
+    let closed = false
+    for (let i = 0; i < 100 && !closed; i++) {
+      if (random() < 0.5) closed = standing.lost(i)
+      else standing.arrived()
+    }
+    assert.equal(closed, true)
+  })
+})

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import { PathValidator } from '../../../src/datagram/core/path-validator.ts'
+import { seeded } from '../../base/core/seeded.ts'
+
+describe('core/datagram: where a peer is', () => {
+  const told = [1, 2].map((port) => ({ address: '192.0.2.1', port }))
+  const [home, away] = told as [(typeof told)[0], (typeof told)[0]]
+
+  it('is where it repeats what was sent there, and nowhere else', () => {
+    const where = new PathValidator(seeded(1))
+    where.endpoints = told
+    const token = where.heardFrom(home, 0, 100)!
+    assert.deepEqual([where.endpoints, where.proved], [[home], false])
+    assert.equal(where.repeated(token + 1), false)
+    assert.equal(where.repeated(token), true)
+    assert.deepEqual([where.endpoints, where.proved], [[home], true])
+
+    const next = where.heardFrom(away, 0, 100)!
+    assert.notEqual(next, token)
+    assert.deepEqual(where.endpoints, [home])
+    assert.equal(where.repeated(token), false, 'it was for another place')
+    assert.equal(where.repeated(next), true)
+    assert.deepEqual(where.endpoints, [away])
+  })
+
+  it('is asked for again after a while, until it is clear', () => {
+    const where = new PathValidator(seeded(2))
+    const token = where.heardFrom(home, 0, 100)
+    assert.equal(where.heardFrom(home, 99, 100), undefined)
+    assert.equal(where.heardFrom(home, 100, 100), token)
+    where.repeated(token!)
+    assert.equal(where.heardFrom(home, 1_000, 100), undefined)
+    const other = where.heardFrom(away, 1_000, 100)!
+    where.heardFrom(home, 1_001, 100)
+    assert.equal(where.repeated(other), false, 'it has come back meanwhile')
+  })
+})

@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict'
+import { PROTOCOL as POINT_TO_POINT } from '../../../protocols/point-to-point/constants.ts'
+import { PROTOCOL as REQUESTS } from '../../../protocols/request-response/constants.ts'
+import type { StreamLink } from '../../../src/links/link.ts'
+import { settlementOf, withMesh } from '../../agent/fixtures.ts'
+import { numbers } from '../../kit/numbers.ts'
+import { KeysFixture, type Resident } from '../../security/keys/fixtures.ts'
+
+/** Breaks the streams that the node has opened for a protocol. */
+function breakLinks({ services }: Resident, protocol: string): void {
+  for (const link of [...services.links.all()] as StreamLink[]) {
+    if (link.direction === 'outbound' && link.protocol === protocol) link.abort(new Error('broken'))
+  }
+}
+
+describe('a link that breaks with much on it', () => {
+  it('is one failure of its host: what was on it goes over the next', async () => {
+    const ground = new KeysFixture()
+    const a = await ground.start('a')
+    const worker = await ground.run(a.services.agents.register('worker', {}, {}))
+    const slow = (): Promise<void> => ground.world.sleep(1_000)
+    worker.receive(slow, { concurrency: 100 }).handle('ask', slow)
+    const b = await ground.start('b')
+    const agent = await ground.run(b.services.agents.register('sender', {}, {}))
+    const sends = numbers(50).map((i) => settlementOf(agent.send('worker', i, { delivery: 'at-least-once' })))
+    const asks = numbers(50).map((i) => settlementOf(agent.request('worker', i, { type: 'ask', idempotent: true })))
+    await ground.advance(500)
+    breakLinks(b, POINT_TO_POINT)
+    breakLinks(b, REQUESTS)
+    await ground.advance(20_000)
+    assert.deepEqual(new Set([...sends, ...asks].map(({ status, code }) => code ?? status)), new Set(['fulfilled']))
+    assert.deepEqual(
+      b.events.filter(({ kind }) => kind === 'circuit-opened'),
+      []
+    )
+  })
+})
+
+describe('a message to a host whose circuit is open', () => {
+  for (const [what, options] of [
+    ['plain', {}],
+    ['numbered', { duplicateDetection: true }]
+  ] as const) {
+    it(`waits until that is probed, and for the end of the probe: ${what}`, async () => {
+      await withMesh({ nodes: 2 }, async (mesh) => {
+        const ask = () => new Promise(() => {})
+        const receive = () => mesh.sleep(2_000)
+        const worker = await mesh.run(mesh.nodes[0]!.agent('worker', { handle: { ask } }))
+        worker.receive(receive, { concurrency: 100 })
+        const agent = await mesh.run(mesh.nodes[1]!.agent('sender'))
+        for (const i of numbers(5)) settlementOf(agent.request('worker', i, { type: 'ask', timeout: 100 }))
+        await mesh.advance(200)
+        await assert.rejects(mesh.run(agent.request('worker', 0, { type: 'ask' })), { code: 'ERR_CIRCUIT_OPEN' })
+        const sends = numbers(20).map((i) =>
+          settlementOf(agent.send('worker', i, { delivery: 'at-least-once', ...options }))
+        )
+        await mesh.advance(20_000)
+        assert.deepEqual(new Set(sends.map(({ status, code }) => code ?? status)), new Set(['fulfilled']))
+      })
+    })
+  }
+})

@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict'
+import { type Duplex, duplexPair } from 'node:stream'
+import { OURS } from '../../../protocols/distributed-erlang/constants.ts'
+import { FrameSplitter } from '../../../protocols/distributed-erlang/frame-splitter.ts'
+import { readMail, type Said } from '../../../protocols/distributed-erlang/mail.ts'
+import { readSignal } from '../../../protocols/distributed-erlang/signal-reader.ts'
+import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
+import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
+import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
+import { ErlangPeer } from '../../../src/gateways/erlang/erlang-peer.ts'
+import { Processes } from '../../../src/gateways/erlang/processes.ts'
+import { FlushScheduler } from '../../../src/links/flush-scheduler.ts'
+import type { Inbound } from '../../../src/messaging/inbound.ts'
+import { systemClock as clock } from '../../../src/system/clock.ts'
+import { until } from '../../kit/until.ts'
+
+const SHOP = { node: 'shop@127.0.0.1', flags: OURS, creation: 1 }
+const CLERK = new Pid(SHOP.node, 7, 0, 1)
+/** Of a call that the clerk makes. */
+const TAG = new Reference(SHOP.node, 1, [1, 2, 3])
+
+/** A neighbour, and the other end of its connection: what it says there. */
+function met(ask: (said: Said) => unknown = () => 'ok') {
+  const ends: (Error | undefined)[] = []
+  const told: Said[] = []
+  const neighbour = new ErlangPeer({
+    ...{ peer: SHOP.node, region: undefined, zone: undefined, clock, turn: new FlushScheduler(clock), flags: OURS },
+    ...{ tickTime: 60_000, messageBytes: 2 ** 20, dial: async () => {}, measured: () => {}, up: () => {} },
+    processes: new Processes('phoenix@127.0.0.1', 1, (source) => source),
+    residents: {
+      has: () => true,
+      tell: async (_, said) => void told.push(said),
+      ask: async (_, said) => ask(said)
+    },
+    down: (error) => void ends.push(error)
+  })
+  const [near, far] = duplexPair()
+  neighbour.adopt(near as never, SHOP, Buffer.alloc(0))
+  return { neighbour, far, ends, told, answers: answersAt(far) }
+}
+
+/** The data of all answers to `TAG`. */
+function answersAt(far: Duplex): unknown[] {
+  const answers: unknown[] = []
+  const frames = new FrameSplitter(4, 2 ** 20)
+  far.on('data', (chunk: Buffer) =>
+    frames.push(chunk, (bytes, from, to) => {
+      if (from === to) return
+      const input = new TermInput(bytes)
+      input.open(bytes, from + 3, to)
+      if (readSignal(input, true).kind !== 'send') return
+      const mail = readMail(input, SHOP.node)
+      if (mail.kind === 'reply') answers.push(mail.data)
+    })
+  )
+  return answers
+}
+
+/** Sends a term to the agent `planner`. */
+function send(far: Duplex, ...terms: Uint8Array[]): void {
+  const control = encodeTerm(new Tuple([6, CLERK, new Atom(''), new Atom('planner')])).subarray(1)
+  const body = Buffer.concat([Uint8Array.of(131, 68, 0), control, ...terms])
+  const head = Buffer.alloc(4)
+  head.writeUInt32BE(body.length)
+  far.write(Buffer.concat([head, body]))
+}
+
+function call(said: Term): Uint8Array {
+  return encodeTerm(new Tuple([new Atom('$gen_call'), new Tuple([CLERK, TAG]), said])).subarray(1)
+}
+
+describe('an Erlang node next to this one', () => {
+  it('hears of every failure, also where its text is no Unicode and its code no atom', async () => {
+    const { far, answers } = met(() => {
+      throw Object.assign(new Error('half a \ud83d'), { code: 'E'.repeat(300) })
+    })
+    send(far, call(1))
+    await until('the answer', () => answers.length > 0)
+    assert.deepEqual(answers, [['error', ['E'.repeat(255), 'half a \ufffd']]])
+  })
+
+  it('is not asked for names that no process has', () => {
+    const { neighbour, ends } = met()
+    const codes: unknown[] = []
+    for (const target of ['x'.repeat(300), 'half a \ud83d', '<till@127.0.0.1.1.0.1>']) {
+      const refuse = (error: unknown): unknown => codes.push((error as MeshError).code)
+      neighbour.deliver({ target, message: { type: 't', data: 1 }, done: () => {}, refuse } as unknown as Inbound)
+      neighbour.serve({ target, message: { type: 't', data: 1 }, release: () => {}, fail: refuse } as never)
+    }
+    assert.deepEqual(codes, new Array(6).fill('ERR_NO_RESPONDERS'))
+    assert.deepEqual(ends, [])
+  })
+})

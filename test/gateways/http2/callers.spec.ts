@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict'
+import { Authenticator, certifiedName } from '../../../src/gateways/http2/authenticator.ts'
+
+const NOBODY = { authorized: false, getPeerX509Certificate: () => undefined }
+
+describe('callers over HTTP/2', () => {
+  it('are called by their token, and never by another’s certificate', () => {
+    const callers = new Authenticator({
+      tokens: { shop: 'the-token-of-the-shop', till: 'the-token-of-the-till' },
+      anonymous: undefined
+    })
+    assert.equal(callers.nameOf('Bearer the-token-of-the-till', NOBODY), 'till')
+    assert.equal(callers.nameOf('bearer the-token-of-the-shop', NOBODY), 'shop')
+    for (const wrong of ['', 'Bearer ', 'Bearer the-token-of-the-shop ', 'the-token-of-the-shop', undefined]) {
+      assert.equal(callers.nameOf(wrong, NOBODY), undefined)
+    }
+  })
+
+  it('are called by the most telling name of their certificate', () => {
+    assert.equal(certifiedName('DNS:a.example, IP Address:127.0.0.1'), 'a.example')
+    assert.equal(certifiedName('DNS:a.example, URI:spiffe://example/a'), 'spiffe://example/a')
+    assert.equal(certifiedName(undefined), undefined)
+  })
+
+  it('have no name that could be read as two', () => {
+    assert.equal(certifiedName('DNS:"a.example, DNS:admin"'), undefined)
+  })
+})

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict'
+import type { ServerHttp2Stream } from 'node:http2'
+import { Readable } from 'node:stream'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { readerFor } from '../../../protocols/http2/parts.ts'
+import { HttpExchange, type HttpExchangeHost } from '../../../src/gateways/http2/exchange.ts'
+import { until } from '../../kit/until.ts'
+
+const CRUMBS = 40_000
+
+/** One byte, and the memory that was read with it. */
+function crumb(): Buffer {
+  return Buffer.allocUnsafeSlow(4_096).fill('1').subarray(0, 1)
+}
+
+/** Resolves once nothing but a mebibyte is left of all that `fill` made. */
+async function leavesLittle(fill: () => void): Promise<void> {
+  setFlagsFromString('--expose-gc')
+  const collect: () => void = runInNewContext('gc')
+  collect()
+  const before = process.memoryUsage().arrayBuffers
+  fill()
+  await until('the memory to be free', () => {
+    collect()
+    return process.memoryUsage().arrayBuffers - before < 2 ** 20
+  })
+}
+
+/** A frame of HTTP/2 may have one byte: a client could make a node hold a thousand times what it sends. */
+describe('a body that comes byte by byte', () => {
+  it('takes no more memory than another, as a whole', async () => {
+    const stream = new Readable({ read() {} })
+    const host: HttpExchangeHost = { next: 0, hold: () => true, release: () => {}, ended: () => {} }
+    const exchange = new HttpExchange(stream as unknown as ServerHttp2Stream, {}, undefined!, host)
+    const body = exchange.body(2 ** 20)
+    await leavesLittle(() => {
+      for (let i = 0; i < CRUMBS; i++) stream.push(crumb())
+    })
+    stream.push(null)
+    assert.equal(Buffer.from(await body).toString(), '1'.repeat(CRUMBS))
+  })
+
+  it('takes no more memory than another, as a line', async () => {
+    const reader = readerFor('application/x-ndjson', 2 ** 20)
+    await leavesLittle(() => {
+      for (let i = 0; i < CRUMBS; i++) reader.push(crumb())
+    })
+    assert.equal(reader.end().length, 1)
+  })
+})

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict'
+import type { MapMessage } from '../../../protocols/gossip/messages.ts'
+import { MapReplica, type ReplicaEffect, type ReplicaInput } from '../../../src/gossip/core/map-replica.ts'
+import { ObservedRemoveMap } from '../../../src/gossip/core/observed-remove-map.ts'
+import { seeded } from '../../base/core/seeded.ts'
+
+/** Two replicas, by name, and all that they say to each other. */
+class Pair {
+  readonly maps: Record<string, ObservedRemoveMap>
+  readonly said: MapMessage[] = []
+  readonly caughtUp: string[] = []
+  readonly #replicas: Record<string, MapReplica>
+
+  constructor(a: ObservedRemoveMap, b: ObservedRemoveMap) {
+    this.maps = { a, b }
+    this.#replicas = { a: new MapReplica('m', a, seeded(1)), b: new MapReplica('m', b, seeded(2)) }
+  }
+
+  /** Until nobody has anything to say. */
+  give(name: string, input: ReplicaInput): void {
+    const under = [{ to: name, input }]
+    for (const { to, input } of under) {
+      assert.ok(under.length < 10_000, 'they never end')
+      const effects: ReplicaEffect[] = []
+      this.#replicas[to]!.handle(input, 0, effects)
+      for (const effect of effects) {
+        if (effect.kind === 'caught-up') this.caughtUp.push(to)
+        else {
+          this.said.push(effect.message)
+          under.push({ to: effect.to, input: { kind: 'receive', from: to, message: effect.message } })
+        }
+      }
+    }
+  }
+}
+
+function filled(writer: string, keys: number, bytes: number): ObservedRemoveMap {
+  const map = new ObservedRemoveMap()
+  for (let i = 0; i < keys; i++) map.write(writer, `${writer}-${i}`, new Uint8Array(bytes).fill(i), i)
+  return map
+}
+
+describe('replicas of a map', () => {
+  it('say one thing where they are the same', () => {
+    const pair = new Pair(filled('x', 100, 10), filled('x', 100, 10))
+    pair.give('a', { kind: 'round', peers: ['b'] })
+    assert.deepEqual(
+      pair.said.map(({ kind }) => kind),
+      ['map-compare']
+    )
+  })
+
+  it('give each other what each lacks, deletions too, in one comparison', () => {
+    const pair = new Pair(filled('x', 300, 10), filled('x', 300, 10))
+    const { a, b } = pair.maps as { a: ObservedRemoveMap; b: ObservedRemoveMap }
+    a.write('a', 'x-1', undefined, 1)
+    a.write('a', 'new', Uint8Array.of(1), 1)
+    b.write('b', 'x-2', undefined, 1)
+    pair.give('a', { kind: 'round', peers: ['b'] })
+    assert.equal(a.sum, b.sum)
+    assert.deepEqual([a.size, b.size], [299, 299])
+    const cells = pair.said.flatMap((message) => (message.kind === 'map-changes' ? message.changes : []))
+    assert.deepEqual(
+      cells.map(({ key }) => key),
+      ['new']
+    )
+  })
+
+  it('bring a large map in answers and frames of a bounded size, and tell when all of it has come', () => {
+    const pair = new Pair(new ObservedRemoveMap(), filled('x', 2_000, 3_000))
+    pair.give('a', { kind: 'fetch', of: 'b' })
+    assert.equal(pair.maps['a']!.sum, pair.maps['b']!.sum)
+    assert.equal(pair.caughtUp.filter((name) => name === 'a').length, 1)
+    assert.ok(pair.said.filter(({ kind }) => kind === 'map-digest').length > 4)
+    for (const message of pair.said) {
+      if (message.kind !== 'map-changes') continue
+      const bytes = message.changes.reduce((sum, { cell }) => sum + cell!.value.length, 0)
+      assert.ok(bytes <= 52_000, `${bytes} bytes`)
+    }
+  })
+
+  it('come to an end where one has no room for what the other has', () => {
+    const small = new ObservedRemoveMap(undefined, { writes: 10, bytes: 100_000 })
+    const pair = new Pair(small, filled('x', 2_000, 3_000))
+    pair.give('a', { kind: 'fetch', of: 'b' })
+    assert.equal(small.size, 10)
+    assert.equal(pair.maps['b']!.size, 2_000)
+  })
+})

@@ -1,0 +1,165 @@
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { MAX_SIBLINGS, MAX_WRITERS } from '../../../protocols/gossip/constants.ts'
+import type { MapChange } from '../../../protocols/gossip/messages.ts'
+import { ObservedRemoveMap } from '../../../src/gossip/core/observed-remove-map.ts'
+
+const value = (number: number): Uint8Array => Uint8Array.of(number)
+
+/** All that can be seen of it: which writes stand, and which were seen. */
+function stateOf(map: ObservedRemoveMap): unknown {
+  const cells = [...map.cells()].flatMap(({ key }) => map.standing(key))
+  const seen = [...map.seen()].filter(([, ranges]) => ranges.length > 0)
+  return {
+    cells: cells.map(({ key, writer, number, value }) => `${key}=${value} by ${writer} ${number}`).sort(),
+    seen: seen.map(([writer, ranges]) => `${writer}: ${ranges}`).sort(),
+    size: map.size,
+    bytes: map.bytes,
+    sum: map.sum
+  }
+}
+
+/** What one state takes over of another: a whole comparison, one way. */
+function merge(into: ObservedRemoveMap, from: ObservedRemoveMap): ObservedRemoveMap {
+  const { cells, ...census } = from.answer(into.digest(), Number.POSITIVE_INFINITY)
+  for (const cell of cells) into.join({ key: cell.key, cell, over: [] })
+  into.take({ seen: from.seen(), ...census })
+  return into
+}
+
+const copyOf = (map: ObservedRemoveMap): ObservedRemoveMap => merge(new ObservedRemoveMap(), map)
+
+const WRITERS = ['a', 'b', 'c'] as const
+const step = fc.record({
+  at: fc.constantFrom(0, 1, 2),
+  deed: fc.constantFrom('set', 'set', 'delete', 'hear', 'merge'),
+  key: fc.constantFrom('x', 'y', 'z'),
+  /** Clocks may be anywhere. */
+  time: fc.integer({ min: 0, max: 5 }),
+  other: fc.nat()
+})
+const history = fc.array(step, { maxLength: 40 })
+
+/** Three replicas after writes, changes heard in any order, and merges. */
+function play(steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[]) {
+  const maps = WRITERS.map(() => new ObservedRemoveMap())
+  const changes: MapChange[] = []
+  for (const [i, { at, deed, key, time, other }] of steps.entries()) {
+    const map = maps[at]!
+    if (deed === 'merge') merge(map, maps[other % maps.length]!)
+    else if (deed === 'hear') {
+      if (changes.length > 0) map.join(changes[other % changes.length]!)
+    } else {
+      const change = map.write(WRITERS[at]!, key, deed === 'set' ? value(i) : undefined, time)
+      if (change !== undefined) changes.push(change)
+    }
+  }
+  return { maps: maps as [ObservedRemoveMap, ObservedRemoveMap, ObservedRemoveMap], changes }
+}
+
+describe('an observed-remove map', () => {
+  it('merges the same in any order, in any grouping, and as often as you like', () => {
+    fc.assert(
+      fc.property(history, (steps) => {
+        const [a, b, c] = play(steps).maps
+        const ab = merge(copyOf(a), b)
+        assert.deepEqual(stateOf(ab), stateOf(merge(copyOf(b), a)), 'commutative')
+        assert.deepEqual(stateOf(merge(copyOf(ab), c)), stateOf(merge(copyOf(a), merge(copyOf(b), c))), 'associative')
+        assert.deepEqual(stateOf(merge(copyOf(ab), ab)), stateOf(ab), 'idempotent')
+        assert.deepEqual(stateOf(merge(copyOf(ab), a)), stateOf(ab), 'absorbing')
+      }),
+      { numRuns: 2_000 }
+    )
+  })
+
+  it('is the same from all its changes in any order, some of them twice, as from a merge', () => {
+    fc.assert(
+      fc.property(history, fc.infiniteStream(fc.nat()), (steps, order) => {
+        const { maps, changes } = play(steps)
+        const merged = merge(merge(copyOf(maps[0]), maps[1]), maps[2])
+        const shuffled = [...changes, ...changes.slice(0, 5)]
+          .map((change) => ({ change, at: order.next().value }))
+          .sort((x, y) => x.at - y.at)
+        const heard = new ObservedRemoveMap()
+        for (const { change } of shuffled) heard.join(change)
+        assert.deepEqual(stateOf(heard), stateOf(merged))
+      }),
+      { numRuns: 2_000 }
+    )
+  })
+
+  it('lets a write replace what it has seen whatever the clocks say, and the latest win of those that saw nothing of each other', () => {
+    const [early, late] = [new ObservedRemoveMap(), new ObservedRemoveMap()]
+    early.write('early', 'x', value(1), 10)
+    late.write('late', 'x', value(2), 1_000_000)
+    merge(early, late)
+    assert.deepEqual([...early.get('x')!.value, early.standing('x').length], [2, 2])
+    const change = early.write('early', 'x', value(3), 20)!
+    late.join(change)
+    for (const map of [early, late]) assert.deepEqual([...map.get('x')!.value, map.standing('x').length], [3, 1])
+  })
+
+  it('keeps what a deletion has not seen', () => {
+    const [one, other] = [new ObservedRemoveMap(), new ObservedRemoveMap()]
+    other.join(one.write('one', 'x', value(1), 1)!)
+    const deletion = one.write('one', 'x', undefined, 9)!
+    other.write('other', 'x', value(2), 2)
+    other.join(deletion)
+    assert.deepEqual([...merge(one, other).get('x')!.value], [2])
+    assert.equal(one.write('one', 'y', undefined, 1), undefined)
+  })
+
+  it('keeps nothing of what was deleted but one range a writer', () => {
+    const map = new ObservedRemoveMap()
+    for (let i = 0; i < 10_000; i++) {
+      map.write('a', `key-${i}`, value(i), i)
+      map.write('a', `key-${i}`, undefined, i)
+    }
+    assert.deepEqual([map.size, map.bytes, map.sum, map.seen()], [0, 0, 0, [['a', [1, 10_000]]]])
+  })
+
+  it('that is full takes nothing away from others because it had no room for it', () => {
+    const [large, small] = [new ObservedRemoveMap(), new ObservedRemoveMap(undefined, { writes: 10, bytes: 1_000 })]
+    for (let i = 0; i < 20; i++) large.write('a', `key-${i}`, value(i), i)
+    merge(small, large)
+    assert.equal(small.size, 10)
+    merge(large, small)
+    assert.equal(large.size, 20)
+  })
+
+  it('compares at the cost of the difference', () => {
+    const map = new ObservedRemoveMap()
+    for (let i = 0; i < 5_000; i++) map.write('a', `key-${i}`, value(i), i)
+    const other = copyOf(map)
+    for (let i = 0; i < 3; i++) map.write('a', `key-${i}`, value(0), i)
+    map.write('a', 'key-9', undefined, 1)
+    const { cells, buckets } = map.answer(other.digest(), Number.POSITIVE_INFINITY)
+    assert.equal(cells.length, 3)
+    assert.ok(buckets.length <= 4 && buckets.every(({ dots }) => dots.length < 60))
+  })
+
+  it('keeps a bounded number of writes that saw nothing of each other, the latest of them', () => {
+    const [one, other] = [new ObservedRemoveMap(), new ObservedRemoveMap()]
+    const writes = Array.from({ length: 2 * MAX_SIBLINGS }, (_, i) => {
+      return new ObservedRemoveMap().write(`writer-${i}`, 'x', value(i), (i * 7) % (2 * MAX_SIBLINGS))!
+    })
+    for (const change of writes) one.join(change)
+    for (const change of writes.reverse()) other.join(change)
+    assert.equal(one.standing('x').length, MAX_SIBLINGS)
+    assert.equal(one.get('x')!.time, 2 * MAX_SIBLINGS - 1)
+    merge(one, other)
+    merge(other, one)
+    assert.deepEqual(stateOf(one), stateOf(other))
+    assert.equal(one.get('x')!.time, 2 * MAX_SIBLINGS - 1)
+  })
+
+  it('takes no more writers than can be told of, and forgets none of which something stands', () => {
+    const map = new ObservedRemoveMap()
+    for (let i = 0; i < MAX_WRITERS; i++) map.write(`writer-${i}`, `key-${i}`, value(i), 1)
+    assert.deepEqual([map.hasRoomFor('writer-0'), map.hasRoomFor('another')], [true, false])
+    map.join({ key: 'x', cell: { key: 'x', writer: 'another', number: 1, time: 1, value: value(1) }, over: [] })
+    assert.deepEqual([map.size, map.seen().length], [MAX_WRITERS, MAX_WRITERS])
+    map.write('writer-0', 'key-9', undefined, 1)
+    assert.equal(map.hasRoomFor('another'), true)
+  })
+})

@@ -1,0 +1,279 @@
+import assert from 'node:assert/strict'
+import { MeshError } from '../../protocols/errors.ts'
+import { encodeGossip } from '../../protocols/gossip/codec.ts'
+import { FRAME, GOSSIP, MAP_TOPIC } from '../../protocols/gossip/constants.ts'
+import { encodeChanges } from '../../protocols/gossip/map-codec.ts'
+import type { GossipMessage } from '../../protocols/gossip/messages.ts'
+import { BatchWriter, openPacket, packetToSign, sealPacket, signatureInput } from '../../protocols/gossip/packet.ts'
+import { DEFAULT_QUEUE_LIMITS } from '../../src/base/core/watermarks.ts'
+import { GossipDriver } from '../../src/gossip/gossip.ts'
+import { sendAll } from '../../src/gossip/sender.ts'
+import type { GossipEvent, Rumour } from '../../src/gossip/types.ts'
+import type { Links } from '../../src/links/types.ts'
+import { createMemoryStore } from '../../src/storage/memory-store.ts'
+import { codec, createTestMesh, message, type TestMesh, type TestNode } from '../pubsub/mesh.ts'
+
+interface Gossiper extends TestNode {
+  gossip: GossipDriver
+  told: GossipEvent[]
+  heard: unknown[]
+}
+
+const TOPIC = 'config.changed'
+const rumour = (data: unknown): Uint8Array => codec.encode(message(TOPIC, data))
+
+describe('the gossip of a node', () => {
+  let mesh: TestMesh
+  let nodes: Gossiper[]
+
+  beforeEach(async () => {
+    mesh = await createTestMesh(3)
+    nodes = mesh.nodes.map((node) => {
+      const { place, links, membership } = node
+      const { host, broadcast } = place.network
+      const told: GossipEvent[] = []
+      const store = createMemoryStore()
+      const gossip = new GossipDriver({
+        ...{ host, links, broadcast, membership, clock: place.clock, rng: place.rng, codec },
+        ...{ store: () => store, emit: (event) => void told.push(event) }
+      })
+      const heard: unknown[] = []
+      void (async () => {
+        for await (const { message } of gossip.listen('config.>', DEFAULT_QUEUE_LIMITS)) heard.push(message.data)
+      })()
+      return { ...node, gossip, told, heard }
+    })
+    await mesh.world.time.advance(1_000)
+  })
+  afterEach(() => mesh.stop())
+
+  /** A packet as `by` would seal it, saying what `claims` does. */
+  async function seal(
+    by: Gossiper,
+    claims: { origin?: string; number?: number; time?: number },
+    topic = TOPIC,
+    bytes = rumour('x')
+  ) {
+    const batch = new BatchWriter()
+    batch.add(topic, bytes)
+    const head = {
+      origin: by.peer,
+      life: 1,
+      number: 1,
+      oldest: 1,
+      time: by.place.clock.now(),
+      ttl: 30_000,
+      fanout: 3,
+      ...claims
+    }
+    const signed = packetToSign(head, batch.finish())
+    return sealPacket(signed, await by.place.network.host.sign(signatureInput(signed)))
+  }
+
+  it('takes from the broadcast what its origin has signed, once, and counts the rest', async () => {
+    const [victim, origin, liar] = nodes as [Gossiper, Gossiper, Gossiper]
+    const hear = async (bytes: Uint8Array) => {
+      victim.place.network.broadcast.onMessage(GOSSIP, bytes, 1)
+      await mesh.world.time.advance(10)
+    }
+    const genuine = await seal(origin, {})
+    const altered = Uint8Array.from(await seal(origin, { number: 2 }))
+    altered[altered.length - 70]! ^= 1
+    await hear(await seal(liar, { origin: origin.peer, number: 3 }))
+    await hear(altered)
+    await hear(genuine)
+    await hear(genuine)
+    await hear(new Uint8Array(40))
+    assert.deepEqual(victim.heard, ['x'])
+    await mesh.world.time.advance(2_000)
+    const refused = victim.told.filter((event) => event.kind === 'refused')
+    assert.deepEqual(
+      refused.map(({ peer, reason, count }) => [peer, reason, count]),
+      [
+        [origin.peer, 'forged', 1],
+        ['', 'malformed', 1],
+        [origin.peer, 'forged', 1]
+      ]
+    )
+  })
+
+  it('takes nothing that has outlived its time by its origin’s own word, whoever brings it and whatever that says', async () => {
+    const [victim, origin, keeper] = nodes as [Gossiper, Gossiper, Gossiper]
+    const kept = await seal(origin, {})
+    const ahead = await seal(origin, { number: 2, time: origin.place.clock.now() + 10_000_000 })
+    victim.place.network.broadcast.onMessage(GOSSIP, ahead, 1)
+    await mesh.world.time.advance(100_000)
+    victim.place.network.broadcast.onMessage(GOSSIP, kept, 1)
+    const { kind, body } = encodeGossip({ kind: 'packet', packet: openPacket(kept), hops: 1, age: 0 })
+    keeper.links.to(victim.peer, GOSSIP, 'bulk').send(kind, body, true)
+    await mesh.world.time.advance(2_000)
+    assert.deepEqual(victim.heard, [])
+    const stale = victim.told.filter((event) => event.kind === 'refused' && event.reason === 'stale')
+    assert.equal(
+      stale.reduce((sum, event) => sum + (event as { count: number }).count, 0),
+      3
+    )
+  })
+
+  it('costs who passes on what its origin has not signed the stream, and nobody else anything', async () => {
+    const [victim, origin, liar] = nodes as [Gossiper, Gossiper, Gossiper]
+    const link = liar.links.to(victim.peer, GOSSIP, 'bulk')
+    const send = async (bytes: Uint8Array) => {
+      const { kind, body } = encodeGossip({ kind: 'packet', packet: openPacket(bytes), hops: 1, age: 0 })
+      link.send(kind, body, true)
+      await mesh.world.time.advance(200)
+    }
+    await send(await seal(origin, {}))
+    assert.deepEqual([victim.heard, link.closed], [['x'], false])
+    await send(await seal(liar, { origin: origin.peer, number: 2 }))
+    assert.deepEqual([victim.heard, link.closed], [['x'], true])
+    await mesh.world.time.run(origin.gossip.spread(TOPIC, rumour('y'), 30_000, 3), 1_000)
+    await mesh.world.time.advance(1_000)
+    assert.deepEqual(victim.heard, ['x', 'y'])
+  })
+
+  it('takes only a node’s own writes from its rumours of a map', async () => {
+    const [victim, origin, liar] = nodes as [Gossiper, Gossiper, Gossiper]
+    const map = victim.gossip.maps.open('last-writer-wins-map/flags', false)
+    const tell = async (by: Gossiper, number: number) => {
+      const cell = { key: `by-${number}`, writer: `${origin.peer}/1`, number, time: 1, value: Uint8Array.of(1) }
+      const bytes = encodeChanges([{ key: cell.key, cell, over: [] }])
+      const packet = await seal(by, { number }, `${MAP_TOPIC}last-writer-wins-map/flags`, bytes)
+      victim.place.network.broadcast.onMessage(GOSSIP, packet, 1)
+      await mesh.world.time.advance(10)
+    }
+    await tell(origin, 1)
+    await tell(liar, 2)
+    assert.deepEqual(
+      Array.from(map.state.cells(), ({ key }) => key),
+      ['by-1']
+    )
+    assert.deepEqual(victim.told, [{ kind: 'refused', peer: liar.peer, reason: 'malformed', count: 1 }])
+  })
+
+  it('takes nothing into a map that its readers could not read, whichever way it comes', async () => {
+    const [victim, , liar] = nodes as [Gossiper, Gossiper, Gossiper]
+    const cellBy = (key: string, value: Uint8Array) => ({ key, writer: `${liar.peer}/1`, number: 1, time: 1, value })
+    const wrong = {
+      'last-writer-wins-map/x': cellBy('x', Uint8Array.of(0xc1)),
+      'observed-remove-set/x': cellBy('wQ', new Uint8Array(0))
+    }
+    for (const [number, [id, cell]] of Object.entries(wrong).entries()) {
+      const map = victim.gossip.maps.open(id, false)
+      const changes = [{ key: cell.key, cell, over: [] }]
+      const packet = await seal(liar, { number: number + 1 }, `${MAP_TOPIC}${id}`, encodeChanges(changes))
+      victim.place.network.broadcast.onMessage(GOSSIP, packet, 1)
+      const link = liar.links.to(victim.peer, GOSSIP, 'bulk')
+      sendAll(liar.links, [{ to: victim.peer, message: { kind: 'map-changes', map: id, changes } }])
+      await mesh.world.time.advance(1_000)
+      assert.deepEqual([map.state.size, link.closed], [0, true], id)
+    }
+    assert.equal(victim.told.filter((event) => event.kind === 'refused' && event.reason === 'malformed').length, 2)
+  })
+
+  it('gets a map from another where who is asked says nothing, whatever is written meanwhile', async () => {
+    const [silent, writer, reader] = nodes as [Gossiper, Gossiper, Gossiper]
+    const open = (node: Gossiper) => node.gossip.maps.open('last-writer-wins-map/flags', false)
+    const maps = [open(silent), open(writer)] as const
+    maps[1].write('old', Uint8Array.of(1))
+    await mesh.world.time.run(Promise.all(maps.map(({ ready }) => ready)), 10_000)
+    await mesh.world.time.advance(15_000)
+    silent.gossip.maps.receive = () => {}
+    const late = open(reader)
+    let isReady = false
+    void late.ready.then(() => (isReady = true))
+    for (let i = 0; i < 20 && !isReady; i++) {
+      maps[1].write('new', Uint8Array.of(i))
+      await mesh.world.time.advance(500)
+    }
+    assert.deepEqual([isReady, late.state.size], [true, 2])
+  })
+
+  it('goes on writing to a map though others were told that all it will write is over', async () => {
+    const [writer, reader, liar] = nodes as [Gossiper, Gossiper, Gossiper]
+    const open = (node: Gossiper) => node.gossip.maps.open('last-writer-wins-map/flags', false)
+    const [written, read] = [open(writer), open(reader)]
+    await mesh.world.time.run(Promise.all([written.ready, read.ready]), 10_000)
+    written.write('before', Uint8Array.of(1))
+    await mesh.world.time.advance(1_000)
+    const name = written.state.get('before')!.writer
+    const seen = [[name, [1, Number.MAX_SAFE_INTEGER]]] as const
+    const lie = { kind: 'map-census', map: read.id, seen, buckets: [], whole: true } as const
+    sendAll(liar.links, [{ to: reader.peer, message: lie }])
+    await mesh.world.time.advance(200)
+    written.write('lost', Uint8Array.of(2))
+    await mesh.world.time.advance(5_000)
+    written.write('after', Uint8Array.of(3))
+    await mesh.world.time.advance(5_000)
+    const keys = [written, read].map(({ state }) => Array.from(state.cells(), ({ key }) => key).sort())
+    assert.deepEqual(keys, [
+      ['after', 'before'],
+      ['after', 'before']
+    ])
+  })
+
+  it('keeps the newest for a slow listener, and says what made room', async () => {
+    const [spreader, reader] = nodes as [Gossiper, Gossiper]
+    const limits = { highWatermark: 2, lowWatermark: 1, maxQueue: { messages: 10, bytes: 1_000_000 } }
+    const slow = reader.gossip.listen('config.*', limits)
+    for (let i = 0; i < 30; i++) {
+      void spreader.gossip.spread(TOPIC, rumour(i), 30_000, 3)
+      await mesh.world.time.advance(100)
+    }
+    await mesh.world.time.advance(1_000)
+    const kept: unknown[] = []
+    for (let i = 0; i < 10; i++) kept.push(((await slow.next()).value as Rumour).message.data)
+    assert.deepEqual(
+      kept,
+      Array.from({ length: 10 }, (_, i) => 20 + i)
+    )
+    const overflow = reader.told.filter((event) => event.kind === 'overflow')
+    assert.equal(
+      overflow.reduce((sum, { messages }) => sum + messages, 0),
+      20
+    )
+  })
+
+  it('refuses what is too large, and more than may live of one node', async () => {
+    const [spreader] = nodes as [Gossiper]
+    const spread = (bytes: number) => spreader.gossip.spread(TOPIC, new Uint8Array(bytes), 30_000, 3)
+    await assert.rejects(spread(65_537), { code: 'ERR_MESSAGE_TOO_LARGE' })
+    const noise = async () => {
+      for (;;) await spreader.gossip.spread(TOPIC, spreader.place.rng.bytes(60_000), 30_000, 3)
+    }
+    await assert.rejects(mesh.world.time.run(noise(), 60_000), { code: 'ERR_QUEUE_FULL', retryable: true })
+  })
+
+  it('ends its listeners and maps when it stops, and takes nothing more', async () => {
+    const [node] = nodes as [Gossiper]
+    const map = node.gossip.maps.open('observed-remove-set/x', false)
+    const reading = node.gossip.listen('>', DEFAULT_QUEUE_LIMITS).next()
+    await mesh.world.time.run(node.gossip.stop(), 1_000)
+    assert.equal((await reading).done, true)
+    await assert.rejects(node.gossip.spread(TOPIC, rumour(1), 1_000, 3), { code: 'ERR_STOPPED' })
+    assert.throws(() => map.write('a', Uint8Array.of(1)), { code: 'ERR_STOPPED' })
+    assert.throws(() => node.gossip.maps.open('observed-remove-set/x', false), { code: 'ERR_STOPPED' })
+  })
+})
+
+describe('what gossip sends', () => {
+  it('ends with the first message that a peer’s link does not take: a census counts on the changes before it', () => {
+    const taken: string[] = []
+    const links = {
+      to: (peer: string) => ({
+        send: (kind: number) => {
+          if (peer === 'full' && kind === FRAME.mapChanges) throw new MeshError('ERR_QUEUE_FULL', 'full')
+          taken.push(`${peer} ${kind}`)
+        }
+      })
+    } as unknown as Links
+    const changes: GossipMessage = { kind: 'map-changes', map: 'm', changes: [] }
+    const census: GossipMessage = { kind: 'map-census', map: 'm', seen: [], buckets: [], whole: true }
+    const to = ['full', 'free']
+    sendAll(
+      links,
+      [changes, census].flatMap((message) => to.map((to) => ({ to, message })))
+    )
+    assert.deepEqual(taken, [`free ${FRAME.mapChanges}`, `free ${FRAME.mapCensus}`])
+  })
+})

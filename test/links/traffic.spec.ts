@@ -1,0 +1,21 @@
+import assert from 'node:assert/strict'
+import { TrafficCounters } from '../../src/links/traffic.ts'
+
+describe('the traffic of links', () => {
+  const link = { carrier: 'tcp', lane: 'normal', carried: 10, received: 1 } as const
+
+  it('is that of all which are open and all which were, by what carried it and by lane', () => {
+    const traffic = new TrafficCounters()
+    traffic.closed(link)
+    traffic.closed({ ...link, carrier: 'quic' })
+    const open = [link, { ...link, lane: 'bulk' }] as const
+    const expected = [
+      { transport: 'tcp', lane: 'normal', sent: 20, received: 2 },
+      { transport: 'quic', lane: 'normal', sent: 10, received: 1 },
+      { transport: 'tcp', lane: 'bulk', sent: 10, received: 1 }
+    ]
+    assert.deepEqual([...traffic.with(open)], expected)
+    // Whoever looks changes nothing.
+    assert.deepEqual([...traffic.with(open)], expected)
+  })
+})

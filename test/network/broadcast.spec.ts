@@ -1,0 +1,96 @@
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { noise } from '@chainsafe/libp2p-noise'
+import { identify } from '@libp2p/identify'
+import { tcp } from '@libp2p/tcp'
+import { yamux } from '@libp2p/yamux'
+import { createLibp2p } from 'libp2p'
+import { GossipBroadcast, gossip } from '../../src/network/broadcast.ts'
+import { defaultHostLimits } from '../../src/network/limits.ts'
+import { LOOPBACK, Loopback, until } from './loopback.ts'
+
+/** A host that connects with nobody by itself. */
+function gossiping() {
+  return createLibp2p({
+    addresses: { listen: LOOPBACK },
+    transports: [tcp()],
+    connectionEncrypters: [noise()],
+    streamMuxers: [yamux()],
+    services: { identify: identify(), gossip: gossip(defaultHostLimits, () => 0) }
+  })
+}
+
+describe('broadcast over gossipsub', () => {
+  const loopback = new Loopback()
+  after(() => loopback.stop())
+
+  it('reaches each of five that joined, once for each message, and nobody who left', async () => {
+    const nodes = await loopback.startMany(5)
+    const got = nodes.map(() => [] as string[])
+    nodes.forEach(({ broadcast }, index) => {
+      broadcast.onMessage = (channel, bytes) => {
+        got[index]!.push(`${channel} ${Buffer.from(bytes).toString('hex')}`)
+        return 'genuine'
+      }
+      if (index < 4) broadcast.join('news')
+      broadcast.join('other')
+    })
+    // All hang on the first node, which forwards.
+    const [hub, first] = nodes
+    await until(
+      () => hub!.broadcast.subscribers('news').length === 3 && hub!.broadcast.subscribers('other').length === 4
+    )
+    await until(() => first!.broadcast.subscribers('news').includes(hub!.host.peer))
+    const sent = Array.from({ length: 20 }, () => randomBytes(64))
+    for (const bytes of sent) await first!.broadcast.publish('news', bytes)
+    await until(() => [0, 2, 3].every((index) => got[index]!.length >= sent.length))
+    await new Promise((resolve) => setTimeout(resolve, 200))
+    const expected = sent.map((bytes) => `news ${bytes.toString('hex')}`).sort()
+    for (const index of [0, 2, 3]) assert.deepEqual(got[index]!.sort(), expected)
+    assert.deepEqual([got[1], got[4]], [[], []], 'not to the sender, not to whoever did not join')
+
+    nodes[3]!.broadcast.leave('news')
+    await until(() => hub!.broadcast.subscribers('news').length === 2)
+    await first!.broadcast.publish('news', randomBytes(64))
+    await until(() => got[2]!.length === sent.length + 1)
+    assert.equal(got[3]!.length, sent.length)
+  })
+
+  it('counts the connections that a message has come over', async () => {
+    const line = await Promise.all(Array.from({ length: 3 }, () => gossiping()))
+    const broadcasts = line.map(
+      (libp2p) =>
+        new GossipBroadcast(
+          libp2p,
+          libp2p.services.gossip,
+          defaultHostLimits,
+          () => {},
+          () => {}
+        )
+    )
+    const hops: number[][] = [[], [], []]
+    for (const [i, broadcast] of broadcasts.entries()) {
+      broadcast.onMessage = (_channel, bytes, count) => {
+        hops[i]!.push(count, bytes.length)
+        return 'genuine'
+      }
+      broadcast.join('news')
+      if (i > 0) await line[i]!.dial(line[i - 1]!.getMultiaddrs())
+    }
+    await until(() => broadcasts.every((broadcast, i) => broadcast.subscribers('news').length === [1, 2, 1][i]))
+    // The mesh forms with the next heartbeat.
+    await until(async () => {
+      await broadcasts[0]!.publish('news', randomBytes(64))
+      return hops[2]!.length > 0
+    })
+    assert.deepEqual([hops[0], hops[1]!.slice(0, 2), hops[2]!.slice(0, 2)], [[], [1, 64], [2, 64]])
+    await Promise.all(line.map((libp2p) => libp2p.stop()))
+  })
+
+  it('takes no message that is too large, or empty', async () => {
+    const node = await loopback.start()
+    for (const size of [0, 2 ** 20 + 1]) {
+      await assert.rejects(node.broadcast.publish('news', new Uint8Array(size)), { code: 'ERR_MESSAGE_TOO_LARGE' })
+    }
+  })
+})

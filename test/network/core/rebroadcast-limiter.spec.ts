@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { GOSSIP_LIMITS } from '../../../protocols/publish-subscribe/constants.ts'
+import { RebroadcastLimiter } from '../../../src/network/core/rebroadcast-limiter.ts'
+
+const { own, shared, perMessage, behind } = GOSSIP_LIMITS
+
+describe('what a peer may say where each repeats what one has published', () => {
+  it('has a bound while nothing is heard: a burst, then so much a second', () => {
+    const says = new RebroadcastLimiter(GOSSIP_LIMITS, 0).listen('stranger', undefined)
+    let said = 0
+    for (let now = 0; now <= 10_000; now++) for (let i = 0; i < 100; i++) if (says(1, now)) said++
+    assert.equal(said, own.burst + 10 * own.perSecond)
+  })
+
+  it('gives new identities of one address no more than all of them may have, nor anything to who begins anew', () => {
+    const repetition = new RebroadcastLimiter(GOSSIP_LIMITS, 0)
+    let said = 0
+    for (let peer = 0; peer < 100; peer++) {
+      for (let stream = 0; stream < 3; stream++) {
+        const says = repetition.listen(`stranger ${peer}`, '192.0.2.7')
+        while (says(64, 0)) said += 64
+      }
+    }
+    assert.equal(said, shared.burst)
+  })
+
+  it('never runs out for a neighbour that says each thing once, however busy the channel and however far behind it is', () => {
+    const second = fc.record({ messages: fc.nat(1_000), joined: fc.nat(64), stands: fc.boolean() })
+    fc.assert(
+      fc.property(fc.array(second, { maxLength: 60 }), (seconds) => {
+        const repetition = new RebroadcastLimiter(GOSSIP_LIMITS, 0)
+        const says = repetition.listen('neighbour', '192.0.2.7')
+        let waiting = 0
+        for (const [at, { messages, joined, stands }] of seconds.entries()) {
+          const now = 1_000 * (at + 1)
+          for (let i = 0; i < messages; i++) repetition.heard()
+          waiting += messages
+          // Two heartbeats' words with announcements of three seconds, and a word for each channel joined once in the six seconds that leaving takes.
+          const upkeep = 2 + Math.ceil((3 * messages * 18) / 256) + (at % 6 === 0 ? 2 * joined : 0)
+          for (let i = 0; i < upkeep; i++) assert(says(1, now))
+          if (stands && perMessage * (waiting + 1_000) < behind) continue
+          // The message, and before it that it has it.
+          for (; waiting > 0; waiting--) assert(says(1, now) && says(2, now))
+        }
+      })
+    )
+  })
+})

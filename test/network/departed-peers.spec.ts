@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import type { CircuitRelayService } from '@libp2p/circuit-relay-v2'
+import type { PeerId } from '@libp2p/interface'
+import { multiaddr } from '@multiformats/multiaddr'
+import { MAX_HOST_RECORD_LIFETIME } from '../../protocols/directory/constants.ts'
+import { loadIdentity } from '../../src/network/identity.ts'
+import type { Libp2pNetwork } from '../../src/network/network.ts'
+import { defaultRelay } from '../../src/network/relay.ts'
+import type { StorePruner, StorePrunerComponents } from '../../src/network/store-pruner.ts'
+import { systemClock } from '../../src/system/clock.ts'
+import { LOOPBACK, Loopback, until } from './loopback.ts'
+
+const sweepAfter = ({ libp2p }: Libp2pNetwork, ms: number): Promise<void> =>
+  (libp2p.services['pruner'] as StorePruner).sweep(systemClock.monotonic() + ms)
+
+async function storedValues({ libp2p }: Libp2pNetwork, prefix: string): Promise<Uint8Array[]> {
+  const { datastore } = (libp2p as unknown as { components: StorePrunerComponents }).components
+  const values: Uint8Array[] = []
+  for await (const { value } of datastore.query({ prefix })) values.push(value)
+  return values
+}
+
+describe('libp2p state of departed peers', () => {
+  const loopback = new Loopback()
+  afterEach(() => loopback.stop())
+
+  it('is pruned, except for members, connected peers and the 128 most recent', async () => {
+    const [node, connected] = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
+    const { peerStore } = node.libp2p
+    await until(() => peerStore.has(connected.peerId))
+    const multiaddrs = [multiaddr(connected.host.addresses()[0]!.split('/p2p/')[0])]
+    const peers: PeerId[] = []
+    for (let i = 0; i < 140; i++) peers.push((await loadIdentity()).peerId)
+    for (const peer of peers) await peerStore.merge(peer, { multiaddrs })
+    node.host.isMember = (peer) => peer === String(peers[0])
+
+    await sweepAfter(node, 0)
+    assert.equal((await peerStore.all()).length, 141)
+    await sweepAfter(node, 61_000)
+    const kept = (await peerStore.all()).map(({ id }) => String(id))
+    assert.deepEqual(kept.sort(), [connected.peerId, peers[0], ...peers.slice(-128)].map(String).sort())
+  })
+
+  it('loses DHT records once they have expired', async () => {
+    const nodes = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
+    for (const { routing } of nodes) routing.validate('/test/', async () => true)
+    const [holder, writer] = nodes
+    await until(async () => (await writer.routing.put('/test/key', Uint8Array.of(1))) > 0)
+    await sweepAfter(holder, MAX_HOST_RECORD_LIFETIME / 2)
+    assert.equal((await storedValues(holder, '/dht/record')).length, 1)
+    await sweepAfter(holder, MAX_HOST_RECORD_LIFETIME + 1)
+    assert.deepEqual(await storedValues(holder, '/dht/record'), [])
+  })
+
+  it('holds no views into pooled buffers', async () => {
+    const [node, peer] = (await loopback.startMany(2)) as [Libp2pNetwork, Libp2pNetwork]
+    await until(() => node.libp2p.peerStore.has(peer.peerId))
+    const { remotePeer } = node.libp2p.getConnections()[0]!
+    const held = [remotePeer.toMultihash().digest, remotePeer.publicKey!.raw, ...(await storedValues(node, '/peers'))]
+    for (const bytes of held) assert.equal(bytes.buffer.byteLength, bytes.length)
+  })
+
+  it('does not use up relay reservations', async () => {
+    const relay = await loopback.start(LOOPBACK, {}, { relay: { ...defaultRelay, reservations: 1 } })
+    const { reservations } = relay.libp2p.services['relay'] as CircuitRelayService
+    for (let i = 0; i < 2; i++) {
+      const visitor = await loopback.start([])
+      await visitor.host.dial(relay.host.addresses()[0]!)
+      await until(() => reservations.has(visitor.peerId))
+      await visitor.host.stop()
+      await until(() => reservations.size === 0)
+    }
+  })
+})

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { RPC } from '@libp2p/gossipsub/message'
+import { weightOf } from '../../src/network/gossip-guard.ts'
+
+const control = { ihave: [], iwant: [], graft: [], prune: [], idontwant: [] }
+const weigh = (rpc: Partial<RPC>): number => weightOf(RPC.encode({ subscriptions: [], messages: [], ...rpc }))
+
+describe('the weight of an RPC of gossipsub', () => {
+  it('is by messages, however long they are, and by the length of the rest', () => {
+    const message = { topic: 'ticks', data: new Uint8Array(100_000) }
+    const messageIDs = Array.from({ length: 5_000 }, () => new Uint8Array(16))
+    assert.equal(weigh({}), 1)
+    assert.equal(weigh({ messages: [message, message] }), 3)
+    assert.equal(weigh({ control: { ...control, idontwant: [{ messageIDs: messageIDs.slice(0, 1) }] } }), 1)
+    assert.equal(
+      weigh({ messages: [message], control: { ...control, ihave: [{ topicID: 'ticks', messageIDs }] } }),
+      353
+    )
+  })
+
+  it('is that of its length where it cannot be read', () => {
+    assert.equal(weightOf(new Uint8Array(2_560).fill(0xff)), 11)
+    // A message that is longer than all of it hides nothing.
+    assert(weightOf(Uint8Array.of(0x12, 0xff, 0xff, 0x7f, 0, 0)) >= 1)
+  })
+})

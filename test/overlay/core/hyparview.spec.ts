@@ -1,0 +1,136 @@
+import assert from 'node:assert/strict'
+import type { HyParViewMessage } from '../../../protocols/hyparview/messages.ts'
+import { HyParView } from '../../../src/overlay/core/hyparview/hyparview.ts'
+import type { TopologyEffect, TopologyInput } from '../../../src/overlay/core/topology.ts'
+import { seededRng } from '../../../src/testing/random.ts'
+
+function overlay(seed = 1) {
+  const machine = new HyParView('self', {}, seededRng(`${seed}`).random)
+  const tell = (input: TopologyInput, now = 0): TopologyEffect[] => {
+    const effects: TopologyEffect[] = []
+    machine.handle(input, now, effects)
+    return effects
+  }
+  const hear = (from: string, message: HyParViewMessage, now?: number) => tell({ kind: 'receive', from, message }, now)
+  /** What is sent to each. */
+  const sent = (effects: readonly TopologyEffect[]) =>
+    effects.flatMap((effect) => (effect.kind === 'send' ? [[effect.to, effect.message] as const] : []))
+  return { machine, tell, hear, sent }
+}
+
+const full = ['a', 'b', 'c', 'd', 'e', 'f']
+
+describe('HyParView', () => {
+  it('takes a newcomer in although it is full, and leaves it the neighbour that has to go', () => {
+    const { machine, hear, sent } = overlay()
+    for (const peer of full) hear(peer, { kind: 'join' })
+    const messages = sent(hear('new', { kind: 'join' }))
+    assert.deepEqual(messages[0], ['new', { kind: 'neighbour-reply', accepted: true, full: true }])
+    const left = messages.filter(([, { kind }]) => kind === 'disconnect')
+    assert.equal(left.length, 1)
+    assert.deepEqual(left[0]![1], { kind: 'disconnect', alive: true, heir: 'new' })
+    const told = messages.filter(([, { kind }]) => kind === 'forward-join')
+    // Each of them brings it two neighbours, as we do.
+    assert.equal(new Set(told.map(([to]) => to)).size, 2)
+    assert.ok(told.every(([, message]) => message.kind === 'forward-join' && message.ttl === 6))
+    const neighbours = [...machine.neighbours]
+    assert.equal(neighbours.length, 6)
+    assert.ok(neighbours.includes('new') && !neighbours.includes(left[0]![0]))
+  })
+
+  it('goes to the heir of a neighbour that lets it go', () => {
+    const { hear, sent } = overlay()
+    hear('a', { kind: 'join' })
+    const messages = sent(hear('a', { kind: 'disconnect', alive: true, heir: 'b' }))
+    assert.deepEqual(messages, [['b', { kind: 'neighbour', room: 6, inherited: true }]])
+  })
+
+  it('refuses only whom it has no room for and who has none for two', () => {
+    for (const [room, accepted] of [
+      [0, false],
+      [1, false],
+      [2, true]
+    ] as const) {
+      const { hear, sent } = overlay()
+      for (const peer of full) hear(peer, { kind: 'join' })
+      const [answer] = sent(hear('x', { kind: 'neighbour', room, inherited: false }))
+      assert.deepEqual(answer, ['x', { kind: 'neighbour-reply', accepted, full: true }], `room for ${room}`)
+    }
+  })
+
+  it('replaces who is lost by a peer of its passive view, and forgets those that it cannot reach', () => {
+    const { machine, tell, hear, sent } = overlay()
+    hear('a', { kind: 'join' })
+    hear('b', { kind: 'join' })
+    hear('b', { kind: 'forward-join', peer: 'backup', ttl: 3 })
+    assert.deepEqual([...machine.backups], ['backup'])
+    assert.ok(sent(tell({ kind: 'unreachable', peer: 'a' })).some(([to]) => to === 'backup'))
+    tell({ kind: 'unreachable', peer: 'backup' })
+    assert.deepEqual([...machine.backups], [])
+  })
+
+  it('has backups from all of the membership view, not those who came last', () => {
+    const { machine, tell } = overlay()
+    const members = Array.from({ length: 1_000 }, (_, i) => ({ peer: `${i}`, incarnation: i, server: false }))
+    tell({ kind: 'members', members })
+    const backups = [...machine.backups].map(Number)
+    assert.ok(backups.length > 20)
+    assert.ok(backups.filter((i) => i >= 800).length < backups.length / 2, `${backups}`)
+  })
+
+  it('tells who wrongly believes to be its neighbour', () => {
+    const { hear, sent } = overlay()
+    const shuffle = { kind: 'shuffle', path: ['x'], ttl: 6, peers: ['x'] } as const
+    assert.deepEqual(sent(hear('x', shuffle)), [['x', { kind: 'disconnect', alive: true, heir: undefined }]])
+  })
+
+  it('answers a shuffle at the end of its walk, by the way that it came', () => {
+    const { machine, hear, sent } = overlay()
+    hear('a', { kind: 'join' })
+    const [answer] = sent(hear('a', { kind: 'shuffle', path: ['origin', 'a'], ttl: 3, peers: ['origin', 'p'] }))
+    assert.deepEqual(answer, ['a', { kind: 'shuffle-reply', path: ['origin'], alone: true, peers: [] }])
+    assert.deepEqual([...machine.backups].sort(), ['origin', 'p'])
+  })
+
+  it('hands no shuffle on whose path would be too long for the next, however many steps it claims to have left', () => {
+    const { hear, sent } = overlay()
+    for (const peer of full) hear(peer, { kind: 'join' })
+    const path = Array.from({ length: 16 }, (_, i) => `p${i}`)
+    const [[to, message]] = sent(hear('a', { kind: 'shuffle', path, ttl: 16, peers: [] })) as [
+      [string, HyParViewMessage]
+    ]
+    assert.deepEqual([to, message.kind], ['a', 'shuffle-reply'])
+  })
+
+  it('gives no neighbour away for an answer to what it did not ask', () => {
+    const { machine, tell, hear, sent } = overlay()
+    for (const peer of full) hear(peer, { kind: 'join' })
+    const members = Array.from({ length: 50 }, (_, i) => ({ peer: `m${i}`, incarnation: 1, server: false }))
+    tell({ kind: 'members', members })
+    assert.deepEqual(sent(hear('x', { kind: 'shuffle-reply', path: [], alone: true, peers: ['x'] })), [])
+    assert.deepEqual([...machine.neighbours], full)
+  })
+
+  it('asks a bounded number of peers, whoever is named to it, and tells others of a newcomer once', () => {
+    const { hear, sent } = overlay()
+    hear('a', { kind: 'join' })
+    const named = Array.from({ length: 1_000 }, (_, i) => hear('a', { kind: 'disconnect', alive: true, heir: `h${i}` }))
+    assert.ok(named.flatMap(sent).length <= 12)
+    for (const peer of ['b', 'c']) hear(peer, { kind: 'join' })
+    const again = Array.from({ length: 100 }, () => sent(hear('c', { kind: 'join' }))).flat()
+    assert.ok(again.every(([to, { kind }]) => to === 'c' && kind === 'neighbour-reply'))
+  })
+
+  it('makes its neighbours each other’s when it leaves', () => {
+    const { tell, hear, sent } = overlay()
+    for (const peer of full) hear(peer, { kind: 'join' })
+    const heirs = new Map(
+      sent(tell({ kind: 'leave' })).map(([to, message]) => [
+        to,
+        message.kind === 'disconnect' ? message.heir : undefined
+      ])
+    )
+    assert.equal(heirs.size, 6)
+    for (const [peer, heir] of heirs) assert.equal(heirs.get(heir!), peer)
+  })
+})

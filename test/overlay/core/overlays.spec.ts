@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict'
+import { OverlayChoice } from '../../../src/overlay/core/choice.ts'
+import { attachToServers } from '../../../src/overlay/core/client-server.ts'
+import type { TopologyMember } from '../../../src/overlay/core/topology.ts'
+import { attachToTree } from '../../../src/overlay/core/tree.ts'
+
+const members = (count: number, servers = 0): TopologyMember[] =>
+  Array.from({ length: count }, (_, i) => ({ peer: `peer-${i}`, incarnation: 1_000 + i, server: i < servers }))
+
+/** Each member's parent, as it sees it itself. */
+function parents(all: readonly TopologyMember[], options = {}): Map<string, string | undefined> {
+  return new Map(all.map((member) => [member.peer, attachToTree(member.peer, options)(all)[0]]))
+}
+
+describe('the tree', () => {
+  const all = members(500)
+
+  it('has one root, the eldest, and everybody hangs on it within six levels', () => {
+    const tree = parents(all)
+    assert.deepEqual(
+      all.filter(({ peer }) => tree.get(peer) === undefined).map(({ peer }) => peer),
+      ['peer-0']
+    )
+    for (const { peer } of all) {
+      let steps = 0
+      for (let at: string | undefined = peer; at !== 'peer-0'; at = tree.get(at!)) assert.ok(++steps <= 6, peer)
+    }
+  })
+
+  it('gives a node four children, but on the last level', () => {
+    const tree = parents(all, { depth: 32 })
+    for (const { peer } of all) assert.ok([...tree.values()].filter((parent) => parent === peer).length <= 4, peer)
+  })
+
+  it('is moved by no newcomer, and by a death in one branch only', () => {
+    const before = parents(all.slice(0, -1))
+    const after = parents(all)
+    for (const [peer, parent] of before) assert.equal(after.get(peer), parent)
+    const without = parents(all.filter(({ peer }) => peer !== 'peer-1'))
+    const moved = [...without].filter(([peer, parent]) => after.get(peer) !== parent)
+    assert.ok(moved.length > 0 && moved.length <= 4 * 6, `${moved.length} have another parent`)
+  })
+})
+
+describe('client-server', () => {
+  const all = members(40, 12)
+
+  it('attaches clients to ten servers, and servers to each other', () => {
+    const client = all.at(-1)!
+    const chosen = attachToServers(client.peer)(all)
+    assert.equal(new Set(chosen).size, 10)
+    assert.ok(chosen.every((peer) => all.find((member) => member.peer === peer)!.server))
+    assert.equal(attachToServers('peer-0')(all).length, 11)
+  })
+
+  it('spreads clients over the servers', () => {
+    const used = new Set(all.slice(12).flatMap((client) => attachToServers(client.peer, { pool: 1 })(all)))
+    assert.ok(used.size > 6, `${used.size} of 12 servers`)
+  })
+})
+
+describe('the choice of an overlay', () => {
+  const size = (nodes: number, full = 0, sparse = 0) => ({ nodes, full, sparse })
+
+  it('is HyParView above the bound, and a full mesh again well below it, each after a while', () => {
+    const choice = new OverlayChoice(50)
+    assert.equal(choice.choose(size(50), 0), 'full-mesh')
+    assert.equal(choice.choose(size(51), 1_000), 'full-mesh')
+    assert.equal(choice.choose(size(51), 3_000), 'hyparview')
+    assert.equal(choice.choose(size(40), 10_000), 'hyparview')
+    assert.equal(choice.choose(size(35), 20_000), 'hyparview')
+    assert.equal(choice.choose(size(35), 49_000), 'hyparview')
+    assert.equal(choice.choose(size(35), 50_000), 'full-mesh')
+  })
+
+  it('says why', () => {
+    const choice = new OverlayChoice(50)
+    const said = (nodes: number, now: number) => {
+      choice.choose(size(nodes), now)
+      return choice.explain(nodes)
+    }
+    const rule = 'a full mesh up to 35, HyParView above 50, once that has lasted; between them what the others have'
+    assert.deepEqual(said(30, 0), { chosen: 'full-mesh', reason: `30 nodes: ${rule}` })
+    said(51, 1_000)
+    assert.deepEqual(said(51, 3_000), { chosen: 'hyparview', reason: `51 nodes: ${rule}` })
+    assert.match(said(Number.POSITIVE_INFINITY, 4_000).reason, /^more nodes than the view holds: /)
+  })
+
+  it('is not changed by who comes and goes at the bound', () => {
+    const choice = new OverlayChoice(50)
+    for (let now = 0; now < 60_000; now += 1_000) {
+      assert.equal(choice.choose(size(now % 2_000 === 0 ? 50 : 51), now), 'full-mesh')
+    }
+  })
+
+  it('is what the others have, between the bounds and for a newcomer', () => {
+    assert.equal(new OverlayChoice(50).choose(size(1_000, 0, 999), 0), 'hyparview')
+    assert.equal(new OverlayChoice(50).choose(size(45, 1, 43), 0), 'hyparview')
+    assert.equal(new OverlayChoice(50).choose(size(45, 43, 1), 0), 'full-mesh')
+  })
+})

@@ -1,0 +1,73 @@
+import assert from 'node:assert/strict'
+import type { NodeEvent } from '../../src/node/events.ts'
+import type { Node } from '../../src/node/node.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
+
+function record(node: Node): NodeEvent[] {
+  const events: NodeEvent[] = []
+  void (async () => {
+    for await (const event of node.events()) if (event.kind.startsWith('overlay')) events.push(event)
+  })()
+  return events
+}
+
+const types = (mesh: Mesh) => mesh.nodes.map(({ overlay }) => overlay.type)
+const connections = (node: Node) => node.peers().filter(({ transport }) => transport !== undefined).length
+
+describe('an overlay', () => {
+  it('is HyParView once there are more nodes than a full mesh may have, and connections that nothing uses go', async () => {
+    const limits = { fullMesh: 8 }
+    await using mesh = await createMesh({ nodes: Array.from({ length: 14 }, () => ({ limits })) })
+    await mesh.advance(10_000)
+    assert.deepEqual(new Set(types(mesh)), new Set(['hyparview']))
+    for (const { overlay } of mesh.nodes) {
+      assert.ok(overlay.neighbours.length >= 4 && overlay.neighbours.length <= 7, `${overlay.neighbours.length}`)
+    }
+    const before = mesh.nodes.reduce((sum, node) => sum + connections(node), 0)
+    await mesh.advance(120_000)
+    const after = mesh.nodes.reduce((sum, node) => sum + connections(node), 0)
+    assert.ok(after < 0.85 * before, `${before} ends of connections before, ${after} after`)
+    for (const node of mesh.nodes) assert.equal(node.peers().length, 13)
+  })
+
+  it('is changed by hand, and keeps its neighbours until it has others', async () => {
+    await using mesh = await createMesh({ nodes: 6 })
+    const events = record(mesh.nodes[0]!)
+    for (const node of mesh.nodes) node.overlay.use({ type: 'tree', fanout: 2 })
+    await mesh.advance(5_000)
+    assert.deepEqual(new Set(types(mesh)), new Set(['tree']))
+    const ends = mesh.nodes.reduce((sum, { overlay }) => sum + overlay.neighbours.length, 0)
+    assert.equal(ends, 2 * 5, 'a tree of six has five links')
+    for (const node of mesh.nodes) node.overlay.use('auto')
+    await mesh.advance(40_000)
+    assert.deepEqual(new Set(types(mesh)), new Set(['full-mesh']))
+    const told = events.flatMap((event) => (event.kind === 'overlay-changed' ? [event.overlay] : []))
+    assert.deepEqual(told, ['tree', 'full-mesh'])
+  })
+
+  it('that others do not have is told of, and broadcasts reach them all the same', async () => {
+    const limits = { directFanout: 0 }
+    const nodes = Array.from({ length: 6 }, () => ({ limits, overlay: { type: 'full-mesh' } as const }))
+    await using mesh = await createMesh({ nodes })
+    const events = mesh.nodes.map(record)
+    for (const node of mesh.nodes.slice(0, 3)) node.overlay.use({ type: 'hyparview' })
+    const heard = await Promise.all(
+      mesh.nodes.map(async (node, i) => {
+        const listener = await node.agent(`listener-${i}`)
+        const subscription = listener.subscribe('news')
+        const all: unknown[] = []
+        void (async () => {
+          for await (const { data } of subscription) all.push(data)
+        })()
+        await subscription.ready
+        return all
+      })
+    )
+    await mesh.advance(30_000)
+    for (const [i, node] of mesh.nodes.entries()) await (await node.agent(`publisher-${i}`)).publish('news', i)
+    await mesh.advance(10_000)
+    for (const all of heard) assert.deepEqual(all.toSorted(), [0, 1, 2, 3, 4, 5])
+    const mixed = events[0]!.filter(({ kind }) => kind === 'overlay-mixed')
+    assert.equal(mixed.length, 3, 'one for each that has a full mesh')
+  })
+})

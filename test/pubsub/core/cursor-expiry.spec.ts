@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { CursorExpiry } from '../../../src/pubsub/core/cursor-expiry.ts'
+
+const DAY = 86_400_000
+
+describe('publishers that are gone', () => {
+  const forgettable = (departed: CursorExpiry, now: number, silent: string[] = []) => [
+    ...departed.forgettable(now, (publisher) => silent.includes(publisher))
+  ]
+
+  it('can be forgotten once their logs have let go of all that was read, and at once where there was nothing', () => {
+    const departed = new CursorExpiry(7 * DAY)
+    departed.left('a', 0)
+    departed.left('b', DAY)
+    departed.left('silent', DAY)
+    assert.deepEqual(forgettable(departed, 14 * DAY), [])
+    assert.deepEqual(forgettable(departed, DAY + 60_000, ['silent']), [])
+    assert.deepEqual(forgettable(departed, 2 * DAY, ['silent']), ['silent'])
+    assert.deepEqual(forgettable(departed, 14 * DAY + 1), ['a'])
+    departed.back('a')
+    assert.deepEqual(forgettable(departed, 15 * DAY + 1), ['b', 'silent'])
+  })
+
+  it('are 16,384 at most: those gone longest go first', () => {
+    const departed = new CursorExpiry(7 * DAY)
+    for (let i = 0; i < 16_386; i++) departed.left(`host-${i}`, i)
+    departed.left('host-0', 16_386)
+    assert.deepEqual(forgettable(departed, 20_000), ['host-1', 'host-2'])
+  })
+})

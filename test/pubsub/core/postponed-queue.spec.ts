@@ -1,0 +1,41 @@
+import assert from 'node:assert/strict'
+import { LeaseQueue } from '../../../src/pubsub/core/lease-queue.ts'
+import { PostponedQueue } from '../../../src/pubsub/core/postponed-queue.ts'
+
+const limits = { highWatermark: 3, lowWatermark: 1, maxQueue: { messages: 4, bytes: 400 } }
+
+describe('what is postponed', () => {
+  it('takes no room in its queue, and comes back in its order, before what came later', () => {
+    const queue = new LeaseQueue<string>(limits)
+    const postponed = new PostponedQueue(queue, limits.maxQueue)
+    for (const item of ['a', 'b', 'c']) queue.push(item, 10)
+    postponed.begin('host')
+    for (let lease = queue.lease(); lease !== undefined; lease = queue.lease()) postponed.add('host', lease)
+    assert.deepEqual([queue.length, queue.bytes, queue.pressed], [0, 0, false])
+    queue.push('d', 10)
+    postponed.end('host')
+    assert.deepEqual([queue.length, postponed.has('host')], [4, false])
+    const again = Array.from({ length: 4 }, () => queue.lease()!)
+    assert.deepEqual(
+      again.map(({ item, attempts }) => [item, attempts]),
+      ['a', 'b', 'c', 'd'].map((item) => [item, 1])
+    )
+  })
+
+  it('fits as long as it takes no more than the queue may', () => {
+    const queue = new LeaseQueue<number>(limits)
+    const postponed = new PostponedQueue(queue, limits.maxQueue)
+    postponed.begin('host')
+    let taken = 0
+    for (let i = 0; i < 10; i++) {
+      queue.push(i, 10)
+      const lease = queue.lease()!
+      if (!postponed.fits(lease)) continue
+      postponed.add('host', lease)
+      taken++
+    }
+    assert.equal(taken, 4)
+    postponed.end('host')
+    assert.equal(postponed.fits({ item: 0, bytes: 401, serial: 0, attempts: 0 }), false)
+  })
+})

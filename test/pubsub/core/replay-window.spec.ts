@@ -1,0 +1,46 @@
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { ReplayWindow } from '../../../src/pubsub/core/replay-window.ts'
+
+const limits = { validity: 60_000, skew: 10_000 }
+const START = 1_000_000
+
+describe('the recency of signed packets', () => {
+  it('is that of this life, of what is remembered, and of a minute', () => {
+    const recency = new ReplayWindow(START, limits)
+    assert.equal(recency.believes(START - 1, START + 5), false, 'before this node started')
+    assert.equal(recency.believes(START, START + 5), true)
+    assert.equal(recency.believes(START, START + 70_001), false, 'older than the validity and the skew')
+    recency.forgot(START + 10)
+    assert.equal(recency.believes(START + 10, START + 20), false, 'of a stream that may have been forgotten')
+    assert.equal(recency.believes(START + 11, START + 20), true)
+  })
+
+  it('takes what is ahead of its clock once that is remembered, and never by more than clocks may differ', () => {
+    const recency = new ReplayWindow(START, limits)
+    const now = START + 100
+    assert.equal(recency.believes(now + 300, now), false)
+    assert.equal(recency.leadOf(now + 300, now), 512)
+    recency.remembered(512)
+    assert.equal(recency.leadOf(now + 300, now), undefined)
+    assert.equal(recency.believes(now + 300, now), true)
+    assert.equal(recency.leadOf(now + 10_001, now), undefined)
+  })
+
+  it('believes nothing after a restart that it believed before, however clocks differ', () => {
+    const ms = fc.integer({ min: 0, max: 200_000 })
+    fc.assert(
+      fc.property(fc.integer({ min: -9_000, max: 9_000 }), ms, ms, ms, (offset, heard, down, later) => {
+        const former = new ReplayWindow(START, limits)
+        const time = START + heard + offset
+        const lead = former.leadOf(time, START + heard)
+        if (lead !== undefined) former.remembered(lead)
+        if (!former.believes(time, START + heard)) return
+        const restarted = START + heard + 1 + down
+        const next = new ReplayWindow(restarted, limits)
+        next.resume(lead ?? 0, restarted)
+        assert.equal(next.believes(time, restarted + later), false)
+      })
+    )
+  })
+})

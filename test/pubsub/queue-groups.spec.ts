@@ -1,0 +1,166 @@
+import assert from 'node:assert/strict'
+import type { SubscribeOptions, Subscription } from '../../src/pubsub/types.ts'
+import { createMesh, type Mesh } from '../../src/testing/index.ts'
+import { record } from '../kit/record.ts'
+
+const RELIABLE = { delivery: 'at-least-once' } as const
+const range = (length: number, from = 0): number[] => Array.from({ length }, (_, i) => from + i)
+
+interface Worker {
+  subscription: Subscription
+  started: number[]
+}
+
+let serial = 0
+
+async function join(
+  mesh: Mesh,
+  node: number,
+  options: SubscribeOptions = {},
+  duration = (_job: number) => 0,
+  pattern = 'jobs.>'
+): Promise<Worker> {
+  const agent = await mesh.nodes[node]!.agent(`worker-${++serial}`)
+  const subscription = agent.subscribe(pattern, { queue: 'pool', ...options })
+  await subscription.ready
+  const started: number[] = []
+  void (async () => {
+    for await (const { data } of subscription) {
+      started.push(data)
+      if (duration(data) > 0) await mesh.sleep(duration(data))
+    }
+  })()
+  return { subscription, started }
+}
+
+async function publish(mesh: Mesh, node: number, jobs: number[], options = {}, topic = 'jobs.new'): Promise<void> {
+  const agent = await mesh.nodes[node]!.agent(`planner-${++serial}`)
+  await Promise.all(jobs.map((job) => agent.publish(topic, job, options)))
+}
+
+function started(...workers: Worker[]): number[] {
+  return workers.flatMap((worker) => worker.started).sort((a, b) => a - b)
+}
+
+describe('queue groups', () => {
+  for (const [name, options] of Object.entries({
+    plain: {},
+    sealed: { encrypt: true, sign: true },
+    'totally ordered': { ordering: 'total' }
+  })) {
+    it(`give each ${name} publication to one member of each group`, async () => {
+      await using mesh = await createMesh({ nodes: 3, controlPlane: { voters: [0] } })
+      const pool = [await join(mesh, 0), await join(mesh, 1), await join(mesh, 2, RELIABLE, () => 0, 'jobs.*')]
+      const others = [await join(mesh, 1, { queue: 'audit' }), await join(mesh, 1, { queue: undefined })]
+      await publish(mesh, 0, range(60), options)
+      await mesh.advance(3_000)
+      assert.deepEqual(started(...pool), range(60))
+      assert.ok(pool.every((worker) => worker.started.length > 0))
+      for (const other of others) assert.deepEqual(started(other), range(60))
+    })
+
+    if (name === 'totally ordered') continue
+    it(`offer a ${name} publication that one member filters out to the others`, async () => {
+      await using mesh = await createMesh({ nodes: 2 })
+      const a = await join(mesh, 0, { filter: ({ data }) => data % 3 === 0 })
+      const b = await join(mesh, 1, { filter: ({ data }) => data % 3 === 1 })
+      await publish(mesh, 0, range(9), options)
+      await mesh.advance(3_000)
+      assert.deepEqual(
+        [started(a), started(b)],
+        [
+          [0, 3, 6],
+          [1, 4, 7]
+        ]
+      )
+    })
+  }
+
+  it('share the backlogs of several publishers with members that join later', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const pool = [await join(mesh, 0, RELIABLE, () => 120_000)]
+    for (const node of range(3)) await publish(mesh, node, range(3, 3 * node))
+    for (const node of [1, 2]) pool.push(await join(mesh, node, RELIABLE, () => 120_000))
+    await mesh.advance(245_000)
+    assert.deepEqual(
+      pool.map((worker) => worker.started.length),
+      [3, 3, 3]
+    )
+    assert.deepEqual(started(...pool), range(9))
+  })
+
+  it('return prefetched messages when a fast member meets a slow message', async () => {
+    await using mesh = await createMesh({ nodes: 3 })
+    const duration = (job: number): number => (job === 300 ? 600_000 : 0)
+    const pool = [await join(mesh, 1, {}, duration), await join(mesh, 2, {}, duration)]
+    await publish(mesh, 0, range(600))
+    await mesh.advance(3_000)
+    assert.deepEqual(started(...pool), range(600))
+  })
+
+  for (const delivery of ['at-most-once', 'at-least-once'] as const) {
+    for (const end of ['closes', 'crashes']) {
+      it(`keep ${delivery} delivery when the only member ${end} and another joins`, async () => {
+        await using mesh = await createMesh({ nodes: 3 })
+        const first = await join(mesh, 1, { delivery }, (job) => (job === 1 ? 600_000 : 0))
+        await publish(mesh, 0, range(4))
+        await mesh.advance(1_000)
+        if (end === 'closes') await first.subscription.close()
+        else mesh.crash(1)
+        await mesh.advance(30_000)
+        const second = await join(mesh, 2, { delivery })
+        await mesh.advance(1_000)
+        assert.deepEqual([first.started, second.started], [[0, 1], delivery === 'at-least-once' ? [1, 2, 3] : [2, 3]])
+      })
+    }
+  }
+
+  it('report a backlog that no member comes back for', async () => {
+    await using mesh = await createMesh({ nodes: 1 })
+    const events = record(mesh.nodes[0]!.events())
+    const worker = await join(mesh, 0, RELIABLE, () => 1_000)
+    await publish(mesh, 0, range(4))
+    await worker.subscription.close()
+    await mesh.advance(610_000)
+    assert.equal(
+      events.all.reduce((sum, event) => sum + (event.kind === 'queue-dropped' ? event.messages : 0), 0),
+      4
+    )
+  })
+
+  it('skip members that the rules of either node exclude', async () => {
+    await using mesh = await createMesh({ nodes: 4 })
+    const allow = (action: 'host' | 'publish' | 'subscribe', from: string, to: string) =>
+      ({ effect: 'allow', action, from, to }) as const
+    const hosts = [1, 2].map((i) => allow('host', String(mesh.nodes[i]!.peerId), '*'))
+    const pool = [await join(mesh, 1), await join(mesh, 2), await join(mesh, 3)]
+    mesh.nodes[0]!.authority.use([allow('publish', '*', 'jobs.>'), allow('subscribe', 'worker', 'jobs.>'), ...hosts])
+    mesh.nodes[2]!.authority.use([allow('subscribe', '*', 'jobs.>')])
+    await publish(mesh, 0, range(9))
+    await mesh.advance(3_000)
+    assert.deepEqual(
+      pool.map((worker) => started(worker)),
+      [range(9), [], []]
+    )
+  })
+
+  it('count as one subscription for waitFor', async () => {
+    await using mesh = await createMesh({ nodes: 2 })
+    await Promise.all([join(mesh, 1), join(mesh, 1)])
+    const planner = await mesh.nodes[0]!.agent('planner')
+    const { subscribers, path } = await planner.publish('jobs.new', 0, { waitFor: { subscribers: 1 } })
+    assert.deepEqual([subscribers, path], [1, 'direct'])
+  })
+
+  it('reject bad names and options that do not apply', async () => {
+    await using mesh = await createMesh({ nodes: 1, disks: true })
+    const agent = await mesh.nodes[0]!.agent('worker')
+    const names = ['', 7, null, 'q'.repeat(129)].map((queue) => ({ queue }))
+    for (const options of [...names, { durable: true, name: 'a' }, { from: 'start' }, { overflow: 'reject' }]) {
+      assert.throws(() => agent.subscribe('jobs', { queue: 'pool', ...options } as SubscribeOptions), {
+        code: 'ERR_CONFIG',
+        details: { key: 'queue' }
+      })
+    }
+  })
+})

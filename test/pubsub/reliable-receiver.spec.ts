@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { encodeNumbered } from '../../protocols/publish-subscribe/codec.ts'
+import type { Link } from '../../src/links/types.ts'
+import { LocalSubscriptions } from '../../src/pubsub/local-subscriptions.ts'
+import { ReliableReceiver, type ReliableReceiverComponents } from '../../src/pubsub/reliable-receiver.ts'
+import type { ReliableSubscription } from '../../src/pubsub/reliable-subscription.ts'
+import { VirtualTime } from '../../src/testing/time.ts'
+
+describe('what is remembered of publishers', () => {
+  it('holds no link that is closed, nor the connection behind it', async () => {
+    const time = new VirtualTime()
+    const receiver = new ReliableReceiver({
+      ...{ clock: time.clock(), local: new LocalSubscriptions<ReliableSubscription>(1), publishers: 10 },
+      ...{ view: { incarnationOf: () => 1 }, replica: { messages: 1, bytes: 1 } },
+      ...{ pressure: { on: () => false }, arrivals: { holds: () => false } }
+    } as unknown as ReliableReceiverComponents)
+    const place = { log: 1, began: 0, before: 0, last: 0, interest: 0, numbers: new Uint8Array(0) }
+    const told = encodeNumbered({
+      ...{ epoch: 1, stream: 1, lowest: 1, number: 0, token: 0, batch: new Uint8Array(0) },
+      ...place
+    })
+    const heard = () => {
+      const link = { peer: 'shop', closed: false, send: () => true } as unknown as Link
+      receiver.frame(link, told)
+      receiver.closed(link)
+      return new WeakRef(link)
+    }
+    const link = heard()
+    await time.advance(1)
+    await new Promise(setImmediate)
+    setFlagsFromString('--expose-gc')
+    runInNewContext('gc')()
+    assert.equal(link.deref(), undefined)
+  })
+})

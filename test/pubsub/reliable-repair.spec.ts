@@ -1,0 +1,40 @@
+import assert from 'node:assert/strict'
+import { LocalSubscriptions } from '../../src/pubsub/local-subscriptions.ts'
+import type { ReliableInbound } from '../../src/pubsub/reliable-inbound.ts'
+import { ReliableRepair } from '../../src/pubsub/reliable-repair.ts'
+import type { ReliableSubscription } from '../../src/pubsub/reliable-subscription.ts'
+import { VirtualTime } from '../../src/testing/time.ts'
+
+const HOURS = 3_600_000
+
+describe('what the streams of publishers that are gone have left out', () => {
+  it('is looked for ever more seldom, and again when one comes that may have heard them', async () => {
+    const time = new VirtualTime()
+    const clock = time.clock()
+    const local = new LocalSubscriptions<ReliableSubscription>(1)
+    local.add({ pattern: 'a' } as ReliableSubscription)
+    const inbound = { reached: { life: 1, log: 1, sequence: 7, time: 0 }, ahead: undefined } as ReliableInbound
+    let searches = 0
+    const repair = new ReliableRepair({
+      ...{ clock, local, inbound: () => inbound, lost: () => {}, repaired: () => {} },
+      repair: async (_, { after }) => {
+        searches++
+        return after
+      }
+    })
+    const counted = async (ms: number) => {
+      await time.advance(ms)
+      const counted = searches
+      searches = 0
+      return counted
+    }
+    for (let i = 0; i < 50; i++) repair.down(`gone-${i}`)
+    assert.equal(await counted(4 * HOURS), 50 * 12)
+    assert.equal(await counted(100 * HOURS), 0)
+    for (let i = 0; i < 10; i++) repair.up(`new-${i}`, clock.now())
+    assert.equal(await counted(HOURS), 0, 'who has begun to live since')
+    repair.up('cut off', 0)
+    assert.equal(await counted(4 * HOURS), 50 * 12, 'who was cut off')
+    repair.stop()
+  })
+})

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict'
+import {
+  declaredProtection,
+  marksOf,
+  protectionOf,
+  describeProtection as text
+} from '../../../src/base/core/protection.ts'
+import { ProtectionPolicy } from '../../../src/security/core/policy.ts'
+
+describe('the policy of protection', () => {
+  const policy = new ProtectionPolicy([
+    { type: 'order.*', sign: true },
+    { type: 'order.>', to: 'bank', encrypt: true },
+    { to: 'audit.>', authenticate: true }
+  ])
+  const demanded = (type: string, to: string): string => text(policy.demands(type, to))
+
+  it('adds up all rules that match type and target', () => {
+    assert.equal(demanded('order.placed', 'shop'), 'signed, authenticated')
+    assert.equal(demanded('order.placed', 'bank'), 'signed, authenticated, encrypted')
+    assert.equal(demanded('order.eu.placed', 'bank'), 'authenticated, encrypted')
+    assert.equal(demanded('note', 'audit.eu'), 'authenticated')
+    assert.equal(demanded('note', 'bank'), 'none')
+  })
+
+  it('says the same the second time, and of more pairs than it keeps', () => {
+    for (let i = 0; i < 5_000; i++) assert.equal(demanded(`order.${i}`, 'shop'), 'signed, authenticated')
+    assert.equal(demanded('order.1', 'shop'), 'signed, authenticated')
+  })
+
+  it('takes a signature or a seal for proof of who it is', () => {
+    for (const options of [{ sign: true }, { encrypt: true }, { authenticate: true }, {}]) {
+      assert.equal(declaredProtection(marksOf(protectionOf(options))), protectionOf(options))
+    }
+    assert.equal(protectionOf({ sign: true, authenticate: false }), 3)
+    assert.equal(protectionOf({ sign: false }), 0)
+  })
+})

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { RevocationList, type SignedRevocation } from '../../../../src/security/keys/core/revocations.ts'
+
+const blob = new Uint8Array()
+const revocation = (issuer: string, key: string | undefined, until = 1_000, at = 1): SignedRevocation => {
+  return { issuer, peer: issuer, key, at, until, blob, isStranger: false }
+}
+
+const never = () => assert.fail('nothing has to make room')
+
+describe('what is revoked', () => {
+  it('is the same in whatever order it was heard', () => {
+    const one = fc.tuple(fc.constantFrom('a', 'b'), fc.constantFrom('k', 'l', undefined), fc.nat(5), fc.nat(5))
+    fc.assert(
+      fc.property(fc.array(one, { maxLength: 20 }), fc.infiniteStream(fc.nat()), (said, order) => {
+        const shuffled = said.map((each) => ({ each, at: order.next().value! })).sort((a, b) => a.at - b.at)
+        const lists = [said, shuffled.map(({ each }) => each)].map((words) => {
+          const list = new RevocationList()
+          for (const word of words) list.add(revocation(...word), never)
+          return list
+        })
+        assert.equal(lists[0]!.fingerprint, lists[1]!.fingerprint)
+        assert.equal(lists[0]!.size, lists[1]!.size)
+      })
+    )
+  })
+
+  it('is a key, or a host with all of its keys, until that is over', () => {
+    const list = new RevocationList()
+    list.add(revocation('a', 'k', 10), never)
+    list.add(revocation('b', undefined, 20), never)
+    assert.deepEqual(
+      [list.has('a', 'k'), list.has('a', 'l'), list.has('a'), list.has('b', 'x')],
+      [true, false, false, true]
+    )
+    assert.equal(list.expire(10).length, 1)
+    assert.equal(list.has('a', 'k'), false)
+    assert.equal(list.expire(20).length, 1)
+    assert.deepEqual([list.size, list.fingerprint], [0, 0])
+  })
+
+  it('is bounded for each issuer: nobody crowds out the words of another', () => {
+    const list = new RevocationList()
+    const dropped: SignedRevocation[] = []
+    list.add(revocation('honest', 'k'), never)
+    for (let i = 0; i < 300; i++) list.add(revocation('flood', `k${i}`, 1_000 + i), (one) => dropped.push(one))
+    assert.equal(dropped.length, 300 - 256)
+    assert.equal(dropped[0]!.key, 'k0')
+    assert.equal(list.size, 257)
+    assert.ok(list.has('honest', 'k'))
+  })
+
+  it('is not forgotten for what strangers say, however many they are', () => {
+    const list = new RevocationList()
+    const dropped: string[] = []
+    const add = (issuer: string, isStranger: boolean, key?: string) =>
+      list.add({ ...revocation(issuer, key), isStranger }, (one) => dropped.push(one.issuer))
+    for (const key of ['k', 'l']) add('honest', false, key)
+    for (let i = 0; i < 20_000; i++) add(`stranger ${i}`, true)
+    for (let i = 0; i < 100; i++) assert.ok(add(`member ${i}`, false))
+    assert.deepEqual(dropped, [])
+    assert.equal(list.size, 2 + 4_096 + 100)
+    assert.ok(list.has('honest', 'k') && list.has('honest', 'l') && list.has('member 99'))
+  })
+})

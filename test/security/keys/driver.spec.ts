@@ -1,0 +1,153 @@
+import assert from 'node:assert/strict'
+import { verifies } from '../../../src/security/keys/certificate.ts'
+import { KeysFixture } from './fixtures.ts'
+
+const MINUTE = 60_000
+/** Short, because a mesh has much to do in a week. */
+const rotation = { rotateAfter: 2 * MINUTE, overlap: MINUTE, clockSkew: 1_000 }
+
+describe('keys of agents', () => {
+  it('are made on first use, vouched for by their host, and found by others', async () => {
+    for (const algorithm of ['ed25519', 'p256'] as const) {
+      const ground = new KeysFixture()
+      const a = await ground.start('a', { algorithm }, ['worker'])
+      const b = await ground.start('b')
+      const certificate = await ground.run(b.services.keys.of(a.peer, 'worker'))
+      assert.deepEqual([certificate.peer, certificate.agent, certificate.algorithm], [a.peer, 'worker', algorithm])
+      const own = a.services.keys.own('worker')
+      assert.equal(own.certificate.id, certificate.id)
+      assert.match(certificate.id, /^[\w-]{22}$/)
+      const bytes = Buffer.from('what the agent says')
+      assert.ok(verifies(certificate, bytes, own.sign(bytes)))
+      assert.ok(!verifies(certificate, Buffer.from('what it does not'), own.sign(bytes)))
+      assert.equal(b.services.keys.byId(certificate.id), certificate)
+      assert.equal(a.services.keys.ownById(certificate.id), own)
+    }
+  })
+
+  it('are not made for agents that are not there', async () => {
+    const ground = new KeysFixture()
+    const a = await ground.start('a')
+    const b = await ground.start('b')
+    await assert.rejects(ground.run(b.services.keys.of(a.peer, 'nobody')), { code: 'ERR_UNTRUSTED' })
+  })
+
+  it('outlive a crash, on disk and sealed', async () => {
+    const ground = new KeysFixture({ disks: {} })
+    const b = await ground.start('b')
+    const a = await ground.start('a', {}, ['worker'])
+    const { id } = await ground.run(b.services.keys.of(a.peer, 'worker'))
+    ground.crash('a')
+    const again = await ground.start('a', {}, ['worker'])
+    assert.equal(again.services.keys.own('worker').certificate.id, id)
+  })
+
+  it('are renewed in time, beside the former one, which ends', async () => {
+    const ground = new KeysFixture()
+    const a = await ground.start('a', rotation, ['worker'])
+    const b = await ground.start('b', rotation)
+    const { keys } = a.services
+    const first = keys.own('worker')
+    await ground.run(b.services.keys.of(a.peer, 'worker'))
+    await ground.advance(2 * MINUTE)
+    const second = keys.own('worker')
+    assert.notEqual(second.certificate.id, first.certificate.id)
+    assert.equal(keys.ownById(first.certificate.id), first)
+    assert.equal((await ground.run(b.services.keys.of(a.peer, 'worker'))).id, second.certificate.id)
+    assert.equal(b.services.keys.byId(first.certificate.id)?.id, first.certificate.id)
+    await ground.advance(MINUTE + 1_000)
+    assert.equal(keys.ownById(first.certificate.id), undefined)
+    assert.equal(b.services.keys.byId(first.certificate.id), undefined)
+    await assert.rejects(b.services.keys.admit(first.certificate.blob), { code: 'ERR_UNTRUSTED' })
+  })
+
+  it('of a message are found by their id, after a rotation too', async () => {
+    const ground = new KeysFixture()
+    const a = await ground.start('a', rotation, ['worker'])
+    const b = await ground.start('b', rotation)
+    const { id } = a.services.keys.own('worker').certificate
+    a.services.keys.rotate('worker')
+    await ground.advance(MINUTE)
+    assert.notEqual(a.services.keys.own('worker').certificate.id, id)
+    assert.equal((await ground.run(b.services.keys.of(a.peer, 'worker', { key: id }))).id, id)
+    const other = a.services.keys.own('another').certificate.id
+    await assert.rejects(ground.run(b.services.keys.of(a.peer, 'worker', { key: other })), { code: 'ERR_UNTRUSTED' })
+  })
+
+  it('that are revoked are refused by everybody, who was away and who starts again too', async () => {
+    const ground = new KeysFixture({ disks: {} })
+    const a = await ground.start('a', {}, ['worker'])
+    const b = await ground.start('b')
+    const c = await ground.start('c')
+    const { blob, id } = await ground.run(b.services.keys.of(a.peer, 'worker'))
+    ground.crash('c')
+    await ground.run(a.services.keys.revoke(id))
+    await ground.advance(1_000)
+    assert.equal(b.services.keys.byId(id), undefined)
+    assert.deepEqual(b.events.filter(({ kind }) => kind === 'key-revoked').length, 1)
+    const next = await ground.run(b.services.keys.of(a.peer, 'worker'))
+    assert.notEqual(next.id, id)
+    ground.crash('a')
+    ground.crash('b')
+    // Only b has heard of it among those that live, and only from its disk.
+    const again = await ground.start('b')
+    const late = await ground.start('c')
+    await ground.advance(5_000)
+    for (const { services, events } of [again, late]) {
+      await assert.rejects(services.keys.admit(blob), /was revoked/)
+      assert.ok(events.some((event) => event.kind === 'key-refused' && event.reason === 'revoked'))
+    }
+    assert.notEqual(late.services, c.services)
+  })
+
+  it('are good, or revoked, whether or not a node remembers them', async () => {
+    const ground = new KeysFixture()
+    const a = await ground.start('a', {}, ['worker'])
+    const b = await ground.start('b')
+    const { certificate } = a.services.keys.own('worker')
+    assert.equal(b.services.keys.byId(certificate.id), undefined)
+    assert.ok(b.services.keys.isGood(certificate))
+    await ground.run(a.services.keys.revoke(certificate.id))
+    await ground.advance(1_000)
+    assert.ok(!b.services.keys.isGood(certificate))
+  })
+
+  it('of a host that is revoked are all refused; nobody else may say it', async () => {
+    const ground = new KeysFixture()
+    const a = await ground.start('a', {}, ['worker'])
+    const b = await ground.start('b')
+    const { blob, id } = await ground.run(b.services.keys.of(a.peer, 'worker'))
+    await assert.rejects(b.services.keys.revoke(a.peer), { code: 'ERR_FORBIDDEN' })
+    await assert.rejects(b.services.keys.revoke(id), { code: 'ERR_FORBIDDEN' })
+    await assert.rejects(b.services.keys.revoke('nobody'), { code: 'ERR_CONFIG' })
+    await ground.run(a.services.keys.revoke(a.peer))
+    await ground.advance(1_000)
+    await assert.rejects(b.services.keys.admit(blob), /was revoked/)
+    await assert.rejects(ground.run(b.services.keys.of(a.peer, 'worker')), {
+      code: /ERR_UNTRUSTED|ERR_PEER_UNREACHABLE/
+    })
+    await ground.advance(MINUTE)
+    assert.deepEqual([...b.services.membership.members()], [], 'nobody keeps a connection with it')
+  })
+
+  it('of a host whose clock is far off are refused, and its operator’s neighbours learn why', async () => {
+    const ground = new KeysFixture()
+    const a = await ground.start('a', {}, ['worker'], 5 * MINUTE)
+    const b = await ground.start('b')
+    await assert.rejects(ground.run(b.services.keys.of(a.peer, 'worker')), /has not begun: look at the clocks/)
+    await ground.advance(1_000)
+    const skew = b.events.find((event) => event.kind === 'clock-skew')
+    assert.equal(skew?.peer, a.peer)
+    assert.ok(Math.abs(skew.offset - 5 * MINUTE) < 1_000)
+  })
+
+  it('cost a host nothing whose agents use none', async () => {
+    const ground = new KeysFixture()
+    await ground.start('a', {}, ['worker'])
+    const b = await ground.start('b', {}, ['worker'])
+    await ground.advance(MINUTE)
+    assert.ok(!ground.world.trace.lines.some((line) => line.includes('/phoenix/keys/')))
+    const entries = [...b.services.membership.members()].flatMap((member) => [...member.entries.keys()])
+    assert.ok(!entries.some((key) => key.startsWith('key/')))
+  })
+})

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { KeysExchange } from '../../../src/security/keys/exchange.ts'
+import { linkHosts } from '../../links/fixtures.ts'
+
+describe('what hosts ask each other about keys', () => {
+  it('brings a list of revocations whole, as long as there can be one', async () => {
+    const { a, b, time } = await linkHosts(2, { queueBytes: 8 * 2 ** 20 })
+    const heard: number[] = []
+    const [told] = [a, b].map(({ table, place }) => {
+      const nothing = { fingerprint: 0, blobs: [] }
+      return new KeysExchange({
+        ...{ clock: place.clock, links: table, revocations: () => nothing, measured: () => {} },
+        certificate: async () => undefined,
+        revoked: (blobs) => heard.push(blobs.length)
+      })
+    })
+    const blobs = Array.from({ length: 16_384 }, () => new Uint8Array(300))
+    told!.tell(b.peer, blobs)
+    await time.advance(5_000)
+    assert.deepEqual(a.refusals(), {})
+    assert.equal(
+      heard.reduce((sum, count) => sum + count, 0),
+      blobs.length
+    )
+  })
+})

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict'
+import { verifies } from '../../../src/security/keys/certificate.ts'
+import { seededRng } from '../../../src/testing/random.ts'
+import { KeysFixture, type Resident } from './fixtures.ts'
+
+const SEEDS = 20
+/** ms between two messages, each way. */
+const PACE = 400
+
+interface Bounds {
+  rotateAfter: number
+  overlap: number
+  clockSkew: number
+}
+
+/** What is signed here and checked there, and what is sealed there and opened here, each a while later. */
+class Traffic {
+  readonly #ground: KeysFixture
+  readonly #agent: Resident
+  readonly #other: Resident
+  readonly used = new Set<string>()
+  arrived = 0
+
+  constructor(ground: KeysFixture, agent: Resident, other: Resident) {
+    this.#ground = ground
+    this.#agent = agent
+    this.#other = other
+  }
+
+  async signed(text: string, delay: number): Promise<void> {
+    const own = this.#agent.services.keys.own('worker')
+    const bytes = Buffer.from(text)
+    const signature = own.sign(bytes)
+    const { id } = own.certificate
+    this.used.add(id)
+    await this.#ground.world.sleep(delay)
+    const { keys } = this.#other.services
+    const certificate = keys.byId(id) ?? (await keys.of(this.#agent.peer, 'worker', { key: id }))
+    assert.equal(certificate.id, id, 'the signature’s key is good and known')
+    assert.ok(verifies(certificate, bytes, signature))
+    this.arrived++
+  }
+
+  async sealed(delay: number): Promise<void> {
+    const { id } = await this.#other.services.keys.of(this.#agent.peer, 'worker')
+    await this.#ground.world.sleep(delay)
+    assert.ok(this.#agent.services.keys.ownById(id), 'what was sealed can be opened')
+    this.arrived++
+  }
+}
+
+describe(`rotation under traffic, over ${SEEDS} seeds`, () => {
+  it('loses no message that takes less than the overlap, with clocks that differ, and takes no key after its end', async () => {
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      const { random } = seededRng(`rotation ${seed}`)
+      const between = (least: number, most: number): number => Math.floor(least + random() * (most - least))
+      const bounds: Bounds = { rotateAfter: between(4_000, 15_000), overlap: between(4_000, 10_000), clockSkew: 1_000 }
+      const ground = new KeysFixture({ seed })
+      const a = await ground.start('a', bounds, ['worker'], between(-500, 500))
+      const b = await ground.start('b', bounds, [], between(-500, 500))
+      const traffic = new Traffic(ground, a, b)
+      const delay = (): number => between(0, bounds.overlap - 2_000)
+      const all: Promise<void>[] = []
+      const rotations = 4
+      const time = rotations * bounds.rotateAfter + 1_000
+      const first = a.services.keys.own('worker').certificate
+      for (let spent = 0; spent < time; spent += PACE) {
+        all.push(traffic.signed(`message ${spent}`, delay()), traffic.sealed(delay()))
+        if (random() < 0.02) a.services.keys.rotate('worker')
+        await ground.advance(PACE)
+      }
+      await ground.run(Promise.all(all))
+      assert.equal(traffic.arrived, all.length)
+      assert.ok(traffic.used.size >= rotations, `seed ${seed}: ${traffic.used.size} keys in use`)
+      await assert.rejects(b.services.keys.admit(first.blob), /is over/)
+      assert.equal(a.services.keys.ownById(first.id), undefined)
+    }
+  })
+})

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import type { Link, Links } from '../../../src/links/types.ts'
+import { SealedExchange } from '../../../src/security/sealed/exchange.ts'
+import { CountingClock } from '../../base/counting-clock.ts'
+
+describe('questions about keys', () => {
+  it('have one timer, though those that wait longer are repeated ever later', async () => {
+    const clockwork = new CountingClock()
+    let said = 0
+    const links = { register: () => {}, to: () => ({ send: () => said++ }) as unknown as Link } as unknown as Links
+    const exchange = new SealedExchange({ clock: clockwork.clock, links, answer: () => Promise.reject() })
+    const answers: Promise<unknown>[] = []
+    for (let ms = 0; ms < 60_000; ms++) {
+      if (ms % 5_000 === 0)
+        answers.push(exchange.ask('silent', { kind: 'leave', topic: 'news', agent: 'a', reader: 'b' }, 50_000))
+      clockwork.tick()
+      assert.ok(clockwork.pending <= 1, `${clockwork.pending} timers after ${ms} ms`)
+    }
+    assert.ok(said > answers.length)
+    const settled = Promise.allSettled(answers)
+    exchange.stop()
+    assert.ok((await settled).every(({ status }) => status === 'rejected'))
+    assert.equal(clockwork.pending, 0)
+  })
+})

@@ -1,0 +1,37 @@
+import assert from 'node:assert/strict'
+import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
+import { Unsealer } from '../../../src/security/sealed/unsealer.ts'
+import { VirtualTime } from '../../../src/testing/time.ts'
+
+describe('what has to be opened', () => {
+  it('holds up what others say for seconds only, however much its host says and does not answer for', async () => {
+    const time = new VirtualTime()
+    const opener = {
+      open: (_message: WireMessage, _reader: string, { peer }: { peer: string }) =>
+        peer === 'silent' ? new Promise<void>(() => {}) : Promise.resolve()
+    }
+    const policy = { demands: () => 0 } as never
+    const unsealing = new Unsealer({ clock: time.clock(), opener, policy, refused: () => {} })
+    const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
+    const open = (peer: string) => time.run(unsealing.openSoon(message, 'clerk', { peer, agent: 'shop' }), 100_000)
+    for (let i = 0; i < 100; i++) {
+      assert.equal((await open('silent'))?.code, 'ERR_PEER_UNREACHABLE')
+      assert.equal(await open('honest'), undefined)
+    }
+    assert.ok(time.now < 6_000, `${time.now} ms`)
+  })
+
+  it('is opened at once where nothing has to be answered for it, however long its host was silent before', async () => {
+    const time = new VirtualTime()
+    let silent = true
+    const opener = { open: () => (silent ? new Promise<void>(() => {}) : Promise.resolve()) }
+    const policy = { demands: () => 0 } as never
+    const unsealing = new Unsealer({ clock: time.clock(), opener, policy, refused: () => {} })
+    const message = { type: 'news', said: { proof: new Uint8Array(1) } } as unknown as WireMessage
+    const author = { peer: 'host', agent: 'shop' }
+    const open = () => time.run(unsealing.openSoon(message, 'clerk', author, true), 100_000)
+    for (let i = 0; i < 3; i++) assert.equal((await open())?.code, 'ERR_PEER_UNREACHABLE')
+    silent = false
+    assert.equal(await open(), undefined)
+  })
+})

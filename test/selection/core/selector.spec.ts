@@ -1,0 +1,199 @@
+import assert from 'node:assert/strict'
+import { distanceOf } from '../../../src/selection/core/distance.ts'
+import {
+  LARGE,
+  type Path,
+  type Scenario,
+  SMALL,
+  scenarioOf,
+  type Traffic,
+  type Transport
+} from '../../../src/selection/core/scenario.ts'
+import { TransportSelector } from '../../../src/selection/core/selector.ts'
+import { seeded } from '../../base/core/seeded.ts'
+
+const traffic: Traffic = { size: 100, latency: 'interactive', consistency: 'causal' }
+const bulk: Traffic = { ...traffic, size: 2 ** 20 }
+const near: Path = { distance: 'near', lossy: false }
+
+/** All of the matrix: a row for each scenario, and beside it what changes the choice when it alone is different. */
+const MATRIX: [Partial<Traffic & Path>, Scenario['name']][] = [
+  [{}, 'cluster'],
+  [{ size: LARGE }, 'cluster'],
+  [{ consistency: 'strong' }, 'cluster'],
+  [{ distance: 'region' }, 'cluster'],
+  [{ distance: 'far' }, 'distant'],
+  [{ size: LARGE + 1 }, 'bulk'],
+  [{ size: LARGE + 1, distance: 'far', lossy: true }, 'bulk'],
+  [{ latency: 'realtime' }, 'real-time'],
+  [{ latency: 'realtime', distance: 'region' }, 'real-time'],
+  [{ latency: 'realtime', lossy: true }, 'real-time'],
+  [{ latency: 'realtime', size: SMALL + 1 }, 'cluster'],
+  [{ latency: 'realtime', distance: 'far' }, 'real-time'],
+  [{ latency: 'realtime', consistency: 'strong' }, 'cluster'],
+  [{ lossy: true }, 'edge'],
+  [{ lossy: true, distance: 'far' }, 'edge'],
+  [{ lossy: true, size: LARGE + 1 }, 'bulk']
+]
+
+function selector(...transports: Transport[]): TransportSelector {
+  const made = new TransportSelector()
+  for (const transport of transports) made.offer(transport)
+  return made
+}
+
+function trip(at: TransportSelector, transport: Transport, ms: number, times = 32): void {
+  for (let i = 0; i < times; i++) at.tripped(transport, ms)
+}
+
+describe('core/selection: the matrix', () => {
+  for (const [given, name] of MATRIX) {
+    it(`takes ${JSON.stringify(given)} for ${name}`, () => {
+      assert.equal(scenarioOf({ ...traffic, ...given }, { ...near, ...given }).name, name)
+    })
+  }
+
+  it('takes the farther of what a peer says and what was measured', () => {
+    assert.equal(distanceOf(1, true, 0.3), 'near')
+    assert.equal(distanceOf(1, true, 80), 'far')
+    assert.equal(distanceOf(3, true, 0.3), 'far')
+    assert.equal(distanceOf(2, true, undefined), 'region')
+    assert.equal(distanceOf(3, false, 0.3), 'near')
+    assert.equal(distanceOf(3, false, 10), 'region')
+  })
+})
+
+describe('core/selection: the transport selector', () => {
+  it('leaves it to the connection that is open while nothing is proven', () => {
+    const at = selector('tcp', 'quic')
+    assert.equal(at.choose(traffic, near, 0), undefined)
+    trip(at, 'tcp', 1)
+    assert.equal(at.choose(traffic, near, 0), 'tcp')
+  })
+
+  it('follows the matrix among equals: each message has the first that its peer offers', () => {
+    const at = selector('tcp', 'quic', 'datagram')
+    for (const transport of ['tcp', 'quic', 'datagram'] as const) trip(at, transport, 1)
+    assert.equal(at.choose(traffic, near, 0), 'tcp')
+    assert.equal(at.choose({ ...traffic, latency: 'realtime' }, near, 0), 'datagram')
+    assert.equal(at.choose(traffic, { ...near, lossy: true }, 0), 'quic')
+    assert.equal(at.choose(traffic, { ...near, distance: 'far' }, 0), 'quic')
+    at.withdraw('datagram')
+    assert.equal(at.choose({ ...traffic, latency: 'realtime' }, near, 0), 'quic')
+  })
+
+  it('leaves a transport for one that was measured to be better, and not for one that is hardly so', () => {
+    const at = selector('tcp', 'quic')
+    trip(at, 'tcp', 45)
+    trip(at, 'quic', 50)
+    const far: Path = { distance: 'far', lossy: false }
+    assert.equal(at.choose(traffic, far, 0), 'quic')
+    trip(at, 'tcp', 35)
+    assert.equal(at.choose(traffic, far, 1_000), 'quic')
+    assert.equal(at.choose(traffic, far, 6_000), 'tcp')
+    assert.equal(at.explain(traffic, far, 6_000).runnersUp[0]?.transport, 'quic')
+  })
+
+  /** Large data goes for so many ms wherever it is sent, looked at as often as paths are; `rates` in MiB/s. Returns what was taken and what was measured. */
+  function load(at: TransportSelector, rates: Record<string, number>, ms: number) {
+    const taken: (Transport | undefined)[] = []
+    let bursts = 0
+    for (let now = 250; now <= ms; now += 250) {
+      const way = at.choose(bulk, near, now)!
+      at.carried(way, (rates[way]! * 2 ** 20) / 4, 250, now)
+      const unknown = at.unweighed(2 ** 20, now)
+      if (unknown !== undefined) at.weighed(unknown, 2 ** 20, 1_000 / rates[unknown]!, now)
+      if (unknown !== undefined) bursts++
+      taken.push(way)
+    }
+    return { taken, bursts }
+  }
+
+  it('weighs large data by what each carries, whatever its round trip, and finds that out', () => {
+    const at = selector('tcp', 'quic')
+    trip(at, 'tcp', 1)
+    trip(at, 'quic', 5)
+    const { taken, bursts } = load(at, { tcp: 50, quic: 100 }, 30_000)
+    assert.deepEqual([taken[0], taken.at(-1), bursts], ['tcp', 'quic', 3])
+    assert.equal(at.choose(traffic, near, 30_000), 'tcp')
+    assert.match(at.explain(bulk, near, 30_000).reason, /100\.0 MiB\/s/)
+    assert.match(at.explain(bulk, near, 30_000).runnersUp[0]!.reason, /50\.0 MiB\/s/)
+  })
+
+  it('never sends anything by what carries less, and looks again when that is long ago', () => {
+    const at = selector('tcp', 'quic')
+    trip(at, 'tcp', 1)
+    trip(at, 'quic', 1)
+    const { taken, bursts } = load(at, { tcp: 50, quic: 10 }, 3_600_000)
+    assert.deepEqual(new Set(taken), new Set(['tcp']))
+    assert.equal(bursts, 18)
+  })
+
+  it('believes no single burst', () => {
+    const at = selector('tcp', 'quic')
+    trip(at, 'tcp', 1)
+    trip(at, 'quic', 1)
+    const found = [170, 40, 160]
+    for (let now = 250; now <= 60_000; now += 250) {
+      assert.equal(at.choose(bulk, near, now), 'tcp')
+      at.carried('tcp', 25 * 2 ** 20, 250, now)
+      const unknown = at.unweighed(2 ** 20, now)
+      if (unknown !== undefined) at.weighed(unknown, 2 ** 20, 1_000 / found.shift()!, now)
+    }
+    assert.deepEqual(found, [])
+  })
+
+  it('spends nothing on finding out where little is carried', () => {
+    const at = selector('tcp', 'quic')
+    trip(at, 'tcp', 1)
+    trip(at, 'quic', 1)
+    for (let now = 250; now < 10_000; now += 250) {
+      at.carried('tcp', 1_000, 250, now)
+      assert.equal(at.unweighed(2 ** 20, now), undefined)
+    }
+  })
+
+  it('leaves what fails at once, and comes back to it once it answers, later each time', () => {
+    const at = selector('tcp', 'quic')
+    trip(at, 'tcp', 10)
+    trip(at, 'quic', 1)
+    assert.equal(at.choose(traffic, near, 0), 'quic')
+    at.failed('quic', 0)
+    assert.equal(at.choose(traffic, near, 0), 'tcp')
+    assert.equal(at.choose(traffic, near, 6_000), 'tcp')
+    assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /no answer/)
+    at.tripped('quic', 1)
+    assert.equal(at.choose(traffic, near, 1_999), 'tcp')
+    assert.equal(at.choose(traffic, near, 6_000), 'quic')
+    at.failed('quic', 6_000)
+    assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /failed, tried again in 4000 ms/)
+  })
+
+  it('notices by its round trips that a path loses packets', () => {
+    const at = selector('tcp')
+    trip(at, 'tcp', 20)
+    assert.equal(at.lossy, false)
+    at.tripped('tcp', 225)
+    assert.equal(at.lossy, true)
+    trip(at, 'tcp', 20)
+    assert.equal(at.lossy, false)
+  })
+
+  it('does not flap between two that are alike, however much their round trips scatter', () => {
+    for (let seed = 1; seed <= 50; seed++) {
+      const random = seeded(seed)
+      const at = selector('tcp', 'quic')
+      let changes = 0
+      let last: Transport | undefined
+      for (let now = 0; now < 600_000; now += 250) {
+        // Log-normal about: a median of 10 ms, one in a hundred above 30.
+        for (const transport of ['tcp', 'quic'] as const)
+          at.tripped(transport, 10 * Math.exp(random() + random() + random() - 1.5))
+        const chosen = at.choose(traffic, near, now)
+        if (last !== undefined && chosen !== last) changes++
+        last = chosen
+      }
+      assert.ok(changes <= 6, `seed ${seed}: ${changes} changes in ten minutes`)
+    }
+  })
+})

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import { EventEmitter, once } from 'node:events'
+import { link, readdir } from 'node:fs/promises'
+import { createServer, type Server } from 'node:net'
+import { join } from 'node:path'
+import { claim } from '../../../src/system/control/claim.ts'
+import { temporaryFolder } from '../../kit/folder.ts'
+
+/** A socket that the operating system does not let it make: whoever may do everything cannot be refused otherwise. */
+function refused(code: string): Server {
+  const server = new EventEmitter()
+  const listen = (): void => void setImmediate(() => server.emit('error', Object.assign(new Error(code), { code })))
+  return Object.assign(server, { listen }) as unknown as Server
+}
+
+/** The socket of a process that was killed. */
+async function deadSocket(path: string): Promise<void> {
+  const server = createServer().listen(`${path}.live`)
+  await once(server, 'listening')
+  await link(`${path}.live`, path)
+  server.close()
+  await once(server, 'close')
+}
+
+describe('the claim on a data folder', () => {
+  it('is one claim, however many come at once for what a killed process has left', async () => {
+    await using folder = await temporaryFolder()
+    for (let round = 0; round < 20; round++) {
+      const path = join(folder.path, `${round}.sock`)
+      await deadSocket(path)
+      const servers = Array.from({ length: 12 }, () => createServer())
+      const claims = await Promise.allSettled(
+        servers.map(async (server, i) => {
+          for (let turn = 0; turn < i; turn++) await new Promise(setImmediate)
+          await claim(server, path)
+        })
+      )
+      for (const server of servers) server.close()
+      assert.equal(claims.filter(({ status }) => status === 'fulfilled').length, 1)
+    }
+  })
+
+  it('is taken over also where one was killed while it took it over', async () => {
+    await using folder = await temporaryFolder()
+    for (const name of ['claim.sock', 'claim.socl', 'claim.socm']) await deadSocket(join(folder.path, name))
+    const server = createServer()
+    await claim(server, join(folder.path, 'claim.sock'))
+    assert.deepEqual(await readdir(folder.path), ['claim.sock'])
+    server.close()
+  })
+
+  const remedies = {
+    EROFS: /mount it writable/,
+    EACCES: /grant write access/,
+    ENOSPC: /free some space/,
+    EIO: /let this user/
+  }
+  for (const [reason, remedy] of Object.entries(remedies)) {
+    it(`says which key, which folder and what to do, where that cannot be written (${reason})`, async () => {
+      await using folder = await temporaryFolder()
+      const details = { key: 'dataDir', path: folder.path, reason }
+      await assert.rejects(claim(refused(reason), join(folder.path, 'claim.sock')), (error: Error) => {
+        assert.deepEqual({ ...error }, { ...error, code: 'ERR_CONFIG', details })
+        assert.match(error.message, remedy)
+        assert(error.message.startsWith(`dataDir: the folder ${folder.path} cannot be written (${reason}); `))
+        assert.match(error.message, /choose another dataDir$/)
+        return true
+      })
+    })
+  }
+})

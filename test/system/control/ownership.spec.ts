@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { chmod, mkdir, stat, symlink } from 'node:fs/promises'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { Worker } from 'node:worker_threads'
+import { claim } from '../../../src/system/control/claim.ts'
+import { checkOwner } from '../../../src/system/control/ownership.ts'
+import { temporaryFolder } from '../../kit/folder.ts'
+
+describe('the owner of a control socket', () => {
+  const refusal = { code: 'ERR_CONFIG' }
+
+  it('is this user, or root, and nobody else', async () => {
+    await using folder = await temporaryFolder()
+    const { uid } = await stat(folder.path)
+    await checkOwner(folder.path, uid)
+    const another = uid + 1
+    if (uid === 0) await checkOwner(folder.path, another)
+    else await assert.rejects(checkOwner(folder.path, another), refusal)
+    await checkOwner('/nowhere/at/all', another)
+  })
+
+  it('shares its folder with nobody', async () => {
+    await using folder = await temporaryFolder()
+    const open = join(folder.path, 'open')
+    await mkdir(open)
+    await chmod(open, 0o777)
+    const server = createServer()
+    await assert.rejects(claim(server, join(open, 'control.sock')), { ...refusal, message: /chmod o-w/ })
+    const link = join(folder.path, 'link')
+    await symlink(open, link)
+    await assert.rejects(claim(server, join(link, 'control.sock')), { ...refusal, message: /chmod o-w/ })
+    await chmod(open, 0o755)
+    await claim(server, join(open, 'control.sock'))
+    assert.equal((await stat(join(open, 'control.sock'))).mode & 0o777, 0o600)
+    server.close()
+  })
+
+  it('has it to himself where a worker thread made it', async () => {
+    await using folder = await temporaryFolder()
+    const path = join(folder.path, 'control.sock')
+    const claiming = new URL('../../../src/system/control/claim.ts', import.meta.url).href
+    const code = `const { parentPort } = require('node:worker_threads')
+      const server = require('node:net').createServer()
+      import('${claiming}').then(({ claim }) => claim(server, '${path}')).then(() => parentPort.postMessage('claimed'))`
+    const worker = new Worker(code, { eval: true })
+    await once(worker, 'message')
+    assert.equal((await stat(path)).mode & 0o777, 0o600)
+    await worker.terminate()
+  })
+})

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import type { ReadableSpan, SpanExporter } from '@opentelemetry/sdk-trace'
+import { SpanQueue } from '../../src/telemetry/span-queue.ts'
+import { VirtualTime } from '../../src/testing/time.ts'
+
+const SPAN = {} as ReadableSpan
+
+function queueTo(take: SpanExporter['export']) {
+  const time = new VirtualTime()
+  const it = { time, dropped: 0, closed: 0, batches: [] as number[] }
+  const exporter: SpanExporter = {
+    export: (spans, done) => {
+      it.batches.push(spans.length)
+      take(spans, done)
+    },
+    shutdown: async () => {}
+  }
+  const queue = new SpanQueue(exporter, async () => void it.closed++, time.clock())
+  queue.onDropped = (spans) => {
+    it.dropped += spans
+  }
+  const end = (spans: number): void => {
+    for (let i = 0; i < spans; i++) queue.onEnd(SPAN)
+  }
+  return Object.assign(it, { queue, end })
+}
+
+describe('the queue of spans', () => {
+  it('exports a batch once it is full, and what waits alone after five seconds', async () => {
+    const it = queueTo((_, done) => done({ code: 0 }))
+    it.end(3)
+    await it.time.advance(4_999)
+    assert.deepEqual(it.batches, [])
+    await it.time.advance(1)
+    assert.deepEqual(it.batches, [3])
+    it.end(600)
+    await it.time.advance(1)
+    assert.deepEqual(it.batches, [3, 512])
+    await it.time.advance(5_000)
+    assert.deepEqual([it.batches, it.dropped], [[3, 512, 88], 0])
+  })
+
+  it('has room for so many, and counts the others, while an exporter says nothing', async () => {
+    const it = queueTo(() => {})
+    it.end(512)
+    await it.time.advance(1)
+    it.end(2_100)
+    assert.equal(it.dropped, 52)
+    await it.time.advance(30_000)
+    assert.equal(it.dropped, 52 + 512)
+  })
+
+  it('counts what an exporter refuses, or throws at', async () => {
+    const refused = queueTo((_, done) => done({ code: 1 }))
+    const broken = queueTo(() => {
+      throw new Error('no')
+    })
+    for (const it of [refused, broken]) {
+      it.end(2)
+      await it.time.advance(5_000)
+      assert.equal(it.dropped, 2)
+    }
+  })
+
+  it('exports the rest at its end, for a second at most', async () => {
+    const good = queueTo((_, done) => done({ code: 0 }))
+    good.end(600)
+    await good.time.run(good.queue.shutdown(), 1)
+    assert.deepEqual([good.batches, good.dropped, good.closed], [[512, 88], 0, 1])
+    const silent = queueTo(() => {})
+    silent.end(600)
+    await silent.time.run(silent.queue.shutdown(), 1_001)
+    silent.end(1)
+    assert.deepEqual([silent.batches, silent.dropped, silent.closed], [[512], 89, 1])
+  })
+})
