@@ -28,34 +28,29 @@ export { type ErrorCode, MeshError, RemoteError } from '../protocols/errors.ts'
 export type { Agent } from './agent/agent.ts'
 export type { GatherOptions, GatherResult } from './agent/gather.ts'
 export type { AgentKey, AgentKeys, RevokedKey } from './agent/host/keys.ts'
-export type { Placed, Placement, PlacementChange, PlacementOptions, RecordedHost } from './agent/placement/types.ts'
+export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './agent/placement/types.ts'
 export type {
   AgentHandlers,
   AgentState,
   Context,
-  GuaranteeOptions,
   HandlerOptions,
   MailboxOptions,
-  MailboxOverflow,
-  MessageOptions,
-  Receipt,
   Receiver,
   RequestHandler,
-  RequestOptions,
-  SendOptions,
-  StateChange,
-  Target,
-  WaitOptions
+  StateChange
 } from './agent/types.ts'
+export type { LimitOptions, Limits } from './base/limits.ts'
 export type { Reachability } from './base/ports.ts'
 export { type KeyValueMachine, keyValue } from './consensus/core/state/key-value.ts'
 export type { ApplyContext, StateMachine } from './consensus/core/state/types.ts'
+export type { Placed } from './consensus/placement-record.ts'
 export type {
   ConsensusGroup,
   ConsensusLock,
   ConsensusOptions,
   ConsensusStatus,
   Election,
+  ElectionAgent,
   KeyValueGroup,
   Leader,
   LockOptions,
@@ -81,10 +76,21 @@ export type {
   Rumour,
   SpreadOptions
 } from './gossip/types.ts'
-export type { LimitOptions, Limits, NodeConfig, NodeOptions, RuleOptions } from './node/config/config.ts'
+export type {
+  GuaranteeOptions,
+  MailboxOverflow,
+  MessageOptions,
+  PublishResult,
+  Receipt,
+  RequestOptions,
+  SendOptions,
+  Target,
+  WaitOptions
+} from './messaging/types.ts'
+export type { NodeConfig, NodeOptions } from './node/config/config.ts'
 export type { ObservabilityOptions } from './node/config/observability.ts'
 export { createNode } from './node/create.ts'
-export type { AgentChange, NodeEvent } from './node/events.ts'
+export type { NodeEvent } from './node/events.ts'
 export type { Explanation } from './node/explain/types.ts'
 export type { Node, Peer, StopOptions } from './node/node.ts'
 export type { Overlay } from './node/overlay.ts'
@@ -95,17 +101,18 @@ export type { Pipeline } from './pipeline/pipeline.ts'
 export type {
   LogOffset,
   PublishOptions,
-  PublishResult,
   SubscribeFrom,
   SubscribeOptions,
   Subscription
 } from './pubsub/types.ts'
 export type { Acquired, AcquireOptions, RateLimit, RateLimitOptions, RateLimits } from './rate-limits/types.ts'
+export type { AgentChange } from './routing/events.ts'
 export type { AgentLocation } from './routing/route-sync.ts'
 export type { AccessPolicy } from './security/authorization/access-policy.ts'
 export type { AuthorityExplanation } from './security/authorization/core/explain.ts'
 export type { Action, Rule } from './security/authorization/core/types.ts'
 export type { DelegateHolder, DelegateOptions } from './security/authorization/delegate.ts'
+export type { RuleOptions } from './security/authorization/rules.ts'
 export type { ProvenMessage } from './security/keys/proof.ts'
 export type { BackupResult, DataOptions, DataProgress } from './storage/types.ts'
 export type { Counters } from './telemetry/core/counters.ts'
@@ -127,10 +134,12 @@ export type {
   DeadLetter as Letter
 } from './delivery/sender/dead-letters.ts'
 export type {
-  /** @deprecated Use `LogOffset`. */
-  LogOffset as LogPlace,
   /** @deprecated Use `PublishResult`. */
   PublishResult as Evidence
+} from './messaging/types.ts'
+export type {
+  /** @deprecated Use `LogOffset`. */
+  LogOffset as LogPlace
 } from './pubsub/types.ts'
 export type {
   /** @deprecated Use `AccessPolicy`. */

@@ -3,9 +3,9 @@ import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import type { Template } from '../messaging/templates.ts'
-import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../pubsub/types.ts'
+import type { MessageOptions, PublishResult, Receipt, WaitOptions } from '../messaging/types.ts'
+import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/types.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
-import type { MessageOptions, Receipt, WaitOptions } from './types.ts'
 
 /** The node operations that an `Agent` depends on. */
 export interface AgentNode {

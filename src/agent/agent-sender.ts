@@ -2,11 +2,11 @@ import { cloneData } from '../../protocols/envelope/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { checkMessage, checkSendOptions } from '../messaging/options.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
+import type { Receipt, SendOptions, Target } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
 import { fanOut } from './fan-out.ts'
 import { orderedOverrides, overridesOf } from './overrides.ts'
 import { scheduleOf } from './schedule-options.ts'
-import type { Receipt, SendOptions, Target } from './types.ts'
 
 /** Implements `agent.send()`: resolves the options and picks the send path, for one instance or all. */
 export class AgentSender {

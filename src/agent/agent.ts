@@ -8,31 +8,21 @@ import {
   checkRequestOptions,
   checkWait,
   checkWaitKeys,
-  invalidOption,
-  isExactlyOnce
+  invalidOption
 } from '../messaging/options.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
 import { currentAgent } from '../messaging/trace-context.ts'
-import type { PublishOptions, PublishResult, SubscribeOptions, Subscription } from '../pubsub/types.ts'
+import type { MessageOptions, PublishResult, Receipt, RequestOptions, SendOptions, Target } from '../messaging/types.ts'
+import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/types.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { AgentNode } from './agent-port.ts'
 import { AgentSender } from './agent-sender.ts'
 import { checkGatherOptions, type GatherOptions, type GatherResult, gather } from './gather.ts'
+import { isExactlyOnce } from './handler-options.ts'
 import { DRAIN_TIMEOUT_MS } from './handler-queue.ts'
 import type { Inbox } from './inbox.ts'
 import { overridesOf } from './overrides.ts'
-import type {
-  AgentState,
-  CloseOptions,
-  HandlerOptions,
-  MessageOptions,
-  Receipt,
-  Receiver,
-  RequestHandler,
-  RequestOptions,
-  SendOptions,
-  Target
-} from './types.ts'
+import type { AgentState, CloseOptions, HandlerOptions, Receiver, RequestHandler } from './types.ts'
 
 /** One registered instance of an agent, as returned by `node.agent()`. It sends messages and holds their handlers. */
 export class Agent {

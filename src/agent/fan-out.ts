@@ -2,8 +2,8 @@
 
 import { isErrorCode, MeshError } from '../../protocols/errors.ts'
 import { partsOf } from '../messaging/options.ts'
+import type { Receipt, Target, WaitOptions } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
-import type { Receipt, Target, WaitOptions } from './types.ts'
 
 interface Instance {
   readonly peer: string

@@ -6,9 +6,9 @@ import { MeshError } from '../../protocols/errors.ts'
 import { aborted } from '../base/bounded-wait.ts'
 import { cancellableIterable } from '../base/cancellable-iterable.ts'
 import { checkMessage, checkRequestOptions, partsOf } from '../messaging/options.ts'
+import type { MessageOptions, Target } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
 import { matchingMembers } from './fan-out.ts'
-import type { MessageOptions, Target } from './types.ts'
 
 /** `timeout` applies to each instance. Default: `limits.requestTimeout`. */
 export type GatherOptions = MessageOptions

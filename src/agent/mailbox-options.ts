@@ -5,14 +5,8 @@ import { queueLimitsOf } from '../base/core/queue-options.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import type { MailboxLimits } from '../base/limits.ts'
 import { partsOf } from '../messaging/options.ts'
-import type { HandlerOptions, MailboxOptions, MailboxOverflow } from './types.ts'
-
-/** The target of redirected messages. An undefined `name` means another instance of the same agent. */
-export interface MailboxRedirect {
-  readonly name: string | undefined
-  readonly peer: string | undefined
-  readonly instance: string | undefined
-}
+import type { MailboxOverflow, MailboxRedirect } from '../messaging/types.ts'
+import type { HandlerOptions, MailboxOptions } from './types.ts'
 
 /** Resolved mailbox options. */
 export interface MailboxPlan {

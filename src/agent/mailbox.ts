@@ -4,9 +4,9 @@ import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 import { PausedSenders } from '../messaging/paused-senders.ts'
-import type { MailboxPlan, MailboxRedirect } from './mailbox-options.ts'
+import type { MailboxOverflow, MailboxRedirect } from '../messaging/types.ts'
+import type { MailboxPlan } from './mailbox-options.ts'
 import { MailboxSpill, type MailboxSpillHost } from './mailbox-spill.ts'
-import type { MailboxOverflow } from './types.ts'
 
 export interface MailboxHost extends MailboxSpillHost {
   /** The agent's queue passed its high watermark. */

@@ -3,8 +3,8 @@
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
 import { checkMessage } from '../messaging/options.ts'
 import type { Template } from '../messaging/templates.ts'
+import type { SendOptions } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
-import type { SendOptions } from './types.ts'
 
 type Sender = Pick<AgentNode, 'parent' | 'wallClock'>
 

@@ -1,7 +1,7 @@
 import { isDate } from 'node:util/types'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import { invalidOption, isDuration } from '../messaging/options.ts'
-import type { SendOptions } from './types.ts'
+import type { SendOptions } from '../messaging/types.ts'
 
 /** Validates `delay` and `at`, of which at least one is given. Throws `ERR_CONFIG` naming the option. */
 export function scheduleOf({ delay, at, to }: SendOptions, now: number): Schedule {

@@ -1,9 +1,10 @@
 /** Storage backends for agent state: the node's local store, or a consensus group. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import type { Change } from '../base/core/change.ts'
 import type { Clock, Coordinator, DeliveryLock, SharedValue } from '../base/ports.ts'
 import type { CommitRetry, Inbound } from '../messaging/inbound.ts'
-import type { Change, Store } from '../storage/types.ts'
+import type { Store } from '../storage/types.ts'
 import { isRetryableWrite, WRITE_RETRY_MS } from '../storage/write-retry.ts'
 
 /** How long a message's commit is retried on a disk that refuses it, before its handler is told. */

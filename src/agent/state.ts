@@ -3,7 +3,7 @@
 import { decodeData, encodeData } from '../../protocols/envelope/data.ts'
 import type { Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Change } from '../storage/types.ts'
+import type { Change } from '../base/core/change.ts'
 import type { LocalStateBackend, ReplicatedStateBackend, StateBackend } from './state-backend.ts'
 import type { AgentState, StateChange } from './types.ts'
 

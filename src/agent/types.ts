@@ -1,33 +1,13 @@
 /** Public types of the agent API. */
 
-import type {
-  Consistency,
-  Delivery,
-  Latency,
-  Message,
-  Ordering,
-  Payload,
-  Priority,
-  RetryStrategy,
-  TraceContext
-} from '../../protocols/envelope/message.ts'
-
-/** Limits how long the caller waits. To limit the lifetime of a message, use `ttl`. */
-export interface WaitOptions {
-  /** Aborting it rejects the call with `ERR_ABORTED`. */
-  signal?: AbortSignal | undefined
-  /** Rejects the call with `ERR_TIMEOUT` after this many ms. At most 2 ** 40 (34 years), or `Infinity`. */
-  timeout?: number | undefined
-}
+import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { MailboxOverflow, Target, WaitOptions } from '../messaging/types.ts'
 
 /** Options of `agent.close()`. */
 export interface CloseOptions extends WaitOptions {
   /** Waits for running handlers, for `timeout` or by default 25 s. Default true. */
   drain?: boolean | undefined
 }
-
-/** The recipient of a message: an agent name, optionally narrowed to one node (`peer`) or one `instance`. */
-export type Target = string | { name: string; peer?: { toString(): string } | undefined; instance?: string | undefined }
 
 /** The second argument of a handler: details of this delivery, acknowledgement and access to the agent's state. */
 export interface Context {
@@ -95,9 +75,6 @@ export type Receiver = (message: Message<Payload>, ctx: Context) => unknown
 
 /** Handles a request and returns the reply data or a promise of it. A sync or async generator replies with a stream. */
 export type RequestHandler = (message: Message<Payload>, ctx: Context) => unknown
-
-/** What happens to a message when a handler's mailbox is full. See `MailboxOptions.overflow`. */
-export type MailboxOverflow = 'reject' | 'drop-oldest' | 'drop-newest' | 'spill-to-disk' | 'redirect'
 
 /** Limits on the queue of messages waiting for a `receive` handler. */
 export interface MailboxOptions {
@@ -207,184 +184,3 @@ export type Grouped = boolean | { readonly group: { readonly name: string } }
 
 /** A handler, or a `[handler, options]` pair. */
 export type WithOptions<Handler> = Handler | readonly [handler: Handler, options: HandlerOptions]
-
-/** Options common to sends, requests and publications. Omitted options take the defaults of the message type. */
-export interface MessageOptions extends WaitOptions {
-  /**
-   * Signs the message with the agent's key, so the receiver can prove its origin to others (`message.security.proof`).
-   * The node's `security.policy` applies in addition. Default false.
-   */
-  sign?: boolean | undefined
-  /**
-   * Lets the receiver verify, by HMAC, that this agent sent the message and that it is unaltered. Implied by `sign` and
-   * `encrypt`. Default false.
-   */
-  authenticate?: boolean | undefined
-  /** Encrypts the message end to end, so only the receiving agent's node can read it. Default false. */
-  encrypt?: boolean | undefined
-  /** The message type, which selects the handler. Default `'phoenix.agent.message.send'`. */
-  type?: string | undefined
-  /**
-   * The CloudEvents id. Default: a generated id that sorts by time.
-   *
-   * Passing an id makes an acknowledged `send()` idempotent: the same id from the same agent to the same name is the
-   * same message. The id is remembered for `limits.idRetention`, on disk if there is a `dataDir`. Reusing it with
-   * different data or a different type fails with `ERR_ID_REUSED`.
-   */
-  id?: string | undefined
-  /** The CloudEvents subject: what the message is about, such as an order number. */
-  subject?: string | undefined
-  /** When the event occurred, as an RFC 3339 timestamp. Default: now. */
-  time?: string | undefined
-  /** The media type of `data`. */
-  datacontenttype?: string | undefined
-  /** The URI of the schema that `data` follows. */
-  dataschema?: string | undefined
-  /**
-   * CloudEvents extension attributes, passed on unchanged. Names use `[a-z0-9]`. Values are strings, 32-bit integers or
-   * booleans.
-   */
-  extensions?: Message['extensions']
-  /**
-   * The parent trace context. The message continues that trace in a new span. Pass another message's `trace`, or a
-   * carrier filled by OpenTelemetry's `propagation.inject`. An object without `traceparent` is ignored.
-   *
-   * Default: the trace of the message being handled, or a new trace outside handlers.
-   *
-   * @example
-   * for await (const order of orders) await clerk.send('billing', order.data, { trace: order.trace })
-   */
-  trace?: Partial<TraceContext> | undefined
-  /**
-   * `'critical'` and `'high'` messages overtake the receiver's other queued messages, unless they must keep an order.
-   * Default: set by the message type.
-   */
-  priority?: Priority | undefined
-  /**
-   * A hint passed to the receiver. `'strong'` messages are never sent as datagrams. To control order, use `ordering`.
-   * Default: set by the message type.
-   */
-  consistency?: Consistency | undefined
-  /**
-   * The order in which receivers get messages. Default: set by the message type.
-   *
-   * With `'total'`, every receiver of a sequence gets the same messages in the same order, numbered without gaps in
-   * `extensions.sequence`. Publications form one sequence per `key`, or per topic if they have none. Sends form one per
-   * agent name and `key`. The consensus `group`, by default the control plane, assigns the numbers. Fails with
-   * `ERR_NO_CONSENSUS` if there is no group, and with `ERR_NO_QUORUM` while it has no quorum.
-   */
-  ordering?: Ordering | undefined
-  /**
-   * `'realtime'` sends small requests and at-most-once messages as datagrams if both nodes have `transports.datagram`,
-   * so retransmissions on streams cannot delay them. They are unordered unless `ordering` is set, in which case late
-   * messages are dropped. A stream is used if the message is too large or datagrams do not get through.
-   *
-   * The other values are only hints to the receiver. Default: unset.
-   */
-  latency?: Latency | undefined
-  /**
-   * The consensus group for `ordering: 'total'`, opened on this node by `node.consensus()`. Default: the control plane.
-   */
-  group?: { readonly name: string } | undefined
-  /** Time to live in ms, at most 2 ** 40 (34 years). An expired message is neither retried nor handled. */
-  ttl?: number | undefined
-  /** A token from another agent's `delegate()` that authorizes this message. */
-  delegation?: string | undefined
-}
-
-/** Options of `agent.send()`. */
-export interface SendOptions extends MessageOptions {
-  /** The delivery guarantee. Default: set by the message type. */
-  delivery?: Delivery | undefined
-  /** Messages with the same key go to the same instance, in order. */
-  key?: string | undefined
-  /**
-   * Keeps the message on disk until it is settled, so it survives restarts. Needs a `dataDir` (`ERR_NO_DATA_DIR`).
-   * Default false.
-   *
-   * `send()` resolves with the status `'stored'`, or `'delivered'` if that happens first. `receipt.settled` gives the
-   * outcome. The message waits for its receiver until its `ttl` expires, by default `limits.durableTtl`. An
-   * at-least-once message is transmitted while it is being stored, so it may have been delivered even if the send fails
-   * with `ERR_STORAGE`.
-   */
-  durable?: boolean | undefined
-  /**
-   * `'all'` sends to every instance that this node currently knows and returns a receipt for each. Nodes known only
-   * through the directory get one copy each. Default `'one'`.
-   *
-   * The call settles when every outcome is known. If any instance failed, it rejects with the first error, which lists
-   * the successes in `details.receipts` and the failures in `details.refused`.
-   */
-  to?: 'one' | 'all' | undefined
-  /**
-   * Sends the message after this many ms, at most 2 ** 40. `send` resolves at once with the status `'scheduled'`, or with
-   * `'stored'` if the message is `durable` and so survives restarts. `receipt.settled` gives the outcome. `ttl` counts from
-   * the due time, and `to: 'all'` reaches the instances known at that time.
-   */
-  delay?: number | undefined
-  /** Like `delay`, but sends at this time on the sender's clock. A time in the past means now. */
-  at?: Date | undefined
-  /** How many times to retry after the first attempt. Default `limits.maxRetries`, which is 3. */
-  maxRetries?: number | undefined
-  /** How the delay between retries grows. Default `'exponential'`, with full jitter. */
-  retryStrategy?: RetryStrategy | undefined
-  /** If false, the message is retried only until a link accepts it, and then settles as `'sent'`. Default true. */
-  acknowledgmentRequired?: boolean | undefined
-  /**
-   * Makes the receiver discard duplicates, which occur when an acknowledgement is lost. Always on for durable and
-   * exactly-once messages. Default false.
-   */
-  duplicateDetection?: boolean | undefined
-  /** The retry options as one object. Top-level options of the same name take precedence. */
-  guarantee?: GuaranteeOptions | undefined
-}
-
-/** Retry and acknowledgement options, described in `SendOptions`. */
-export interface GuaranteeOptions {
-  /** How long one attempt may take, handler included, in ms. By default only a silent receiver times out. */
-  timeout?: number | undefined
-  retryStrategy?: RetryStrategy | undefined
-  maxRetries?: number | undefined
-  acknowledgmentRequired?: boolean | undefined
-  duplicateDetection?: boolean | undefined
-}
-
-/** Options of `agent.request()` and `agent.stream()`. */
-export interface RequestOptions extends MessageOptions {
-  /** Requests with the same key go to the same instance. */
-  key?: string | undefined
-  /** Allows a retry on another instance even if the request may have reached the first. Default false. */
-  idempotent?: boolean | undefined
-}
-
-/** The result of `agent.send()`. */
-export interface Receipt {
-  /** The message id. Pass it to `agent.cancel()` to withdraw the message. */
-  readonly id: string
-  /**
-   * How far the message has got:
-   * - `'sent'`: a link accepted it, and no acknowledgement is expected.
-   * - `'scheduled'`: it waits in memory for its due time.
-   * - `'stored'`: it is on the sender's disk.
-   * - `'delivered'`: the receiver acknowledged it.
-   * - `'duplicate'`: it was recognised as a repeat of an earlier message.
-   */
-  readonly status: 'sent' | 'scheduled' | 'stored' | 'delivered' | 'duplicate'
-  /** The number of delivery attempts so far. */
-  readonly attempts: number
-  /**
-   * The transport used: `'tcp'`, `'quic'`, `'datagram'`, `'relay'`, `'http2'`, `'erlang'`, `'local'` or, in a simulated
-   * mesh, `'memory'`. `node.explain()` gives the reason.
-   */
-  readonly transport: string
-  /** `'local'`, `'direct'` or `'relayed'`. */
-  readonly route: string
-  /** The peer ID of the receiving node. For a `'stored'` message, the intended node, or `''` if none is known yet. */
-  readonly peer: string
-  /**
-   * Resolves with the final receipt, which is this one if the outcome is already known. Rejects with `ERR_MAX_RETRIES`,
-   * `ERR_TTL` or `ERR_TERMINATED` if the message became a dead letter. Rejects with `ERR_STOPPED` if this node stops
-   * first; a stored message then resumes at the next start.
-   */
-  readonly settled: Promise<Receipt>
-}

@@ -6,8 +6,8 @@
 import type { LookupFunction, Server, Socket } from 'node:net'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import type { MeshError } from '../../protocols/errors.ts'
-import type { GateRules } from '../network/core/options.ts'
-import type { Change } from '../storage/types.ts'
+import type { Change } from './core/change.ts'
+import type { GateRules } from './core/gate-rules.ts'
 
 export interface Timer {
   cancel(): void

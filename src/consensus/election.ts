@@ -1,7 +1,7 @@
 import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { EventHub } from '../base/event-hub.ts'
 import type { Clock } from '../base/ports.ts'
-import { EventHub } from '../node/events.ts'
 import type { GroupClient } from './client/group-client.ts'
 import { acquire, type LockLease } from './lock-lease.ts'
 import { type Wait, waitOf } from './options.ts'

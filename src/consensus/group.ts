@@ -1,10 +1,9 @@
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Agent } from '../agent/agent.ts'
-import type { WaitOptions } from '../agent/types.ts'
 import { bounded } from '../base/bounded-wait.ts'
 import type { Clock } from '../base/ports.ts'
 import { invalidOption } from '../messaging/options.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import type { GroupClient } from './client/group-client.ts'
 import type { Asked, LocalReplica } from './client/types.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
@@ -16,6 +15,7 @@ import type {
   ConsensusLock,
   ConsensusStatus,
   Election,
+  ElectionAgent,
   KeyValueGroup,
   LockOptions,
   MachineGroup,
@@ -38,7 +38,7 @@ export interface GroupComponents {
   /** Throws `ERR_FORBIDDEN` where the node's own rules forbid its program that: else it would depend on who leads. */
   allow(action: 'propose' | 'read' | 'lock' | 'admin'): void
   /** Throws `ERR_CONFIG` where the agent is none of this node's. */
-  onAgentClosed(agent: Agent, closed: () => void): () => void
+  onAgentClosed(agent: ElectionAgent, closed: () => void): () => void
 }
 
 /** What the node lets go of, though its holder did not ask for it: its signal says so first. */
@@ -101,7 +101,7 @@ abstract class Group implements ConsensusGroup {
     return lock
   }
 
-  async elect(name: string, agent: Agent, options: LockOptions = {}): Promise<Election> {
+  async elect(name: string, agent: ElectionAgent, options: LockOptions = {}): Promise<Election> {
     checkName(name)
     const { wait, ttl } = lockOf(options, 'elect')
     if (typeof agent !== 'object' || agent === null || typeof agent.name !== 'string') {

@@ -1,6 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError } from '../../protocols/errors.ts'
-import type { Agent } from '../agent/agent.ts'
 import { bounded } from '../base/bounded-wait.ts'
 import type { Clock, Coordinator, Disk, RandomSource } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
@@ -27,7 +26,7 @@ import { type GroupSettings, settingsOf } from './options.ts'
 import { ReplicaManager } from './replica/replica-manager.ts'
 import { groupEntry } from './total-order/sequences.ts'
 import type { OrderingGroups } from './total-order/types.ts'
-import type { ConsensusGroup, ConsensusOptions } from './types.ts'
+import type { ConsensusGroup, ConsensusOptions, ElectionAgent } from './types.ts'
 
 export interface GroupsComponents {
   readonly self: string
@@ -49,9 +48,9 @@ export interface GroupsComponents {
   /** Whether the host is there and has the agent registered as one that is placed. */
   mayHave(agent: string, peer: string): boolean
   /** Whether the instance lives on this node. */
-  hasAgent(agent: Agent): boolean
+  hasAgent(agent: ElectionAgent): boolean
   /** Tells that the instance is taken off this node, until the signal aborts. */
-  closings(agent: Agent, signal: AbortSignal): AsyncIterable<unknown>
+  closings(agent: ElectionAgent, signal: AbortSignal): AsyncIterable<unknown>
 }
 
 interface Opened {
@@ -205,7 +204,7 @@ export class ConsensusGroups implements OrderingGroups {
     })
   }
 
-  #onAgentClosed(agent: Agent, closed: () => void): () => void {
+  #onAgentClosed(agent: ElectionAgent, closed: () => void): () => void {
     const { hasAgent, closings } = this.#components
     if (!hasAgent(agent)) throw invalidOption('agent', 'an agent of this node that is not closed')
     const controller = new AbortController()

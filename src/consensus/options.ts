@@ -1,6 +1,6 @@
 import { MAX_GROUP_BYTES, MAX_MEMBERS } from '../../protocols/raft/constants.ts'
-import type { WaitOptions } from '../agent/types.ts'
 import { checkWait, invalidOption, isCount } from '../messaging/options.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import { isPeer } from '../network/dialer.ts'
 import type { Consistency } from './client/types.ts'
 import { keyValue } from './core/state/key-value.ts'

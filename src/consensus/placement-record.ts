@@ -1,7 +1,6 @@
 /** The record of an agent's placement in a consensus group's state. */
 
 import { unpack } from '../../protocols/envelope/messagepack.ts'
-import type { Placed } from '../agent/placement/types.ts'
 
 /** The section of the group's state that holds placements. */
 export const MEMBERS = 'members'
@@ -24,4 +23,18 @@ export function placedOf(agent: string, { at, since, to }: PlacementRecord): Pla
 /** The membership key under which a node offers to host the agent. */
 export function candidateKey(agent: string): string {
   return `placed/${agent}`
+}
+
+/** An agent's current placement. */
+export interface Placed {
+  readonly agent: string
+  /** The peer ID of the node where the agent is active. */
+  readonly peer: string
+  /**
+   * A fencing token that increases with each placement. External systems that the agent writes to should reject tokens
+   * lower than one they have seen.
+   */
+  readonly since: number
+  /** The peer ID of the destination, during a move. */
+  readonly to: string | undefined
 }

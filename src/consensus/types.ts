@@ -1,7 +1,6 @@
 import type { PeerId } from '@libp2p/interface'
 import type { Payload } from '../../protocols/envelope/message.ts'
-import type { Agent } from '../agent/agent.ts'
-import type { WaitOptions } from '../agent/types.ts'
+import type { WaitOptions } from '../messaging/types.ts'
 import type { Consistency } from './client/types.ts'
 import type { KeyValueMachine } from './core/state/key-value.ts'
 import type { StateMachine } from './core/state/types.ts'
@@ -163,7 +162,7 @@ export interface ConsensusGroup {
    * await using election = await config.elect('scheduler', planner)
    * if (election.isLeader) schedule({ signal: election.lost })
    */
-  elect(name: string, agent: Agent, options?: LockOptions): Promise<Election>
+  elect(name: string, agent: ElectionAgent, options?: LockOptions): Promise<Election>
   /**
    * Makes these the members, by joint consensus; a host that is new must have opened the group by `node.consensus`, and has a say
    * once it has caught up with the others. Resolves when the change has ended. `ERR_PEER_UNREACHABLE` where a new voter does not answer
@@ -213,4 +212,10 @@ export interface MachineGroup extends ConsensusGroup {
 export interface OpenConsensus {
   (group: string, options: ConsensusOptions<KeyValueMachine>): Promise<KeyValueGroup>
   (group: string, options: ConsensusOptions<StateMachine>): Promise<MachineGroup>
+}
+
+/** Identifies the local agent that stands in an election. Pass the result of `node.agent()`. */
+export interface ElectionAgent {
+  readonly name: string
+  readonly instance: string
 }

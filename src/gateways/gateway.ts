@@ -2,18 +2,14 @@
 
 import type { Agent } from '../agent/agent.ts'
 import type { Clock, Gatekeeper } from '../base/ports.ts'
-import type { AgentChange, NodeEventBody } from '../node/events.ts'
+import type { DeliveryEvent } from '../delivery/events.ts'
+import type { LinkEvent } from '../links/link-table.ts'
+import type { Origin } from '../messaging/source.ts'
+import type { AgentChange } from '../routing/events.ts'
 import type { ForeignHosts } from '../routing/foreign-types.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
+import type { CertificateEvent } from '../system/tls/certificates.ts'
 import type { Metric } from '../telemetry/metric.ts'
-
-/** The origin of messages that a gateway's proxy agent sends. */
-export interface Origin {
-  /** The source that the external sender declared. It is appended to the proxy agent's source. */
-  readonly source?: string | undefined
-  /** Number of hosts already crossed. */
-  readonly hops?: number | undefined
-}
 
 /** The node services that a gateway can use. */
 export interface GatewayComponents {
@@ -31,7 +27,7 @@ export interface GatewayComponents {
   agents(name?: string): Iterable<AgentLocation>
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
-  emit(event: NodeEventBody): void
+  emit(event: DeliveryEvent | LinkEvent | CertificateEvent): void
   /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
   metrics(): Metric[]

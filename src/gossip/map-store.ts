@@ -1,7 +1,8 @@
 /** Persists a durable gossip map. */
 
 import { decodeChanges, decodeSeen, encodeChanges, encodeSeen } from '../../protocols/gossip/map-codec.ts'
-import type { Change, Store } from '../storage/types.ts'
+import type { Change } from '../base/core/change.ts'
+import type { Store } from '../storage/types.ts'
 import type { ObservedRemoveMap } from './core/observed-remove-map.ts'
 
 /** Forces a sync after this many keys. Otherwise the set would grow forever on a node that only reads. */

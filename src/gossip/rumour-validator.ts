@@ -5,7 +5,7 @@ import type { SealedPacket } from '../../protocols/gossip/messages.ts'
 import { openPacket, signatureInput } from '../../protocols/gossip/packet.ts'
 import type { Clock, Host, Verdict } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
-import type { RefusalReason } from '../pubsub/stats.ts'
+import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 
 /** Limit on packets awaiting signature verification. Further packets are dropped and repaired later. */
 const UNVERIFIED_BYTES = 8 * 2 ** 20

@@ -1,6 +1,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { ProducerSequence } from '../../protocols/point-to-point/codec.ts'
-import type { Change } from '../storage/types.ts'
+import type { Change } from '../base/core/change.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
 /** What the sender and the receiver of an acknowledged message tell each other before its outcome. */

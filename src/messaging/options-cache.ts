@@ -1,6 +1,6 @@
 /** Bounded cache of values derived from send options, such as message templates. */
 
-import type { GuaranteeOptions, SendOptions } from '../agent/types.ts'
+import type { GuaranteeOptions, SendOptions } from './types.ts'
 
 /** Beyond these limits the oldest entries are evicted and must be recomputed. */
 const MAX_ENTRIES_PER_KEY = 32

@@ -2,10 +2,10 @@ import { MAX_ID_BYTES } from '../../protocols/envelope/header-layout.ts'
 import { isLastTime } from '../../protocols/envelope/iso-time.ts'
 import { checkAttributes } from '../../protocols/envelope/validate.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { HandlerOptions, MessageOptions, RequestOptions, Target, WaitOptions } from '../agent/types.ts'
 import type { ProtectionOptions } from '../base/core/protection.ts'
-import { MAX_RETRY_AFTER } from '../delivery/core/outbox.ts'
+import { MAX_RETRY_AFTER } from '../base/core/retry.ts'
 import { MESSAGE_OPTIONS } from './message-options.ts'
+import type { MessageOptions, RequestOptions, Target, WaitOptions } from './types.ts'
 
 /** Validates the options of public calls. Invalid ones throw `ERR_CONFIG` with the option's name in `details.key`. */
 
@@ -89,30 +89,6 @@ function refuse(options: object, key: string, call: string): void {
   if (key !== 'durable') throw unknownOption(call, key)
   // `durable: false` is harmless.
   if ((options as Record<string, unknown>)[key]) throw unsupportedOption(key)
-}
-
-/** Throws `ERR_CONFIG`. */
-export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
-  if (delivery === undefined || delivery === 'exactly-once') return delivery !== undefined
-  throw invalidOption('delivery', "'exactly-once' or omitted. Other guarantees are chosen by the sender")
-}
-
-/** Returns the handler's concurrency, and rejects unknown handler options. */
-export function concurrencyOf(options: HandlerOptions, fallback: number): number {
-  const { concurrency = fallback, delivery: _, maxDuration: __, ...unknown } = options
-  const [key] = Object.keys(unknown)
-  if (key !== undefined) throw new MeshError('ERR_CONFIG', `A handler has no option "${key}".`, { details: { key } })
-  if (!Number.isInteger(concurrency) || concurrency < 1) {
-    throw new MeshError('ERR_CONFIG', 'concurrency must be a positive integer', { details: { key: 'concurrency' } })
-  }
-  return concurrency
-}
-
-/** Throws `ERR_CONFIG`. */
-export function maxDurationOf({ maxDuration }: HandlerOptions): number | undefined {
-  if (maxDuration === undefined || maxDuration === Infinity || (isDuration(maxDuration) && maxDuration > 0))
-    return maxDuration
-  throw invalidOption('maxDuration', 'a positive number of ms, or Infinity')
 }
 
 /** Requires booleans, so that protection never depends on truthiness. */

@@ -2,9 +2,9 @@
 
 import type { Characteristics, Ordering } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { MessageOptions, SendOptions } from '../agent/types.ts'
 import type { Guarantee } from './guarantee.ts'
 import { invalidOption } from './options.ts'
+import type { MessageOptions, SendOptions } from './types.ts'
 
 /** `group` is the consensus group that assigns a total order. */
 export interface Order {

@@ -3,9 +3,9 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { formatId } from '../../protocols/envelope/id.ts'
 import type { Extra } from '../../protocols/envelope/outgoing.ts'
-import type { Receipt } from '../agent/types.ts'
 import type { ConnectionTransport } from '../base/ports.ts'
 import type { Draft } from './message-builder.ts'
+import type { Receipt } from './types.ts'
 
 /** The transport selected for a message. Undefined means the peer's default connection. */
 export type SendPath = 'datagram' | ConnectionTransport | undefined

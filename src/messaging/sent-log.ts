@@ -1,8 +1,8 @@
 /** A ring buffer of recently sent messages, for `node.explain()` and the send counters. */
 
-import type { PublishResult } from '../pubsub/types.ts'
 import type { Draft } from './message-builder.ts'
 import { type ReceiptLog, type SendPath, type SentFacts, SettledReceipt } from './receipt.ts'
+import type { PublishResult } from './types.ts'
 
 /** Must be a power of two. */
 const CAPACITY = 1_024

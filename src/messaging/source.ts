@@ -39,3 +39,11 @@ function decoded(text: string): string {
     return text
   }
 }
+
+/** The origin of messages that a gateway's proxy agent sends. */
+export interface Origin {
+  /** The source that the external sender declared. It is appended to the proxy agent's source. */
+  readonly source?: string | undefined
+  /** Number of hosts already crossed. */
+  readonly hops?: number | undefined
+}

@@ -17,13 +17,13 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { Lane } from '../../protocols/framing/constants.ts'
 import { flowOf } from '../../protocols/point-to-point/codec.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
-import type { MessageOptions, SendOptions, Target } from '../agent/types.ts'
 import { marksOf, optionsFor, type ProtectionOptions } from '../base/core/protection.ts'
 import type { ChannelSecuritySpec } from '../links/types.ts'
 import { type Guarantee, type GuaranteeDefaults, guaranteeOf, storedGuarantee } from './guarantee.ts'
 import { checkProtection, invalidOption, partsOf } from './options.ts'
 import { OptionsCache } from './options-cache.ts'
 import { type GroupFor, NO_GROUP, type Order, orderedGuarantee, orderingOf } from './ordering.ts'
+import type { MessageOptions, SendOptions, Target } from './types.ts'
 
 /**
  * A message template: the attributes and policy shared by messages with the same sender, target and options. It is

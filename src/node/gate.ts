@@ -1,5 +1,5 @@
+import type { GateRules } from '../base/core/gate-rules.ts'
 import type { Gatekeeper } from '../base/ports.ts'
-import type { GateRules } from '../network/core/options.ts'
 import { resolveConfig } from './config/config.ts'
 import type { ConnectionOptions } from './config/connections.ts'
 

@@ -1,10 +1,10 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
+import type { Limits } from '../base/limits.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import { attempted } from '../delivery/requests/outgoing-request.ts'
 import { sourceOf } from '../messaging/source.ts'
 import { type Protect, Templates } from '../messaging/templates.ts'
-import type { Limits } from '../node/config/config.ts'
 import type { Router } from '../routing/core/router.ts'
 import type { PipelinePort } from './port.ts'
 

@@ -1,11 +1,12 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { pipelineAgent } from '../../protocols/pipeline/constants.ts'
 import type { Clock, RandomSource } from '../base/ports.ts'
+import type { LostItem } from '../delivery/sender/lost-item.ts'
 import { type DriverOptions, PipelineDriver } from './driver.ts'
 import { createFeed, type PipelineFeed } from './feed.ts'
 import { checkPipelineId, type PipelineOptions, parsePipelineOptions } from './options.ts'
 import { type CloseOptions, createPipeline, type Pipeline } from './pipeline.ts'
-import type { LostItem, PipelineEvent, PipelinePort } from './port.ts'
+import type { PipelineEvent, PipelinePort } from './port.ts'
 import { pipelineHandlers } from './service.ts'
 import type { WaitOptions } from './wait.ts'
 

@@ -1,5 +1,6 @@
 import type { Message, RoutingMetadata, TraceContext } from '../../protocols/envelope/message.ts'
 import type { Cancellable } from '../base/cancellation.ts'
+import type { LostItem, StageFailure } from '../delivery/sender/lost-item.ts'
 import type { WaitOptions } from './wait.ts'
 
 export interface StageCall {
@@ -36,23 +37,3 @@ export type PipelineEvent =
   | ({ kind: 'pipeline-skipped' } & StageFailure)
   | ({ kind: 'pipeline-stopped'; unfinished: readonly number[] } & StageFailure)
   | { kind: 'pipeline-reconfigured'; pipeline: string; stages: readonly string[] }
-
-export interface StageFailure {
-  pipeline: string
-  stage: string
-  /** The item's number; items are counted from 0 as they enter. */
-  sequence: number
-  error: unknown
-  /** Attempts at that stage. */
-  attempts: number
-}
-
-/** An item that a stage with `onError: 'dead-letter'` could not process. */
-export interface LostItem extends StageFailure {
-  /** The stage's. */
-  agent: string
-  /** As it entered the pipeline. */
-  item: unknown
-  /** As the stage got it. */
-  input: unknown
-}

@@ -1,7 +1,7 @@
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import type { MessageOptions } from '../agent/types.ts'
+import type { MessageOptions } from '../messaging/types.ts'
 import type { Loss } from './core/types.ts'
 import type { ItemOwner, PipelineDriver } from './driver.ts'
 import type { WaitOptions } from './wait.ts'

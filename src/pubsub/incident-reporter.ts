@@ -1,6 +1,7 @@
+import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { QueueDropReason } from './core/queue-group.ts'
-import type { PubSubStats, RefusalReason } from './stats.ts'
+import type { PubSubStats } from './stats.ts'
 import type { PubSubComponents } from './types.ts'
 
 /** Counts dropped and refused messages, and reports each kind at most once a second. */

@@ -1,7 +1,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import type { IntrusiveSetMember } from '../base/core/intrusive-set.ts'
 import type { Clock, Timer } from '../base/ports.ts'
-import type { PublishResult } from './types.ts'
+import type { PublishResult } from '../messaging/types.ts'
 
 /** Collects the acknowledgements of one publication and settles its result. */
 export class PendingPublish implements IntrusiveSetMember {

@@ -3,6 +3,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { IntrusiveSet } from '../base/core/intrusive-set.ts'
 import type { Clock } from '../base/ports.ts'
+import type { PublishResult } from '../messaging/types.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
 import type { InterestView } from './interest.ts'
 import type { LocalSubscriptions } from './local-subscriptions.ts'
@@ -13,7 +14,7 @@ import type { Publication, Publisher } from './publisher.ts'
 import type { QueueDispatcher } from './queue-dispatcher.ts'
 import type { ReliableSubscription } from './reliable-subscription.ts'
 import type { LocalSubscription } from './subscription.ts'
-import type { PublishOptions, PublishResult } from './types.ts'
+import type { PublishOptions } from './types.ts'
 
 export interface EvidenceComponents {
   self: string

@@ -8,6 +8,7 @@ import { encodeSync } from '../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
+import type { PublishResult } from '../messaging/types.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
 import type { BroadcastPublisher } from './broadcast-publisher.ts'
 import type { BroadcastWindow } from './broadcast-window.ts'
@@ -26,7 +27,7 @@ import type { ReliableSubscription } from './reliable-subscription.ts'
 import type { PubSubStats } from './stats.ts'
 import type { LocalSubscription } from './subscription.ts'
 import type { TopicRoutes } from './topic-routes.ts'
-import type { MessageCodec, PublishOptions, PublishResult } from './types.ts'
+import type { MessageCodec, PublishOptions } from './types.ts'
 
 export interface PublisherComponents {
   self: string

@@ -1,5 +1,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import type { PublishResult } from '../messaging/types.ts'
 import { PubSubAssembly } from './assembly.ts'
 import type { RouteExplanation } from './core/explain.ts'
 import { checkPublish } from './options.ts'
@@ -8,7 +9,6 @@ import type { PubSubStats } from './stats.ts'
 import type {
   Memory,
   PublishOptions,
-  PublishResult,
   PubSub,
   PubSubComponents,
   SubscribeOptions,

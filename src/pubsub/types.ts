@@ -6,15 +6,16 @@ import type { Broadcast, Clock, Disk, Host, RandomSource } from '../base/ports.t
 import type { CausalDriver } from '../causality/driver.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
+import type { PublishResult } from '../messaging/types.ts'
+import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 import type { Spill } from '../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../storage/spill-queue.ts'
 import type { StorageReport, Store } from '../storage/types.ts'
 import type { RouteExplanation } from './core/explain.ts'
 import type { QueueDropReason } from './core/queue-group.ts'
-import type { PublishPath } from './core/route.ts'
 import type { PubSubLimits } from './limits.ts'
 import type { OrderedEvent, PublicationOrdering } from './ordered/types.ts'
-import type { PubSubStats, RefusalReason } from './stats.ts'
+import type { PubSubStats } from './stats.ts'
 import type { Publication } from './subscription-spill.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 
@@ -82,20 +83,6 @@ export interface PublishOptions {
    * a sequence.
    */
   key?: string | undefined
-}
-
-/** The result of `publish()`. */
-export interface PublishResult {
-  id: string
-  topic: string
-  path: PublishPath
-  /** The sequence number, with total ordering. */
-  sequence?: number
-  /** The number of subscriptions reached if `acknowledged` is true, otherwise the number known. */
-  subscribers: number
-  /** The nodes that acknowledged, including this one. A log reader is listed as soon as it is sent the message. */
-  peers: { peer: string; subscribers: number }[]
-  acknowledged: boolean
 }
 
 export interface SubscribeOptions extends QueueOptions {

@@ -3,7 +3,6 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
-import type { TracedReader } from '../agent/tracing/traced-reader.ts'
 import { authorOf } from '../messaging/source.ts'
 import type { Author } from '../security/sealed/opener.ts'
 import type { Unsealer } from '../security/sealed/unsealer.ts'
@@ -11,12 +10,18 @@ import type { Postponement, ReliableIterator } from './pending-key-queue.ts'
 import type { QueueIterator } from './queue-subscription.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
 
+/** Observes one loop over a subscription, so that the handling of each message can be traced. */
+export interface ReadObserver {
+  has(message: Message): void
+  ended(): void
+}
+
 export interface UnsealedSubscriptionComponents {
   readonly unsealing: Unsealer
   /** Checks the access rules again, now that the signing key is verified. */
   readonly hears: (message: Message, publisher: string) => boolean
   /** Creates the tracing state of a loop, if tracing is enabled. */
-  readonly reading?: (() => TracedReader) | undefined
+  readonly reading?: (() => ReadObserver) | undefined
 }
 
 /**

@@ -1,5 +1,5 @@
-import type { NodeEventBody } from '../node/events.ts'
 import type { Router } from './core/router.ts'
+import type { AgentChange } from './events.ts'
 import type { ForeignHost, ForeignHosts } from './foreign-types.ts'
 import type { AgentLocation, Claims } from './route-sync.ts'
 
@@ -18,10 +18,10 @@ interface Known {
 export class ForeignTable implements ForeignHosts {
   readonly #hosts = new Map<string, Known>()
   readonly #router: Router
-  readonly #emit: (event: NodeEventBody) => void
+  readonly #emit: (event: AgentChange) => void
   readonly #claims: Claims
 
-  constructor(router: Router, emit: (event: NodeEventBody) => void, claims: Claims) {
+  constructor(router: Router, emit: (event: AgentChange) => void, claims: Claims) {
     this.#claims = claims
     this.#router = router
     this.#emit = emit

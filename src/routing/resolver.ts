@@ -1,5 +1,4 @@
 import { MeshError, wasThrown } from '../../protocols/errors.ts'
-import { noAgentError } from '../agent/host/registry.ts'
 import { bounded, type WaitBounds } from '../base/bounded-wait.ts'
 import type { Clock, Host } from '../base/ports.ts'
 import { ExpiringCache } from '../directory/cache.ts'
@@ -8,6 +7,7 @@ import type { Membership } from '../membership/types.ts'
 import { fits, type RouteConstraints } from './core/route-constraints.ts'
 import type { Router } from './core/router.ts'
 import type { Member } from './core/target-group.ts'
+import { noAgentError } from './errors.ts'
 import type { ForeignTable } from './foreign-hosts.ts'
 import type { Claims } from './route-sync.ts'
 

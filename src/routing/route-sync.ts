@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
-import type { NodeEventBody } from '../node/events.ts'
 import type { Router } from './core/router.ts'
+import type { AgentChange, PeerEvent } from './events.ts'
 
 /** Where an agent of some name lives. */
 export interface AgentLocation {
@@ -41,7 +41,7 @@ export class RouteSync {
   readonly #membership: Membership & { rtt(peer: string): number | undefined }
   readonly #router: Router
   readonly #clock: Clock
-  readonly #emit: (event: NodeEventBody) => void
+  readonly #emit: (event: AgentChange | PeerEvent) => void
   readonly #claims: Claims
   /** Where a name that nobody has now was seen last, so that one that comes back elsewhere has moved. */
   readonly #homes = new Map<string, string>()
@@ -51,7 +51,7 @@ export class RouteSync {
     membership: Membership & { rtt(peer: string): number | undefined },
     router: Router,
     clock: Clock,
-    emit: (event: NodeEventBody) => void,
+    emit: (event: AgentChange | PeerEvent) => void,
     claims: Claims = BELIEVED
   ) {
     this.#claims = claims

@@ -6,7 +6,6 @@ import type { Inbound } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { agentOf } from '../messaging/source.ts'
 import type { Protect } from '../messaging/templates.ts'
-import type { NodeEventBody } from '../node/events.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { Counters } from '../telemetry/core/counters.ts'
 import { securitySpec } from './channel/security-spec.ts'
@@ -38,7 +37,7 @@ export interface ProtectionGateComponents {
   readonly keyOf: (agent: string) => string
   readonly counters: Counters
   readonly coalescer: Coalescer
-  readonly emit: (event: NodeEventBody) => void
+  readonly emit: (event: ProtectionEvent) => void
 }
 
 /** Lets nothing in that lacks what the policy demands, or what it says that it has. */
@@ -82,4 +81,17 @@ export class ProtectionGate {
 
 function unproven(message: string): MeshError {
   return new MeshError('ERR_UNTRUSTED', message)
+}
+
+/**
+ * Messages or requests were rejected for lacking required signing, authentication or encryption. Rate-limited like
+ * `overflow`.
+ */
+export type ProtectionEvent = {
+  kind: 'unprotected'
+  peer: string
+  agent: string
+  type: string
+  lacks: string
+  count: number
 }

@@ -1,4 +1,4 @@
-import type { Change } from './types.ts'
+import type { Change } from '../base/core/change.ts'
 
 /**
  * Changes as one record: for each, length of the key u32, length of the value u32 with DELETED for none, key in UTF-8,

@@ -1,3 +1,4 @@
+import type { Change } from '../base/core/change.ts'
 import { eachChange } from './batch.ts'
 import type { KeyDir } from './key-dir.ts'
 import { readValues } from './read-value.ts'
@@ -6,7 +7,6 @@ import type { Reserve } from './reserve.ts'
 import { scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
-import type { Change } from './types.ts'
 
 /** Bytes of what is copied into one record: to read one of its values is to read it all. A guess. */
 const COPY_BYTES = 4_096

@@ -26,3 +26,7 @@ export function corruptError(file: string, offset: number): MeshError {
 export function pathOf(disk: Disk, name: string): string {
   return disk.path ? `${disk.path}/${name}` : name
 }
+
+export function noDataDirError(): MeshError {
+  return new MeshError('ERR_NO_DATA_DIR', `overflow: 'spill-to-disk' needs a dataDir`, { details: { key: 'dataDir' } })
+}

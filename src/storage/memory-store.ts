@@ -1,6 +1,7 @@
+import type { Change } from '../base/core/change.ts'
 import { unpooled } from '../base/unpooled.ts'
 import { closedError } from './errors.ts'
-import type { Change, Store } from './types.ts'
+import type { Store } from './types.ts'
 
 /** The store of a node without a data folder: it forgets with the process. */
 export function createMemoryStore(): Store {

@@ -1,3 +1,4 @@
+import type { Change } from '../base/core/change.ts'
 import type { Disk } from '../base/ports.ts'
 import { eachChange, encodeBatch } from './batch.ts'
 import { Compaction } from './compaction.ts'
@@ -8,7 +9,7 @@ import { readValue, readValues } from './read-value.ts'
 import { type Cost, Reserve } from './reserve.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
-import type { Change, StorageReport, Store, WriteKind } from './types.ts'
+import type { StorageReport, Store, WriteKind } from './types.ts'
 import { ValueCache } from './value-cache.ts'
 import { WriteBuffer } from './write-buffer.ts'
 

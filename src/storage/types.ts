@@ -1,9 +1,4 @@
-/** One key's next value. */
-export interface Change {
-  readonly key: string
-  /** Undefined deletes the key. */
-  readonly value: Uint8Array | undefined
-}
+import type { Change } from '../base/core/change.ts'
 
 /**
  * How much of the reserve a write may use on a full disk. `intake` adds to a backlog and gets none. `drain` works a

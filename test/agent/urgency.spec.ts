@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { SendOptions } from '../../src/agent/types.ts'
+import type { SendOptions } from '../../src/messaging/types.ts'
 import { numbers } from '../kit/numbers.ts'
 import { gate, withMesh } from './fixtures.ts'
 

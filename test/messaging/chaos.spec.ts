@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { Agent } from '../../src/agent/agent.ts'
-import type { SendOptions } from '../../src/agent/types.ts'
+import type { SendOptions } from '../../src/messaging/types.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 import { seededRng } from '../../src/testing/random.ts'
 import { type Settlement, settlementOf } from '../agent/fixtures.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import type { SendOptions } from '../../src/agent/types.ts'
 import { agentOf, sourceOf } from '../../src/messaging/source.ts'
 import { DEFAULT_TYPE, laneOf, Templates } from '../../src/messaging/templates.ts'
+import type { SendOptions } from '../../src/messaging/types.ts'
 
 const templates = () =>
   new Templates('phoenix://peer/me', '0011223344556677', 'point-to-point', { deliveryTimeout: 5_000, maxRetries: 3 })

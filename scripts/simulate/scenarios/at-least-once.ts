@@ -1,4 +1,4 @@
-import type { Receipt, SendOptions } from '../../../src/agent/types.ts'
+import type { Receipt, SendOptions } from '../../../src/messaging/types.ts'
 import { ROUTING_DEFAULTS } from '../../../src/routing/core/settings.ts'
 import type { MeshOptions } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'

@@ -1,5 +1,5 @@
 import type { Agent } from '../../../src/agent/agent.ts'
-import type { SendOptions } from '../../../src/agent/types.ts'
+import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { Node } from '../../../src/node/node.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'

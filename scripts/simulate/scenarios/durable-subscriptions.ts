@@ -1,4 +1,4 @@
-import type { PublishResult } from '../../../src/pubsub/types.ts'
+import type { PublishResult } from '../../../src/messaging/types.ts'
 import { FaultInjector } from '../fault-injector.ts'
 import { RARE } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'

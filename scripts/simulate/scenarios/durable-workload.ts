@@ -1,5 +1,5 @@
 import type { Agent } from '../../../src/agent/agent.ts'
-import type { Receipt, SendOptions } from '../../../src/agent/types.ts'
+import type { Receipt, SendOptions } from '../../../src/messaging/types.ts'
 import type { Node } from '../../../src/node/node.ts'
 import type { DiskConditions } from '../../../src/testing/disk.ts'
 import type { Mesh, MeshOptions, SimulatedNodeOptions } from '../../../src/testing/index.ts'

@@ -1,4 +1,4 @@
-import type { SendOptions } from '../../../src/agent/types.ts'
+import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { DeadLetterChecker, replayAny } from './dead-letter-checker.ts'
 import { DurableWorkload, type Note, type Posting } from './durable-workload.ts'

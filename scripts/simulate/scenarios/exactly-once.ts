@@ -1,5 +1,5 @@
 import type { Agent } from '../../../src/agent/agent.ts'
-import type { SendOptions } from '../../../src/agent/types.ts'
+import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import { DeadLetterChecker, replayAny } from './dead-letter-checker.ts'

@@ -1,4 +1,4 @@
-import type { SendOptions } from '../../../src/agent/types.ts'
+import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import { DeadLetterChecker } from './dead-letter-checker.ts'

@@ -1,4 +1,4 @@
-import type { Receipt } from '../../../src/agent/types.ts'
+import type { Receipt } from '../../../src/messaging/types.ts'
 import type { OverlayOptions } from '../../../src/overlay/core/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { RARE, type SimulationRun } from '../simulation-run.ts'

@@ -1,6 +1,6 @@
 import type { Latency } from '../../../protocols/envelope/message.ts'
 import type { Agent } from '../../../src/agent/agent.ts'
-import type { RequestOptions } from '../../../src/agent/types.ts'
+import type { RequestOptions } from '../../../src/messaging/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'

@@ -11,27 +11,30 @@ import type { HandlerRecorder } from '../../agent/recorder.ts'
 import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { AgentStateStore } from '../../agent/state.ts'
 import { ReplicatedStateBackend, type StateBackend } from '../../agent/state-backend.ts'
-import type { AgentHandlers, WaitOptions } from '../../agent/types.ts'
+import type { AgentHandlers } from '../../agent/types.ts'
 import { bounded } from '../../base/bounded-wait.ts'
+import type { Limits } from '../../base/limits.ts'
 import type { Clock, Coordinator, RandomSource } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
 import { candidateKey } from '../../consensus/placement-record.ts'
+import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { Directory } from '../../directory/types.ts'
-import type { Origin } from '../../gateways/gateway.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { MessageBuilder } from '../../messaging/message-builder.ts'
 import { checkWait, checkWaitKeys } from '../../messaging/options.ts'
 import type { GroupFor } from '../../messaging/ordering.ts'
+import type { Origin } from '../../messaging/source.ts'
 import { sourceOf } from '../../messaging/source.ts'
 import { type Protect, Templates } from '../../messaging/templates.ts'
-import type { Limits } from '../../node/config/config.ts'
-import type { NodeEventBody } from '../../node/events.ts'
+import type { WaitOptions } from '../../messaging/types.ts'
 import type { Router } from '../../routing/core/router.ts'
+import type { AgentChange } from '../../routing/events.ts'
 import { agentKey, type RouteSync } from '../../routing/route-sync.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import type { DelegateHolder, DelegateOptions } from '../../security/authorization/delegate.ts'
 import type { AgentMetrics } from '../../telemetry/agent-metrics.ts'
+import type { AgentEvent } from '../events.ts'
 import { PlacedAgent } from '../placement/placed-agent.ts'
 import { checkHandlers, checkName, groupOf, installHandlers, isAsked } from './handlers.ts'
 import type { LoadShedder } from './load-shedder.ts'
@@ -64,7 +67,7 @@ export interface AgentManagerComponents {
   shedder: LoadShedder
   work: AgentMetrics
   node: Omit<AgentNode, 'closeAgent'>
-  emit: (event: NodeEventBody) => void
+  emit: (event: AgentChange | AgentEvent | DeliveryEvent) => void
   authority: Pick<Authorizer, 'mayHost'>
   /** Omitted when tracing is off. */
   recorder?: ((agent: string) => HandlerRecorder) | undefined

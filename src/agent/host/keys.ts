@@ -1,10 +1,10 @@
 /** The public `node.keys` API. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { noAgentError } from '../../routing/errors.ts'
 import type { KeysDriver } from '../../security/keys/driver.ts'
 import type { ProvenMessage } from '../../security/keys/proof.ts'
 import type { KeyCertificate } from '../../security/keys/types.ts'
-import { noAgentError } from './registry.ts'
 
 /** A local agent's key. It is valid from `from` to `until`, in ms since the Unix epoch. */
 export interface AgentKey {

@@ -4,9 +4,9 @@ import type { Priority } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { OVERLOAD, OverloadDetector } from '../../base/core/overload.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import type { NodeEventBody } from '../../node/events.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
+import type { AgentEvent } from '../events.ts'
 
 export interface LoadShedderComponents {
   clock: Clock
@@ -14,7 +14,7 @@ export interface LoadShedderComponents {
   failureTimeout: number
   counters: Counters
   coalescer: Coalescer
-  emit: (event: NodeEventBody) => void
+  emit: (event: AgentEvent) => void
 }
 
 /** Gives ten lag samples per interval of the overload detector. */

@@ -1,13 +1,16 @@
 /** Connects mailboxes to the node's counters, events, spill folders and forwarder. */
 
-import { MeshError } from '../../../protocols/errors.ts'
 import type { MailboxHost } from '../../agent/mailbox.ts'
+import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { Forwarder } from '../../delivery/sender/forwarder.ts'
 import { type LossComponents, lost } from '../../delivery/sender/losses.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
+import { noDataDirError } from '../../storage/errors.ts'
 import type { SpillFolders } from '../../storage/spill-folders.ts'
+import type { AgentEvent } from '../events.ts'
 
 export interface MailboxesComponents extends LossComponents {
+  emit: (event: AgentEvent | DeliveryEvent) => void
   /** Returns undefined without a `dataDir`. */
   spills: () => SpillFolders | undefined
   forwarder: () => Forwarder
@@ -58,8 +61,4 @@ export class Mailboxes {
     else if (strategy === 'redirect') counters.redirected++
     else counters.refused++
   }
-}
-
-export function noDataDirError(): MeshError {
-  return new MeshError('ERR_NO_DATA_DIR', `overflow: 'spill-to-disk' needs a dataDir`, { details: { key: 'dataDir' } })
 }

@@ -9,6 +9,7 @@ import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
 import type { ServedCall } from '../../messaging/served-call.ts'
+import { noAgentError } from '../../routing/errors.ts'
 import type { InboundAuthorizer } from '../../security/authorization/inbound-authorizer.ts'
 import type { AgentStats } from '../../telemetry/agent-metrics.ts'
 import type { LoadShedder } from './load-shedder.ts'
@@ -212,10 +213,4 @@ function ownerOf(key: string, group: readonly Entry[]): LocalAgent | undefined {
     }
   }
   return best
-}
-
-/** `unbelieved` counts the nodes that announce the agent but are not authorized to host it. */
-export function noAgentError(name: string, unbelieved = 0): MeshError {
-  const why = unbelieved === 0 ? '' : `; ${unbelieved} node(s) announce it, but no host rule binds the name to them`
-  return new MeshError('ERR_NO_RESPONDERS', `no agent named ${name} is known${why}`, { details: { agent: name } })
 }

@@ -1,26 +1,13 @@
 /** Public types of `node.placement`. */
 
 import type { PeerId } from '@libp2p/interface'
-import type { WaitOptions } from '../../agent/types.ts'
+import type { Placed } from '../../consensus/placement-record.ts'
+import type { WaitOptions } from '../../messaging/types.ts'
 
 /** Options of placement calls. The default `timeout` is 5,000 ms, or 30,000 for `move()`. */
 export interface PlacementOptions extends WaitOptions {
   /** A group from `node.consensus()`. Default: the control plane. */
   group?: { readonly name: string } | undefined
-}
-
-/** An agent's current placement. */
-export interface Placed {
-  readonly agent: string
-  /** The peer ID of the node where the agent is active. */
-  readonly peer: string
-  /**
-   * A fencing token that increases with each placement. External systems that the agent writes to should reject tokens
-   * lower than one they have seen.
-   */
-  readonly since: number
-  /** The peer ID of the destination, during a move. */
-  readonly to: string | undefined
 }
 
 /** A change of placement. `peer` is undefined if the placement was removed. */

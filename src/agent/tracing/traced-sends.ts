@@ -1,7 +1,6 @@
 import type { AgentNode } from '../../agent/agent-port.ts'
-import type { Receipt } from '../../agent/types.ts'
 import { asking, described, NOTHING, tracedRequest } from '../../delivery/requests/traced-request.ts'
-import type { PublishResult } from '../../pubsub/types.ts'
+import type { PublishResult, Receipt } from '../../messaging/types.ts'
 import { observeIterable } from '../../telemetry/observe-iterable.ts'
 import type { Attributes, Tracer } from '../../telemetry/types.ts'
 import { withSpan } from '../../telemetry/with-span.ts'

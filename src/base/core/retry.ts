@@ -26,3 +26,6 @@ export function retryDelay(strategy: RetryStrategy, attempts: number, random: Ra
       return Math.min(RETRY_MAX, RETRY_BASE * 2 ** (attempts - 1)) * random()
   }
 }
+
+/** ms that a handler may ask for at most. */
+export const MAX_RETRY_AFTER = 86_400_000

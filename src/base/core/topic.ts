@@ -53,3 +53,9 @@ export function channelOf(topic: string): number {
 export function channelOfPattern(pattern: string): number | undefined {
   return /^[*>](\.|$)/.test(pattern) ? undefined : channelOf(pattern)
 }
+
+/**
+ * How a publication travels: `local` (no remote subscriber), `direct` (over links), `gossip` (over a broadcast channel)
+ * or `group` (through a consensus group's log).
+ */
+export type PublishPath = 'local' | 'direct' | 'gossip' | 'group'

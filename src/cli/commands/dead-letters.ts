@@ -1,7 +1,7 @@
 /** `phoenix dead-letters`: lists, shows, replays and deletes dead letters. */
 
-import type { Receipt } from '../../agent/types.ts'
 import type { DeadLetter } from '../../delivery/sender/dead-letters.ts'
+import type { Receipt } from '../../messaging/types.ts'
 import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
 import { formatValue, Output, table } from '../output.ts'

@@ -1,6 +1,6 @@
 /** `phoenix publish`: publishes one message to a topic. */
 
-import type { PublishResult } from '../../pubsub/types.ts'
+import type { PublishResult } from '../../messaging/types.ts'
 import type { Register } from '../cli.ts'
 import { count, milliseconds, withSession } from '../options.ts'
 import { Output } from '../output.ts'

@@ -1,7 +1,7 @@
 /** `phoenix send`: sends a one-way message and prints its receipt. */
 
 import { Option } from 'commander'
-import type { Receipt } from '../../agent/types.ts'
+import type { Receipt } from '../../messaging/types.ts'
 import type { Register } from '../cli.ts'
 import { dateTime, duration, guarantee, milliseconds, priorities, withSession, withTarget } from '../options.ts'
 import { Output } from '../output.ts'

@@ -1,6 +1,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
+import type { Change } from '../../base/core/change.ts'
 import type { Disk } from '../../base/ports.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Store } from '../../storage/types.ts'
 import type { Configuration, Entry, HardState, Snapshot } from '../core/raft/types.ts'
 import { Generation } from './generation.ts'
 import { Keys, RaftStore } from './raft-store.ts'

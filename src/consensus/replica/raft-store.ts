@@ -1,4 +1,5 @@
-import type { Change, Store } from '../../storage/types.ts'
+import type { Change } from '../../base/core/change.ts'
+import type { Store } from '../../storage/types.ts'
 import type { Write as RaftWrite } from '../core/raft/ready.ts'
 import type { HardState, Snapshot } from '../core/raft/types.ts'
 import {

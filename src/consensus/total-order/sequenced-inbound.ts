@@ -1,9 +1,9 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import type { Change } from '../../base/core/change.ts'
 import type { CommitRetry, Inbound, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
-import type { Change } from '../../storage/types.ts'
 import type { SequencedItem } from './core/hold-back.ts'
 
 /** Hears how a message in total order ended; `over`: it does not come again under its number. */

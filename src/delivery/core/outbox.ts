@@ -1,7 +1,7 @@
 import type { ErrorCode } from '../../../protocols/errors.ts'
 import { DeadlineHeap } from '../../base/core/deadline-heap.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
-import { type RetryPolicy, retryDelay } from '../../base/core/retry.ts'
+import { MAX_RETRY_AFTER, type RetryPolicy, retryDelay } from '../../base/core/retry.ts'
 
 /**
  * At-least-once: a parcel stays in the outbox until it was acknowledged or given up. The machine decides when a parcel
@@ -169,6 +169,3 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
 function asked(delay: number | undefined): number | undefined {
   return delay !== undefined && delay >= 0 ? Math.min(delay, MAX_RETRY_AFTER) : undefined
 }
-
-/** ms that a handler may ask for at most. */
-export const MAX_RETRY_AFTER = 86_400_000

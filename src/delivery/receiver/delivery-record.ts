@@ -1,6 +1,7 @@
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Change } from '../../base/core/change.ts'
+import type { Store } from '../../storage/types.ts'
 import { type DedupEntry, DedupWindow } from '../core/dedup-window.ts'
 
 /** The first number of both parts. */

@@ -1,8 +1,8 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import type { Change } from '../../base/core/change.ts'
 import type { CommitRetry, Inbound, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
-import type { Change } from '../../storage/types.ts'
 import type { DedupEntry } from '../core/dedup-window.ts'
 
 /** Keeps the record of what was delivered. */

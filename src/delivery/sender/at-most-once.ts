@@ -1,6 +1,5 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import type { Receipt } from '../../agent/types.ts'
 import { bounded } from '../../base/bounded-wait.ts'
 import type { Deliver } from '../../messaging/inbound.ts'
 import { LocalInbound } from '../../messaging/local-inbound.ts'
@@ -8,6 +7,7 @@ import { LocalWindow } from '../../messaging/local-window.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import { SettledReceipt } from '../../messaging/receipt.ts'
 import type { Template } from '../../messaging/templates.ts'
+import type { Receipt } from '../../messaging/types.ts'
 import {
   checkWithin,
   constraintsFor,

@@ -1,17 +1,18 @@
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
-import type { Receipt } from '../../agent/types.ts'
+import type { Change } from '../../base/core/change.ts'
 import { RETRY_BASE, RETRY_MAX } from '../../base/core/retry.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GuaranteeDefaults } from '../../messaging/guarantee.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import { type Protect, storedTemplate, type Template } from '../../messaging/templates.ts'
-import type { NodeEventBody } from '../../node/events.ts'
-import type { LostItem } from '../../pipeline/port.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Receipt } from '../../messaging/types.ts'
+import type { Store } from '../../storage/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
+import type { DeliveryEvent } from '../events.ts'
 import type { DeadLetterHeader } from './dead-letter-record.ts'
 import { type DeadLetterStore, deletionOf, type StoredDeadLetter } from './dead-letter-store.ts'
+import type { LostItem } from './lost-item.ts'
 import { attemptKey, restoreSequence } from './outbox-store.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
@@ -72,7 +73,7 @@ export interface DeadLettersComponents {
   box: DeadLetterStore
   clock: Clock
   store: () => Store
-  emit: (event: NodeEventBody) => void
+  emit: (event: DeliveryEvent) => void
   limits: GuaranteeDefaults
   protect: Protect
   /** The draft of a record of the outbox. */

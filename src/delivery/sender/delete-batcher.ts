@@ -1,5 +1,6 @@
+import type { Change } from '../../base/core/change.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Store } from '../../storage/types.ts'
 import { attemptKey } from './outbox-store.ts'
 
 /** ms that a settled message's record may stay on disk though nothing else is written. A guess. */

@@ -1,21 +1,21 @@
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Receipt } from '../../agent/types.ts'
 import { bounded } from '../../base/bounded-wait.ts'
+import type { Limits } from '../../base/limits.ts'
 import type { OrderingGroups } from '../../consensus/total-order/types.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import { sourceOf } from '../../messaging/source.ts'
 import { type Protect, storedTemplate, type Template } from '../../messaging/templates.ts'
-import type { Limits } from '../../node/config/config.ts'
-import type { NodeEventBody } from '../../node/events.ts'
-import type { LostItem } from '../../pipeline/port.ts'
+import type { Receipt } from '../../messaging/types.ts'
 import type { Store } from '../../storage/types.ts'
+import type { DeliveryEvent } from '../events.ts'
 import { AtLeastOnce } from './at-least-once.ts'
 import { AtMostOnce } from './at-most-once.ts'
 import { DeadLetterStore } from './dead-letter-store.ts'
 import { DeadLetterQueue } from './dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { contentOf, IdempotentSends } from './idempotent-sends.ts'
+import type { LostItem } from './lost-item.ts'
 import { OutboxStore } from './outbox-store.ts'
 import { ProducerSequences } from './producer-sequences.ts'
 import { Scheduler } from './scheduler.ts'
@@ -29,7 +29,7 @@ export interface DeliveryServiceComponents extends SendingComponents {
   limits: Limits
   /** The node's store, from its start on. */
   store: () => Store
-  emit: (event: NodeEventBody) => void
+  emit: (event: DeliveryEvent) => void
   /** What gives total order. */
   groups: OrderingGroups
   nonce: () => string

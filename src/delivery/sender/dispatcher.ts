@@ -1,7 +1,7 @@
 import { type ErrorCode, MeshError, wasThrown } from '../../../protocols/errors.ts'
-import type { Receipt } from '../../agent/types.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { destinationOf, type Template } from '../../messaging/templates.ts'
+import type { Receipt } from '../../messaging/types.ts'
 import type { CallOutcome } from '../../routing/core/outcome.ts'
 import { Outbox, type OutboxEffect } from '../core/outbox.ts'
 import { SendScheduler } from '../core/send-scheduler.ts'

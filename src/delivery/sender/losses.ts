@@ -1,13 +1,13 @@
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
-import type { NodeEventBody } from '../../node/events.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { Counters } from '../../telemetry/core/counters.ts'
+import type { DeliveryEvent } from '../events.ts'
 
 export interface LossComponents {
   counters: Counters
   coalescer: Coalescer
-  emit: (event: NodeEventBody) => void
+  emit: (event: DeliveryEvent) => void
 }
 
 /** A message to `agent` that nobody acknowledges came here and was lost. */
@@ -25,7 +25,7 @@ export function lost(
 }
 
 /** What tells of messages between agents that were lost on their way: nobody acknowledges them. */
-export function lossesOf(counters: Counters, emit: (event: NodeEventBody) => void) {
+export function lossesOf(counters: Counters, emit: (event: DeliveryEvent) => void) {
   const tell = (peer: string, count: number, code: string, message: string): void =>
     emit({ kind: 'dropped', agent: '', peer, code, message, count })
   return {

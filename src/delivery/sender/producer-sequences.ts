@@ -1,8 +1,10 @@
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
+import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Store } from '../../storage/types.ts'
 import { type Claim, SequenceAllocator } from '../core/sequence-allocator.ts'
 import { firstNumber, SequenceHistory, type StoredHistory } from '../core/sequence-history.ts'
+import type { SequenceResetEvent } from '../events.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
 /** The number of a message, and the one that its record on disk has. */
@@ -11,13 +13,6 @@ type Claimed = Pick<TrackedSend, 'claim' | 'claimedAt' | 'storedClaim' | 'stored
 const EPOCH = 'meta/epoch'
 const PREFIX = 'numbers/'
 const HISTORY_PREFIX = 'sequence-history/'
-
-/** The peer has received messages from another copy of this data folder. This node started a new sequence for it. */
-export interface SequenceResetEvent {
-  kind: 'sequence-reset'
-  peer: string
-  message: string
-}
 
 export interface ProducerSequencesComponents {
   store: () => Store

@@ -1,13 +1,14 @@
 import { isoTime } from '../../../protocols/envelope/iso-time.ts'
 import { readData } from '../../../protocols/envelope/read-data.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
-import type { Receipt } from '../../agent/types.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock } from '../../base/ports.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
+import type { Receipt } from '../../messaging/types.ts'
 import type { Resolver } from '../../routing/resolver.ts'
 import type { Store } from '../../storage/types.ts'
+import type { SchedulerEvent } from '../events.ts'
 import { codeOf } from '../failures.ts'
 import type { AtMostOnce } from './at-most-once.ts'
 import type { DeadLetterQueue } from './dead-letters.ts'
@@ -15,12 +16,6 @@ import type { Dispatcher } from './dispatcher.ts'
 import type { IdempotentSends } from './idempotent-sends.ts'
 import type { ScheduledSend } from './scheduled-send.ts'
 import type { SequencerClient } from './sequencer-client.ts'
-
-export type SchedulerEvent =
-  /** Scheduled messages to `agent` were lost: the node stopped, or an at-most-once message could not be sent. */
-  | { kind: 'scheduled-dropped'; agent: string; count: number; code: string; message: string }
-  /** Durable messages are due, but the disk fails. They stay scheduled and are retried every second. */
-  | { kind: 'scheduled-stalled'; code: string; message: string }
 
 export interface HandoffComponents {
   clock: Clock

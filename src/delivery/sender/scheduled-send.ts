@@ -1,6 +1,6 @@
-import type { Receipt } from '../../agent/types.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
+import type { Receipt } from '../../messaging/types.ts'
 import type { TimetableEntry } from '../core/timetable.ts'
 import { contentOf, nameOf } from './idempotent-sends.ts'
 

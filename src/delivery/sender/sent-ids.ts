@@ -1,13 +1,14 @@
+import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { NodeEventBody } from '../../node/events.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Store } from '../../storage/types.ts'
 import { PageIndex } from '../core/page-index.ts'
+import type { DeliveryEvent } from '../events.ts'
 import { decodeSent, encodeSent, type SentRecord } from './sent-record.ts'
 
 export interface SentIdsComponents {
   store: () => Store
   clock: Clock
-  emit: (event: NodeEventBody) => void
+  emit: (event: DeliveryEvent) => void
   limits: { idRetention: number; sentIds: number }
 }
 

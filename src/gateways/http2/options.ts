@@ -2,7 +2,7 @@
 
 import type { DeliveryGuarantee, Message } from '../../../protocols/envelope/message.ts'
 import type { Headers } from '../../../protocols/http2/events.ts'
-import type { RequestOptions, SendOptions, Target } from '../../agent/types.ts'
+import type { RequestOptions, SendOptions, Target } from '../../messaging/types.ts'
 
 /** The parsed `Prefer` header (RFC 7240). */
 export interface Preferences {

@@ -1,3 +1,5 @@
+import type { GateRules } from '../../base/core/gate-rules.ts'
+
 /**
  * Limits on inbound connections. All but `perPeer` apply per subnet: one IPv4 address or an IPv6 /64. A /24 gets four
  * times these limits and a /48 eight times.
@@ -14,15 +16,5 @@ export interface AdmissionLimits {
 }
 
 export const ADMISSION_DEFAULTS: AdmissionLimits = { perPeer: 8, perSubnet: 256, handshakes: 128, perSecond: 10 }
-
-/** Allow and deny lists. Entries are PeerIds, IP addresses or subnets (`'10.0.0.0/8'`, `'2001:db8::/32'`). */
-export interface GateRules {
-  /** If set, only these may connect or be dialled. */
-  readonly allow?: readonly string[] | undefined
-  /** These may never connect or be dialled. Overrides `allow`. */
-  readonly deny: readonly string[]
-  /** Addresses and subnets that are exempt from subnet limits, such as a NAT shared by many trusted hosts. */
-  readonly unlimited: readonly string[]
-}
 
 export const OPEN_GATE: GateRules = { deny: [], unlimited: ['127.0.0.0/8', '::1'] }

@@ -5,6 +5,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
 import type { Endpoint } from '../../../protocols/datagram/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { keyOf, rejectedValueSuffix } from '../../base/config-issues.ts'
 import type { LimitOptions, Limits } from '../../base/limits.ts'
 import type { ErlangConfig, ErlangOptions } from '../../gateways/erlang/config.ts'
 import type { Http2Config, Http2Options } from '../../gateways/http2/config.ts'
@@ -12,6 +13,7 @@ import type { LinkFormat } from '../../messaging/data-formats.ts'
 import type { RelayConfig } from '../../network/relay.ts'
 import type { OverlayOptions } from '../../overlay/core/options.ts'
 import type { Rule } from '../../security/authorization/core/types.ts'
+import type { RuleOptions } from '../../security/authorization/rules.ts'
 import type { FormatRules } from '../../selection/core/format.ts'
 import type { Logger, LogLevel } from '../../telemetry/log.ts'
 import type { ObservabilityConfig, ObservabilityOptions } from './observability.ts'
@@ -19,8 +21,6 @@ import { node } from './schema.ts'
 import type { SecurityConfig, SecurityOptions } from './security.ts'
 import { keysAt } from './shape.ts'
 import { refusedKey } from './unknown-keys.ts'
-
-export type { LimitOptions, Limits } from '../../base/limits.ts'
 
 /** Options of `createNode()`. All are optional. */
 export interface NodeOptions {
@@ -166,9 +166,6 @@ export interface NodeOptions {
   /** Size limits and timeouts. See `Limits` for the defaults. */
   limits?: LimitOptions | undefined
 }
-
-/** An access rule whose `from` and `to` may also be `PeerId` objects. */
-export type RuleOptions = Omit<Rule, 'from' | 'to'> & { from: string | PeerId; to: string | PeerId }
 /** Validated `NodeOptions`, with defaults filled in and addresses as strings. */
 export interface NodeConfig {
   readonly name: string | undefined
@@ -257,20 +254,4 @@ function describe(issue: v.BaseIssue<unknown>): ConfigProblem {
     key,
     message: `${subject} ${issue.message}${isSecret(key, issue.input) ? '' : rejectedValueSuffix(issue.input)}`
   }
-}
-
-/** Formats an issue's path, such as `limits.messageBytes` or `listen[1]`. The root is `''`. */
-export function keyOf(issue: v.BaseIssue<unknown>): string {
-  let key = ''
-  for (const { key: step } of issue.path ?? []) {
-    if (typeof step === 'number') key += `[${step}]`
-    else key += key === '' ? String(step) : `.${String(step)}`
-  }
-  return key
-}
-
-export function rejectedValueSuffix(input: unknown): string {
-  if (input === undefined || typeof input === 'object' || typeof input === 'function') return ''
-  const text = typeof input === 'string' ? JSON.stringify(input) : String(input)
-  return `, not ${text.length > 80 ? `${text.slice(0, 80)}…` : text}`
 }

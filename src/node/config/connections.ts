@@ -1,7 +1,8 @@
 import type { PeerId } from '@libp2p/interface'
 import * as v from 'valibot'
+import type { GateRules } from '../../base/core/gate-rules.ts'
 import type { MisbehaviourLimits } from '../../network/core/misbehaviour-tracker.ts'
-import { ADMISSION_DEFAULTS, type AdmissionLimits, type GateRules } from '../../network/core/options.ts'
+import { ADMISSION_DEFAULTS, type AdmissionLimits } from '../../network/core/options.ts'
 import { peer } from './peer.ts'
 
 /**

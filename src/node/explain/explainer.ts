@@ -1,7 +1,7 @@
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import type { Target } from '../../agent/types.ts'
 import { SettledReceipt } from '../../messaging/receipt.ts'
+import type { Target } from '../../messaging/types.ts'
 import type { Node } from '../node.ts'
 import type { Services } from '../services.ts'
 import { explain } from './explain.ts'

@@ -2,9 +2,9 @@
 
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { Choice } from '../../base/core/choice.ts'
+import type { PublishPath } from '../../base/core/topic.ts'
 import { groupEntry } from '../../consensus/total-order/sequences.ts'
 import type { Reader, RouteExplanation } from '../../pubsub/core/explain.ts'
-import type { PublishPath } from '../../pubsub/core/route.ts'
 import { PUBLISHED_TYPE } from '../../pubsub/publishing.ts'
 import { authorityToPublish } from './authority.ts'
 import { characteristicsFor, formatFor, orderingChoice } from './explain.ts'

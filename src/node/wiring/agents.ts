@@ -42,6 +42,7 @@ import type { NodeStorage } from '../persistence.ts'
 import type { NodeContext } from './node-context.ts'
 
 interface RegistryComponents extends LossComponents {
+  emit: NodeContext['emit']
   shedder: LoadShedder
   offers: SlotOffers
   authority: Authorizer

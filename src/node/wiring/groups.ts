@@ -2,12 +2,14 @@
 
 import type { AgentManager } from '../../agent/host/agent-manager.ts'
 import type { AgentRegistry } from '../../agent/host/registry.ts'
+import type { EventHub } from '../../base/event-hub.ts'
 import { callRefusal } from '../../consensus/call-authorization.ts'
 import { ConsensusGroups } from '../../consensus/groups.ts'
 import type { LinkTable } from '../../links/link-table.ts'
 import type { MembershipDriver } from '../../membership/types.ts'
+import type { AgentChange } from '../../routing/events.ts'
 import type { Authorizer } from '../../security/authorization/authorizer.ts'
-import type { AgentChange, EventHub, NodeEvent } from '../events.ts'
+import type { NodeEvent } from '../events.ts'
 import type { NodeStorage } from '../persistence.ts'
 import { maxFrameOf, type NodeContext } from './node-context.ts'
 

@@ -1,8 +1,9 @@
 /** Builds the `explain` result for a topic. */
 
 import type { Choice } from '../../base/core/choice.ts'
+import type { PublishPath } from '../../base/core/topic.ts'
 import type { PeerInterest } from './interest.ts'
-import { hearingOf, type PublishPath, type Route, type RouteLimits } from './route.ts'
+import { hearingOf, type Route, type RouteLimits } from './route.ts'
 
 /** A node that subscribes to a topic, and how publications reach it. */
 export interface Reader {

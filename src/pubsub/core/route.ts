@@ -2,12 +2,6 @@
 
 import type { PeerInterest } from './interest.ts'
 
-/**
- * How a publication travels: `local` (no remote subscriber), `direct` (over links), `gossip` (over a broadcast channel)
- * or `group` (through a consensus group's log).
- */
-export type PublishPath = 'local' | 'direct' | 'gossip' | 'group'
-
 /** The route of a topic. `wide` is true if it uses a broadcast channel. */
 export interface Route {
   wide: boolean

@@ -2,7 +2,8 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Change } from '../../base/core/change.ts'
+import type { Store } from '../../storage/types.ts'
 import type { LogCheckpoint } from '../core/log-reader.ts'
 import type { LogStart } from './log-start.ts'
 

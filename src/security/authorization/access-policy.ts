@@ -1,9 +1,9 @@
 import type { PeerId } from '@libp2p/interface'
-import type { RuleOptions } from '../../node/config/config.ts'
 import type { Authorizer } from './authorizer.ts'
 import { type AuthorityExplanation, explainAccess } from './core/explain.ts'
 import type { Action, Rule } from './core/types.ts'
 import type { DelegateHolder, DelegateOptions } from './delegate.ts'
+import type { RuleOptions } from './rules.ts'
 import { checkRules } from './rules.ts'
 
 /** The rules of a node; docs/security.md says how they read. */

@@ -1,7 +1,8 @@
+import type { PeerId } from '@libp2p/interface'
 import * as v from 'valibot'
 import { LineCounter, parseDocument } from 'yaml'
 import { MeshError } from '../../../protocols/errors.ts'
-import { keyOf, rejectedValueSuffix } from '../../node/config/config.ts'
+import { keyOf, rejectedValueSuffix } from '../../base/config-issues.ts'
 import { openWatched, type WatchedFile } from '../../system/watched-file.ts'
 import { rules } from './config.ts'
 import type { Rule } from './core/types.ts'
@@ -55,3 +56,6 @@ export function checkRules(given: unknown): readonly Rule[] {
   const key = `rules${keyOf(issue)}`
   throw new MeshError('ERR_CONFIG', `${key} ${issue.message}${rejectedValueSuffix(issue.input)}`, { details: { key } })
 }
+
+/** An access rule whose `from` and `to` may also be `PeerId` objects. */
+export type RuleOptions = Omit<Rule, 'from' | 'to'> & { from: string | PeerId; to: string | PeerId }

@@ -1,9 +1,10 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Revocation } from '../../../protocols/keys/messages.ts'
 import { readRevocation, signRevocation } from '../../../protocols/keys/signed.ts'
+import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Store } from '../../storage/types.ts'
 import { RevocationList, type SignedRevocation } from './core/revocations.ts'
 import { type HostKey, isSignedBy } from './host-key.ts'
 

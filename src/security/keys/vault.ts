@@ -1,8 +1,9 @@
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
+import type { Change } from '../../base/core/change.ts'
 import type { RandomSource } from '../../base/ports.ts'
-import type { Change, Store } from '../../storage/types.ts'
+import type { Store } from '../../storage/types.ts'
 import type { Validity } from './core/key-ring.ts'
 import type { HostKey } from './host-key.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
+import { EventHub } from '../../../src/base/event-hub.ts'
 import { PresenceCache } from '../../../src/gateways/erlang/presence-cache.ts'
-import { EventHub } from '../../../src/node/events.ts'
 import { systemClock as clock } from '../../../src/system/clock.ts'
 import { until } from '../../kit/until.ts'
 

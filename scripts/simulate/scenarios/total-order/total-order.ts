@@ -1,6 +1,6 @@
 import type { Agent } from '../../../../src/agent/agent.ts'
-import type { Receipt, SendOptions } from '../../../../src/agent/types.ts'
 import type { KeyValueGroup } from '../../../../src/index.ts'
+import type { Receipt, SendOptions } from '../../../../src/messaging/types.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
 import { FaultInjector } from '../../fault-injector.ts'
 import { RARE, type SimulationRun } from '../../simulation-run.ts'

@@ -1,5 +1,5 @@
 import type { Agent } from '../../../../src/agent/agent.ts'
-import type { SendOptions } from '../../../../src/agent/types.ts'
+import type { SendOptions } from '../../../../src/messaging/types.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Handler, Job, JobKind, PoolChecker, Process } from './checker.ts'

@@ -1,0 +1,32 @@
+import type { Priority } from '../../protocols/envelope/message.ts'
+import type { MailboxOverflow } from '../messaging/types.ts'
+
+/** Events about the handlers, mailboxes and load of local agents. */
+export type AgentEvent =
+  /** A local agent's queue passed its high watermark, so its senders are being slowed. */
+  | { kind: 'slow-consumer'; agent: string; queued: number }
+  /**
+   * A mailbox was full. Its overflow strategy was applied to `count` messages, or they were rejected if that was
+   * impossible. Emitted immediately, then at most once a second per agent, strategy and peer.
+   */
+  | {
+      kind: 'overflow'
+      agent: string
+      strategy: MailboxOverflow
+      count: number
+      reason: string
+      peer: string
+      owner?: undefined
+    }
+  /**
+   * Messages or requests were rejected because this node or their handler was overloaded. Rate-limited like `overflow`.
+   */
+  | { kind: 'shed'; agent: string; priority: Priority; count: number; peer: string }
+  /** Messages spilled to disk before the last restart are now being handled. */
+  | { kind: 'reclaimed'; agent: string; messages: number }
+  /** A handler on this node threw or rejected. `error` is the original value, which need not be an `Error`. */
+  | { kind: 'handler-failed'; agent: string; type: string; id: string; attempt: number; error: unknown }
+  /** A handler is still running after its `ctx.signal` was aborted. `reason` says why it was aborted. */
+  | { kind: 'handler-stuck'; agent: string; type: string; id: string; runningMs: number; reason: string }
+  /** The event loop was blocked for longer than `failureTimeout`, so peers may have declared this node dead. */
+  | { kind: 'event-loop-blocked'; blockedMs: number; failureTimeout: number }

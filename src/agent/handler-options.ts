@@ -1,0 +1,27 @@
+import { MeshError } from '../../protocols/errors.ts'
+import { invalidOption, isDuration } from '../messaging/options.ts'
+import type { HandlerOptions } from './types.ts'
+
+/** Throws `ERR_CONFIG`. */
+export function isExactlyOnce({ delivery }: HandlerOptions): boolean {
+  if (delivery === undefined || delivery === 'exactly-once') return delivery !== undefined
+  throw invalidOption('delivery', "'exactly-once' or omitted. Other guarantees are chosen by the sender")
+}
+
+/** Returns the handler's concurrency, and rejects unknown handler options. */
+export function concurrencyOf(options: HandlerOptions, fallback: number): number {
+  const { concurrency = fallback, delivery: _, maxDuration: __, ...unknown } = options
+  const [key] = Object.keys(unknown)
+  if (key !== undefined) throw new MeshError('ERR_CONFIG', `A handler has no option "${key}".`, { details: { key } })
+  if (!Number.isInteger(concurrency) || concurrency < 1) {
+    throw new MeshError('ERR_CONFIG', 'concurrency must be a positive integer', { details: { key: 'concurrency' } })
+  }
+  return concurrency
+}
+
+/** Throws `ERR_CONFIG`. */
+export function maxDurationOf({ maxDuration }: HandlerOptions): number | undefined {
+  if (maxDuration === undefined || maxDuration === Infinity || (isDuration(maxDuration) && maxDuration > 0))
+    return maxDuration
+  throw invalidOption('maxDuration', 'a positive number of ms, or Infinity')
+}

@@ -1,0 +1,19 @@
+export interface StageFailure {
+  pipeline: string
+  stage: string
+  /** The item's number; items are counted from 0 as they enter. */
+  sequence: number
+  error: unknown
+  /** Attempts at that stage. */
+  attempts: number
+}
+
+/** An item that a stage with `onError: 'dead-letter'` could not process. */
+export interface LostItem extends StageFailure {
+  /** The stage's. */
+  agent: string
+  /** As it entered the pipeline. */
+  item: unknown
+  /** As the stage got it. */
+  input: unknown
+}

@@ -1,0 +1,4 @@
+/** Counters of publish-subscribe. */
+
+/** `sealed` means that this node was not given the message's key. */
+export type RefusalReason = 'forged' | 'stale' | 'malformed' | 'unverified' | 'sealed' | 'too-many-patterns'
