@@ -12,7 +12,9 @@ import { parseParameters } from './parameters.ts'
 const text = v.optional(v.string())
 const asked = v.object({ from: v.string(), action: v.picklist(ACTIONS), to: v.string(), type: text, zone: text })
 const given = v.object({
-  ...{ agent: v.string(), name: v.string(), peer: v.string() },
+  agent: v.string(),
+  name: v.string(),
+  peer: v.string(),
   options: v.record(v.string(), v.unknown())
 })
 

@@ -27,7 +27,8 @@ const ms = v.optional(v.pipe(v.number(), v.minValue(0)))
 const durable = v.optional(v.boolean())
 const target = { agent: v.string(), peer: text, instance: text }
 const explained = v.object({
-  ...{ type: text, key: text },
+  type: text,
+  key: text,
   priority: v.optional(v.picklist(['low', 'normal', 'high', 'critical'])),
   consistency: v.optional(v.picklist(['eventual', 'causal', 'strong'])),
   latency: v.optional(v.picklist(['realtime', 'interactive', 'batch'])),

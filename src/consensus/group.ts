@@ -111,7 +111,13 @@ abstract class Group implements ConsensusGroup {
     const { self: peer, client, clock, nonce, onAgentClosed } = this.parts
     const held: Held = { letGo: (timeout) => candidacy.resign({ timeout }) }
     const candidate: Candidate = {
-      ...{ client, clock, nonce, peer, ttl, name: `election ${name}`, agent: agent.name },
+      client,
+      clock,
+      nonce,
+      peer,
+      ttl,
+      name: `election ${name}`,
+      agent: agent.name,
       onClosed: (closed) => {
         const leave = onAgentClosed(agent, closed)
         return () => {
@@ -160,13 +166,15 @@ abstract class Group implements ConsensusGroup {
     const { role, term, leader, commit, applied, configuration, followers } = replica.status()
     const { voters, learners } = configuration
     return {
-      ...{ role: role === 'pre-candidate' ? 'candidate' : role, term, leader, commit, applied },
-      ...{
-        voters,
-        learners,
-        ended: undefined,
-        progress: followers.map(({ peer, state, match }) => ({ peer, state, match }))
-      }
+      role: role === 'pre-candidate' ? 'candidate' : role,
+      term,
+      leader,
+      commit,
+      applied,
+      voters,
+      learners,
+      ended: undefined,
+      progress: followers.map(({ peer, state, match }) => ({ peer, state, match }))
     }
   }
 
@@ -223,7 +231,10 @@ export class KeyValues extends Group implements KeyValueGroup {
     const { client } = this.parts
     this.parts.allow('read')
     return watch<WatchedValue, ReadonlyMap<string, unknown>>({
-      ...{ client, ...watchOf(options), shown: toWatchedValue, state: valuesOf }
+      client,
+      ...watchOf(options),
+      shown: toWatchedValue,
+      state: valuesOf
     })
   }
 }
@@ -245,7 +256,10 @@ export class OwnMachine extends Group implements MachineGroup {
     const { client } = this.parts
     this.parts.allow('read')
     return watch<WatchedCommand, unknown>({
-      ...{ client, ...watchOf(options), shown: toWatchedCommand, state: (state) => state }
+      client,
+      ...watchOf(options),
+      shown: toWatchedCommand,
+      state: (state) => state
     })
   }
 }

@@ -163,7 +163,11 @@ export class ConsensusGroups implements OrderingGroups {
     this.#keepers.push(new LeaseExpirer(replica, clock))
     this.#tellLeaders(name, replica)
     const parts: GroupComponents = {
-      ...{ name, self, client, replica, clock },
+      name,
+      self,
+      client,
+      replica,
+      clock,
       allow: (action) => {
         const refusal = this.#components.refusalOfOwn(action, name)
         if (refusal !== undefined) throw refusal

@@ -139,17 +139,15 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     const { clock, rng, messageBuilder, order, serve, arrivals, orphaned, lost } = this.#components
     const association = new Association(
       {
-        ...{
-          clock,
-          messageBuilder,
-          order,
-          serve,
-          arrivals,
-          orphaned,
-          lost,
-          alarm: this.#alarm,
-          waiting: this.#waiting
-        },
+        clock,
+        messageBuilder,
+        order,
+        serve,
+        arrivals,
+        orphaned,
+        lost,
+        alarm: this.#alarm,
+        waiting: this.#waiting,
         random: () => rng.random(),
         socket: { largest: this.#socket!.largest, send: (datagram, to) => this.#socket?.send(datagram, to) },
         carry: (content) => link.send(Kind.content, content, true)

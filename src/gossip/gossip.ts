@@ -58,7 +58,9 @@ export class GossipDriver implements LinkHandler {
     const refused = (peer: string, reason: RefusalReason): void => this.#refused(peer, reason)
     this.#arrivals = new RumourValidator({ host, clock, skew, refused, heard: (packet) => this.#machine.heard(packet) })
     this.#outbox = new RumourOutbox({
-      ...{ host, clock, rng },
+      host,
+      clock,
+      rng,
       living: (life) => ({
         bytes: this.#machine.bytesOf(host.peer, life),
         oldest: this.#machine.oldestOf(host.peer, life)

@@ -73,7 +73,9 @@ export class Maps {
       throw new MeshError('ERR_LIMIT', `A node can have at most ${MAX_MAPS} open maps. Close one first.`)
     const map = new SharedMap(id, {
       newWriter: () => `${host.peer}/${randomIncarnation(rng)}`,
-      ...{ now: () => clock.now(), random: () => rng.random(), store: durable ? store() : undefined },
+      now: () => clock.now(),
+      random: () => rng.random(),
+      store: durable ? store() : undefined,
       changed: (map) => this.#change(map),
       closed: (map) => this.#close(map)
     })

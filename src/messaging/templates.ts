@@ -161,7 +161,16 @@ export class Templates {
     const plain = delivery === 'at-least-once' && acknowledged && !guarantee.numbered
     const { numbered, durable } = guarantee
     return {
-      ...{ attributes, name, destination: destinationOf(name), flow, peer, instance, lane, ordering, group, plain },
+      attributes,
+      name,
+      destination: destinationOf(name),
+      flow,
+      peer,
+      instance,
+      lane,
+      ordering,
+      group,
+      plain,
       delivery,
       timeout,
       lease: guarantee.lease,

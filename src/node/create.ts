@@ -44,8 +44,12 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
   const config = { ...given, security: { ...security, passphrase: undefined } }
   const logging = withDefaultLogger(config, config.name ?? identity.peer.slice(-8))
   const network = await createLibp2pNetwork({
-    ...{ identity, listen: config.listen, relay: config.relay, nat: config.nat },
-    ...{ privateNetwork: config.privateNetwork, gate: config.security.connections },
+    identity,
+    listen: config.listen,
+    relay: config.relay,
+    nat: config.nat,
+    privateNetwork: config.privateNetwork,
+    gate: config.security.connections,
     tcp: config.transports.tcp,
     quic: config.transports.quic
   })
@@ -53,7 +57,14 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
   const gateways = gatewaysOf(config, systemRng)
   const tracer = await openTracer(config, { network, clock: systemClock, rng: systemRng })
   const world = {
-    ...{ tracer, network, gateways, rules, datagrams: udp, clock: systemClock, rng: systemRng, busy: busyTime },
+    tracer,
+    network,
+    gateways,
+    rules,
+    datagrams: udp,
+    clock: systemClock,
+    rng: systemRng,
+    busy: busyTime,
     logging,
     identity: new HostKey(seedOf(identity))
   }

@@ -44,7 +44,11 @@ export class Lifecycle {
     const parts = this.#parts
     const { atlas, registry, foreign, host, name, clock, emit } = parts
     const inside: GatewayComponents = {
-      ...{ peer: host.peer, name, clock, hosts: foreign, emit },
+      peer: host.peer,
+      name,
+      clock,
+      hosts: foreign,
+      emit,
       gate: parts.world.network.gate,
       guest: (name, origin) => parts.agents.guest(name, origin),
       agents: (name) => atlas.locations(name, registry),

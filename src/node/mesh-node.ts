@@ -82,14 +82,15 @@ export class MeshNode implements Node {
     const hosts = (agent: string): boolean => services.registry.has(agent)
     this.keys = agentKeys(services.keys, hosts, () => this.#assertRunning())
     this.gossip = gossipOf({
-      ...{ driver: services.gossip, messageBuilder: services.messageBuilder, clock: services.clock, peer },
-      ...{
-        policy: services.policy,
-        sealer: services.sealing.sealer,
-        unsealing: services.unsealing,
-        readers: services.readers,
-        authority: services.authority
-      },
+      driver: services.gossip,
+      messageBuilder: services.messageBuilder,
+      clock: services.clock,
+      peer,
+      policy: services.policy,
+      sealer: services.sealing.sealer,
+      unsealing: services.unsealing,
+      readers: services.readers,
+      authority: services.authority,
       running: () => this.#assertRunning()
     })
     this.explain = explainer(services)

@@ -14,7 +14,11 @@ export async function openTracer(
   const { peer } = network.host
   const tracer = new OpenTelemetryTracer({
     ...(await openExporter(tracing.exporter)),
-    ...{ sample: tracing.sample, clock, rng, name: name ?? peer.slice(-8), peer }
+    sample: tracing.sample,
+    clock,
+    rng,
+    name: name ?? peer.slice(-8),
+    peer
   })
   if (tracer.surroundings !== undefined) setAmbientContext(tracer.surroundings)
   return tracer

@@ -134,7 +134,9 @@ export class Services {
     const telling = { counters, coalescer, emit }
     const work = (this.work = new AgentMetrics(clock, config.observability.listen !== undefined))
     const authority = (this.authority = new Authorizer(config.authority, world.rules, {
-      ...{ self: host.peer, clock, ...telling },
+      self: host.peer,
+      clock,
+      ...telling,
       isRevoked: (peer) => this.keys.isRevoked(peer),
       hasRevoked: () => this.keys.hasRevoked,
       zoneOf: (peer) => (peer === host.peer ? config.zone : this.membership.member(peer)?.record.zone)
@@ -151,7 +153,9 @@ export class Services {
     const { broadcast } = overlay
     new OverlayRelay({ host, clock, rng, relay: config.relay, neighbours: () => overlay.neighbours })
     const directory = (this.directory = createDirectory({
-      ...{ host, routing: network.routing, clock },
+      host,
+      routing: network.routing,
+      clock,
       ownRecord: () => membership.signedRecord(host.peer)
     }))
     whenNeeded(membership, () => directory.start())
@@ -162,7 +166,12 @@ export class Services {
     const distance = createDistances(ground, membership)
     const paths = (this.paths = createPaths(ground, links, distance))
     const resolver = createResolver(ground, {
-      ...{ router, membership, directory, counters, foreign, claims: authority },
+      router,
+      membership,
+      directory,
+      counters,
+      foreign,
+      claims: authority,
       unbelieved: (name) => atlas.unbelieved(name)
     })
 
@@ -182,19 +191,38 @@ export class Services {
     })
     const registry = (this.registry = createRegistry(ground, {
       offers,
-      ...{ ...telling, shedder, authority, policy, keys: () => this.keys }
+      ...telling,
+      shedder,
+      authority,
+      policy,
+      keys: () => this.keys
     }))
     const keys = (this.keys = createKeys(ground, {
-      ...{ links, membership, registry, store, counters, coalescer, authority }
+      links,
+      membership,
+      registry,
+      store,
+      counters,
+      coalescer,
+      authority
     }))
     const messageBuilder = (this.messageBuilder = createMessageBuilder(ground, links, distance))
     const alarm = (this.alarm = new TimerQueue(clock, (context) => context.late?.(), true))
     const consensus = (this.consensus = createConsensus(ground, {
-      ...{ links, membership, registry, persistence, events, agents: () => this.agents, authority }
+      links,
+      membership,
+      registry,
+      persistence,
+      events,
+      agents: () => this.agents,
+      authority
     }))
 
     this.sequencer = new Sequencer({
-      ...{ clock, gapTimeout: config.limits.totalGapTimeout, emit, deliver: registry.deliver }
+      clock,
+      gapTimeout: config.limits.totalGapTimeout,
+      emit,
+      deliver: registry.deliver
     })
     const receiver = (this.receiver = new IdempotentReceiver({
       store,
@@ -208,7 +236,12 @@ export class Services {
     const losses = lossesOf(counters, emit)
     const orphaned = (reason: MeshError): void => handling.orphaned(reason)
     const pointToPoint = (this.pointToPoint = new PointToPoint({
-      ...{ clock, turn: links.turn, deliver: registry.deliver, order, orphaned, ...losses },
+      clock,
+      turn: links.turn,
+      deliver: registry.deliver,
+      order,
+      orphaned,
+      ...losses,
       cancelled: () => handling.abortCancelled(),
       recognise: (inbound) => receiver.receive(inbound)
     }))
@@ -216,14 +249,36 @@ export class Services {
     links.register(pointToPoint)
     links.register(requests)
     this.datagrams = createDatagrams(ground, {
-      ...{ links, membership, order, messageBuilder, registry, counters, late: losses.late, orphaned }
+      links,
+      membership,
+      order,
+      messageBuilder,
+      registry,
+      counters,
+      late: losses.late,
+      orphaned
     })
     const sent = (this.sent = new SentLog((peer) =>
       peer === host.peer ? 'local' : (foreign.at(peer)?.transport ?? host.transportTo(peer) ?? 'tcp')
     ))
     const { forwarder, delivery, caller, pools } = createSending(ground, {
-      ...{ links, roads: this.roads, router, resolver, messageBuilder, foreign, paths, pointToPoint, requests, order },
-      ...{ registry, receiver, groups: consensus, policy, sent, store, asked: work.asked },
+      links,
+      roads: this.roads,
+      router,
+      resolver,
+      messageBuilder,
+      foreign,
+      paths,
+      pointToPoint,
+      requests,
+      order,
+      registry,
+      receiver,
+      groups: consensus,
+      policy,
+      sent,
+      store,
+      asked: work.asked,
       lost: (inbound, error) => lost(telling, inbound.target, inbound, error),
       feed: (pipeline, item) => this.pipelines.get(pipeline).send(item)
     })
@@ -232,13 +287,26 @@ export class Services {
     this.pools = pools
 
     const pubsub = (this.pubsub = createPublishSubscribe(ground, {
-      ...{ broadcast, links, membership, order, router, counters, authority, policy, sent },
-      ...{ lineage: messageBuilder.lineage, atMostOnce: delivery, groups: consensus },
-      ...{ spills: () => persistence.spills, unsealing: () => this.unsealing }
+      broadcast,
+      links,
+      membership,
+      order,
+      router,
+      counters,
+      authority,
+      policy,
+      sent,
+      lineage: messageBuilder.lineage,
+      atMostOnce: delivery,
+      groups: consensus,
+      spills: () => persistence.spills,
+      unsealing: () => this.unsealing
     }))
     const sealing = (this.sealing = createSealing(ground, { links, membership, keys, readers, authority }))
     const unsealing = (this.unsealing = new Unsealer({
-      ...{ clock, opener: sealing.opener, policy },
+      clock,
+      opener: sealing.opener,
+      policy,
       refused: (peer, reason) =>
         coalescer.note(`refused ${reason} ${peer}`, 0, (count) => emit({ kind: 'refused', peer, reason, count }))
     }))
@@ -248,21 +316,32 @@ export class Services {
 
     const agents = (this.agents = createAgents(ground, {
       offers,
-      ...{
-        membership,
-        directory,
-        registry,
-        atlas,
-        messageBuilder,
-        alarm,
-        handling,
-        shedder,
-        resolver,
-        router,
-        delivery
-      },
-      ...{ caller, pubsub, sealing, unsealing, readers, keys, counters, coalescer, forwarder, persistence },
-      ...{ consensus, policy, authority, sent, work }
+      membership,
+      directory,
+      registry,
+      atlas,
+      messageBuilder,
+      alarm,
+      handling,
+      shedder,
+      resolver,
+      router,
+      delivery,
+      caller,
+      pubsub,
+      sealing,
+      unsealing,
+      readers,
+      keys,
+      counters,
+      coalescer,
+      forwarder,
+      persistence,
+      consensus,
+      policy,
+      authority,
+      sent,
+      work
     }))
     this.load = world.busy && new LoadReporter(membership, clock, world.busy, random)
     this.pipelines = createPipelines(ground, { messageBuilder, router, agents, caller, delivery, policy, sent })

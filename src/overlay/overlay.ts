@@ -51,7 +51,9 @@ export class OverlayDriver {
     this.#plumtree = new PlumtreeBroadcast({ links, clock })
     this.broadcast = new OverlayBroadcast(broadcast, this.#plumtree, clock)
     this.#neighbours = new NeighbourManager({
-      ...{ host, links, clock },
+      host,
+      links,
+      clock,
       addressesOf: (peer) => membership.member(peer)?.record.addresses,
       up: (peer) => this.#plumtree.neighbourUp(peer, this.#fanout),
       down: (peer) => this.#plumtree.neighbourDown(peer),

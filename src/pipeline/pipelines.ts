@@ -51,7 +51,12 @@ export class Pipelines {
     const { port, clock, rng, record } = this.#options
     const letters: LostItem[] = []
     const driver = new PipelineDriver({
-      ...{ ...plan, id, port, clock, rng, record },
+      ...plan,
+      id,
+      port,
+      clock,
+      rng,
+      record,
       events: (event) => this.#tell(event, letters)
     })
     try {

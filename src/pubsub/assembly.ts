@@ -111,25 +111,49 @@ export class PubSubAssembly {
     const routes = new TopicRoutes(view, clock, limits)
     const epoch = membership.self.incarnation
     const wide = (this.#wide = new BroadcastPublisher({
-      ...{ host, broadcast, clock, outbound, window, limits, stats, epoch },
+      host,
+      broadcast,
+      clock,
+      outbound,
+      window,
+      limits,
+      stats,
+      epoch,
       failed: (error) => incidents.undelivered('', (error as { code?: string }).code ?? 'broadcast')
     }))
     const announcer = new InterestAnnouncer(membership, clock, this.#stopped.signal)
     const assuring = (this.#reliablePublisher = new ReliablePublisher({
-      ...{ clock, view, outbound, limits, stats, epoch },
+      clock,
+      view,
+      outbound,
+      limits,
+      stats,
+      epoch,
       log: () => this.logs.log
     }))
     const lost = (publisher: string, channel: number | undefined, packets: number | undefined) =>
       emit({ kind: 'lost', publisher, channel, packets })
     const arrivals = new PublicationDispatcher(order, stats, admission)
     const reliable = (this.#reliableReceiver = new ReliableReceiver({
-      ...{ arrivals, clock, view, local: reliableLocal, pressure: patience, stats, publishers: limits.publishers },
+      arrivals,
+      clock,
+      view,
+      local: reliableLocal,
+      pressure: patience,
+      stats,
+      publishers: limits.publishers,
       lost: (publisher, batches) => lost(publisher, undefined, batches),
       repair: (subscription, gap) => this.logs.repair(subscription, gap),
       replica: limits.log.replica
     }))
     const logs = (this.logs = new LogManager({
-      ...{ clock, membership, outbound, admission, limits: limits.log, coalescer, emit },
+      clock,
+      membership,
+      outbound,
+      admission,
+      limits: limits.log,
+      coalescer,
+      emit,
       report: components.report ?? (() => {}),
       streamed: (publisher, pattern, epoch) => reliable.replica(publisher, pattern, epoch),
       open: () => this.publisher.pump(),
@@ -137,7 +161,14 @@ export class PubSubAssembly {
     }))
     const shared = { self, queues, clock, view, local, reliableLocal, acknowledgements, outbound, limits, stats }
     const publisher = (this.publisher = new Publisher({
-      ...{ ...shared, codec, order, routes, window, wide, reliable: assuring, logs }
+      ...shared,
+      codec,
+      order,
+      routes,
+      window,
+      wide,
+      reliable: assuring,
+      logs
     }))
     this.ordered = ordering && new OrderedPublications({ ...shared, ordering, publisher, coalescer, emit, membership })
     this.evidence = new PublishAckTracker({
@@ -151,13 +182,38 @@ export class PubSubAssembly {
     this.#receiver = new PubSubReceiver({
       prefetchKeys: (peer) => components.prefetchKeys?.(peer, this.subscriptions.unread(peer)),
       queueMembers,
-      ...{ ...shared, host, order, arrivals, admission, channels, pressure, wide, reliable, assuring, logs },
-      ...{ freshness: this.freshness, incidents, lost }
+      ...shared,
+      host,
+      order,
+      arrivals,
+      admission,
+      channels,
+      pressure,
+      wide,
+      reliable,
+      assuring,
+      logs,
+      freshness: this.freshness,
+      incidents,
+      lost
     })
     this.subscriptions = new Subscriptions({
       queueMembers,
-      ...{ components, limits, admission, local, reliableLocal, channels, pressure, patience, reliable, logs },
-      ...{ coalescer, announcer, evidence: this.evidence, ordered: this.ordered, stopped: this.#stopped.signal }
+      components,
+      limits,
+      admission,
+      local,
+      reliableLocal,
+      channels,
+      pressure,
+      patience,
+      reliable,
+      logs,
+      coalescer,
+      announcer,
+      evidence: this.evidence,
+      ordered: this.ordered,
+      stopped: this.#stopped.signal
     })
     this.drain = new Drain({
       ...shared,

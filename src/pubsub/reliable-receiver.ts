@@ -62,7 +62,10 @@ export class ReliableReceiver {
     this.#c = components
     const { clock, local, lost, repair } = components
     this.repair = new ReliableRepair({
-      ...{ clock, local, lost, repair },
+      clock,
+      local,
+      lost,
+      repair,
       inbound: (publisher) => this.#inbound.get(publisher),
       repaired: (publisher) => this.#scheduleAck(publisher)
     })

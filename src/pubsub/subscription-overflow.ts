@@ -84,7 +84,11 @@ export function subscriptionOverflow(components: SubscriptionOverflowComponents)
 function redirectOverrides({ trace, qos }: Message, peer: string | undefined, now: number): SendOverrides {
   const deadline = qos?.deadline
   return {
-    ...{ id: undefined, parent: trace, key: undefined, timeout: undefined, signal: undefined },
+    id: undefined,
+    parent: trace,
+    key: undefined,
+    timeout: undefined,
+    signal: undefined,
     constraints: peer === undefined ? undefined : { peer },
     extra: deadline === undefined ? undefined : { deadline },
     ttl: deadline === undefined ? undefined : Math.max(0, deadline - now)

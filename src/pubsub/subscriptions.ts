@@ -123,8 +123,13 @@ export class Subscriptions {
   #openAtMostOnce(...[pattern, options, limits, owner, closed]: SubscriptionComponents): LocalSubscription {
     const { codec, emit, clock, overflow } = this.#components.components
     const subscription = new LocalSubscription(pattern, options, limits, owner, {
-      ...{ overflow, stopping: () => this.#components.stopped.aborted },
-      ...{ codec, emit, clock, pressure: this.#components.pressure, coalescer: this.#components.coalescer },
+      overflow,
+      stopping: () => this.#components.stopped.aborted,
+      codec,
+      emit,
+      clock,
+      pressure: this.#components.pressure,
+      coalescer: this.#components.coalescer,
       closed: (subscription) => {
         this.#components.local.remove(subscription)
         void this.#components.ordered?.leave(subscription)

@@ -89,8 +89,11 @@ export class UnsealedSubscription implements Subscription {
     const stats = this.#inner.stats()
     const delivered = stats.delivered - filtered - filterErrors - refused
     return {
-      ...{ ...stats, delivered, filtered: stats.filtered + filtered },
-      ...{ filterErrors: stats.filterErrors + filterErrors, malformed: stats.malformed + refused }
+      ...stats,
+      delivered,
+      filtered: stats.filtered + filtered,
+      filterErrors: stats.filterErrors + filterErrors,
+      malformed: stats.malformed + refused
     }
   }
 

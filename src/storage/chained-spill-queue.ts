@@ -23,7 +23,9 @@ export class ChainedSpillQueue<T> implements Spill<T> {
       if (this.#left.delete(queue)) drained(queue)
     }
     const queue = open<T>({
-      ...{ stored: () => {}, failed: () => {}, lost: (records, error) => this.#host.lost(records, error) },
+      stored: () => {},
+      failed: () => {},
+      lost: (records, error) => this.#host.lost(records, error),
       opened: (left) => {
         if (left === 0) end()
         else this.#host.opened(left)

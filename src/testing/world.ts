@@ -87,7 +87,12 @@ export class World {
     const disk = this.#diskOf(label)?.attach(clock)
     const marks = disk?.folder('groups')
     return {
-      ...{ network: { host, broadcast, routing }, datagrams, clock, rng, disk, marks },
+      network: { host, broadcast, routing },
+      datagrams,
+      clock,
+      rng,
+      disk,
+      marks,
       identity: new HostKey(identity.secret),
       address: addressOf(identity)
     }

@@ -115,8 +115,14 @@ describe('durable messages over loopback, with data folders', () => {
     assert.deepEqual(
       { ...told, at: 0, message: '' },
       {
-        ...{ at: 0, kind: 'dead-letter', id: receipt.id, agent: 'worker', code: 'ERR_MAX_RETRIES', message: '' },
-        ...{ attempts: 3, kept: true }
+        at: 0,
+        kind: 'dead-letter',
+        id: receipt.id,
+        agent: 'worker',
+        code: 'ERR_MAX_RETRIES',
+        message: '',
+        attempts: 3,
+        kept: true
       }
     )
     await end(first)

@@ -24,7 +24,9 @@ describe('attack: who should not get through a TLS handshake', function () {
 
   const at = (file: string): string => join(folder.path, file)
   const trust = async (name: string) => ({
-    ...{ ...(await authority.issue(name, HOSTS, 9)), ca: at(AUTHORITY.cert), crl: at(AUTHORITY.crl) }
+    ...(await authority.issue(name, HOSTS, 9)),
+    ca: at(AUTHORITY.cert),
+    crl: at(AUTHORITY.crl)
   })
   const credentials = async (name: string): Promise<ConnectionOptions> => {
     const [cert, key, ca] = await Promise.all(

@@ -46,8 +46,13 @@ describe('attack: a peer that poisons the hash table, or asks it without end', (
   async function forgedRecord(peer: string): Promise<Uint8Array> {
     const incarnation = Date.now()
     const bytes = encodeRecord({
-      ...{ peer, name: 'forged', region: undefined, zone: undefined, addresses: ['/ip4/127.0.0.1/tcp/9'] },
-      ...{ incarnation, expires: incarnation + 3_600_000 }
+      peer,
+      name: 'forged',
+      region: undefined,
+      zone: undefined,
+      addresses: ['/ip4/127.0.0.1/tcp/9'],
+      incarnation,
+      expires: incarnation + 3_600_000
     })
     const forger = await generateKeyPair('Ed25519')
     return encodeSignedRecord(bytes, await forger.sign(signingInput(bytes)))

@@ -5,7 +5,9 @@ import type { Metric } from '../../src/index.ts'
 /** One agent of which so much was handled, and that took so long. */
 function metrics(handled: number, seconds: number): Metric[] {
   const each = (name: string, ...values: [labels: Record<string, string>, value: number][]): Metric => ({
-    ...{ name, type: 'counter', help: '' },
+    name,
+    type: 'counter',
+    help: '',
     values: values.map(([labels, value]) => ({ labels, value }))
   })
   const [message, request] = ['message', 'request'].map((kind) => ({ agent: 'message', kind }))

@@ -15,7 +15,9 @@ describe('runtime/datagram: with a peer that closes its link', () => {
     }
     const socket = { local: { address: '192.0.2.1', port: 1 }, largest: 1_472, close: async () => {} }
     const driver = new DatagramDriver({
-      ...{ rng, links: { register: () => {}, to }, datagrams: { bind: async () => socket } },
+      rng,
+      links: { register: () => {}, to },
+      datagrams: { bind: async () => socket },
       clock: { monotonic: () => now, after: () => ({ cancel: () => {} }) },
       membership: { set: () => {}, member: () => ({ entries: new Map([[ENTRY, {}]]) }) }
     } as unknown as DatagramComponents)

@@ -45,7 +45,10 @@ export class InterceptedPair {
         socket.send = (bytes, to) => this.meddle(bytes, (some) => send(some, to), to)
         const seemsFrom = (source: To): To => this.seemsFrom(source)
         return {
-          ...{ local: socket.local, largest: socket.largest, send: socket.send, close: () => socket.close() },
+          local: socket.local,
+          largest: socket.largest,
+          send: socket.send,
+          close: () => socket.close(),
           get onDatagram() {
             return socket.onDatagram
           },

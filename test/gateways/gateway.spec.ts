@@ -20,7 +20,10 @@ class Shop implements Gateway {
     const has = ({ target }: Inbound | ServedCall): boolean => target === 'till' || target === 'backroom'
     const nobody = (): MeshError => new MeshError('ERR_NO_RESPONDERS', 'nobody')
     inside.hosts.up({
-      ...{ peer: SHOP, transport: 'erlang', region: undefined, zone: undefined },
+      peer: SHOP,
+      transport: 'erlang',
+      region: undefined,
+      zone: undefined,
       deliver: (inbound) => {
         if (!has(inbound)) return inbound.refuse(nobody())
         this.taken.push(inbound.message.data)

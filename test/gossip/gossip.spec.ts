@@ -34,8 +34,15 @@ describe('the gossip of a node', () => {
       const told: GossipEvent[] = []
       const store = createMemoryStore()
       const gossip = new GossipDriver({
-        ...{ host, links, broadcast, membership, clock: place.clock, rng: place.rng, codec },
-        ...{ store: () => store, emit: (event) => void told.push(event) }
+        host,
+        links,
+        broadcast,
+        membership,
+        clock: place.clock,
+        rng: place.rng,
+        codec,
+        store: () => store,
+        emit: (event) => void told.push(event)
       })
       const heard: unknown[] = []
       void (async () => {

@@ -115,7 +115,8 @@ describe('certificates of a node that runs', function () {
     assert.equal((await agent.request({ name: 'who', peer: url }, 1)).data, 'desk.example')
     const missing = { ...http2, peers: { [url]: { ...desk, ca: at('nowhere') } } }
     await assert.rejects(createNode({ transports: { http2: missing } }), {
-      ...{ code: 'ERR_CONFIG', details: { key: `transports.http2.peers.${url}.ca` } }
+      code: 'ERR_CONFIG',
+      details: { key: `transports.http2.peers.${url}.ca` }
     })
   })
 

@@ -74,7 +74,12 @@ describe('agents of any language, over HTTP/2', () => {
       assert.deepEqual(
         { ...JSON.parse(receipt!), peer: '' },
         {
-          ...{ id: 'c1', status: 'delivered', attempts: 1, transport: 'local', route: 'local', peer: '' }
+          id: 'c1',
+          status: 'delivered',
+          attempts: 1,
+          transport: 'local',
+          route: 'local',
+          peer: ''
         }
       )
       assert.deepEqual(

@@ -12,7 +12,9 @@ const callers = new Map<TransportMode, Agent>()
 export async function open(_: Node, road: TransportMode, address: string, bootstrap: string[]): Promise<string[]> {
   const spoken = road === 'tcp' || road === 'quic' ? [road] : (['tcp', 'quic'] as const)
   const node = await createNode({
-    ...{ name: road, bootstrap, listen: spoken.map((one) => `/ip4/${address}/${LISTEN[one]}`) },
+    name: road,
+    bootstrap,
+    listen: spoken.map((one) => `/ip4/${address}/${LISTEN[one]}`),
     transports: { tcp: road !== 'quic', quic: road !== 'tcp' }
   })
   nodes.set(road, node)

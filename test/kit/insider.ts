@@ -29,7 +29,10 @@ export async function insiderAmong(nodes: readonly Node[], options: NodeOptions 
   const network = await createLibp2pNetwork({ identity, listen: config.listen })
   const events: NodeEvent[] = []
   const services = new Services(config, {
-    ...{ network, clock: systemClock, rng: systemRng, identity: new HostKey(seedOf(identity)) },
+    network,
+    clock: systemClock,
+    rng: systemRng,
+    identity: new HostKey(seedOf(identity)),
     log: (event) => events.push(event)
   })
   const lifecycle = new Lifecycle(services)

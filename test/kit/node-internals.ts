@@ -27,7 +27,11 @@ export async function openInternals(options: NodeOptions = {}): Promise<NodeInte
   const services = new Services(config, { network, identity: host, clock, rng: systemRng })
   const node = new MeshNode(config, services, network.libp2p)
   const insides: NodeInternals = {
-    ...{ node, services, host, peer: identity.peer, clock },
+    node,
+    services,
+    host,
+    peer: identity.peer,
+    clock,
     [Symbol.asyncDispose]: () => node.stop({ drain: false })
   }
   await node.start()

@@ -7,7 +7,10 @@ describe('calls of pipelines', () => {
   it('share what they have in common, which is forgotten once there were many others', async () => {
     const templates: Template[] = []
     const parts = {
-      ...{ self: 'self', lineage: 'lineage', limits: resolveConfig({}).limits, protect: () => undefined },
+      self: 'self',
+      lineage: 'lineage',
+      limits: resolveConfig({}).limits,
+      protect: () => undefined,
       caller: { request: async (template: Template) => void templates.push(template) }
     }
     const port = pipelineCalls(parts as unknown as PipelineCallsComponents)

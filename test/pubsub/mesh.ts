@@ -183,8 +183,13 @@ export async function createTestMesh(count: number, options: TestMeshOptions = {
       rng: place.rng,
       formats: ['messagepack'],
       limits: {
-        ...{ queueBytes: 2 ** 23, window, maxFrame: 2 ** 24, streamsPerPeer: 16 },
-        ...{ handshakeTimeout: 5_000, readTimeout: 10_000, idleTimeout: 60_000 }
+        queueBytes: 2 ** 23,
+        window,
+        maxFrame: 2 ** 24,
+        streamsPerPeer: 16,
+        handshakeTimeout: 5_000,
+        readTimeout: 10_000,
+        idleTimeout: 60_000
       },
       onEvent: () => {},
       onHeard: () => {}
@@ -226,7 +231,11 @@ let serial = 0
 
 export function message(topic: string, data: unknown): Message {
   return {
-    ...{ specversion: '1.0', id: `m-${++serial}`, source: '/test', type: 'test', time: '2026-01-01T00:00:00.000Z' },
+    specversion: '1.0',
+    id: `m-${++serial}`,
+    source: '/test',
+    type: 'test',
+    time: '2026-01-01T00:00:00.000Z',
     data,
     routing: { pattern: 'publish-subscribe', topic }
   } as Message

@@ -12,13 +12,22 @@ describe('what is remembered of publishers', () => {
   it('holds no link that is closed, nor the connection behind it', async () => {
     const time = new VirtualTime()
     const receiver = new ReliableReceiver({
-      ...{ clock: time.clock(), local: new LocalSubscriptions<ReliableSubscription>(1), publishers: 10 },
-      ...{ view: { incarnationOf: () => 1 }, replica: { messages: 1, bytes: 1 } },
-      ...{ pressure: { on: () => false }, arrivals: { holds: () => false } }
+      clock: time.clock(),
+      local: new LocalSubscriptions<ReliableSubscription>(1),
+      publishers: 10,
+      view: { incarnationOf: () => 1 },
+      replica: { messages: 1, bytes: 1 },
+      pressure: { on: () => false },
+      arrivals: { holds: () => false }
     } as unknown as ReliableReceiverComponents)
     const place = { log: 1, began: 0, before: 0, last: 0, interest: 0, numbers: new Uint8Array(0) }
     const told = encodeNumbered({
-      ...{ epoch: 1, stream: 1, lowest: 1, number: 0, token: 0, batch: new Uint8Array(0) },
+      epoch: 1,
+      stream: 1,
+      lowest: 1,
+      number: 0,
+      token: 0,
+      batch: new Uint8Array(0),
       ...place
     })
     const heard = () => {

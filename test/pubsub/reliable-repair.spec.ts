@@ -16,7 +16,11 @@ describe('what the streams of publishers that are gone have left out', () => {
     const inbound = { reached: { life: 1, log: 1, sequence: 7, time: 0 }, ahead: undefined } as ReliableInbound
     let searches = 0
     const repair = new ReliableRepair({
-      ...{ clock, local, inbound: () => inbound, lost: () => {}, repaired: () => {} },
+      clock,
+      local,
+      inbound: () => inbound,
+      lost: () => {},
+      repaired: () => {},
       repair: async (_, { after }) => {
         searches++
         return after

@@ -47,7 +47,10 @@ describe('what a full subscription redirects', () => {
       const shop = await mesh.nodes[0]!.agent('shop')
       const maxQueue = { messages: 1 }
       await using orders = shop.subscribe('orders', {
-        ...{ overflow: 'redirect', redirect: 'relief', highWatermark: 1, maxQueue }
+        overflow: 'redirect',
+        redirect: 'relief',
+        highWatermark: 1,
+        maxQueue
       })
       await orders.ready
       for (let i = 0; i < 10; i++) await shop.publish('orders', i, { ttl: 500 })

@@ -11,7 +11,9 @@ const policy = [
 describe('a policy of protection', () => {
   it('is kept by whatever its node says: pipelines, real-time messages, publications', async () => {
     await using mesh = await createMesh({
-      ...{ nodes: [{ security: { policy } }, { security: { policy } }], seed: 4, datagrams: true }
+      nodes: [{ security: { policy } }, { security: { policy } }],
+      seed: 4,
+      datagrams: true
     })
     const [here, there] = mesh.nodes as [Node, Node]
     const heard: Message[] = []

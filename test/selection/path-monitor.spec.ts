@@ -22,7 +22,10 @@ async function ground(latency: readonly [number, number], own: readonly Connecti
   const changes: PathChange[] = []
   const { host } = a.place.network
   const paths = new PathMonitor({
-    ...{ host, links: a.table, clock: a.place.clock, own: new Set(own) },
+    host,
+    links: a.table,
+    clock: a.place.clock,
+    own: new Set(own),
     distance: () => 'near',
     changed: (change) => changes.push(change)
   })
@@ -145,8 +148,13 @@ describe('the paths to a peer', () => {
     let answering = true
     const late: (() => void)[] = []
     const linkOver = (transport: string) => ({
-      ...{ peer: 'b', direction: 'outbound', ofAgents: true, lane: 'control', attached: true },
-      ...{ lastActive: clockwork.now, carried: clockwork.now },
+      peer: 'b',
+      direction: 'outbound',
+      ofAgents: true,
+      lane: 'control',
+      attached: true,
+      lastActive: clockwork.now,
+      carried: clockwork.now,
       echo: () => {
         const ms = transport === 'quic' ? 5 : 20
         return answering ? Promise.resolve(ms) : new Promise<number>((resolve) => late.push(() => resolve(ms)))
@@ -159,8 +167,11 @@ describe('the paths to a peer', () => {
     }
     const changes: PathChange[] = []
     const paths = new PathMonitor({
-      ...{ host: { offers: () => [...TRANSPORTS], transportTo: () => 'tcp' }, links: links as unknown as LinkTable },
-      ...{ clock: { ...clock, now: () => clockwork.now }, own: new Set(TRANSPORTS), distance: () => 'near' },
+      host: { offers: () => [...TRANSPORTS], transportTo: () => 'tcp' },
+      links: links as unknown as LinkTable,
+      clock: { ...clock, now: () => clockwork.now },
+      own: new Set(TRANSPORTS),
+      distance: () => 'near',
       changed: (change) => changes.push(change)
     })
     const pass = async (ms: number, step = 250): Promise<void> => {

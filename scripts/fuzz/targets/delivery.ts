@@ -92,8 +92,13 @@ export const delivery: readonly Target[] = [
     write: framing.encodeHello,
     values: [
       {
-        ...{ version: 1, frames: 100, bytes: 100_000, maxFrame: 1 << 20, runtime: 'javascript' },
-        ...{ formats: ['messagepack'], compressions: ['gzip'] }
+        version: 1,
+        frames: 100,
+        bytes: 100_000,
+        maxFrame: 1 << 20,
+        runtime: 'javascript',
+        formats: ['messagepack'],
+        compressions: ['gzip']
       }
     ]
   }),
@@ -227,8 +232,18 @@ export const delivery: readonly Target[] = [
     write: pubsub.encodeNumbered,
     values: [
       {
-        ...{ epoch: 3, stream: 1, lowest: 1, number: 2, token: 4, log: 3, began: 0, before: 4, last: 6, interest: 1 },
-        ...{ numbers: bytes(1, 1), batch: messages }
+        epoch: 3,
+        stream: 1,
+        lowest: 1,
+        number: 2,
+        token: 4,
+        log: 3,
+        began: 0,
+        before: 4,
+        last: 6,
+        interest: 1,
+        numbers: bytes(1, 1),
+        batch: messages
       }
     ]
   }),
@@ -244,8 +259,15 @@ export const delivery: readonly Target[] = [
     write: log.encodeFetch,
     values: [
       {
-        ...{ reader: 1, turn: 2, publisher: 'peer', pattern: 'news.*', beginning: 'time', epoch: 3 },
-        ...{ value: 1_700, messages: 100, bytes: 10_000 }
+        reader: 1,
+        turn: 2,
+        publisher: 'peer',
+        pattern: 'news.*',
+        beginning: 'time',
+        epoch: 3,
+        value: 1_700,
+        messages: 100,
+        bytes: 10_000
       }
     ]
   }),

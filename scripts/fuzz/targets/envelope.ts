@@ -16,15 +16,28 @@ import { type Target, target } from './target.ts'
 const data = { at: new Date(7), total: 12n, list: [1, 2.5, 'text', null], set: new Set([1]), bytes: new Uint8Array(3) }
 const security = { principal: 'someone', signature: new Uint8Array(8) }
 const message: Message = createMessage({
-  ...{ source: '/agents/a', type: 'order.placed', subject: 'order-7', data, extensions: { tenant: 'blue' } },
-  ...{ security, routing: { key: 'k', hops: 1 }, qos: { deadline: 1_800_000_000_000 } }
+  source: '/agents/a',
+  type: 'order.placed',
+  subject: 'order-7',
+  data,
+  extensions: { tenant: 'blue' },
+  security,
+  routing: { key: 'k', hops: 1 },
+  qos: { deadline: 1_800_000_000_000 }
 })
 
 const lineage = 'a0123456789'
 const attributes = { source: '/agents/a', type: 'order.placed', lineage, routing: { priority: 'high' } } as const
 const outgoing: Outgoing = {
-  ...{ attributes, id: undefined, ms: 1_700_000_000_000, counter: 3, time: undefined, trace: undefined },
-  ...{ extra: undefined, code: DataCode.json, data: Buffer.from('{"a":1}') }
+  attributes,
+  id: undefined,
+  ms: 1_700_000_000_000,
+  counter: 3,
+  time: undefined,
+  trace: undefined,
+  extra: undefined,
+  code: DataCode.json,
+  data: Buffer.from('{"a":1}')
 }
 const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
 const sent: readonly Outgoing[] = [

@@ -20,7 +20,11 @@ const configuration: Configuration = { voters: ['a', 'b'], outgoing: ['c'], lear
 const replicas: readonly (readonly GroupMessage[])[] = [
   [
     {
-      ...{ ...group, kind: 'append', prevIndex: 8, prevTerm: 4, commit: 7 },
+      ...group,
+      kind: 'append',
+      prevIndex: 8,
+      prevTerm: 4,
+      commit: 7,
       entries: [
         { kind: 'command', data: bytes(1, 2, 3), index: 9, term: 4 },
         { kind: 'empty', index: 10, term: 5 },
@@ -34,8 +38,12 @@ const replicas: readonly (readonly GroupMessage[])[] = [
   [{ ...group, kind: 'timeout-now' }],
   [
     {
-      ...{ ...group, kind: 'snapshot', meta: { index: 11, term: 5, configuration } },
-      ...{ offset: 2, total: 9, data: bytes(4, 5) }
+      ...group,
+      kind: 'snapshot',
+      meta: { index: 11, term: 5, configuration },
+      offset: 2,
+      total: 9,
+      data: bytes(4, 5)
     }
   ],
   [{ ...group, kind: 'snapshot-reply', index: 11, received: 4 }],

@@ -14,29 +14,41 @@ import { frame, framed, type Target, target } from './target.ts'
 const peer = '12D3KooWPeer'
 const [incarnation, refutation, expires, version] = [1_700_000_000_000, 1, 1_700_000_600_000, 7]
 const member: OverlayRecord = {
-  ...{ peer, name: 'node', region: 'eu', zone: undefined, addresses: ['/ip4/10.0.0.1/tcp/4001'], incarnation, expires }
+  peer,
+  name: 'node',
+  region: 'eu',
+  zone: undefined,
+  addresses: ['/ip4/10.0.0.1/tcp/4001'],
+  incarnation,
+  expires
 }
 const signed = records.encodeSignedRecord(records.encodeRecord(member), new Uint8Array(64).fill(1))
 
 const claims: readonly OverlayMessage[] = [
   {
-    ...{ kind: 'digest', reply: true, complete: true, closed: false },
+    kind: 'digest',
+    reply: true,
+    complete: true,
+    closed: false,
     items: [{ peer, incarnation, refutation, state: 'alive', expires, version }]
   },
   { kind: 'summary', hash: 2 ** 40 },
   {
-    ...{ kind: 'delta', last: true },
+    kind: 'delta',
+    last: true,
     items: [
       {
-        ...{
-          peer,
-          incarnation,
-          refutation,
-          state: 'suspect',
-          accuser: 'other',
-          record: { record: member, blob: signed }
-        },
-        ...{ from: 0, to: 7, done: true, full: false, floor: 0 },
+        peer,
+        incarnation,
+        refutation,
+        state: 'suspect',
+        accuser: 'other',
+        record: { record: member, blob: signed },
+        from: 0,
+        to: 7,
+        done: true,
+        full: false,
+        floor: 0,
         entries: [
           { key: 'agent/echo', version: 3, value: { tags: ['a'] } },
           { key: 'agent/gone', version: 7, value: undefined }

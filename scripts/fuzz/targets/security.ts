@@ -58,7 +58,10 @@ const own = { sign: (input: Uint8Array) => sign(null, input, privateKey) }
 /** What signatures alone protect is taken apart before anything of it is proven. */
 const session = (opened: boolean): Session =>
   ({
-    ...{ protection: Protection.signed, opened, transcript: bytes(32), secret: undefined },
+    protection: Protection.signed,
+    opened,
+    transcript: bytes(32),
+    secret: undefined,
     own,
     peer: { algorithm, verification }
   }) as unknown as Session
@@ -100,7 +103,12 @@ export const security: readonly Target[] = [
     write: ({ proof }) => encodeProof(proof),
     inputs: [
       encodeProof({
-        ...{ certificate: bytes(9), context: bytes(5), signature: bytes(64), size: 2, index: 1, branch: bytes(32) },
+        certificate: bytes(9),
+        context: bytes(5),
+        signature: bytes(64),
+        size: 2,
+        index: 1,
+        branch: bytes(32),
         statement: { shared: '{"type":"t"}', own: '[1,2]', code: 1, data: bytes(3) }
       })
     ]

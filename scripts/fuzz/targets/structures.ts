@@ -23,8 +23,17 @@ function structure<T>(name: string, read: (value: unknown) => T, ...values: read
 
 const error = { name: 'Error', code: 'E_OWN', message: 'no', retryable: false }
 const stage = {
-  ...{ name: 'parse', agent: 'parser', in: 4, out: 3, failed: 1, retried: 0, skipped: 1, deadLettered: 0 },
-  ...{ queued: 0, running: 0, latency: { count: 3, p50: 1.5, p90: 2, p99: 3, max: 3 } }
+  name: 'parse',
+  agent: 'parser',
+  in: 4,
+  out: 3,
+  failed: 1,
+  retried: 0,
+  skipped: 1,
+  deadLettered: 0,
+  queued: 0,
+  running: 0,
+  latency: { count: 3, p50: 1.5, p90: 2, p99: 3, max: 3 }
 }
 const READERS = [readPunch, readRequest, readResponse]
 const addresses = [multiaddr('/ip4/55.0.0.1/tcp/4001')]
@@ -38,11 +47,19 @@ export const structures: readonly Target[] = [
     { status: 'lost', sequence: 5, reason: 'skipped', stage: 'parse', attempts: 3, error }
   ),
   structure('pipeline statistics', parsePipelineStats, {
-    ...{ id: 'orders', entered: 4, completed: 3, inFlight: 1, highWatermark: 4, stages: [stage] }
+    id: 'orders',
+    entered: 4,
+    completed: 3,
+    inFlight: 1,
+    highWatermark: 4,
+    stages: [stage]
   }),
   structure('rate-limits announcement', readRateEntry, { capacity: 10, refillRate: 0.5, burst: 20, life: 1, among: 7 }),
   structure('publish-subscribe interest', readInterest, {
-    ...{ pattern: 'news.*', delivery: 'at-least-once', count: 2, linked: false }
+    pattern: 'news.*',
+    delivery: 'at-least-once',
+    count: 2,
+    linked: false
   }),
   structure('publish-subscribe channels', (value) => [...readChannels(value)], [1, 2, 63]),
   target({

@@ -72,7 +72,9 @@ async function faults(play: SimulationRun, mesh: Mesh, parley: Parley): Promise<
   const { chance } = play
   const all = [...mesh.nodes.keys()]
   const storm = new FaultInjector(play, mesh, {
-    ...{ nodes: all.length, victims: chance.happens(0.5) ? all : [], together: [] },
+    nodes: all.length,
+    victims: chance.happens(0.5) ? all : [],
+    together: [],
     prepare: (i) => parley.chronicle.died(i),
     revive: (i) => parley.host(i)
   })

@@ -46,7 +46,9 @@ export const protectedMessages: Scenario = {
         return node.agent('worker', { receive })
       },
       options: () => ({
-        ...{ delivery: 'at-least-once', durable: chance.happens(0.7), maxRetries: MANY_RETRIES },
+        delivery: 'at-least-once',
+        durable: chance.happens(0.7),
+        maxRetries: MANY_RETRIES,
         ...anyProtection(chance)
       }),
       heard: ({ note }) =>

@@ -22,7 +22,8 @@ export const protectedTopics: Scenario = {
     const room = new PubsubWorkload(play, mesh, count, {
       protection: () => anyProtection(chance),
       // Few, so that several want each and it goes by gossip.
-      ...{ tokens: ['a'], depth: 2 }
+      tokens: ['a'],
+      depth: 2
     })
     for (let i = 0; i < 3; i++) await mesh.run(room.hire(chance.below(count)))
     for (let i = 0; i < 4; i++) await mesh.run(room.listen(chance.below(count)))

@@ -172,7 +172,11 @@ export class AgentManager {
     const { self, registry, clock } = this.#components
     const { name, inbox } = local
     return new PlacedAgent({
-      ...{ name, self, client, clock, inbox },
+      name,
+      self,
+      client,
+      clock,
+      inbox,
       up: () => {
         registry.add(local)
         return this.#announce(local, {})

@@ -53,8 +53,11 @@ function recordedSend(send: Node['post'], tracer: Tracer): Node['post'] {
 
 function sentFacts({ id, status, attempts, transport, peer }: Receipt): Attributes {
   return {
-    ...{ 'messaging.message.id': id, 'phoenix.status': status, 'phoenix.attempts': attempts },
-    ...{ 'phoenix.transport': transport, 'phoenix.peer': peer }
+    'messaging.message.id': id,
+    'phoenix.status': status,
+    'phoenix.attempts': attempts,
+    'phoenix.transport': transport,
+    'phoenix.peer': peer
   }
 }
 
@@ -64,5 +67,9 @@ function publishedFacts({ id, path, subscribers }: PublishResult): Attributes {
 
 const NO_SEND_OVERRIDES = {
   ...NOTHING,
-  ...{ key: undefined, constraints: undefined, ttl: undefined, timeout: undefined, signal: undefined }
+  key: undefined,
+  constraints: undefined,
+  ttl: undefined,
+  timeout: undefined,
+  signal: undefined
 }

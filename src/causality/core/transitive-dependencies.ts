@@ -24,8 +24,16 @@ export function publicationStamp(
     source: undefined
   }
   return {
-    ...{ epoch, number, previous, source, repeats: false, elsewhere: false, keeper: undefined },
-    ...{ changes: [...changes.slice(0, count), itself], count: count + 1, told: count + 1 }
+    epoch,
+    number,
+    previous,
+    source,
+    repeats: false,
+    elsewhere: false,
+    keeper: undefined,
+    changes: [...changes.slice(0, count), itself],
+    count: count + 1,
+    told: count + 1
   }
 }
 

@@ -62,7 +62,12 @@ export class ConsensusDriver implements LinkHandler {
     const { self, clock, rng, membership, claimants } = this.#components
     this.#server.open(group, replica)
     const client = new GroupClient({
-      ...{ group, self, clock, rng, members, replica },
+      group,
+      self,
+      clock,
+      rng,
+      members,
+      replica,
       isAlive: (peer) => membership.member(peer) !== undefined,
       claimants: () => claimants(group),
       send: (peer, name, calls) => this.#send(peer, name, calls),

@@ -112,7 +112,10 @@ export class GroupClient {
     if (this.#lostLeader && this.#members.voters.length === 1) this.#reportSeen(wait)
     try {
       const proposal: Proposal = {
-        ...{ part, body: cloneData(body), ask: undefined, settled: false },
+        part,
+        body: cloneData(body),
+        ask: undefined,
+        settled: false,
         resolve: (asked) => {
           if (this.#lostLeader && asked.index <= seen) this.#reportSeen(wait)
           this.#reads.saw(asked.index)

@@ -38,7 +38,12 @@ export class CatchUp {
     const voterOf = (peer: string): [string, Voter] => [
       peer,
       {
-        ...{ isNew: !configuration.voters.includes(peer), goal: last, ticks: 0, rounds: 0, silence: 0, sign: '' },
+        isNew: !configuration.voters.includes(peer),
+        goal: last,
+        ticks: 0,
+        rounds: 0,
+        silence: 0,
+        sign: '',
         state: peer === id ? 'there' : 'behind'
       }
     ]

@@ -83,7 +83,12 @@ export class RaftDriver {
       failed: (error) => this.fail(error)
     })
     this.snapshots = new Snapshotter({
-      ...{ clock, store, state, options, snapshot, history: this.applier.history },
+      clock,
+      store,
+      state,
+      options,
+      snapshot,
+      history: this.applier.history,
       describe: (index) => {
         if (this.#startingEpoch) return undefined
         // It may not have been told yet.

@@ -63,7 +63,13 @@ export class DeliveryService {
     this.#outboxStore = new OutboxStore(store)
     this.#box = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
     this.letters = new DeadLetterQueue({
-      ...{ box: this.#box, clock, store, emit, limits, feed, protect: components.protect },
+      box: this.#box,
+      clock,
+      store,
+      emit,
+      limits,
+      feed,
+      protect: components.protect,
       load: (record) => this.#outboxStore.load(record),
       restore: (template, draft, accepted) => this.#dispatcher.packer.restore(template, draft, accepted),
       ship: (trackedSend) => this.#dispatcher.ship(trackedSend),
@@ -75,7 +81,9 @@ export class DeliveryService {
     )
     this.#ids = new SentIds({ store, clock, emit, limits })
     this.#names = new IdempotentSends({
-      ...{ ids: this.#ids, clock, sent: components.sent },
+      ids: this.#ids,
+      clock,
+      sent: components.sent,
       ship: (trackedSend) => this.#dispatcher.ship(trackedSend),
       letter: (name) => this.letters.named(name),
       taken: (name) => this.letters.taken(name),
@@ -88,7 +96,10 @@ export class DeliveryService {
     this.#places = new SequencerClient(components.groups, components.nonce)
     this.#dispatcher = new Dispatcher({
       ...components,
-      ...{ numbers: this.#numbers, outboxStore: this.#outboxStore, names: this.#names, places: this.#places },
+      numbers: this.#numbers,
+      outboxStore: this.#outboxStore,
+      names: this.#names,
+      places: this.#places,
       bury: (lost, code, error) => this.letters.bury(lost, code, error)
     })
     this.scheduler = new Scheduler({

@@ -102,13 +102,15 @@ export class ErlangPeer implements ForeignHost {
     this.#contact?.connection.close(new MeshError('ERR_LINK_CLOSED', `${this.peer} reconnected`))
     const connection: ErlangConnection = new ErlangConnection({
       ...this.#options,
-      ...{ socket, peer },
+      socket,
+      peer,
       signal: (signal, input) => contact.visit.signal(signal, input),
       closed: (error) => this.#closed(contact, error)
     })
     const correspondence = new OutboundSignals(connection, processes, clock, measured)
     const contact: Contact = {
-      ...{ connection, correspondence },
+      connection,
+      correspondence,
       visit: new InboundSignals({ connection, correspondence, residents, processes })
     }
     this.#contact = contact

@@ -74,7 +74,12 @@ export class ErlangGateway implements Gateway {
     // Outbound connections have the same TLS requirement as inbound ones.
     for (const peer of Object.keys(config.peers)) await interfaceFor(peer, config.tls)
     this.#distribution = new Distribution({
-      ...{ name: config.name, listen, port: config.port ?? 0, mapper: this.#mapper, clock, rng },
+      name: config.name,
+      listen,
+      port: config.port ?? 0,
+      mapper: this.#mapper,
+      clock,
+      rng,
       cookie: config.cookie ?? (await readCookie(config.cookieFile)),
       tls: this.#certificates,
       gate: components.gate,
@@ -113,8 +118,16 @@ export class ErlangGateway implements Gateway {
     const { agents = [], region, zone } = config.peers[peer] ?? {}
     const guest = new ErlangProxy(this.#components, peer, this.#presence, this.#losses, this.#calls)
     const neighbour = new ErlangPeer({
-      ...{ peer, region, zone, clock, messageBytes, turn: this.#turn, tickTime: config.tickTime },
-      ...{ processes: this.#processes, flags: this.#distribution.identity.flags, residents: guest },
+      peer,
+      region,
+      zone,
+      clock,
+      messageBytes,
+      turn: this.#turn,
+      tickTime: config.tickTime,
+      processes: this.#processes,
+      flags: this.#distribution.identity.flags,
+      residents: guest,
       dial: () => this.#distribution.dial(peer),
       measured: (rtt) => hosts.measured(peer, rtt),
       up: () => {

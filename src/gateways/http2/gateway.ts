@@ -100,14 +100,12 @@ export class Http2Gateway implements Gateway {
     const server = new Http2Server(
       {
         ...config,
-        ...{
-          certificates,
-          gate: inside.gate,
-          host,
-          port,
-          handshakeTimeout,
-          heldBytes: MAX_BUFFERED_BODIES * messageBytes
-        },
+        certificates,
+        gate: inside.gate,
+        host,
+        port,
+        handshakeTimeout,
+        heldBytes: MAX_BUFFERED_BODIES * messageBytes,
         anonymous: open ? 'anonymous' : undefined
       },
       {

@@ -36,8 +36,11 @@ const datagram = v.strictObject({ listen: endpoint }, OBJECT)
 
 export const transports = v.strictObject(
   {
-    ...{ tcp: v.optional(flag, true), quic: v.optional(flag) },
-    ...{ datagram: v.optional(datagram), http2: v.optional(http2), erlang: v.optional(erlang) }
+    tcp: v.optional(flag, true),
+    quic: v.optional(flag),
+    datagram: v.optional(datagram),
+    http2: v.optional(http2),
+    erlang: v.optional(erlang)
   },
   OBJECT
 )

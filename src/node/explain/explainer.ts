@@ -15,22 +15,21 @@ export function explainer(services: Services): Node['explain'] {
     services
   const { pubsub, membership, consensus, policy } = services
   const components: ExplainComponents = {
-    ...{
-      router,
-      host,
-      clock,
-      foreign,
-      messageBuilder,
-      links,
-      overlay,
-      paths,
-      roads,
-      authority,
-      atlas,
-      pubsub,
-      membership
-    },
-    ...{ groupFor: consensus.groupFor, policy }
+    router,
+    host,
+    clock,
+    foreign,
+    messageBuilder,
+    links,
+    overlay,
+    paths,
+    roads,
+    authority,
+    atlas,
+    pubsub,
+    membership,
+    groupFor: consensus.groupFor,
+    policy
   }
   return (message: Partial<Message>, to?: Target | { topic: string }): Explanation => {
     const { id, data } = message

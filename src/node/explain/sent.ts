@@ -75,7 +75,13 @@ function explicitOptions(attributes: AttributeSet, key: string | undefined): Par
   const { mode = implied.delivery, ordering, group, duplicateDetection } = guarantee ?? {}
   const asked = ordering === 'total' ? { mode, ordering, group } : { mode }
   return {
-    ...{ source, type, security, datacontenttype, dataschema, qos, data: undefined },
+    source,
+    type,
+    security,
+    datacontenttype,
+    dataschema,
+    qos,
+    data: undefined,
     guarantee: { ...asked, duplicateDetection },
     routing: { ...(isPlain ? {} : { pattern }), priority, topic, key }
   }

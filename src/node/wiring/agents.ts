@@ -55,7 +55,9 @@ export function createRegistry({ config, world }: NodeContext, parts: RegistryCo
   const { shedder, authority, policy, keys, offers, ...telling } = parts
   const { peer } = world.network.host
   const protection = new ProtectionGate({
-    ...{ self: peer, policy, ...telling },
+    self: peer,
+    policy,
+    ...telling,
     keyOf: (agent) => keys().own(agent).certificate.id
   })
   const gate = new InboundAuthorizer(authority, world.clock)
@@ -90,7 +92,12 @@ export function createKeys(
 ): KeysDriver {
   const { network, identity: host, clock, rng } = world
   return new KeysDriver({
-    ...{ ...parts, host, clock, rng, emit, options: config.security },
+    ...parts,
+    host,
+    clock,
+    rng,
+    emit,
+    options: config.security,
     hosts: (agent) => registry.has(agent),
     isConnected: (peer) => network.host.isConnected(peer),
     mayRevoke: (issuer, peer) => authority.mayRevoke(issuer, peer),
@@ -139,20 +146,50 @@ export function createAgents({ config: { limits }, world, emit }: NodeContext, p
   const { peer } = network.host
   const { groupFor } = consensus
   const node = agentNode({
-    ...{ clock, resolver, delivery, caller, pubsub, publications: new PublicationFactory(messageBuilder, groupFor) },
-    ...{ authority, identity: world.identity, self: peer, tracer },
-    ...{ policy, sealer: sealing.sealer, unsealing, readers, keyOf: (agent) => keys.own(agent).certificate.id },
+    clock,
+    resolver,
+    delivery,
+    caller,
+    pubsub,
+    publications: new PublicationFactory(messageBuilder, groupFor),
+    authority,
+    identity: world.identity,
+    self: peer,
+    tracer,
+    policy,
+    sealer: sealing.sealer,
+    unsealing,
+    readers,
+    keyOf: (agent) => keys.own(agent).certificate.id,
     requestTimeout: limits.requestTimeout
   })
   return new AgentManager({
-    ...{ self: peer, clock, rng, limits, emit, groupFor, authority, work },
+    self: peer,
+    clock,
+    rng,
+    limits,
+    emit,
+    groupFor,
+    authority,
+    work,
     coordinator: (group) => consensus.coordinator(group),
-    ...{ protect: protectBy(policy), protectGuest: noProtection(policy) },
-    ...{ membership, directory, registry, router, atlas, messageBuilder, alarm, handling, shedder },
+    protect: protectBy(policy),
+    protectGuest: noProtection(policy),
+    membership,
+    directory,
+    registry,
+    router,
+    atlas,
+    messageBuilder,
+    alarm,
+    handling,
+    shedder,
     offers: parts.offers,
     home: () => persistence.state,
     mailboxes: new Mailboxes({
-      ...{ counters, coalescer, emit },
+      counters,
+      coalescer,
+      emit,
       spills: () => persistence.spills,
       forwarder: () => forwarder
     }),

@@ -30,7 +30,12 @@ export function createConsensus(
   const { network, clock, rng } = world
   const { links, membership, registry, persistence, events, authority, agents } = components
   return new ConsensusGroups({
-    ...{ self: network.host.peer, clock, rng, links, membership, emit },
+    self: network.host.peer,
+    clock,
+    rng,
+    links,
+    membership,
+    emit,
     maxFrame: maxFrameOf(config),
     admits: (peer, group) => authority.refusalOfHost('vote', peer, group) === undefined,
     refusal: (peer, group, call) => callRefusal(authority, peer, group, call),

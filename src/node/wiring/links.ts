@@ -50,8 +50,15 @@ export function createLinks({ config, world, emit }: NodeContext, components: Li
       idleTimeout: limits.idleTimeout
     },
     secureChannels: new SecureChannelFactory({
-      ...{ self: network.host.peer, clock, rng, keys, hosts, sourceOf },
-      ...{ clockSkew: config.security.clockSkew, timeout: limits.handshakeTimeout, mostInflated: maxFrameOf(config) }
+      self: network.host.peer,
+      clock,
+      rng,
+      keys,
+      hosts,
+      sourceOf,
+      clockSkew: config.security.clockSkew,
+      timeout: limits.handshakeTimeout,
+      mostInflated: maxFrameOf(config)
     }),
     onEvent: told,
     onHeard: heard
@@ -110,8 +117,14 @@ export function createDatagrams(
   }
   return new DatagramDriver({
     gate: world.network.gate,
-    ...{ ...shared, clock, rng, datagrams, host: network.host, listen: datagram.listen },
-    ...{ serve: registry.serve, arrivals: { deliver: registry.deliver, late: tellLate } },
+    ...shared,
+    clock,
+    rng,
+    datagrams,
+    host: network.host,
+    listen: datagram.listen,
+    serve: registry.serve,
+    arrivals: { deliver: registry.deliver, late: tellLate },
     lost: () => void counters.datagramsLost++,
     refused: () => void counters.datagramsRefused++
   })

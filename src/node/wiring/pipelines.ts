@@ -29,11 +29,18 @@ export function createPipelines({ config: { limits }, world, emit }: NodeContext
   const { lineage } = messageBuilder
   const request: Caller['request'] = (...given) => caller.request(...given)
   const port = pipelineCalls({
-    ...{ self: network.host.peer, lineage, limits, router, agents, protect: protectBy(policy) },
+    self: network.host.peer,
+    lineage,
+    limits,
+    router,
+    agents,
+    protect: protectBy(policy),
     caller: { request: tracer ? tracedRequest(request, tracer, sent.transportTo) : request }
   })
   return new Pipelines({
-    ...{ port, clock, rng },
+    port,
+    clock,
+    rng,
     record: tracer && ((owner, pipeline) => tracedItem(owner, pipeline, tracer)),
     events: (event) => {
       emit(event)

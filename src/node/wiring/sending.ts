@@ -59,7 +59,14 @@ export function createSending({ config: { limits }, world, emit }: NodeContext, 
   return {
     forwarder: new Forwarder({ ...sending, deliver: registry.accept, protect }),
     delivery: new DeliveryService({
-      ...{ ...sending, deliver: arrive, limits, emit, store, groups, protect, feed },
+      ...sending,
+      deliver: arrive,
+      limits,
+      emit,
+      store,
+      groups,
+      protect,
+      feed,
       random: () => rng.random(),
       nonce: () => Buffer.from(rng.bytes(16)).toString('base64url')
     }),

@@ -55,13 +55,30 @@ export function createPublishSubscribe(
   const codec = publicationCodec(limits.messageBytes)
   const admission = topicAuthorizer(parts.authority, codec, host.peer)
   return createPubSub({
-    ...{ membership, links, broadcast, host, clock, rng, order, emit, report: emit, codec, admission },
+    membership,
+    links,
+    broadcast,
+    host,
+    clock,
+    rng,
+    order,
+    emit,
+    report: emit,
+    codec,
+    admission,
     prefetchKeys: (publisher, unread) => parts.unsealing().prefetch(publisher, unread),
     ordering: { groups, number: numberPublication, admission },
     published: (message, evidence) => parts.sent.published((message as PublishedMessage).draft, evidence),
     overflow: subscriptionOverflow({
-      ...{ self: host.peer, lineage, limits, clock, counters, spills, atMostOnce },
-      ...{ protect: protectBy(parts.policy), unsealing: parts.unsealing },
+      self: host.peer,
+      lineage,
+      limits,
+      clock,
+      counters,
+      spills,
+      atMostOnce,
+      protect: protectBy(parts.policy),
+      unsealing: parts.unsealing,
       knows: (agent) => router.has(agent)
     }),
     limits: {
@@ -89,7 +106,10 @@ export function createSealing(
 ): SealingService {
   const { identity, clock, rng } = world
   const sealing = new SealingService({
-    ...{ ...parts, clock, rng, root: identity.secret('phoenix group keys 1') },
+    ...parts,
+    clock,
+    rng,
+    root: identity.secret('phoenix group keys 1'),
     refusal: (reader, topic) => authority.judgeReader(reader, topic),
     refused: (refusal) => authority.tell(refusal),
     reads: (reader, topic) => readers.reads(reader, topic)

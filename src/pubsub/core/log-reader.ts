@@ -190,8 +190,14 @@ export class LogReader {
     const { epoch, sequence } = this.#received ?? { epoch: 0, sequence: this.#begin.value }
     const { id: reader, publisher } = this
     return {
-      ...{ reader, publisher, turn: this.#turn, pattern: this.#pattern },
-      ...{ beginning, epoch, value: sequence, ...this.#granted }
+      reader,
+      publisher,
+      turn: this.#turn,
+      pattern: this.#pattern,
+      beginning,
+      epoch,
+      value: sequence,
+      ...this.#granted
     }
   }
 

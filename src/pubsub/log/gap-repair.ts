@@ -62,7 +62,10 @@ export class GapRepair {
     this.log = register((id) => {
       const reader = new LogReader(id, gap.publisher, this.pattern, begin, at)
       return new FollowedLog(reader, {
-        ...{ clock, ask, others, replica: undefined },
+        clock,
+        ask,
+        others,
+        replica: undefined,
         room: () => this.#room(),
         brought: (_log, brought) => this.#deliver(brought),
         unavailable: components.unavailable,

@@ -78,7 +78,13 @@ export class LogClient {
     const { durable, name } = options
     const cursors = durable ? new CursorStore(this.#store!, owner, name!) : undefined
     const feed = new LogFeed({
-      ...{ clock, ask, emit, limits: this.#c.limits, pattern, cursors, subscription },
+      clock,
+      ask,
+      emit,
+      limits: this.#c.limits,
+      pattern,
+      cursors,
+      subscription,
       from: logStartOf(options.from),
       room: limits.maxQueue,
       members: () => [membership.self.peer, ...this.#others()],
@@ -143,7 +149,11 @@ export class LogClient {
       resolve(repair.at)
     }
     const repair = new GapRepair({
-      ...{ clock, ask, gap, subscription, done: end },
+      clock,
+      ask,
+      gap,
+      subscription,
+      done: end,
       register: (make) => this.#register(make),
       others: () => this.#others(),
       unavailable: (from, to) => {

@@ -142,7 +142,9 @@ export class LogFeed {
     const log = register((id) => {
       const reader = new LogReader(id, publisher, this.pattern, begin, at)
       return new FollowedLog(reader, {
-        ...{ clock, ask, replica: cursors && limits.replica },
+        clock,
+        ask,
+        replica: cursors && limits.replica,
         others: () => members().filter((peer) => peer !== publisher),
         room: () => this.#creditShare(),
         isFeed: true,

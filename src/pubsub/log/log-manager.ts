@@ -57,7 +57,10 @@ export class LogManager {
     this.#c = components
     this.#self = membership.self.peer
     this.log = new PublicationLog({
-      ...{ clock, limits, report, open: components.open },
+      clock,
+      limits,
+      report,
+      open: components.open,
       epoch: membership.self.incarnation,
       grown: () => this.#server.pump(),
       failed: (messages) => {

@@ -105,9 +105,20 @@ export class LogServer {
     const reader: Reader = {
       marked: mark !== undefined && log.mark !== undefined,
       diverged: false,
-      ...{ peer, fetch, log, at, told: at, handed: at, scan: log.scan(at) },
-      ...{ granted: { messages, bytes }, sent: { messages: 0, bytes: 0 } },
-      ...{ owed: true, busy: false, gone: false, ahead: undefined, frame: undefined }
+      peer,
+      fetch,
+      log,
+      at,
+      told: at,
+      handed: at,
+      scan: log.scan(at),
+      granted: { messages, bytes },
+      sent: { messages: 0, bytes: 0 },
+      owed: true,
+      busy: false,
+      gone: false,
+      ahead: undefined,
+      frame: undefined
     }
     if (digest) {
       this.#c.send(peer, FRAME.entries, this.#finish(reader, new EntriesWriter(at), at))

@@ -71,12 +71,10 @@ export class OrderedFeed implements Settling {
         this.#marks.delete(group)
         this.#c.emit({ kind: 'sequence-rewound', group, owner: subscription.owner, pattern: subscription.pattern })
       },
-      ...{
-        clock,
-        client,
-        awaited,
-        from: known === undefined ? (from === 'start' ? 1 : undefined) : known.position + 1
-      },
+      clock,
+      client,
+      awaited,
+      from: known === undefined ? (from === 'start' ? 1 : undefined) : known.position + 1,
       open: () => !subscription.full,
       begins: (next) => {
         this.#progress.set(group, new CompletionCursor(next))

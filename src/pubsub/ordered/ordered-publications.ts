@@ -55,7 +55,12 @@ export class OrderedPublications {
     const { self, clock, ordering, local, reliableLocal, stats, limits, emit } = components
     this.publisher = new OrderedPublisher(self, ordering, (topic, group) => this.#tellUnread(topic, group))
     this.#subscriptions = new OrderedSubscriptions({
-      ...{ clock, ordering, local, stats, emit, linger: limits.log.cursor },
+      clock,
+      ordering,
+      local,
+      stats,
+      emit,
+      linger: limits.log.cursor,
       count: (topic) => local.matching(topic).length + reliableLocal.matching(topic).length,
       acknowledge: (publisher, token, subscribers) => this.#acknowledge(publisher, token, subscribers)
     })

@@ -105,7 +105,10 @@ export class OrderedSubscriptions {
     if (reader !== undefined) return reader
     const { clock, ordering, local, emit } = this.#c
     reader = new SequenceReader({
-      ...{ clock, client: ordering.groups.find(group)!, from: undefined, awaited },
+      clock,
+      client: ordering.groups.find(group)!,
+      from: undefined,
+      awaited,
       open: () => true,
       begins: () => {},
       hand: (sequenced) => this.#hand(sequenced),

@@ -64,7 +64,10 @@ export class Router {
     if (known !== undefined && known.region === location.region && known.zone === location.zone) return known
     const { peer, region, zone, foreign } = location
     const place: Locality = {
-      ...{ peer, region, zone, foreign },
+      peer,
+      region,
+      zone,
+      foreign,
       tier: tierOf(this.#self, location),
       rtt: known?.rtt,
       load: known?.load ?? 0

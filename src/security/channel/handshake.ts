@@ -37,7 +37,10 @@ export class ChannelHandshake {
     const own = keys().own(from)
     const nonce = rng.bytes(NONCE_BYTES)
     const offer = encodeOffer({
-      ...{ agent: to, protection, nonce, time: clock.now() },
+      agent: to,
+      protection,
+      nonce,
+      time: clock.now(),
       certificate: own.certificate.blob
     })
     const meet = async (answer: Answer, body: Uint8Array): Promise<Session> => {

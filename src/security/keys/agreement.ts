@@ -26,7 +26,9 @@ export interface AgreeOptions {
 /** Agrees a secret by HPKE (RFC 9180). About 1 ms of the processor. */
 export async function agree({ recipient, sender, info, seed }: AgreeOptions): Promise<Agreement> {
   const context = await suite.createSenderContext({
-    ...{ recipientPublicKey: publicKeyOf(recipient), info, ekm: pairOf(privateKeyOf('x25519', seed)) },
+    recipientPublicKey: publicKeyOf(recipient),
+    info,
+    ekm: pairOf(privateKeyOf('x25519', seed)),
     ...(sender && { senderKey: pairOf(sender) })
   })
   return { secret: new Uint8Array(await context.export(NO_CONTEXT, SECRET_BYTES)), enc: new Uint8Array(context.enc) }
@@ -43,7 +45,9 @@ export async function agreed(
   sender?: Uint8Array
 ): Promise<Uint8Array> {
   const context = await suite.createRecipientContext({
-    ...{ recipientKey: pairOf(own), enc, info },
+    recipientKey: pairOf(own),
+    enc,
+    info,
     ...(sender && { senderPublicKey: publicKeyOf(sender) })
   })
   return new Uint8Array(await context.export(NO_CONTEXT, SECRET_BYTES))

@@ -66,13 +66,16 @@ export class KeysDriver implements Keys {
     this.#self = membership.self.peer
     this.#own = new OwnKeys({ ...components, peer: this.#self, announce: (agent, blob) => this.#announce(agent, blob) })
     this.#revocations = new RevocationStore({
-      ...{ host, clock, store },
+      host,
+      clock,
+      store,
       mayRevoke: this.#mayRevoke,
       isMember: (peer) => membership.member(peer) !== undefined,
       applied: (revocation) => this.#apply(revocation)
     })
     this.#exchange = new KeysExchange({
-      ...{ clock, links },
+      clock,
+      links,
       certificate: async (agent, key) => {
         const own = key !== undefined ? this.ownById(key) : hosts(agent) ? this.own(agent) : undefined
         await this.#own.stored()
@@ -85,7 +88,12 @@ export class KeysDriver implements Keys {
       }
     })
     this.#others = new CertificateResolver({
-      ...{ clock, clockSkew, membership, emit, counters: components.counters, coalescer: components.coalescer },
+      clock,
+      clockSkew,
+      membership,
+      emit,
+      counters: components.counters,
+      coalescer: components.coalescer,
       isRevoked: (peer, key) => this.#revocations.has(peer, key),
       ask: (peer, agent, key) => this.#exchange.ask(peer, agent, key),
       doubtful: (peer) => {

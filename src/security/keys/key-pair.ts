@@ -28,7 +28,10 @@ export function createPair(host: HostKey, holder: Holder, secret: Uint8Array, te
   const signing = privateKeyOf(holder.algorithm, secret.subarray(0, SECRET_BYTES))
   const agreement = privateKeyOf('x25519', secret.subarray(SECRET_BYTES))
   const said = {
-    ...{ ...holder, from, renewal, until },
+    ...holder,
+    from,
+    renewal,
+    until,
     verification: createPublicKey(signing).export({ type: 'spki', format: 'der' }),
     agreement: new Uint8Array(Buffer.from(createPublicKey(agreement).export({ format: 'jwk' }).x!, 'base64url'))
   }

@@ -60,7 +60,10 @@ export class Opener {
     })
     const context = (): Uint8Array => contextOf(author.peer, author.agent, time)
     const of = (): SecurityContext => ({
-      ...{ agent: author.agent, time, nonce: nonceIn(signature, seal), ...marksOf(protection) },
+      agent: author.agent,
+      time,
+      nonce: nonceIn(signature, seal),
+      ...marksOf(protection),
       ...(certificate && { key: certificate.id, proof: proofOf(said, signature!, context(), certificate) })
     })
     message.proven = { protection, of }

@@ -49,20 +49,26 @@ export interface Scenario {
  */
 export const SCENARIOS: readonly Scenario[] = [
   {
-    ...{ name: 'real-time', latency: 'realtime', upTo: SMALL, strongest: 'causal' },
+    name: 'real-time',
+    latency: 'realtime',
+    upTo: SMALL,
+    strongest: 'causal',
     transports: ['datagram', 'quic', 'tcp'],
     when: 'small and in real time',
     why: 'nothing that was lost before holds it up'
   },
   { name: 'bulk', above: LARGE, transports: ['tcp', 'quic'], when: 'large', why: 'what carries most bytes a second' },
   {
-    ...{ name: 'edge', lossy: true, upTo: LARGE },
+    name: 'edge',
+    lossy: true,
+    upTo: LARGE,
     transports: ['quic', 'tcp'],
     when: 'packets are lost on the way',
     why: 'a lost one holds up its own stream only'
   },
   {
-    ...{ name: 'distant', distances: ['far'] },
+    name: 'distant',
+    distances: ['far'],
     transports: ['quic', 'tcp'],
     when: 'far away',
     why: 'a lost packet holds up its own stream only'

@@ -47,8 +47,11 @@ export function newKeys(): Promise<webcrypto.CryptoKeyPair> {
 /** Creates a self-signed root that can issue only leaf certificates. */
 export async function rootCertificate(name: string, keys: webcrypto.CryptoKeyPair, days: number) {
   return X509CertificateGenerator.createSelfSigned({
-    ...{ name: [{ CN: [name] }], keys, signingAlgorithm: ALGORITHM },
-    ...{ notBefore: new Date(Date.now() - CLOCK_SKEW_MS), notAfter: new Date(Date.now() + days * DAY_MS) },
+    name: [{ CN: [name] }],
+    keys,
+    signingAlgorithm: ALGORITHM,
+    notBefore: new Date(Date.now() - CLOCK_SKEW_MS),
+    notAfter: new Date(Date.now() + days * DAY_MS),
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
@@ -69,8 +72,11 @@ export async function certificateFor(
   { certificate: issuer, key }: Signer
 ): Promise<X509Certificate> {
   return X509CertificateGenerator.create({
-    ...{ subject: [{ CN: [subject] }], issuer: issuer.subjectName.toJSON() },
-    ...{ publicKey, signingKey: key, signingAlgorithm: ALGORITHM },
+    subject: [{ CN: [subject] }],
+    issuer: issuer.subjectName.toJSON(),
+    publicKey,
+    signingKey: key,
+    signingAlgorithm: ALGORITHM,
     notBefore: new Date(Date.now() - CLOCK_SKEW_MS),
     notAfter: new Date(Math.min(Date.now() + days * DAY_MS, issuer.notAfter.getTime())),
     extensions: [
@@ -91,15 +97,20 @@ export async function revocationList(
 ): Promise<string> {
   const now = Date.now()
   const list = await X509CrlGenerator.create({
-    ...{ issuer: issuer.subjectName.toJSON(), signingKey: key, signingAlgorithm: ALGORITHM },
-    ...{ thisUpdate: new Date(now - CLOCK_SKEW_MS), nextUpdate: issuer.notAfter },
+    issuer: issuer.subjectName.toJSON(),
+    signingKey: key,
+    signingAlgorithm: ALGORITHM,
+    thisUpdate: new Date(now - CLOCK_SKEW_MS),
+    nextUpdate: issuer.notAfter,
     extensions: [
       await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
       new Extension(CRL_NUMBER_OID, false, integer(now))
     ],
     // The library writes an entry without a reason in a form that OpenSSL refuses.
     entries: entries.map(({ serialNumber, revocationDate }) => ({
-      ...{ serialNumber, revocationDate, reason: X509CrlReason.keyCompromise }
+      serialNumber,
+      revocationDate,
+      reason: X509CrlReason.keyCompromise
     }))
   })
   return `${PemConverter.encode(list.rawData, CRL_LABEL)}\n`

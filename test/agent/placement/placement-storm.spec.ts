@@ -11,7 +11,11 @@ async function storm(seed: number): Promise<unknown[]> {
   const { random } = seededRng(`placement/${seed}`)
   const below = (n: number): number => Math.floor(random() * n)
   await using mesh = await createMesh({
-    ...{ nodes: 6, seed, latency: [1, 1 + below(30)], disks: true, controlPlane: { voters: [0, 1, 2] } }
+    nodes: 6,
+    seed,
+    latency: [1, 1 + below(30)],
+    disks: true,
+    controlPlane: { voters: [0, 1, 2] }
   })
   let runs = 0
   // Some handlers take longer than the lock of a host that is cut off lasts; each effect has a key of its own, so none hides another.

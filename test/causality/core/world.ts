@@ -103,16 +103,17 @@ export class World {
       const some = () =>
         new Set(Array.from({ length: topics }, (_, t) => `t${t}`).filter(() => random() < Math.min(0.5, 8 / hosts)))
       const host: Host = {
-        ...{
-          name,
-          doomed: i < doomed,
-          down: false,
-          topics: some(),
-          reliable: some(),
-          history: new Set(),
-          followed: new Set()
-        },
-        ...{ handed: new Set(), backlog: [], untaken: new Map(), unreceived: new Map() },
+        name,
+        doomed: i < doomed,
+        down: false,
+        topics: some(),
+        reliable: some(),
+        history: new Set(),
+        followed: new Set(),
+        handed: new Set(),
+        backlog: [],
+        untaken: new Map(),
+        unreceived: new Map(),
         order: new CausalOrder<Packet>({
           self: name,
           epoch: 1,
@@ -182,7 +183,10 @@ export class World {
       const target = sending.destination(DestinationKind.host, to.name)
       const event = this.#record(from, [to.name], true)
       this.#frame(from, to, lane, sending.stamp(target), {
-        ...{ event, way: DeliveryPath.link, to: to.name, acknowledge: undefined }
+        event,
+        way: DeliveryPath.link,
+        to: to.name,
+        acknowledge: undefined
       })
       sending.sent(target, this.#now)
     })
@@ -208,7 +212,10 @@ export class World {
           sending.settle(mark!, true)
         }
         const stream = this.#frame(from, to, lane, stamp, {
-          ...{ event, way: DeliveryPath.link, to: to.name, acknowledge }
+          event,
+          way: DeliveryPath.link,
+          to: to.name,
+          acknowledge
         })
         stream.failures.add(fail)
       }

@@ -23,7 +23,9 @@ describe('what the doctor says of shared secrets', () => {
     const config = resolveConfig({
       transports: {
         http2: {
-          ...{ listen: '127.0.0.1:0', cert, key: open },
+          listen: '127.0.0.1:0',
+          cert,
+          key: open,
           peers: {
             'https://a.example:1': { cert, key: shared },
             'https://b.example:1': { cert, key: join(folder.path, 'missing.key') },

@@ -48,7 +48,10 @@ class Leader {
   put(key: string, value: unknown): Promise<Asked> {
     const { promise, resolve, reject } = Promise.withResolvers<Asked>()
     const proposal: Proposal = {
-      ...{ part: 'machine', body: { put: key, value }, ask: undefined, settled: false },
+      part: 'machine',
+      body: { put: key, value },
+      ask: undefined,
+      settled: false,
       resolve,
       reject
     }
@@ -118,7 +121,10 @@ describe('ClientProposals', () => {
     const waiting: Proposal[] = []
     const put = (value: number): void => {
       const proposal: Proposal = {
-        ...{ part: 'machine', body: { put: 'x', value }, ask: undefined, settled: false },
+        part: 'machine',
+        body: { put: 'x', value },
+        ask: undefined,
+        settled: false,
         resolve: () => {},
         reject: () => {}
       }

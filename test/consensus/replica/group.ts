@@ -43,15 +43,22 @@ export class Host {
     this.store = store
     const { host } = place.network
     this.links = new LinkTable({
-      ...{ host, clock: place.clock, rng: place.rng, formats: ['messagepack'] },
+      host,
+      clock: place.clock,
+      rng: place.rng,
+      formats: ['messagepack'],
       limits: LIMITS,
       onEvent: () => {},
       onHeard: () => {}
     })
     this.replicas = new ReplicaManager({
-      ...{ self: host.peer, clock: place.clock, random: () => place.rng.random() },
+      self: host.peer,
+      clock: place.clock,
+      random: () => place.rng.random(),
       links: { register: (handler) => this.links.register(watched(handler, host.peer, cluster)), to: this.#to },
-      ...{ store: () => store, marks: place.marks, maxFrame: cluster.setting.maxFrame ?? LIMITS.maxFrame },
+      store: () => store,
+      marks: place.marks,
+      maxFrame: cluster.setting.maxFrame ?? LIMITS.maxFrame,
       emit: (event) => this.events.push(event)
     })
   }

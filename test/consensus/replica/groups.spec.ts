@@ -148,7 +148,14 @@ describe('what goes to links', () => {
   }
   const settled = () => new Promise((resolve) => setImmediate(resolve))
   const append: Message = {
-    ...{ kind: 'append', from: 'a', to: 'b', term: 1, prevIndex: 0, prevTerm: 0, entries: [], commit: 0 }
+    kind: 'append',
+    from: 'a',
+    to: 'b',
+    term: 1,
+    prevIndex: 0,
+    prevTerm: 0,
+    entries: [],
+    commit: 0
   }
   const beat: Message = { kind: 'heartbeat', from: 'a', to: 'b', term: 1, commit: 0, round: 1 }
 
@@ -174,7 +181,14 @@ describe('what goes to links', () => {
     })
     const meta = { index: 1, term: 1, configuration: { voters: ['a'], outgoing: [], learners: [] } }
     const part: Message = {
-      ...{ kind: 'snapshot', from: 'a', to: 'b', term: 1, meta, offset: 0, total: 1, data: new Uint8Array(1) }
+      kind: 'snapshot',
+      from: 'a',
+      to: 'b',
+      term: 1,
+      meta,
+      offset: 0,
+      total: 1,
+      data: new Uint8Array(1)
     }
     outgoing.send('one', append)
     outgoing.send('one', part)

@@ -6,7 +6,11 @@ import type { RaftStore } from '../../../src/consensus/replica/raft-store.ts'
 
 const message = (round: number): Message => ({ kind: 'heartbeat-reply', round, from: 'a', to: 'b', term: 1 })
 const write = (number: number, sync = true, snapshot?: Snapshot): Write => ({
-  ...{ number, sync, hardState: undefined, snapshot, entries: [] }
+  number,
+  sync,
+  hardState: undefined,
+  snapshot,
+  entries: []
 })
 
 /** A disk that ends each write when the test says so. */

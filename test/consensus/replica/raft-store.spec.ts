@@ -11,15 +11,25 @@ const configuration = { voters: ['a', 'b', 'c'], outgoing: [], learners: ['d'] }
 const open = (store: Store, voters = configuration.voters): Promise<LoadedReplica> =>
   loadReplica(store, GROUP, 'a', { ...configuration, voters })
 const entry = (index: number, term: number): Entry => ({
-  ...{ index, term, kind: 'command', data: new Uint8Array([index, term]) }
+  index,
+  term,
+  kind: 'command',
+  data: new Uint8Array([index, term])
 })
 const hard = (term: number, vote?: string, commit = 0): HardState => ({ term, vote, commit })
 const snapshotAt = (index: number, term: number, bytes = 3): Snapshot => ({
-  ...{ index, term, configuration, data: new Uint8Array(bytes).fill(index) }
+  index,
+  term,
+  configuration,
+  data: new Uint8Array(bytes).fill(index)
 })
 let number = 0
 const write = (entries: Entry[], hardState?: HardState, snapshot?: Snapshot): Write => ({
-  ...{ number: ++number, sync: true, hardState, snapshot, entries }
+  number: ++number,
+  sync: true,
+  hardState,
+  snapshot,
+  entries
 })
 const terms = ({ entries }: LoadedReplica): string[] => entries.map(({ index, term }) => `${index}:${term}`)
 
@@ -107,8 +117,12 @@ describe('a replica’s store', () => {
     const inner = createMemoryStore()
     const keys: string[] = []
     const slow: Store = {
-      ...{ durable: true, version: (key) => inner.version(key), get: (key) => inner.get(key) },
-      ...{ entries: (prefix) => inner.entries(prefix), close: () => inner.close(), sync: () => inner.sync() },
+      durable: true,
+      version: (key) => inner.version(key),
+      get: (key) => inner.get(key),
+      entries: (prefix) => inner.entries(prefix),
+      close: () => inner.close(),
+      sync: () => inner.sync(),
       writeLater: (changes) => inner.writeLater(changes),
       write: (changes) => {
         keys.push(...changes.flatMap(({ key, value }) => (value === undefined ? [] : key.split('/')[2]!)))

@@ -30,7 +30,11 @@ function ground(ledger = new Ledger(), step = 0) {
     }
   } as Partial<RaftStore> as RaftStore
   const snapshots = new Snapshotter({
-    ...{ clock, store, history, state: ledger, snapshot: none },
+    clock,
+    store,
+    history,
+    state: ledger,
+    snapshot: none,
     options: { ...DEFAULT_OPTIONS, trailingEntries: 3 },
     describe: (index) => ({ index, term: 1, configuration }),
     compact: (index) => deeds.push(`compact ${index}`),

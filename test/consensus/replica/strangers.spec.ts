@@ -26,8 +26,12 @@ function forgeries(self: string): Exclude<GroupMessage, { kind: 'heartbeat-reply
     { ...said, kind: 'append-reply', index: 9, rejected: undefined },
     { ...said, kind: 'snapshot-reply', index: 9, received: 1 },
     {
-      ...{ ...said, kind: 'snapshot', meta: { index: TERM, term: TERM, configuration } },
-      ...{ offset: 0, total: 1, data: Uint8Array.of(0) }
+      ...said,
+      kind: 'snapshot',
+      meta: { index: TERM, term: TERM, configuration },
+      offset: 0,
+      total: 1,
+      data: Uint8Array.of(0)
     },
     { ...said, kind: 'timeout-now' }
   ]

@@ -120,8 +120,13 @@ describe('total order of sends', () => {
     assert.deepEqual(
       { ...event, at: 0 },
       {
-        ...{ at: 0, kind: 'sequence-voided', group: 'config', agent: 'worker', key: '' },
-        ...{ from: 2, to: 2 }
+        at: 0,
+        kind: 'sequence-voided',
+        group: 'config',
+        agent: 'worker',
+        key: '',
+        from: 2,
+        to: 2
       }
     )
     mesh.heal()

@@ -20,7 +20,13 @@ function connected(clock: Clock = systemClock) {
   const ends: (Error | undefined)[] = []
   far.on('error', () => {}).resume()
   const connection = new ErlangConnection({
-    ...{ socket, peer, flags: OURS, clock, turn: new FlushScheduler(clock), tickTime: 60_000, messageBytes: 1_000 },
+    socket,
+    peer,
+    flags: OURS,
+    clock,
+    turn: new FlushScheduler(clock),
+    tickTime: 60_000,
+    messageBytes: 1_000,
     signal: (signal, input) => void mail.push(signal.kind === 'send' ? readMail(input) : signal),
     closed: (error) => void ends.push(error)
   })

@@ -25,8 +25,17 @@ function met(ask: (said: Said) => unknown = () => 'ok') {
   const ends: (Error | undefined)[] = []
   const told: Said[] = []
   const neighbour = new ErlangPeer({
-    ...{ peer: SHOP.node, region: undefined, zone: undefined, clock, turn: new FlushScheduler(clock), flags: OURS },
-    ...{ tickTime: 60_000, messageBytes: 2 ** 20, dial: async () => {}, measured: () => {}, up: () => {} },
+    peer: SHOP.node,
+    region: undefined,
+    zone: undefined,
+    clock,
+    turn: new FlushScheduler(clock),
+    flags: OURS,
+    tickTime: 60_000,
+    messageBytes: 2 ** 20,
+    dial: async () => {},
+    measured: () => {},
+    up: () => {},
     processes: new Processes('phoenix@127.0.0.1', 1, (source) => source),
     residents: {
       has: () => true,

@@ -13,7 +13,12 @@ describe('configuration of HTTP/2', () => {
     assert.deepEqual(
       { connections, streams, timeout, mutual, tokens, peers },
       {
-        ...{ connections: 1_000, streams: 100, timeout: 30_000, mutual: false, tokens: {}, peers: {} }
+        connections: 1_000,
+        streams: 100,
+        timeout: 30_000,
+        mutual: false,
+        tokens: {},
+        peers: {}
       }
     )
     assert.deepEqual(listen, { host: '127.0.0.1', port: 8443 })

@@ -17,7 +17,9 @@ describe('agents behind an HTTP/2 peer', () => {
       close: () => {}
     }
     const hosts = {
-      ...{ up: () => {}, down: () => {}, measured: () => {} },
+      up: () => {},
+      down: () => {},
+      measured: () => {},
       announce: (_: string, agent: string) => known.add(agent),
       withdraw: (_: string, agent: string) => known.delete(agent)
     }

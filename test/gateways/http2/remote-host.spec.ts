@@ -9,8 +9,12 @@ function failure(type: string, text: string): Promise<MeshError> {
   const response = { status: 200, headers: { 'content-type': type }, body: async () => Buffer.from(text) }
   const peer = { ask: async () => response } as unknown as Http2Peer
   const host = new RemoteHost({
-    ...{ peer, clock, origin: 'https://east.example', maxBytes: 100 },
-    ...{ region: undefined, zone: undefined }
+    peer,
+    clock,
+    origin: 'https://east.example',
+    maxBytes: 100,
+    region: undefined,
+    zone: undefined
   })
   const message = { specversion: '1.0', id: '1', source: '/tests', type: 'ask', time: '2026-01-01T00:00:00Z', data: 1 }
   return new Promise((resolve, reject) => {

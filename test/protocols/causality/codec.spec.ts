@@ -14,7 +14,11 @@ const kind = fc.integer({ min: 0, max: 3 }) as fc.Arbitrary<DestinationKind>
 const way = fc.integer({ min: 0, max: 2 }) as fc.Arbitrary<DeliveryPath>
 const dependency = fc.record({ kind, destination: name, producer: name, epoch: whole, number: whole }, plain)
 const bare = ({ kind, destination, producer, epoch, number }: Dependency): Dependency => ({
-  ...{ kind, destination, producer, epoch, number }
+  kind,
+  destination,
+  producer,
+  epoch,
+  number
 })
 
 describe('causality codec', () => {

@@ -38,7 +38,9 @@ const answers: fc.Arbitrary<Answer[]> = fc.array(
   fc.oneof(
     fc.record({ id: number, index: number, term: number, value: bytes, rest: number }),
     fc.record({
-      ...{ id: number, code: part, message: fc.string({ maxLength: 100 }) },
+      id: number,
+      code: part,
+      message: fc.string({ maxLength: 100 }),
       leader: fc.option(peer, { nil: undefined }),
       members: fc.option(peers, { nil: undefined })
     })

@@ -18,8 +18,11 @@ const calls: fc.Arbitrary<Call[]> = fc.array(
     fc.record({ op: fc.constant('propose' as const), command: bytes, id: number }),
     fc.record({ op: fc.constant('index' as const), id: number }),
     fc.record({
-      ...{ op: fc.constant('read' as const), least: fc.option(number, { nil: undefined }) },
-      ...{ part: text, question: bytes, id: number }
+      op: fc.constant('read' as const),
+      least: fc.option(number, { nil: undefined }),
+      part: text,
+      question: bytes,
+      id: number
     })
   ),
   { maxLength: 18 }

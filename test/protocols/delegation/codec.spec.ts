@@ -5,7 +5,10 @@ import { type Grant, readDelegation, writeDelegation } from '../../../protocols/
 const name = fc.string({ minLength: 1, maxLength: 40, unit: 'grapheme' }).filter((text) => text.isWellFormed())
 const grant: fc.Arbitrary<Grant> = fc.record(
   {
-    ...{ peer: name, agent: name, to: name, until: fc.maxSafeNat() },
+    peer: name,
+    agent: name,
+    to: name,
+    until: fc.maxSafeNat(),
     action: fc.constantFrom('request', 'send', 'publish', 'pipeline'),
     type: fc.option(name, { nil: undefined })
   },

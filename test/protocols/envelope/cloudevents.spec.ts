@@ -73,7 +73,12 @@ describe('envelope: CloudEvents', () => {
     const event = fromCloudEvent({ ...foreign, data: { a: 1 }, subject: null, traceparent: 'garbage' })
     const { specversion, id, source, type, time, datacontenttype } = foreign
     assert.deepStrictEqual(event, {
-      ...{ specversion, id, source, type, time, datacontenttype },
+      specversion,
+      id,
+      source,
+      type,
+      time,
+      datacontenttype,
       data: { a: 1 },
       extensions: { partitionkey: 'k', sampledrate: 5, flag: true }
     } as Message)

@@ -164,8 +164,15 @@ describe('envelope: the binary header', () => {
       for (let n = 0; n < 3 * MAX_SLOTS; n++) {
         ids.next(now)
         const sent: Outgoing = {
-          ...{ attributes: attributes(n), id: undefined, ms: ids.ms, counter: ids.counter, time: undefined },
-          ...{ trace: undefined, extra: undefined, code: DataCode.none, data: new Uint8Array(0) }
+          attributes: attributes(n),
+          id: undefined,
+          ms: ids.ms,
+          counter: ids.counter,
+          time: undefined,
+          trace: undefined,
+          extra: undefined,
+          code: DataCode.none,
+          data: new Uint8Array(0)
         }
         const out = Buffer.alloc(encoder.measure(sent))
         assert.equal(decoder.read(out.subarray(0, encoder.write(out, 0, sent))).source, `phoenix://peer/${n}`)

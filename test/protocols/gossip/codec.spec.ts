@@ -54,13 +54,17 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
   fc.record({ kind: fc.constant('map-compare' as const), map, sum }),
   fc.record({
     kind: fc.constant('map-digest' as const),
-    ...{ map, seen, reply: fc.boolean() },
+    map,
+    seen,
+    reply: fc.boolean(),
     sums: fc.array(sum, { minLength: BUCKETS, maxLength: BUCKETS })
   }),
   fc.record({ kind: fc.constant('map-changes' as const), map, changes: fc.array(change) }),
   fc.record({
     kind: fc.constant('map-census' as const),
-    ...{ map, seen, whole: fc.boolean() },
+    map,
+    seen,
+    whole: fc.boolean(),
     buckets
   })
 )

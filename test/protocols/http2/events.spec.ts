@@ -57,8 +57,12 @@ describe('messages over HTTP', () => {
     )
     const { headers, body } = replyToHttp(reply, true)
     assert.deepEqual(headers, {
-      ...{ 'ce-specversion': '1.0', 'ce-id': reply.id, 'ce-source': '/agent', 'ce-type': 't.reply' },
-      ...{ 'ce-time': '2026-01-02T03:04:05.678Z', 'content-type': 'application/json' },
+      'ce-specversion': '1.0',
+      'ce-id': reply.id,
+      'ce-source': '/agent',
+      'ce-type': 't.reply',
+      'ce-time': '2026-01-02T03:04:05.678Z',
+      'content-type': 'application/json',
       ...trace
     })
     assert.equal(body, '{"a":1}')

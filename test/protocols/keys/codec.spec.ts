@@ -36,9 +36,14 @@ describe('the codec of keys', () => {
   it('gives back what hosts say, and over which bytes they signed it', () => {
     const certificate: fc.Arbitrary<Certificate> = fc.record(
       {
-        ...{ peer, agent: peer, algorithm: fc.constantFrom('ed25519' as const, 'p256' as const) },
-        ...{ verification: fc.uint8Array({ minLength: 1, maxLength: 91 }), agreement: bytes(32) },
-        ...{ from: count, renewal: count, until: count.map((more) => 2 ** 31 + 1 + more) }
+        peer,
+        agent: peer,
+        algorithm: fc.constantFrom('ed25519' as const, 'p256' as const),
+        verification: fc.uint8Array({ minLength: 1, maxLength: 91 }),
+        agreement: bytes(32),
+        from: count,
+        renewal: count,
+        until: count.map((more) => 2 ** 31 + 1 + more)
       },
       plain
     )

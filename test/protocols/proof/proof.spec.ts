@@ -88,8 +88,13 @@ describe('what proves one message', () => {
     const signed = signingInput(rootOf(leaves), context)
     messages.forEach((message, index) => {
       const proof = {
-        ...{ certificate: randomBytes(99), context, signature: randomBytes(64), size: messages.length, index },
-        ...{ branch: branchOf(leaves, index), statement: statementOf(message) }
+        certificate: randomBytes(99),
+        context,
+        signature: randomBytes(64),
+        size: messages.length,
+        index,
+        branch: branchOf(leaves, index),
+        statement: statementOf(message)
       }
       for (const read of [decodeProof(encodeProof(proof)), decodeProof(encodeProof(proof, true), message.data)]) {
         assert.deepEqual(signedBy(read), signed)

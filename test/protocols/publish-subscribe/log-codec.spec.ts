@@ -18,8 +18,15 @@ describe('the codec of logs', () => {
   it('reads what it writes', () => {
     const beginnings: StartPosition[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
     const parts = {
-      ...{ reader: number, turn: number, publisher: fc.constantFrom('', '12D3'), pattern: topic },
-      ...{ beginning: fc.constantFrom(...beginnings), epoch: number, value: number, messages: number, bytes: number }
+      reader: number,
+      turn: number,
+      publisher: fc.constantFrom('', '12D3'),
+      pattern: topic,
+      beginning: fc.constantFrom(...beginnings),
+      epoch: number,
+      value: number,
+      messages: number,
+      bytes: number
     }
     const fetch = fc.record(parts, { noNullPrototype: true })
     fc.assert(fc.property(fetch, (fetch) => assert.deepEqual(decodeFetch(encodeFetch(fetch)), fetch)))

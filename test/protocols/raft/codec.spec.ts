@@ -54,20 +54,33 @@ const snapshot: fc.Arbitrary<GroupMessage> = fc
   .record({ group, configuration, index, before: fc.nat(1_000), after: fc.nat(1_000), data })
   .filter(({ before, after, data }) => data.length > 0 || before + after === 0)
   .map(({ group, configuration, index, before, after, data }) => ({
-    ...{ kind: 'snapshot', group, term: TERM, meta: { index, term: 3, configuration } },
-    ...{ offset: before, total: before + data.length + after, data }
+    kind: 'snapshot',
+    group,
+    term: TERM,
+    meta: { index, term: 3, configuration },
+    offset: before,
+    total: before + data.length + after,
+    data
   }))
 
 const messages: fc.Arbitrary<GroupMessage> = fc.oneof(
   append,
   snapshot,
   fc.record({
-    ...{ kind: fc.constant('append-reply'), group, term, index },
+    kind: fc.constant('append-reply'),
+    group,
+    term,
+    index,
     rejected: fc.option(fc.record({ index, term: fc.nat({ max: TERM }) }), { nil: undefined })
   }),
   fc.record({
-    ...{ kind: fc.constant('vote'), group, term, pre: fc.boolean(), force: fc.boolean() },
-    ...{ lastIndex: index, lastTerm: fc.nat({ max: TERM }) }
+    kind: fc.constant('vote'),
+    group,
+    term,
+    pre: fc.boolean(),
+    force: fc.boolean(),
+    lastIndex: index,
+    lastTerm: fc.nat({ max: TERM })
   }),
   fc.record({ kind: fc.constant('vote-reply'), group, term: fc.nat(), pre: fc.boolean(), granted: fc.boolean() }),
   fc.record({ kind: fc.constant('timeout-now'), group, term }),
@@ -135,8 +148,11 @@ describe('protocols/raft', () => {
 
   it('holds the longest frame of heartbeats in what the smallest node takes', () => {
     const beat: Heartbeat = {
-      ...{ kind: 'heartbeat', group: 'g'.repeat(MAX_GROUP_BYTES) },
-      ...{ term: MAX_NUMBER, commit: MAX_NUMBER, round: MAX_NUMBER }
+      kind: 'heartbeat',
+      group: 'g'.repeat(MAX_GROUP_BYTES),
+      term: MAX_NUMBER,
+      commit: MAX_NUMBER,
+      round: MAX_NUMBER
     }
     const { body } = encodeHeartbeats(new Array(MAX_BEATS).fill(beat))
     // `limits.messageBytes` of 1,024 is a frame of so many.
@@ -173,14 +189,24 @@ describe('protocols/raft', () => {
     'an entry of a later term': [
       Kind.append,
       encodeMessage({
-        ...{ kind: 'append', group: 'g', term: 1, prevIndex: 0, prevTerm: 0, commit: 0 },
+        kind: 'append',
+        group: 'g',
+        term: 1,
+        prevIndex: 0,
+        prevTerm: 0,
+        commit: 0,
         entries: [{ ...command, term: 2 }]
       }).body
     ],
     'an entry of no term': [
       Kind.append,
       encodeMessage({
-        ...{ kind: 'append', group: 'g', term: 1, prevIndex: 0, prevTerm: 0, commit: 0 },
+        kind: 'append',
+        group: 'g',
+        term: 1,
+        prevIndex: 0,
+        prevTerm: 0,
+        commit: 0,
         entries: [{ ...command, term: 0 }]
       }).body
     ],
@@ -191,7 +217,12 @@ describe('protocols/raft', () => {
     'a command that is too long': [
       Kind.append,
       encodeMessage({
-        ...{ kind: 'append', group: 'g', term: 1, prevIndex: 0, prevTerm: 0, commit: 0 },
+        kind: 'append',
+        group: 'g',
+        term: 1,
+        prevIndex: 0,
+        prevTerm: 0,
+        commit: 0,
         entries: [{ ...command, data: new Uint8Array(MAX_COMMAND_BYTES + 1) }]
       }).body
     ],

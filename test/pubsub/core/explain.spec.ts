@@ -7,7 +7,9 @@ const CHANNEL = 7
 const LIMITS = { directFanout: 4, calm: 0.5 }
 
 const peer = (name: string, channels: number[] = [CHANNEL], linked = false): PeerInterest => ({
-  ...{ peer: name, subscribers: 2, linked },
+  peer: name,
+  subscribers: 2,
+  linked,
   channels: new Set(channels)
 })
 const peers = (count: number) => Array.from({ length: count }, (_, i) => peer(`p${i}`))

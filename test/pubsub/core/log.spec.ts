@@ -8,7 +8,10 @@ import { LogTail } from '../../../src/pubsub/core/log-tail.ts'
 import { Retention } from '../../../src/pubsub/core/retention.ts'
 
 const entry = (sequence: number, size = 10): LogEntry => ({
-  ...{ sequence, time: sequence * 1_000, topic: 'a', bytes: new Uint8Array(size) }
+  sequence,
+  time: sequence * 1_000,
+  topic: 'a',
+  bytes: new Uint8Array(size)
 })
 const numbers = (entries: readonly LogEntry[]) => entries.map(({ sequence }) => sequence)
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
@@ -116,7 +119,14 @@ describe('a cursor', () => {
 describe('a reader of a log', () => {
   const room = { messages: 4, bytes: 1_000 }
   const answer = (after: number, to: number, entries: LogEntry[], turn = 1, epoch = 7): Entries => ({
-    ...{ reader: 1, turn, epoch, first: 1, last: to, after, to, entries }
+    reader: 1,
+    turn,
+    epoch,
+    first: 1,
+    last: to,
+    after,
+    to,
+    entries
   })
   const reader = (beginning: 'start' | 'sequence' = 'start', value = 0) =>
     new LogReader(1, 'p', 'a', { beginning, value }, undefined)

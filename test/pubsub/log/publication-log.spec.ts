@@ -20,7 +20,9 @@ class Bench {
   async log(limits: Partial<LogLimits> = small, disk = true): Promise<PublicationLog> {
     const clock = this.time.clock()
     const log = new PublicationLog({
-      ...{ clock, limits: { ...DEFAULT_LIMITS.log, ...limits }, epoch: ++this.#lives },
+      clock,
+      limits: { ...DEFAULT_LIMITS.log, ...limits },
+      epoch: ++this.#lives,
       report: (event) => this.told.push(event.kind),
       grown: () => {},
       open: () => {},

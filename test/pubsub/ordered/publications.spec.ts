@@ -136,8 +136,10 @@ describe('total order of publications', () => {
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const publish = (wanted: number, timeout: number) =>
       agents[0]!.publish('news', 1, {
-        ...{ ordering: 'total', group: groups[0] },
-        ...{ waitFor: { subscribers: wanted }, timeout }
+        ordering: 'total',
+        group: groups[0],
+        waitFor: { subscribers: wanted },
+        timeout
       })
     await assert.rejects(publish(1, 500), { code: 'ERR_TIMEOUT' })
     const waiting = publish(3, 20_000)
@@ -150,7 +152,10 @@ describe('total order of publications', () => {
     assert.deepEqual(
       { subscribers, acknowledged, path, sequence },
       {
-        ...{ subscribers: 3, acknowledged: true, path: 'group', sequence: 1 }
+        subscribers: 3,
+        acknowledged: true,
+        path: 'group',
+        sequence: 1
       }
     )
     assert.equal(peers.length, 3)

@@ -153,8 +153,13 @@ export interface Host {
 export async function host(agents: readonly string[] = ['planner', 'worker']): Promise<Host> {
   const keys = await PlainKeys.create()
   const handshake = new ChannelHandshake({
-    ...{ self: keys.peer, clock: systemClock, rng: systemRng, keys: () => keys, clockSkew: 60_000 },
-    ...{ agreements: new SharedSecrets(systemClock, systemRng), hosts: (agent) => agents.includes(agent) }
+    self: keys.peer,
+    clock: systemClock,
+    rng: systemRng,
+    keys: () => keys,
+    clockSkew: 60_000,
+    agreements: new SharedSecrets(systemClock, systemRng),
+    hosts: (agent) => agents.includes(agent)
   })
   return { keys, handshake }
 }

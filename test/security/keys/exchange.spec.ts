@@ -9,7 +9,10 @@ describe('what hosts ask each other about keys', () => {
     const [told] = [a, b].map(({ table, place }) => {
       const nothing = { fingerprint: 0, blobs: [] }
       return new KeysExchange({
-        ...{ clock: place.clock, links: table, revocations: () => nothing, measured: () => {} },
+        clock: place.clock,
+        links: table,
+        revocations: () => nothing,
+        measured: () => {},
         certificate: async () => undefined,
         revoked: (blobs) => heard.push(blobs.length)
       })

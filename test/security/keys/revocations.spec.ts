@@ -17,7 +17,12 @@ describe('revocations that peers tell of', () => {
     const store = { write: async () => {} } as Partial<Store> as Store
     const yes = (): boolean => true
     const revocations = new RevocationStore({
-      ...{ host, clock, store: () => store, mayRevoke: yes, isMember: yes, applied: () => {} }
+      host,
+      clock,
+      store: () => store,
+      mayRevoke: yes,
+      isMember: yes,
+      applied: () => {}
     })
     const at = clock.now()
     const some = (count: number): Uint8Array[] =>

@@ -15,7 +15,12 @@ function hosts() {
     const keys = await PlainKeys.create()
     const self = keys.peer
     const secrets = new GroupSecrets({
-      ...{ self, clock: systemClock, rng: systemRng, keys, root: randomBytes(32), rotateAfter: 3_600_000 },
+      self,
+      clock: systemClock,
+      rng: systemRng,
+      keys,
+      root: randomBytes(32),
+      rotateAfter: 3_600_000,
       ask: (peer, question) => {
         if (question.kind === 'ask') return all.get(peer)!.give(self, question)
         assert(question.kind === 'leave')

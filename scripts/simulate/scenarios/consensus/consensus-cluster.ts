@@ -45,7 +45,9 @@ export class ConsensusCluster {
     this.#peers = mesh.nodes.map(({ peerId }) => String(peerId))
     this.#voters = this.#peers.slice(0, voters)
     this.#storm = new FaultInjector(play, mesh, {
-      ...{ nodes: this.hosts.length, victims: this.hosts, together: [] },
+      nodes: this.hosts.length,
+      victims: this.hosts,
+      together: [],
       prepare: (i) => this.#leaving[i]?.(),
       revive: (i) => this.#open(i)
     })

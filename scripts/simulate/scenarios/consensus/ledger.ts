@@ -44,7 +44,9 @@ export class Truth {
   applied(index: number, id: string): void {
     const known = this.#lines.get(index)
     this.#play.must(known === undefined || known === id, 'no two replicas apply different entries at an index', {
-      ...{ index, known, id }
+      index,
+      known,
+      id
     })
     if (known !== undefined) return
     const before = this.#places.get(id)

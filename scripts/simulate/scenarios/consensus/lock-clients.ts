@@ -122,7 +122,10 @@ export class LockClients {
     const { play } = this.#council
     const other = this.#holder
     play.must(other === undefined || !holds(other), 'a lock is held by one at a time', {
-      ...{ token, host: holder.seat.host, other: other?.lock.token, otherHost: other?.seat.host }
+      token,
+      host: holder.seat.host,
+      other: other?.lock.token,
+      otherHost: other?.seat.host
     })
     play.must(token > this.#highest, 'a later holder’s token is greater', { token, highest: this.#highest })
     this.#highest = token

@@ -70,7 +70,11 @@ class Diary {
     if (found === undefined) return
     const least = this.#least.get(page) ?? 0
     play.must(found >= least, 'in a session nothing is read that is older than what was read or written before', {
-      ...{ reader: this.#page, page, consistency, found, least }
+      reader: this.#page,
+      page,
+      consistency,
+      found,
+      least
     })
     this.#least.set(page, found)
   }

@@ -237,7 +237,10 @@ class Company {
     for (const { id, topic, number, readers } of this.#published) {
       const known = this.#ledger.at(topic, number)
       play.must(known === undefined || known === id, 'a publication has the number that its publisher was told', {
-        ...{ id, topic, number, known }
+        id,
+        topic,
+        number,
+        known
       })
       for (const reader of readers) {
         const heard = !reader.lives() || reader.knows(topic, number)

@@ -49,7 +49,10 @@ export function explainAccess(
   const isElsewhere = isHost || policy.open || hosts.some(({ effect }) => effect === 'allow')
   const denying = matching.filter(({ effect }) => effect === 'deny').length
   return {
-    ...{ allowed, rule, matching, hosts },
+    allowed,
+    rule,
+    matching,
+    hosts,
     reason: policy.open
       ? 'there are no rules: everything is allowed'
       : rule === undefined

@@ -27,7 +27,10 @@ function ground(waiting = 10, sequences = 10) {
     return { sequence, number, settled, id: `${sequence}${number}${copy}` }
   }
   return {
-    ...{ machine, sink, take, item },
+    machine,
+    sink,
+    take,
+    item,
     arrive: (one: Item, now = 0) => {
       machine.arrive(one, now, sink)
       return take()

@@ -37,8 +37,14 @@ describe('envelope: CloudEvents in Protobuf', () => {
 
   it('have each attribute in the type that the specification gives it', () => {
     const { attributes, ...event } = read(1, {
-      ...{ id: '7', source: '/a', type: 't', time: '2026-01-02T03:04:05.678Z', subject: 's' },
-      ...{ dataschema: 'https://example.com/s', datacontenttype: 'text/plain', routing: { target: 'x' } },
+      id: '7',
+      source: '/a',
+      type: 't',
+      time: '2026-01-02T03:04:05.678Z',
+      subject: 's',
+      dataschema: 'https://example.com/s',
+      datacontenttype: 'text/plain',
+      routing: { target: 'x' },
       extensions: { flag: true, count: -5, word: 'w' }
     })
     assert.deepEqual([event['id'], event['source'], event['spec_version'], event['type']], ['7', '/a', '1.0', 't'])
