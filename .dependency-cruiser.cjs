@@ -1,67 +1,87 @@
-// The floors of ARCHITECTURE.md as rules: every import points down.
-const NODE_BUILTIN =
-  '^(node:|(fs|net|tls|dgram|crypto|os|path|http|http2|stream|timers|events|child_process|worker_threads|url|util|zlib|readline|buffer|process|perf_hooks)(/|$))'
+// Import rules, checked by `npm run layers`. Type-only imports count.
+
+/**
+ * The folders of src/ by tier, lowest first. A folder may import protocols/ and the folders listed before it, which
+ * also rules out cycles between features.
+ */
+const LAYERS = Object.values({
+  foundation: ['base', 'system', 'telemetry', 'storage'],
+  network: ['network', 'links', 'membership', 'overlay', 'directory'],
+  routingAndSecurity: ['selection', 'causality', 'messaging', 'routing', 'security', 'datagram'],
+  patterns: ['consensus', 'rate-limits', 'delivery', 'pubsub', 'gossip', 'agent', 'pipeline'],
+  gateways: ['gateways'],
+  node: ['node', 'cli', 'testing']
+}).flat()
+
+/** Paths under src/ that may use sockets, files, cryptography or libp2p directly. */
+const IO_ALLOWED = [
+  'base/ports', // types only
+  'system/',
+  'storage/',
+  'network/',
+  'membership/bootstrap',
+  'security/(channel|keys|sealed)/',
+  'datagram/packet-cipher',
+  'consensus/replica/',
+  'delivery/sender/digest',
+  'gateways/',
+  'cli/(checks/|settings/|identity|payload)'
+]
+
+const CORE = '^src/.+/core/'
+const REPLICATED_STATE = '^src/consensus/core/state/'
+const PROTOCOL_TYPES = '^protocols/(errors|[^/]+/(messages?|constants))\\.ts$'
+
+const inFolders = (folders) => `^src/(${folders.join('|')})/`
+
+const rules = [
+  { name: 'no-cycles', from: {}, to: { circular: true } },
+  ...LAYERS.map((layer, index) => ({
+    name: `no-upward-import-from-${layer}`,
+    from: { path: inFolders([layer]) },
+    to: { path: '^src/', pathNot: inFolders(LAYERS.slice(0, index + 1)) }
+  })),
+  {
+    name: 'no-unlisted-folder',
+    comment: 'Add the new folder to LAYERS.',
+    from: { path: '^src/', pathNot: [inFolders(LAYERS), '^src/index\\.ts$'] },
+    to: {}
+  },
+  {
+    name: 'protocols-stand-alone',
+    comment: 'protocols/ is all that a port to another language needs.',
+    from: { path: '^protocols/' },
+    to: { path: '^src/' }
+  },
+  {
+    name: 'core-is-pure',
+    comment: 'State machines import no drivers, packages or Node.js modules.',
+    from: { path: CORE },
+    to: { pathNot: [CORE, '^protocols/'] }
+  },
+  {
+    name: 'core-uses-no-codecs',
+    comment: 'State machines may import the message types, constants and errors of a protocol.',
+    from: { path: CORE, pathNot: REPLICATED_STATE },
+    to: { path: '^protocols/', pathNot: PROTOCOL_TYPES }
+  },
+  {
+    name: 'replicated-state-uses-only-messagepack',
+    comment: 'Replicas agree on bytes, so replicated state may also encode MessagePack and message ids.',
+    from: { path: REPLICATED_STATE },
+    to: { path: '^protocols/', pathNot: [PROTOCOL_TYPES, '^protocols/envelope/(messagepack|id)\\.ts$'] }
+  },
+  {
+    name: 'no-direct-io',
+    comment: 'Use the interfaces in src/base/ports.ts, so that the code also runs in a simulation.',
+    from: { path: '^src/', pathNot: IO_ALLOWED.map((path) => `^src/${path}`) },
+    to: { path: '^(node:)?(net|tls|dgram|fs|fs/promises|crypto|http|http2)$|node_modules/(@chainsafe|libp2p/)' }
+  },
+  { name: 'scripts-and-tests-are-leaves', from: { path: '^(src|protocols)/' }, to: { path: '^(scripts|test)/' } }
+]
 
 module.exports = {
-  forbidden: [
-    { name: 'no-cycles', severity: 'error', from: {}, to: { circular: true } },
-    {
-      name: 'protocols-stand-alone',
-      comment: 'Floor 0 is what a port to another language needs: nothing under src.',
-      severity: 'error',
-      from: { path: '^protocols' },
-      to: { path: '^(src|test|scripts)' }
-    },
-    {
-      name: 'core-is-pure',
-      comment: 'Floor 1 decides; it touches no libp2p, no Node built-in, no runtime.',
-      severity: 'error',
-      from: { path: '^src/core' },
-      to: {
-        path: `(^src/(runtime|node|agent|cli|testing|dashboard|index))|node_modules/(@libp2p|libp2p|@chainsafe)|${NODE_BUILTIN}`
-      }
-    },
-    {
-      name: 'core-reads-types-only-from-protocols',
-      comment: 'Floor 1 may import protocol messages, constants and errors, nothing that reads or writes bytes.',
-      severity: 'error',
-      from: { path: '^src/core', pathNot: '^src/consensus/core/state' },
-      to: { path: '^protocols/', pathNot: '^protocols/(errors|[^/]+/(messages?|constants))\\.ts$' }
-    },
-    {
-      name: 'replicated-state-is-bytes-too',
-      comment: 'Replicas agree on bytes: what they hold may read and write MessagePack and message ids.',
-      severity: 'error',
-      from: { path: '^src/consensus/core/state' },
-      to: {
-        path: '^protocols/',
-        pathNot: '^protocols/(errors|[^/]+/(messages?|constants)|envelope/(messagepack|id))\\.ts$'
-      }
-    },
-    {
-      name: 'runtime-looks-down',
-      severity: 'error',
-      from: { path: '^src/runtime' },
-      to: { path: '^src/(node|agent|cli|testing|dashboard|index)' }
-    },
-    {
-      name: 'upper-floor-without-sockets-disk-crypto',
-      comment:
-        'Floor 3 asks floor 2 for deeds; the command itself reads what it is given, and looks at what doctor checks.',
-      severity: 'error',
-      from: {
-        path: '^src/(node|agent|cli|testing|dashboard)',
-        pathNot: '^src/cli/(checks/|settings/|identity|payload)'
-      },
-      to: { path: '^(node:)?(net|tls|dgram|fs|fs/promises|crypto|http|http2)$|node_modules/(@chainsafe|libp2p/)' }
-    },
-    {
-      name: 'scripts-and-tests-are-leaves',
-      severity: 'error',
-      from: { path: '^(src|protocols)' },
-      to: { path: '^(scripts|test)' }
-    }
-  ],
+  forbidden: rules.map((rule) => ({ severity: 'error', ...rule })),
   options: {
     doNotFollow: { path: 'node_modules' },
     tsPreCompilationDeps: true,
