@@ -1,7 +1,4 @@
-/**
- * What a user's compiler sees: the snippets of the API as they are written, and what must not compile. Checked by `tsc`
- * alone; nothing here runs.
- */
+/** Type tests of the public API: code that must compile, and code that must not. types.spec.ts runs the compiler. */
 import { pipe } from 'it-pipe'
 import {
   type Agent,
