@@ -86,7 +86,7 @@ export class Libp2pHost implements Host {
     libp2p.addEventListener('self:peer:update', () => this.#announceAddresses())
   }
 
-  judged(reachability: Reachability): void {
+  setReachability(reachability: Reachability): void {
     this.reachability = reachability
     this.onReachability(reachability)
   }

@@ -34,7 +34,7 @@ export class ConnectionAdmission {
   }
 
   /** Describes the limit that another connection would exceed, if any. `now` is monotonic time in ms. */
-  surplus(subnets: readonly Subnet[], now: number): string | undefined {
+  exceededLimit(subnets: readonly Subnet[], now: number): string | undefined {
     const { perSubnet, handshakes } = this.#limits
     for (const { name, share } of subnets) {
       const { open, pending } = this.#uses.get(name) ?? NONE
@@ -49,7 +49,7 @@ export class ConnectionAdmission {
 
   /** Admits a connection that passed the limit check. */
   enter(subnets: readonly Subnet[], now: number): void {
-    this.stay(subnets)
+    this.countOpen(subnets)
     for (const { name, share } of subnets) {
       this.#rate.take(name, 1 / share, now)
       this.#uses.get(name)!.pending++
@@ -57,7 +57,7 @@ export class ConnectionAdmission {
   }
 
   /** Counts a connection with a cheap handshake against the open connection limit only. */
-  stay(subnets: readonly Subnet[]): void {
+  countOpen(subnets: readonly Subnet[]): void {
     for (const { name } of subnets) {
       const use = this.#uses.get(name)
       if (use === undefined) this.#uses.set(name, { open: 1, pending: 0 })

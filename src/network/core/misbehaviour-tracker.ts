@@ -44,7 +44,7 @@ export class MisbehaviourTracker {
    * limits. `now` is monotonic time in ms.
    */
   refused(peer: string, from: string | undefined, now: number): boolean {
-    if (this.isOut(peer, now)) return false
+    if (this.isBanned(peer, now)) return false
     const withinAddressBudget = from === undefined || this.#perAddress.take(from, 1, now)
     if (this.#perPeer.take(peer, 1, now) && withinAddressBudget) return false
     for (const [other, until] of this.#bans) {
@@ -58,10 +58,10 @@ export class MisbehaviourTracker {
   /** The peer's count of recent violations. It stays at the maximum during a ban. */
   refusals(peer: string, now: number): number {
     const { refusals } = this.#limits
-    return this.isOut(peer, now) ? refusals : refusals - this.#perPeer.left(peer, now)
+    return this.isBanned(peer, now) ? refusals : refusals - this.#perPeer.left(peer, now)
   }
 
-  isOut(peer: string, now: number): boolean {
+  isBanned(peer: string, now: number): boolean {
     const until = this.#bans.get(peer)
     return until !== undefined && until > now
   }

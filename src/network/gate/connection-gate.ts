@@ -89,7 +89,7 @@ export class ConnectionGate implements Gatekeeper {
     const ip = socket.remoteAddress
     if (ip === undefined) return
     const subnets = this.#boundsOf(ip)
-    this.#admission.stay(subnets)
+    this.#admission.countOpen(subnets)
     this.#gatewaySockets.set(socket, ip)
     socket.once('close', () => {
       this.#gatewaySockets.delete(socket)
@@ -198,7 +198,7 @@ export class ConnectionGate implements Gatekeeper {
   /** `whole` means that no more will be learned about the peer, so the allow list must match now. */
   #permits(origin: PeerOrigin, whole: boolean): boolean {
     if (this.#deny.has(origin)) return false
-    if (origin.peer !== undefined && this.#misbehaviour.isOut(origin.peer, systemClock.monotonic())) return false
+    if (origin.peer !== undefined && this.#misbehaviour.isBanned(origin.peer, systemClock.monotonic())) return false
     return this.#allow === undefined || (whole ? this.#allow.has(origin) : this.#allow.mayHave(origin))
   }
 
@@ -220,7 +220,7 @@ export class ConnectionGate implements Gatekeeper {
   #rejectionOf(ip: string | undefined): Rejection | undefined {
     if (!this.#permits({ ip }, false)) return { from: ip, error: forbidden({ ip }) }
     for (const subnet of this.#boundsOf(ip).toReversed()) {
-      const surplus = this.#admission.surplus([subnet], systemClock.monotonic())
+      const surplus = this.#admission.exceededLimit([subnet], systemClock.monotonic())
       if (surplus !== undefined) return { from: subnet.name, error: new MeshError('ERR_LIMIT', surplus) }
     }
     return undefined

@@ -14,7 +14,7 @@ describe('admission of connections', () => {
   it('has a bound for handshakes under way, for what is open, and for the pace', () => {
     const admission = new ConnectionAdmission(LIMITS, 0)
     const enter = (now: number): string | undefined => {
-      const surplus = admission.surplus(HOME, now)
+      const surplus = admission.exceededLimit(HOME, now)
       if (surplus === undefined) admission.enter(HOME, now)
       return surplus
     }
@@ -36,25 +36,25 @@ describe('admission of connections', () => {
   it('has a subnet wait for what its peers have cost, and no longer than ten seconds', () => {
     const admission = new ConnectionAdmission(LIMITS, 0)
     for (let i = 0; i < 100; i++) admission.charge(HOME, 1_000, 0)
-    assert.match(admission.surplus(HOME, 10_000)!, /^too many new connections a second/)
-    assert.equal(admission.surplus(HOME, 10_500), undefined)
+    assert.match(admission.exceededLimit(HOME, 10_000)!, /^too many new connections a second/)
+    assert.equal(admission.exceededLimit(HOME, 10_500), undefined)
     // One network of eight costs its site an eighth.
     admission.charge(SITE(0), 4, 0)
-    assert.notEqual(admission.surplus(SITE(0), 0), undefined)
-    assert.equal(admission.surplus(SITE(1), 0), undefined)
+    assert.notEqual(admission.exceededLimit(SITE(0), 0), undefined)
+    assert.equal(admission.exceededLimit(SITE(1), 0), undefined)
   })
 
   it('gives eight networks of one site as much as each may have, and no more to the ninth', () => {
     const admission = new ConnectionAdmission(LIMITS, 0)
     for (let lan = 0; lan < 8; lan++) {
       for (let i = 0; i < 4; i++) {
-        assert.equal(admission.surplus(SITE(lan), 0), undefined)
+        assert.equal(admission.exceededLimit(SITE(lan), 0), undefined)
         admission.enter(SITE(lan), 0)
       }
-      assert.notEqual(admission.surplus(SITE(lan), 0), undefined)
+      assert.notEqual(admission.exceededLimit(SITE(lan), 0), undefined)
     }
-    assert.match(admission.surplus(SITE(8), 0)!, /\/48$/)
-    assert.equal(admission.surplus(HOME, 0), undefined)
+    assert.match(admission.exceededLimit(SITE(8), 0)!, /\/48$/)
+    assert.equal(admission.exceededLimit(HOME, 0), undefined)
   })
 
   it('forgets whoever has left, whatever came in between', () => {
@@ -64,7 +64,7 @@ describe('admission of connections', () => {
         const open: (readonly [ReturnType<typeof SITE>, boolean])[] = []
         for (const [i, lan] of lans.entries()) {
           const subnets = SITE(lan)
-          if (admission.surplus(subnets, i) !== undefined) continue
+          if (admission.exceededLimit(subnets, i) !== undefined) continue
           admission.enter(subnets, i)
           if (i % 2 === 0) admission.proved(subnets)
           open.push([subnets, i % 2 === 0])
@@ -74,7 +74,7 @@ describe('admission of connections', () => {
           admission.ended(subnets)
         }
         const [first] = open
-        if (first !== undefined) assert.equal(admission.surplus(first[0], 1_000), undefined)
+        if (first !== undefined) assert.equal(admission.exceededLimit(first[0], 1_000), undefined)
       })
     )
   })
@@ -87,7 +87,10 @@ describe('the conduct of peers', () => {
     assert.equal(conduct.refusals('a', 0), 3)
     assert.equal(conduct.refused('a', undefined, 0), true)
     assert.equal(conduct.refused('a', undefined, 0), false, 'it is said once')
-    assert.deepEqual([conduct.isOut('a', 999), conduct.isOut('a', 1_000), conduct.isOut('b', 0)], [true, false, false])
+    assert.deepEqual(
+      [conduct.isBanned('a', 999), conduct.isBanned('a', 1_000), conduct.isBanned('b', 0)],
+      [true, false, false]
+    )
     assert.equal(conduct.refusals('b', 0), 0)
   })
 
@@ -96,7 +99,7 @@ describe('the conduct of peers', () => {
     for (let i = 0; i < 12; i++) assert.equal(conduct.refused(`sybil-${i}`, '192.0.2.7', 0), false)
     assert.equal(conduct.refused('sybil-12', '192.0.2.7', 0), true)
     assert.equal(conduct.refused('a', '192.0.2.8', 0), false)
-    assert.equal(conduct.isOut('sybil-0', 0), false, 'who does nothing more is left in peace')
+    assert.equal(conduct.isBanned('sybil-0', 0), false, 'who does nothing more is left in peace')
   })
 
   it('forgets a refusal now and then', () => {
