@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 /** The latest release. Upgrade tests and benchmarks compare the working tree with it. */
-export const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
+const RELEASED_COMMIT = '361519e9840ba821dc01e487de860ecfa8e8ab93'
 
 const REPOSITORY = join(import.meta.dirname, '..')
 const COMPLETE_MARKER = '.installed'
