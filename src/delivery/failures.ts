@@ -1,9 +1,9 @@
+/** Classifies send errors, and builds the errors of failed sends. */
+
 import type { ErrorCode } from '../../protocols/errors.ts'
 import { describeThrown, MeshError, RemoteError, wasThrown } from '../../protocols/errors.ts'
 
-/** What an error says of the message that it befell. */
-
-/** Errors after which no other attempt can succeed, unless a handler threw them: of what it does itself. */
+/** Errors that a retry cannot fix. If a handler threw one, it concerns the handler's own calls and is retried. */
 const FINAL = new Set([
   'ERR_TERMINATED',
   'ERR_NO_HANDLER',
@@ -17,7 +17,7 @@ const FINAL = new Set([
   'ERR_UNTRUSTED'
 ])
 
-/** Codes that say that the receiver is away or cannot take anything now: no handler has failed. */
+/** The receiver is unreachable or at capacity. No handler has failed. */
 const AWAY = new Set([
   ...['ERR_NO_RESPONDERS', 'ERR_CIRCUIT_OPEN', 'ERR_PEER_UNREACHABLE', 'ERR_LINK_CLOSED', 'ERR_BACKPRESSURE'],
   ...[
@@ -32,8 +32,8 @@ const AWAY = new Set([
 ])
 
 /**
- * Errors that end a message which was not accepted, unless it is durable: its caller did something wrong, is too late, or
- * asked for a name that nobody has, and hears that at once. (Where somebody has left, the retries say so.)
+ * These reject a non-durable send without a dead letter: the call was invalid, came too late or named an unknown agent.
+ * An agent that leaves later exhausts the retries instead.
  */
 const UNACCEPTED = new Set([
   ...['ERR_MESSAGE_TOO_LARGE', 'ERR_UNREPRESENTABLE', 'ERR_INVALID_MESSAGE', 'ERR_STOPPED', 'ERR_NO_RESPONDERS'],
@@ -48,24 +48,24 @@ export function isFinal(error: unknown): boolean {
   return FINAL.has(codeOf(error)) && !wasThrown(error)
 }
 
-/** Also where nothing was heard: a handler that takes too long is refused by its host. */
+/** Includes local timeouts. A slow handler's timeout comes from its node as a `RemoteError`. */
 export function isUnavailable(error: unknown): boolean {
   if (wasThrown(error)) return false
   const code = codeOf(error)
   return AWAY.has(code) || (code === 'ERR_TIMEOUT' && !(error instanceof RemoteError))
 }
 
-/** Its number in total order was given up where it came to. */
+/** The receiver had already skipped the message's total-order number. */
 export function isVoided(error: unknown): boolean {
   return codeOf(error) === 'ERR_VOIDED' && !wasThrown(error)
 }
 
-/** Its receiver shares what it does by a group that could not decide: nothing is wrong with either, and that has a word of its own. */
+/** The receiver's consensus group had no quorum. Callers get this code instead of `ERR_MAX_RETRIES`. */
 function isUncoordinated(error: unknown): boolean {
   return codeOf(error) === 'ERR_COORDINATION_TIMEOUT'
 }
 
-/** `code`: of the end, not of what led to it. */
+/** `code` is the final error code, not that of its cause. */
 export function wasUnaccepted(code: string): boolean {
   return UNACCEPTED.has(code)
 }
@@ -88,19 +88,22 @@ export function poisoned({ crashes, template }: { crashes: number; template: { n
 }
 
 export function stoppedError(): MeshError {
-  return new MeshError('ERR_STOPPED', 'the node is stopped')
+  return new MeshError('ERR_STOPPED', 'The node is stopped.')
 }
 
-/** What the sender hears of a message that was given up; `code` undefined: of an attempt that was final. */
+/** The error for the caller. `code` is undefined if an attempt failed with a final error. */
 export function deadLetterReason(
   { attempts, template }: { attempts: number; template: { name: string } },
   code: ErrorCode | undefined,
   cause: unknown
 ): unknown {
   if (code === undefined) return cause
-  const text = code === 'ERR_TTL' ? 'its time to live has passed' : `${attempts} attempts failed`
+  const text = code === 'ERR_TTL' ? 'its ttl expired' : `${attempts} attempts failed`
   const told = code === 'ERR_MAX_RETRIES' && isUncoordinated(cause) ? 'ERR_COORDINATION_TIMEOUT' : code
   // The message repeats the cause, because dead letters, HTTP and the CLI carry only a code and a message.
-  const last = cause === undefined ? '' : `, the last: ${describeThrown(cause)}`
-  return new MeshError(told, `${template.name} has not acknowledged: ${text}${last}`, { cause, details: { attempts } })
+  const last = cause === undefined ? '' : `. Last error: ${describeThrown(cause)}`
+  return new MeshError(told, `Agent "${template.name}" did not acknowledge the message: ${text}${last}`, {
+    cause,
+    details: { attempts }
+  })
 }

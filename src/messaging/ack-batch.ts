@@ -3,7 +3,7 @@ import { Kind, MAX_RANGES } from '../../protocols/point-to-point/constants.ts'
 import type { Flushable, FlushScheduler } from '../links/flush-scheduler.ts'
 import type { StreamLink } from '../links/link.ts'
 
-/** Acknowledgements of one kind (`ack`, `again`) on one stream, merged into ranges until the code that is running is through. */
+/** Merges a link's acknowledgements of one kind (`ack` or `again`) into ranges, and sends them at the next flush. */
 export class AckBatch implements Flushable {
   readonly #link: StreamLink
   readonly #turn: FlushScheduler

@@ -1,3 +1,5 @@
+/** Acknowledgement timeouts: receivers send `hold` heartbeats, and senders fail attempts that get none. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { encodeNumber } from '../../protocols/point-to-point/codec.ts'
@@ -6,37 +8,35 @@ import type { Clock, Timer } from '../base/ports.ts'
 import type { StreamLink } from '../links/link.ts'
 import { HOLD, type LinkState, START_REPORTS } from './link-state.ts'
 
-/** ms between looks at what was sent and not acknowledged. A guess. */
+/** How often unacknowledged messages are checked. */
 const SWEEP = 500
-/** ms by which a look may be late. Beyond it the node itself has stood still, and nobody could be heard. A guess. */
+/** A sweep this late means that this process stalled and could not read heartbeats. */
 const LATE = 500
-/** Signs of life within the time that a sender gives its attempt, and the ms between them however short that is. Guesses. */
+/** Heartbeats per attempt timeout, and their minimum interval. */
 const SIGNS = 3
 const SHORTEST_HOLD = 50
 
 /**
- * How a dead receiver is told from a long queue: whoever holds messages says so in time for the most impatient of their
- * senders, and an attempt of which nothing was heard for its timeout has failed. "Acknowledgement" in
- * `protocols/point-to-point/README.md`.
+ * Heartbeats distinguish a long queue from a dead receiver. See `protocols/point-to-point/README.md`.
  *
- * Invariants: while anything sent is not settled a sweep is due within `SWEEP`; while anything received is not settled a sign is
- * due within the least `rhythm` of the conversations. Every link here has a conversation.
+ * Invariants: a sweep is scheduled while any sent message is unsettled. A heartbeat is due within the shortest `rhythm`
+ * while any received message is unsettled. Every registered link has protocol state.
  */
 export class AckDeadlines {
   readonly #clock: Clock
   readonly #links = new Set<StreamLink>()
   #sweeper: Timer | undefined
-  /** Monotonic ms when the next look is due. */
+  /** When the next sweep is due, in monotonic ms. */
   #sweepAt = 0
   #holder: Timer | undefined
-  /** Monotonic ms when the next sign is due. */
+  /** When the next heartbeat is due, in monotonic ms. */
   #holdAt = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** The link has a conversation from here on. */
+  /** Call once the link has protocol state. */
   add(link: StreamLink): void {
     this.#links.add(link)
   }
@@ -54,22 +54,20 @@ export class AckDeadlines {
     this.#holder?.cancel()
   }
 
-  // ---- of the sender -----------------------------------------------------------------------------------------------
-
-  /** Something was sent that is to be acknowledged. */
+  /** Call after sending a tracked message. */
   awaited(): void {
     if (this.#sweeper !== undefined) return
     this.#sweepAt = this.#clock.monotonic() + SWEEP
     this.#sweeper = this.#clock.after(SWEEP, () => this.#sweep())
   }
 
-  /** The receiver says that everything up to a number is there. */
+  /** Records a heartbeat that covers all messages up to `upTo`. */
   heard(conversation: LinkState, upTo: number): void {
     conversation.heldUpTo = upTo
     conversation.heldAt = this.#clock.monotonic()
   }
 
-  /** Fails the attempts of which nothing was heard for their timeout, as far as this node could hear. */
+  /** Fails the attempts that have had no heartbeat within their timeout. */
   #sweep(): void {
     this.#sweeper = undefined
     const now = this.#clock.monotonic()
@@ -88,7 +86,7 @@ export class AckDeadlines {
     }
   }
 
-  /** So many ms count for nothing: what was said meanwhile, or could not leave, is about to be read and written. */
+  /** Extends all deadlines by the length of a local stall, because pending I/O has yet to run. */
   #excuse(ms: number, now: number): void {
     for (const link of this.#links) {
       const conversation = link.state as LinkState
@@ -97,15 +95,13 @@ export class AckDeadlines {
     }
   }
 
-  // ---- of the receiver ---------------------------------------------------------------------------------------------
-
-  /** Something came that is to be acknowledged; `timeout`: ms that its sender gives the attempt. */
+  /** Call after receiving a tracked message. `timeout` is its attempt timeout in ms. */
   holds(conversation: LinkState, timeout: number | undefined): void {
     if (timeout !== undefined && timeout < SIGNS * conversation.rhythm) this.#hasten(conversation, timeout)
     if (this.#holder === undefined) this.#holdWithin(conversation.rhythm)
   }
 
-  /** A sender with less patience than most. */
+  /** Shortens the heartbeat interval for a short timeout. */
   #hasten(conversation: LinkState, timeout: number): void {
     conversation.rhythm = Math.max(SHORTEST_HOLD, timeout / SIGNS)
     if (this.#holdAt > this.#clock.monotonic() + conversation.rhythm) this.#holdWithin(conversation.rhythm)
@@ -117,7 +113,7 @@ export class AckDeadlines {
     this.#holder = this.#clock.after(ms, () => this.#hold())
   }
 
-  /** Tells senders that what they sent is here and waits; a handler that runs too long is refused where it runs. */
+  /** Sends the heartbeats. Handler time limits are enforced by the handler queues. */
   #hold(): void {
     this.#holder = undefined
     let rhythm = Number.POSITIVE_INFINITY

@@ -1,3 +1,5 @@
+/** The client's state for one request sent to another node. */
+
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { rootTrace } from '../../protocols/envelope/message-trace.ts'
 import { readData } from '../../protocols/envelope/read-data.ts'
@@ -10,19 +12,19 @@ import type { Draft } from './message-builder.ts'
 import type { PartReader } from './part-reader.ts'
 import type { PartWindow } from './part-window.ts'
 
-/** Who asked: hears of one reply, or of one failure. Not called where a stream was asked for. */
+/** Receives one reply or one failure. Not used for streams. */
 export interface Requester {
   replied(message: WireMessage): void
   failed(error: unknown): void
 }
 
-/** Who keeps the calls of its way. */
+/** The transport that carries a call. */
 export interface CallOwner {
-  /** The caller waits no longer; the remote handler's signal is aborted. */
+  /** Cancels the call and aborts the remote handler's signal. */
   cancel(call: ClientCall, reason: unknown): void
 }
 
-/** A request sent and not yet answered. Itself what its reply refers to. */
+/** Also supplies the reply's correlation id and trace. */
 export class ClientCall implements Due, HasId, Answered {
   readonly number: number
   readonly link: StreamLink
@@ -31,9 +33,9 @@ export class ClientCall implements Due, HasId, Answered {
   settled = false
   /** Whether the handler has started. Undefined until the server reports it. */
   started: boolean | undefined
-  /** Where the caller asked for a stream of parts. */
+  /** Set if the caller expects a stream. */
   reader: PartReader | undefined
-  /** Where the request's data is a stream: what of it may be sent. */
+  /** The send window of a streamed request body. */
   window: PartWindow | undefined
   readonly #keeper: CallOwner
   readonly #asker: Requester
@@ -53,7 +55,7 @@ export class ClientCall implements Due, HasId, Answered {
     return (this.#id ??= this.#draft.idText)
   }
 
-  /** The request's data as it was sent, decoded anew. */
+  /** A freshly decoded copy of the request's data. */
   get data(): unknown {
     return readData(this.#draft.data, this.#draft.code)
   }
@@ -62,7 +64,7 @@ export class ClientCall implements Due, HasId, Answered {
     return this.#draft.trace ?? rootTrace(this.id, this.#draft.id === undefined)
   }
 
-  /** False while it certainly has not left this node. */
+  /** False only if the request has certainly not left this node. */
   get transmitted(): boolean {
     return this.link.attached
   }
@@ -82,7 +84,7 @@ export class ClientCall implements Due, HasId, Answered {
   }
 }
 
-/** What a request says of its deadline: whole ms, 0 where there is none. */
+/** The timeout field of a request: the remaining whole ms, or 0 for no deadline. */
 export function timeLeft(deadline: number | undefined, clock: Pick<Clock, 'monotonic'>): number {
   if (deadline === undefined || deadline === Number.POSITIVE_INFINITY) return 0
   return Math.max(1, Math.ceil(deadline - clock.monotonic()))

@@ -8,7 +8,7 @@ import { CompressionStats, chooseCompression, WORTH } from '../selection/core/co
 import type { Distance } from '../selection/core/distance.ts'
 import type { Writing } from './data-formats.ts'
 
-/** Compresses data where that is worth it, and learns from each conversation whether it is. */
+/** Compresses payloads when worthwhile, and learns for each attribute set whether they shrink. */
 export class Compressor {
   readonly #distance: (peer: string) => Distance
   readonly #learned = new WeakMap<AttributeSet, CompressionStats>()
@@ -17,7 +17,7 @@ export class Compressor {
     this.#distance = distance
   }
 
-  /** What it would do. `peer`: undefined for many, whose number makes up for what is near. */
+  /** `peer` is undefined for a publication, whose many receivers justify compression even if they are near. */
   explain(
     size: number,
     attributes: Partial<AttributeSet>,
@@ -32,10 +32,10 @@ export class Compressor {
     return peer === undefined ? 'region' : this.#distance(peer)
   }
 
-  /** Writes the message's data anew where it becomes smaller by it. `peer` as above. */
+  /** Replaces the payload if compression shrinks it enough. */
   compress(message: Outgoing, peer: string | undefined, { compressions, maxFrame }: Writing): void {
     const { attributes, data } = message
-    // what is inside must fit a frame as well
+    // The decompressed payload must also fit the peer's frame limit.
     if (compressions.length === 0 || isCompressed(message.code) || data.length > maxFrame) return
     const distance = this.#distanceTo(peer)
     if (data.length < WORTH[distance]) return

@@ -1,3 +1,5 @@
+/** Selects and caches the payload format and compressions for each peer. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Compression } from '../../protocols/envelope/message.ts'
 import type { DataCode } from '../../protocols/envelope/outgoing.ts'
@@ -5,12 +7,12 @@ import type { Hello } from '../../protocols/framing/messages.ts'
 import type { Choice } from '../base/core/choice.ts'
 import { chooseFormat, type FormatRules } from '../selection/core/format.ts'
 
-/** A format of data that is neither nothing nor bytes. */
+/** An encoding for structured message data. */
 export type LinkFormat = Exclude<keyof typeof DataCode, 'none' | 'bytes'>
 
-/** What this node says of itself in its hello, and what its operator wants. */
+/** This node's capabilities and format options. */
 export interface DataFormatOptions {
-  /** The preferred first. */
+  /** In order of preference. */
   formats: readonly LinkFormat[]
   compressions: readonly Compression[]
   runtime: string
@@ -18,27 +20,27 @@ export interface DataFormatOptions {
   debug: boolean
 }
 
-/** How data is written for one reader. */
+/** How to encode data for one reader. */
 export interface Writing {
   readonly plain: LinkFormat
-  /** Where the message names the schema of its data. */
+  /** The format for messages with a `dataschema`. */
   readonly evolving: LinkFormat
   readonly compressions: readonly Compression[]
-  /** Bytes that a frame may have. */
+  /** The reader's maximum frame size in bytes. */
   readonly maxFrame: number
 }
 
-/** Which format data is written in for whom: decided once for each hello. */
+/** Decides once per hello. */
 export class DataFormats {
   readonly #options: DataFormatOptions
-  /** For a reader like this node, while nobody is known: most are. */
+  /** For a peer configured like this node. Assumed until the receiver is chosen. */
   readonly usual: Writing
-  /** For a reader that has said nothing yet. */
+  /** For a peer whose hello has not arrived. */
   readonly common: Writing
-  /** For many at once, of any kind. */
+  /** For publications, which any node may read. */
   readonly published: Writing
   readonly #known = new WeakMap<Hello, Writing>()
-  /** The answer before this one, which most questions repeat. */
+  /** Caches the last lookup. */
   #hello: Hello | undefined
   #writing: Writing
 
@@ -51,7 +53,7 @@ export class DataFormats {
     this.#writing = this.common
   }
 
-  /** Undefined before the peer's hello: then it is what every node reads. */
+  /** Without a hello, returns the encoding that every node supports. */
   for(hello: Hello | undefined): Writing {
     if (hello === this.#hello) return this.#writing
     let writing = hello === undefined ? this.common : this.#known.get(hello)

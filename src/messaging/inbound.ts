@@ -1,3 +1,5 @@
+/** The interface of an incoming message, independent of its transport. */
+
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { ProducerSequence } from '../../protocols/point-to-point/codec.ts'
 import type { Change } from '../base/core/change.ts'
@@ -16,47 +18,47 @@ export interface Lease {
   stop(): void
 }
 
-/** A message on its way into an agent, however it came. Invariant: settled once, by `done`, `again`, `commit` or `refuse`. */
+/** Invariant: it is settled once, by `done`, `again`, `commit` or `refuse`. */
 export interface Inbound {
   readonly message: Message
-  /** The agent addressed, and the instance where the sender asked for one. */
+  /** The target agent, and the instance if the sender named one. */
   readonly target: string
   readonly instance: string | undefined
-  /** What it is recognised by when it comes twice; undefined where nobody asked for that. */
+  /** Its epoch and sequence number, if it needs duplicate detection. */
   readonly place: ProducerSequence | undefined
   /** 1 for the first transmission. */
   readonly attempt: number
-  /** The host it came from, as text. */
+  /** The sending node's peer ID. */
   readonly peer: string
   /** The sender's attempt timeout in ms; undefined for a message that nobody waits for. */
   readonly timeout: number | undefined
-  /** Bytes it takes in memory, about. */
+  /** Its approximate size in memory. */
   readonly bytes: number
-  /** True where its sender bounds how many of these there can be: by its credit, or since it keeps them itself. */
+  /** Whether the sender limits the number of such messages, by credit or by keeping them itself. */
   readonly bounded: boolean
-  /** True once nobody hears any longer how it ended, although its sender asked to. */
+  /** The sender wanted the outcome but can no longer receive it. */
   readonly orphaned: boolean
   readonly lease?: Lease | undefined
-  /** Lets go of the chunk it came in: it is to be kept for a while. */
+  /** Copies the message out of its receive buffer. Call it before queueing the message. */
   detach(): void
-  /** It no longer fills its sender's window: it was queued where a bound of its own holds. */
+  /** Returns the sender's credit. Call it once a bounded queue holds the message. */
   release(): void
   done(): void
-  /** It was handled before: only of what has a place. */
+  /** Acknowledges the message as a duplicate. Only for messages with a sequence number. */
   again(): void
   /**
-   * Done, and stored in one atomic write with what its handler changed: there where it is recorded that a message was
-   * handled. Rejects with `ERR_STORAGE`: then nothing was stored, and the message is refused.
+   * Like `done`, but records the delivery atomically with the handler's changes. On `ERR_STORAGE`, nothing was stored
+   * and the message is rejected.
    */
   readonly commit?: ((changes: readonly Change[], retry?: CommitRetry) => Promise<void>) | undefined
-  /** `delay`: ms before the next attempt, or undefined for the sender's strategy. `thrown`: by the handler. */
+  /** `delay` overrides the sender's retry delay, in ms. `thrown` marks an error thrown by the handler. */
   refuse(error: unknown, delay?: number, thrown?: boolean): void
-  /** Asks its sender to hold back what is for this target and of this type. */
+  /** Asks the sender to pause this message's flow. */
   pause(paused: PausedSenders): void
 }
 
 /** Calls `write` until it succeeds or is given up. The message stays unanswered in between. */
 export type CommitRetry = (write: () => Promise<void>) => Promise<void>
 
-/** Takes what comes for the agents of this node. */
+/** Accepts an incoming message. */
 export type Deliver = (inbound: Inbound) => void

@@ -1,3 +1,5 @@
+/** The point-to-point protocol's state for one link, as both sender and receiver. */
+
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
 import { Kind } from '../../protocols/point-to-point/constants.ts'
 import type { FlushScheduler } from '../links/flush-scheduler.ts'
@@ -5,18 +7,18 @@ import type { StreamLink } from '../links/link.ts'
 import { AckBatch } from './ack-batch.ts'
 import { SentWindow } from './sent-window.ts'
 
-/** ms between signs of life for what is queued here, where no sender wants them sooner. */
+/** The default interval between `hold` frames, in ms. */
 export const HOLD = 1_000
 
 /** Handler starts of first attempts that are reported per `hold` interval. Each report costs a write. */
 export const START_REPORTS = 32
 
-/** What becomes of a tracked transmission. */
+/** Callbacks and state of a transmission that awaits acknowledgement. */
 export interface Tracked {
-  /** ms without a sign of life after which the attempt has failed. */
+  /** The attempt fails after this many ms without an acknowledgement or `hold` frame. */
   readonly timeout: number
   acknowledged(): void
-  /** Acknowledged, and handled before: this was a second copy. Only of what was sent with a place. */
+  /** The receiver reported a duplicate. Only for messages with a sequence number. */
   recognised(): void
   failed(error: unknown, delay: number | undefined): void
   /** The receiver's handler has started or stopped. A handler on this node waits for the returned promise. */
@@ -33,21 +35,20 @@ export interface Sent {
   at: number
 }
 
-/** What this protocol keeps for each of its links, in both roles. */
 export class LinkState {
   readonly sent = new SentWindow<Sent>()
   /** Everything up to `heldUpTo` was in the receiver's queue at `heldAt`. */
   heldUpTo = -1
   heldAt = 0
-  /** The number of the next tracked message to come. */
+  /** The number of the next tracked message to arrive. */
   received = 0
-  /** ms between signs of life, as its most impatient sender since it last held nothing needs them. */
+  /** The interval between `hold` frames in ms, set by the shortest timeout since the link was last idle. */
   rhythm = HOLD
   readonly acks: AckBatch
   readonly #link: StreamLink
   readonly #turn: FlushScheduler
   #repeats: AckBatch | undefined
-  /** Tracked messages that came and were not settled yet. */
+  /** Received tracked messages that are not settled. */
   open = 0
   startReports = START_REPORTS
   /** The number of the next message, if the sender has marked it as a suspect. */
@@ -69,7 +70,7 @@ export class LinkState {
     for (const [sequence, { entry }] of open) entry.unstarted = !entry.running && (wasBusy || sequence <= this.heldUpTo)
   }
 
-  /** The acknowledgements of what was handled before: most streams never have one. */
+  /** Acknowledgements of duplicates. Allocated lazily because they are rare. */
   get repeats(): AckBatch {
     this.#repeats ??= new AckBatch(this.#link, this.#turn, Kind.again)
     return this.#repeats

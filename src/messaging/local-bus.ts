@@ -1,25 +1,26 @@
+/** The task queue that delivers messages between agents on one node. */
+
 import { attemptAll } from '../base/attempt-all.ts'
 import type { Clock } from '../base/ports.ts'
 
-/** ms of rounds after which one waits for the end of the turn: timers and links are no later than that. A guess. */
+/** Yield to the event loop after this long, which bounds the delay of timers and I/O. */
 const TURN = 20
-/** Likewise rounds, for a clock that stands still meanwhile. With 4,096 the rate was halved (measured). */
+/** Also yield after this many rounds, for virtual clocks. A limit of 4,096 halved the throughput. */
 const ROUNDS = 16_384
-/** What runs between two looks at the clock. */
+/** Tasks between clock readings. */
 const LOOK = 64
 
 /**
- * Delivery between agents of one node: never in the sender's own call, and in the order of sending. One microtask runs
- * all that was sent meanwhile; now and then a round waits for the end of the turn, so that agents which answer each
- * other without end starve nobody, nor make the node take itself for overloaded.
+ * Delivery is asynchronous and FIFO. One microtask runs all queued tasks. The bus periodically yields to the event
+ * loop, so agents that reply to each other forever neither starve I/O nor trigger load shedding.
  */
 export class LocalBus {
   readonly #clock: Pick<Clock, 'endOfTurn' | 'monotonic'>
   #tasks: (() => void)[] = []
   #rounds = 0
-  /** Run since the clock was looked at. */
+  /** Tasks run since the last clock reading. */
   #ran = 0
-  /** Monotonic ms when a round last waited for the end of the turn. */
+  /** The time of the last yield, in monotonic ms. */
   #since = 0
 
   constructor(clock: Pick<Clock, 'endOfTurn' | 'monotonic'>) {

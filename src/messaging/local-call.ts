@@ -1,3 +1,5 @@
+/** A request that uses no link. One object serves as both the client and the server end. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
@@ -10,10 +12,9 @@ import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import type { ServedCall } from './served-call.ts'
 
-/** A part of a local stream counts as this many bytes: a guess, since nobody measures what is not encoded. */
+/** The assumed size of a local stream part, which is never encoded. */
 const PART_BYTES = 1024
 
-/** A request between agents of one node: both ends of the call in one object. */
 export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   readonly message: WireMessage
   readonly peer: string
@@ -27,15 +28,15 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   /** Undefined for a host outside the mesh, which reports nothing. */
   started: boolean | undefined
   onCancel: (() => void) | undefined
-  /** Called when the call is over, however it ended: set by whoever feeds the request's own stream. */
+  /** Called on any completion. Set by the writer of a streamed request body. */
   onOver: (() => void) | undefined
-  /** The client's end, where it asked for a stream. */
+  /** Set if the caller expects a stream. */
   readonly reader: PartReader | undefined
   readonly #messageBuilder: MessageBuilder
   readonly #bus: LocalBus
   readonly #asker: Requester
   readonly #settled: (call: LocalCall) => void
-  /** Of its stream, where it has one. */
+  /** The send window of the reply stream. */
   readonly #window: PartWindow | undefined
   #abort: AbortController | undefined
   #reason: unknown
@@ -60,7 +61,7 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     this.#settled = settled
     if (stream) {
       const window = new PartWindow()
-      const cancel = (): void => this.cancel(new MeshError('ERR_ABORTED', 'the caller waits no longer'))
+      const cancel = (): void => this.cancel(new MeshError('ERR_ABORTED', 'The caller cancelled the request.'))
       this.reader = new PartReader((parts, bytes) => window.raise(parts, bytes), cancel)
       this.#window = window
     }
@@ -84,9 +85,9 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     return this.#abort.signal
   }
 
-  /** Why the call is over; made when it is asked for, since most calls end well and nobody asks. */
+  /** Created lazily, because most calls succeed and never need it. */
   get #why(): unknown {
-    return (this.#reason ??= new MeshError('ERR_ABORTED', 'the call is over'))
+    return (this.#reason ??= new MeshError('ERR_ABORTED', 'The request has ended.'))
   }
 
   get data(): unknown {
@@ -131,11 +132,11 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     this.#bus.post(() => this.reader?.end())
   }
 
-  /** What a handler threw crosses as it would a link: class, code and message, never a stack. */
+  /** A handler's error is reduced to class, code and message, without a stack, as over a link. */
   fail(error: unknown, thrown = false): void {
     if (this.over) return
     this.#finish()
-    // What this node refused says more to its own agents than would cross a link.
+    // The node's own errors keep their details.
     const own = !thrown && error instanceof MeshError
     const told = own ? error : new RemoteError({ ...toRemoteShape(error), thrown })
     this.#bus.post(() => this.#reject(told))
@@ -148,7 +149,7 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     this.onCancel?.()
   }
 
-  /** The client waits no longer. `told`: what it hears, where that is not what the handler hears. */
+  /** Cancels the call. The handler sees `reason`, and the caller `told`. */
   cancel(reason: MeshError, told: unknown = reason): void {
     if (this.over) return
     this.#reason = reason
@@ -164,7 +165,7 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
   }
 
   #message(attributes: AttributeSet, data: unknown): WireMessage {
-    // Who answers from outside the mesh has no lineage of its own.
+    // Replies from external hosts have no id lineage.
     const set = attributes.lineage === undefined ? { ...attributes, lineage: this.#messageBuilder.lineage } : attributes
     const draft = new Draft(set)
     this.#messageBuilder.stamp(draft, set)

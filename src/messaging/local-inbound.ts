@@ -1,3 +1,5 @@
+/** An incoming message that was sent or redirected on this node. */
+
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
 import { flowOf, type ProducerSequence } from '../../protocols/point-to-point/codec.ts'
@@ -7,22 +9,20 @@ import type { Tracked } from './link-state.ts'
 import type { PausedFlows } from './paused-flows.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
-/** What a message fills until it is settled, or queued where a bound of its own holds. */
+/** Holds a message's credit until it is settled or enters a bounded queue. */
 export interface Window {
   leave(): void
 }
 
-/** A message from an agent of this node, or one that was sent on within it. */
 export class LocalInbound implements Inbound, Lease {
   readonly message: WireMessage
   readonly peer: string
   readonly attempt: number
-  /** A guess: nobody measures what is not encoded. */
+  /** An estimate, because local messages are not measured. */
   readonly bytes = 256
   readonly orphaned = false
-  /** What it is recognised by when it comes twice. */
   readonly place: ProducerSequence | undefined
-  /** Told why a message was refused of which nobody else hears. */
+  /** Reports the rejection of an at-most-once message. */
   lost: ((error: unknown) => void) | undefined
   readonly #tracked: Tracked | undefined
   readonly #paused: PausedFlows
@@ -55,7 +55,7 @@ export class LocalInbound implements Inbound, Lease {
   get instance(): string | undefined {
     return this.message.attributes.routing?.instance
   }
-  /** Its sender keeps it until it is acknowledged, or its window is filled by it. */
+  /** The sender either keeps it until acknowledged or has spent credit on it. */
   get bounded(): boolean {
     return this.#tracked !== undefined || this.#window !== undefined
   }
@@ -95,7 +95,6 @@ export class LocalInbound implements Inbound, Lease {
     this.#tracked?.acknowledged()
   }
 
-  /** It was handled before. */
   again(): void {
     this.#tracked?.recognised()
   }
@@ -103,7 +102,7 @@ export class LocalInbound implements Inbound, Lease {
   refuse(error: unknown, delay?: number, thrown = false): void {
     this.release()
     this.lost?.(error)
-    // As over a link: whatever was thrown is an error with class, code and message.
+    // Convert thrown values to a `RemoteError`, as a link would.
     const own = !thrown && error instanceof MeshError
     this.#tracked?.failed(own ? error : new RemoteError({ ...toRemoteShape(error), thrown }), delay)
   }

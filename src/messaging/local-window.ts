@@ -1,9 +1,8 @@
 import { MeshError } from '../../protocols/errors.ts'
 
 /**
- * What a link's credit and queue are between two nodes, between the agents of one: at-most-once messages that were sent and
- * have neither been handled nor found room in a queue of their receiver. Up to a quarter of them a sender goes on at once,
- * beyond that it is slowed where it awaits its sends, and one that never awaits is told in the end.
+ * Flow control for at-most-once messages between local agents. It counts messages that are neither handled nor in a
+ * mailbox. Senders that await are slowed from a quarter of the limit, and others get an error at the limit.
  */
 export class LocalWindow {
   readonly #most: number
@@ -20,10 +19,13 @@ export class LocalWindow {
     return this.#size
   }
 
-  /** Takes one; returns whether its sender may go on at once. Throws `ERR_QUEUE_FULL`. */
+  /** Counts a message, and returns false if its sender should wait. Throws `ERR_QUEUE_FULL`. */
   enter(): boolean {
     if (this.#size >= this.#most) {
-      throw new MeshError('ERR_QUEUE_FULL', `${this.#size} messages wait between agents of this node already`)
+      throw new MeshError(
+        'ERR_QUEUE_FULL',
+        `${this.#size} messages between local agents are already queued. Await send() to apply backpressure.`
+      )
     }
     return ++this.#size < this.#highWater
   }
@@ -34,7 +36,7 @@ export class LocalWindow {
     this.#drained = undefined
   }
 
-  /** Resolves once less is under way than slows a sender. */
+  /** Resolves once the count is below the high watermark. */
   drained(): Promise<void> {
     if (this.#size < this.#highWater) return Promise.resolve()
     this.#drained ??= Promise.withResolvers()

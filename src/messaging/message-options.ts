@@ -1,4 +1,4 @@
-/** The options that say what a message is, whoever sends, asks or publishes it. Any other is a slip of the pen. */
+/** The option names common to sends, requests and publications, used to reject unknown options. */
 export const MESSAGE_OPTIONS: readonly string[] = [
   'type',
   'id',

@@ -8,8 +8,8 @@ interface Part {
 }
 
 /**
- * The reader's side of one stream of parts: holds what came and was not read, never more than the window, and asks for
- * more as it is read. One reader; leaving the loop early cancels the stream.
+ * The receiving end of a request or reply stream. It buffers at most one window and grants credit as parts are read. It
+ * supports one reader, and leaving the loop early cancels the stream.
  */
 export class PartReader implements AsyncIterableIterator<WireMessage> {
   readonly #grant: (parts: number, bytes: number) => void
@@ -31,7 +31,7 @@ export class PartReader implements AsyncIterableIterator<WireMessage> {
   push(message: WireMessage, bytes: number): void {
     if (this.#ended) return
     if (this.#parts.length >= PART_WINDOW.parts || (this.#bytes >= PART_WINDOW.bytes && this.#parts.length > 0)) {
-      throw new MeshError('ERR_PROTOCOL', 'more parts than were asked for')
+      throw new MeshError('ERR_PROTOCOL', 'The peer sent more stream parts than its window allows.')
     }
     if (this.#waiting !== undefined) {
       this.#waiting.resolve({ done: false, value: message.detach() })
@@ -49,7 +49,7 @@ export class PartReader implements AsyncIterableIterator<WireMessage> {
     this.#waiting = undefined
   }
 
-  /** What came before is still read. */
+  /** Buffered parts are still delivered before the error. */
   fail(error: unknown): void {
     if (this.#ended) return
     this.#failure = error

@@ -1,14 +1,14 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { PART_WINDOW } from '../../protocols/request-response/constants.ts'
 
-/** The sender's side of one stream of parts: how much more the reader is ready to take. */
+/** The flow-control window at the sending end of a request or reply stream. */
 export class PartWindow {
   #parts: number = PART_WINDOW.parts
   #bytes: number = PART_WINDOW.bytes
   #open: PromiseWithResolvers<void> | undefined
   #closed = false
   #reason: unknown
-  /** Called once no more parts are wanted: whoever waits for the next one to send may stop. */
+  /** Called when no more parts are wanted, so the source can be closed. */
   onClose: (() => void) | undefined
 
   get open(): boolean {
@@ -32,10 +32,10 @@ export class PartWindow {
       this.#open = Promise.withResolvers()
       await this.#open.promise
     }
-    if (this.#closed) throw this.#reason ?? new MeshError('ERR_ABORTED', 'the call is over')
+    if (this.#closed) throw this.#reason ?? new MeshError('ERR_ABORTED', 'The request has ended.')
   }
 
-  /** `reason`: left out where the call ended well, since then mostly nobody waits and an error costs its stack. */
+  /** Omit `reason` on success, to avoid creating an error that is rarely needed. */
   close(reason?: unknown): void {
     if (this.#closed) return
     this.#closed = true

@@ -1,20 +1,19 @@
+/** Sender-side backpressure: tracks the flows that receivers have paused, and the sends that wait for them. */
+
 import { flowOf } from '../../protocols/point-to-point/codec.ts'
 import { attemptAll } from '../base/attempt-all.ts'
 
-/** Flows that one peer may have paused: past it a pause is ignored, and the peer's credit is what holds its senders. */
+/** Maximum paused flows per peer. Further pauses are ignored, leaving link credit to slow the senders. */
 const MAX_PAUSED = 16_384
 
-/** Whoever asked for the pause: a link, or a queue of this node. */
+/** The link or local mailbox that requested a pause. */
 type Holder = object
 
-/**
- * Flows whose queue is above its high watermark: their senders here wait until one is below the low one. Invariant: a flow
- * is paused at a peer while anybody there that asked for it has neither taken it back nor gone.
- */
+/** Invariant: a flow is paused at a peer until all its holders have resumed it or closed. */
 export class PausedFlows {
-  /** By peer and flow: who asked. */
+  /** Holders by peer and flow. */
   readonly #paused = new Map<string, Map<string, Set<Holder>>>()
-  /** By flow: who waits, first come, first served. */
+  /** Waiting sends by flow, oldest first. */
   readonly #waiting = new Map<string, (() => void)[]>()
 
   /** Peers with paused flows. */
@@ -34,7 +33,7 @@ export class PausedFlows {
     if (this.#release(peer, flow, holder)) this.#call(flow)
   }
 
-  /** Whether the flow is paused there no longer. */
+  /** Returns true if this was the flow's last holder. */
   #release(peer: string, flow: string, holder: Holder): boolean {
     const flows = this.#paused.get(peer)
     const holders = flows?.get(flow)
@@ -44,22 +43,22 @@ export class PausedFlows {
     return true
   }
 
-  /** One more has the name: it may take what others do not. */
+  /** Wakes the agent's waiting sends, because a new instance may have capacity. */
   joined(agent: string): void {
     for (const flow of this.#waiting.keys()) if (flow.startsWith(flowOf(agent, ''))) this.#call(flow)
   }
 
-  /** At once: what is sent in the same turn was sent later than what waits. */
+  /** Runs synchronously, so that new sends cannot overtake waiting ones. */
   #call(flow: string): void {
     const waiting = this.#waiting.get(flow)
     this.#waiting.delete(flow)
     if (waiting !== undefined) attemptAll(waiting, (resume) => resume())
   }
 
-  /** The link over which it asked is gone: whoever waits for nobody else tries again. */
+  /** Releases the pauses of a closed link. */
   forget(peer: string, holder: Holder): void {
     const flows = [...(this.#paused.get(peer)?.keys() ?? [])].filter((flow) => this.#release(peer, flow, holder))
-    // Not before all has ended that was on the link.
+    // Let the link's in-flight messages fail first.
     for (const flow of flows) queueMicrotask(() => this.#call(flow))
   }
 
@@ -68,23 +67,22 @@ export class PausedFlows {
     for (const flow of [...this.#waiting.keys()]) this.#call(flow)
   }
 
-  /** Whether a peer has paused the flow; undefined where nobody has paused anything. */
+  /** Returns a test for peers that have paused the flow, or undefined if nothing is paused. */
   by(flow: string): ((peer: string) => boolean) | undefined {
     return this.#paused.size === 0 ? undefined : (peer) => this.#paused.get(peer)?.has(flow) === true
   }
 
-  /** Undefined where nobody has to wait; else resolves as `wait` calls. */
+  /** The promise form of `wait`. Undefined if the peer has not paused the flow. */
   waitFor(peer: string, flow: string): Promise<void> | undefined {
     if (!this.has(peer, flow)) return undefined
     return new Promise((resolve) => this.wait(flow, resolve))
   }
 
-  /** Whether the peer takes no more of the flow now. */
   has(peer: string, flow: string): boolean {
     return this.#paused.size > 0 && this.#paused.get(peer)?.has(flow) === true
   }
 
-  /** Calls back when any peer takes more of the flow, and not only one: then somebody is to be chosen again. */
+  /** Calls back when any peer resumes the flow. The caller must then choose a receiver again. */
   wait(flow: string, resume: () => void): void {
     const waiting = this.#waiting.get(flow)
     if (waiting === undefined) this.#waiting.set(flow, [resume])

@@ -1,4 +1,4 @@
-/** The senders that one queue has asked to wait, by where they are and what they send: each is told once to go on. */
+/** Receiver-side backpressure: the senders and flows that one mailbox has paused. Each is resumed once. */
 export class PausedSenders {
   readonly #resumes = new Map<object, Map<string, () => void>>()
 

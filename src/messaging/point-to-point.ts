@@ -1,3 +1,5 @@
+/** The driver of `protocols/point-to-point`: reads and writes message, acknowledgement and backpressure frames. */
+
 import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
@@ -33,32 +35,31 @@ export interface PointToPointOptions {
   clock: Clock
   turn: FlushScheduler
   deliver: Deliver
-  /** Takes what is to be recognised when it comes twice. */
+  /** Receives numbered messages, for duplicate detection. */
   recognise: Deliver
   order: Pick<CausalDriver, 'arrive' | 'severed'>
-  /** A message that nobody acknowledges came behind what follows it. */
+  /** An at-most-once message arrived after its causal successors. */
   late: (peer: string) => void
-  /** At-most-once messages that were still queued when their link closed: at least so many. */
+  /** At least `count` at-most-once messages were still queued when their link closed. */
   dropped: (peer: string, count: number, cause: Error | undefined) => void
-  /** A link closed over which tracked messages came that are still being handled, or wait for it. */
+  /** A link closed while messages received on it were queued or running. */
   orphaned: (reason: MeshError) => void
   /** A sender has cancelled a message that may be queued or running here. */
   cancelled?: () => void
 }
 
-/** The driver of `protocols/point-to-point`: messages out, messages in, and what is said about them in between. */
 export class PointToPoint implements LinkHandler {
   readonly protocol = PROTOCOL
   readonly lanes = LANES
   readonly securable = true
   readonly counted = new Set<number>([Kind.message, Kind.tracked, Kind.numbered])
-  /** What we were asked to hold back. */
+  /** The flows that receivers have paused. */
   readonly paused = new PausedFlows()
   readonly #options: PointToPointOptions
   readonly #onward: Forwarding
   readonly #onwardNumbered: Forwarding
   readonly #life: AckDeadlines
-  /** Links that somebody waits for. */
+  /** Pending `ready` calls. */
   readonly #awaited = new Map<StreamLink, PromiseWithResolvers<void>>()
   readonly #cursor = new Cursor()
 
@@ -70,14 +71,14 @@ export class PointToPoint implements LinkHandler {
     this.#onwardNumbered = { deliver: recognise, late }
   }
 
-  /** Sends without acknowledgement; returns whether the sender may go on at once. */
+  /** Sends without acknowledgement. Returns false if the sender should wait for the link to drain. */
   send(link: StreamLink, message: Outgoing): boolean {
     const bound = link.encoder.measure(message)
     const at = link.begin(Kind.message | COUNTED, bound)
     return link.end(link.encoder.write(link.buffer, at, message), true)
   }
 
-  /** Sends and follows up: exactly one of `entry`'s two callbacks is called, unless this throws. */
+  /** Sends with acknowledgement. Unless this throws, exactly one outcome callback of `entry` is called. */
   track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked): boolean {
     const conversation = this.#conversation(link)
     if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
@@ -89,7 +90,7 @@ export class PointToPoint implements LinkHandler {
     return writable
   }
 
-  /** The same for a message that has to be recognised when it comes twice: by its place. */
+  /** Like `track`, with a sequence number for duplicate detection. */
   trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: ProducerSequence, entry: Tracked): void {
     const conversation = this.#conversation(link)
     if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
@@ -123,13 +124,13 @@ export class PointToPoint implements LinkHandler {
   }
 
   #follow(link: StreamLink, conversation: LinkState, entry: Tracked): void {
-    // Writing may have found out that the stream is gone, and then nobody would settle the entry.
+    // The write may have closed the link, and the entry would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
     conversation.sent.push({ entry, at: this.#options.turn.monotonic })
     this.#life.awaited()
   }
 
-  /** Resolves when the link's peer has greeted: from then on it takes what is sent. `ERR_LINK_CLOSED`. */
+  /** Resolves when the peer's hello has arrived. Rejects with `ERR_LINK_CLOSED`. */
   ready(link: StreamLink): Promise<void> {
     if (link.closed) return Promise.reject(new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`))
     if (link.greeted) return Promise.resolve()
@@ -208,7 +209,7 @@ export class PointToPoint implements LinkHandler {
     this.paused.forget(link.peer, link)
     if (link.order !== undefined) this.#options.order.severed(link.peer)
     const conversation = link.state as LinkState | undefined
-    // Of a link that carried both kinds the tracked ones are tried again, so they are not counted among the lost.
+    // Tracked messages are retried, so they do not count as lost.
     const lost = link.unsent - (conversation?.sent.size ?? 0)
     if (lost > 0) this.#options.dropped(link.peer, lost, error)
     if (conversation === undefined) return
@@ -228,11 +229,9 @@ export class PointToPoint implements LinkHandler {
     return conversation !== undefined && (conversation.sent.size > 0 || conversation.open > 0)
   }
 
-  // ---- frames ------------------------------------------------------------------------------------------------------
-
   #untracked(link: StreamLink, body: Uint8Array): void {
     const message = link.decoder.read(body)
-    void message.data // what is no data fails here, and costs its sender the stream
+    void message.data // Decode now, so malformed data resets the stream.
     this.#arrived(link, new RemoteInbound(link, undefined, message, -1, 1, body.length), this.#onward)
   }
 
@@ -247,7 +246,7 @@ export class PointToPoint implements LinkHandler {
     this.#arrived(link, inbound, this.#onward)
   }
 
-  /** The message that the link's decoder read last: it goes on, or waits for what it follows. */
+  /** Delivers the message just decoded, or passes it to causal ordering if it has a stamp. */
   #arrived(link: StreamLink, inbound: RemoteInbound, onward: Forwarding): void {
     const { decoder } = link
     if (!decoder.stamped) onward.deliver(inbound)

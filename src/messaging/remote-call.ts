@@ -16,14 +16,14 @@ import type { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
 import type { ServedCall } from './served-call.ts'
 
-/** A request that came over a link, until it is answered. */
+/** The server's state for a request received over a link, until it is answered. */
 export class RemoteCall implements ServedCall, Due, HasId {
   readonly number: number
   readonly link: StreamLink
   readonly message: WireMessage
   readonly stream: boolean
   readonly bytes: number
-  /** The request's own stream of data, where it has one. */
+  /** Set for a streamed request body. */
   reader: PartReader | undefined
   at: number
   slot = -1
@@ -79,9 +79,9 @@ export class RemoteCall implements ServedCall, Due, HasId {
     return this.#abort.signal
   }
 
-  /** Why the call is over; made when it is asked for, since most calls end well and nobody asks. */
+  /** Why the call ended. Created lazily, because most calls never need it. */
   get reason(): unknown {
-    return (this.#reason ??= new MeshError('ERR_ABORTED', 'the call is over'))
+    return (this.#reason ??= new MeshError('ERR_ABORTED', 'The request has ended.'))
   }
 
   get window(): PartWindow {
@@ -152,7 +152,7 @@ export class RemoteCall implements ServedCall, Due, HasId {
     this.onCancel?.()
   }
 
-  /** Nobody waits any longer: stops whatever works on it. */
+  /** Ends the call without a reply, and aborts its handler. */
   cancel(reason: MeshError): void {
     if (this.over) return
     this.#reason = reason
@@ -171,7 +171,7 @@ export class RemoteCall implements ServedCall, Due, HasId {
   }
 }
 
-/** Undefined where the link takes more and, of a stream, its reader too; else when to look again. */
+/** Returns undefined if the link and the stream window are writable. Otherwise, await the result and check again. */
 export function room(window: PartWindow | undefined, link: StreamLink): Promise<void> | undefined {
   if (window?.open === false) {
     link.crowd()

@@ -1,3 +1,5 @@
+/** An incoming message received over a link. Settling it returns credit and sends the acknowledgement. */
+
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { toRemoteShape } from '../../protocols/errors.ts'
 import { supportsJobs } from '../../protocols/jobs/reservation.ts'
@@ -16,24 +18,23 @@ import type { Inbound, Lease } from './inbound.ts'
 import type { LinkState } from './link-state.ts'
 import type { PausedSenders } from './paused-senders.ts'
 
-/** Where a message goes that has a place in the causal order. */
+/** Receives a message when causal ordering releases it. */
 export interface Forwarding {
   deliver(inbound: Inbound): void
-  /** Nobody acknowledges it, and what follows it was handed out already. */
+  /** An at-most-once message arrived after its successors were delivered. */
   late(peer: string): void
 }
 
-/** A message that came over a link. */
 export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   readonly message: WireMessage
   readonly attempt: number
   readonly bytes: number
   readonly suspect: boolean
   readonly place: ProducerSequence | undefined
-  /** Set where it has to wait for its turn. */
+  /** Set if the message passes through causal ordering. */
   onward: Forwarding | undefined
   readonly #link: StreamLink
-  /** Undefined for a message that nobody acknowledges. */
+  /** Undefined for an unacknowledged message. */
   readonly #conversation: LinkState | undefined
   readonly #sequence: number
   #holdsCredit = true
@@ -123,7 +124,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   }
 
   late(): void {
-    // Whoever is told how it ended sent it again, and is to hear that it is here.
+    // A tracked message is delivered even if late, because its sender waits for the outcome.
     if (this.#conversation !== undefined) this.onward!.deliver(this)
     else {
       this.release()
@@ -178,7 +179,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     const held = heldBack(link)
     if (!held.has(flow)) {
       const body = encodeFlow(flow)
-      // Of a longer type nobody keeps note: its sender's credit is what holds it.
+      // The flow name is too long to pause, so only link credit slows the sender.
       if (body.length > MAX_FLOW_BYTES) return
       held.add(flow)
       link.send(Kind.pause, body, false)
@@ -190,7 +191,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   }
 }
 
-/** Flows that the peer was asked to hold back, by the link: told once, not for each message that is still under way. */
+/** Paused flows by link, so that one `pause` frame covers all messages still in flight. */
 const HELD_BACK = new WeakMap<StreamLink, Set<string>>()
 
 function heldBack(link: StreamLink): Set<string> {

@@ -1,3 +1,5 @@
+/** The driver of `protocols/request-response`: multiplexes requests, replies and streams over a link. */
+
 import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import { MeshError, RemoteError } from '../../protocols/errors.ts'
@@ -24,9 +26,9 @@ const REPORT_DELAY_MS = 25
 
 interface Calls {
   next: number
-  /** Sent from here and not answered. */
+  /** Unanswered calls sent by this node. */
   client: IdTable<ClientCall>
-  /** Came from there and not answered. */
+  /** Unanswered calls received from the peer. */
   server: IdTable<RemoteCall>
   /** A report on the open calls is scheduled. */
   reporting: boolean
@@ -41,7 +43,6 @@ export interface RequestOptions {
   streamed: boolean
 }
 
-/** The driver of `protocols/request-response`: many calls in flight on one stream, told apart by number. */
 export class RequestResponse implements LinkHandler {
   readonly protocol = PROTOCOL
   readonly lanes = LANES
@@ -62,7 +63,7 @@ export class RequestResponse implements LinkHandler {
     this.#alarm = new TimerQueue(clock, (call) => this.#late(call), true)
   }
 
-  /** `asker` hears of the one reply; of a stream, the call's `reader` does. */
+  /** A single reply goes to `asker`, and a stream to the call's `reader`. */
   request(link: StreamLink, message: Draft, asker: Requester, options: RequestOptions): ClientCall {
     const calls = this.#callsOf(link)
     const { deadline } = options
@@ -73,7 +74,7 @@ export class RequestResponse implements LinkHandler {
     at = writeVarint(link.buffer, at, timeLeft(deadline, this.#clock))
     link.buffer[at++] = (options.stream ? RequestFlag.stream : 0) | (options.streamed ? RequestFlag.streamed : 0)
     link.end(link.encoder.write(link.buffer, at, message), true)
-    // Writing may have found out that the stream is gone, and then nobody would settle the call.
+    // The write may have closed the link, and the call would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
 
     const call = new ClientCall(this, link, id, message, deadline ?? Number.POSITIVE_INFINITY, asker)
@@ -84,22 +85,22 @@ export class RequestResponse implements LinkHandler {
     return call
   }
 
-  /** Undefined when a part of the request's own stream may be sent now; else when to look again. */
+  /** Returns undefined if a body part can be sent now. Otherwise, await the result and check again. */
   room(call: ClientCall): Promise<void> | undefined {
     return call.settled ? undefined : room(call.window, call.link)
   }
 
-  /** Sends one part of the request's own stream. */
+  /** Sends one part of a streamed request body. */
   part(call: ClientCall, message: Outgoing): void {
     call.window!.spend(writeMessage(call.link, Kind.part, call.number, message))
   }
 
-  /** The request's own stream is complete, or broke. */
+  /** Ends a streamed request body. */
   endParts(call: ClientCall): void {
     if (!call.settled && !call.link.closed) call.link.sendInOrder(Kind.end, encodeNumber(call.number))
   }
 
-  /** The caller waits no longer; the remote handler's signal is aborted. */
+  /** Cancels the call and aborts the remote handler's signal. */
   cancel(call: ClientCall, reason: unknown): void {
     if (!this.#settle(call)) return
     if (!call.link.closed) call.link.sendInOrder(Kind.cancel, encodeNumber(call.number))
@@ -118,7 +119,7 @@ export class RequestResponse implements LinkHandler {
     const outbound = link.direction === 'outbound'
     switch (kind) {
       case Kind.request:
-        if (outbound) throw new MeshError('ERR_PROTOCOL', 'a request on the reply way')
+        if (outbound) throw new MeshError('ERR_PROTOCOL', 'The peer sent a request on a stream that this node opened.')
         this.#request(link, calls, body)
         break
       case Kind.reply:
@@ -228,14 +229,14 @@ export class RequestResponse implements LinkHandler {
     link.consumed(body.length)
     if (call === undefined || !this.#settle(call)) return
     if (call.reader !== undefined)
-      call.reader.fail(new MeshError('ERR_PROTOCOL', 'one reply where a stream was asked for'))
+      call.reader.fail(new MeshError('ERR_PROTOCOL', 'Expected a stream, but the peer sent a single reply.'))
     else call.resolve(message.detach())
   }
 
   #part(link: StreamLink, calls: Calls, body: Uint8Array): void {
     const cursor = this.#cursor.open(body)
     const id = cursor.varint()
-    // Every header is read, whoever waits for it: the decoder's numbers depend on all of them.
+    // Decode even if the call is gone, because the decoder's state depends on every header.
     const message = link.decoder.read(body, cursor.position)
     link.consumed(body.length)
     const call = link.direction === 'outbound' ? calls.client.get(id) : calls.server.get(id)
@@ -248,13 +249,13 @@ export class RequestResponse implements LinkHandler {
     if (call === undefined || !this.#settle(call)) return
     if (error !== undefined) call.reject(error)
     else if (call.reader !== undefined) call.reader.end()
-    else call.reject(new MeshError('ERR_PROTOCOL', 'the stream ended without the one reply asked for'))
+    else call.reject(new MeshError('ERR_PROTOCOL', 'Expected a reply, but the peer ended the call without one.'))
   }
 
   #settle(call: ClientCall): boolean {
     if (call.settled) return false
     call.settled = true
-    // Whoever still feeds the request's own stream stops.
+    // Stop the writer of a streamed request body.
     call.window?.close()
     this.#callsOf(call.link).client.delete(call.number)
     this.#alarm.remove(call)
@@ -285,7 +286,7 @@ export class RequestResponse implements LinkHandler {
 }
 
 function cancelled(): MeshError {
-  return new MeshError('ERR_ABORTED', 'the caller waits no longer')
+  return new MeshError('ERR_ABORTED', 'The caller cancelled the request.')
 }
 
 async function* values(parts: PartReader): AsyncIterable<unknown> {

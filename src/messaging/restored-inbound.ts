@@ -3,14 +3,14 @@ import type { ProducerSequence } from '../../protocols/point-to-point/codec.ts'
 import type { Inbound, Lease } from './inbound.ts'
 
 /**
- * A message that was on disk meanwhile: what it says was read from there, how it ends is told to whoever still waits for
- * that. `first` is undefined where nobody does.
+ * An incoming message read back from a mailbox's spill. Its outcome is passed to the original, `first`, if a sender is
+ * waiting.
  */
 export class RestoredInbound implements Inbound {
   readonly message: WireMessage
   readonly peer: string
   readonly bytes: number
-  /** It fills nobody's window any more. */
+  /** Its credit was returned when it was spilled. */
   readonly bounded = false
   readonly #first: Inbound | undefined
 

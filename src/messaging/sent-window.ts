@@ -1,11 +1,13 @@
-/** Places above which a window that is mostly settled puts its oldest entries aside. A guess: a few credit windows. */
+/** The unacknowledged messages of one link, indexed by their number on that link. */
+
+/** The length, a few credit windows, from which a mostly settled array is compacted. */
 const SPARSE = 16_384
 
 /**
- * What was sent on one stream and not yet settled, by its number on that stream. Numbers rise by one with each entry;
- * most are settled in order, so the window is an array whose settled front is cut off now and then. The few that stay
- * open while thousands after them are settled (a handler that works for minutes) are put aside, so that they hold
- * nothing else. Invariant: `slots` is at most `sparse` and twice the open entries together.
+ * Most entries settle in order, so they are kept in an array whose front is trimmed. Stragglers, such as messages with
+ * long handlers, move to a map so they do not pin the array.
+ *
+ * Invariant: `slots` is at most `sparse` plus twice the open entries.
  */
 export class SentWindow<T> {
   readonly #sparse: number
@@ -30,7 +32,7 @@ export class SentWindow<T> {
     return this.#open
   }
 
-  /** Places in memory. */
+  /** Slots in memory. */
   get slots(): number {
     return this.#entries.length + this.#aside.size
   }
@@ -46,7 +48,7 @@ export class SentWindow<T> {
     return sequence < this.#base ? this.#aside.get(sequence) : this.#entries[sequence - this.#base]
   }
 
-  /** Takes an entry out; undefined when it was settled before. */
+  /** Removes and returns an entry, or undefined if it is already settled. */
   settle(sequence: number): T | undefined {
     const at = sequence - this.#base
     if (at < 0) return this.#settleAside(sequence)
@@ -58,7 +60,7 @@ export class SentWindow<T> {
     return entry
   }
 
-  /** Takes out all from `first` to `last`: a range costs no more than the window has slots, however long it claims to be. */
+  /** Settles an inclusive range. The cost is bounded by the window's size, however large a range the peer claims. */
   settleAll(first: number, last: number, each: (entry: T) => void): void {
     if (first < this.#base && this.#aside.size > 0) {
       for (const sequence of this.#asideBetween(first, last)) each(this.#settleAside(sequence)!)
@@ -87,12 +89,12 @@ export class SentWindow<T> {
   }
 
   #asideBetween(first: number, last: number): number[] {
-    // An acknowledgement of one of many is one look-up.
+    // Avoid scanning the map for a single number.
     if (first === last) return this.#aside.has(first) ? [first] : []
     return [...this.#aside.keys()].filter((sequence) => sequence >= first && sequence <= last)
   }
 
-  /** The first `count` slots go; what is open of them stays, by number. */
+  /** Trims the first `count` slots, moving their open entries to the map. */
   #putAside(count: number): void {
     for (let at = this.#front; at < count; at++) {
       const entry = this.#entries[at]

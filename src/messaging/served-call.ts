@@ -3,24 +3,24 @@ import type { Message } from '../../protocols/envelope/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 
 /**
- * A request on its way through an agent, however it came. Invariant: `reply`, `end` or `fail` is called once, last. What
- * is sent is copied before the call returns. Each throws `ERR_UNREPRESENTABLE` and `ERR_MESSAGE_TOO_LARGE`.
+ * The interface of an incoming request, independent of its transport. It ends with one call of `reply`, `end` or
+ * `fail`. Data is copied synchronously, which can throw `ERR_UNREPRESENTABLE` or `ERR_MESSAGE_TOO_LARGE`.
  */
 export interface ServedCall {
-  /** Where the request's data is a stream, `data` is an AsyncIterable of values. */
+  /** For a streamed request body, `data` is an `AsyncIterable`. */
   readonly message: Message
   readonly target: string
   readonly instance: string | undefined
   readonly peer: string
-  /** The client takes parts and an end instead of one reply. */
+  /** The client expects a stream of parts instead of one reply. */
   readonly stream: boolean
-  /** Monotonic ms after which nobody waits; undefined: no deadline. */
+  /** In monotonic ms. Undefined if there is none. */
   readonly deadline: number | undefined
-  /** Aborted when nobody waits any longer: cancelled, past the deadline, or the client is gone. */
+  /** Aborted on cancellation, at the deadline or when the client disconnects. */
   readonly signal: AbortSignal
-  /** Nobody waits any longer. */
+  /** The call was answered or cancelled. */
   readonly over: boolean
-  /** Called when nobody waits any longer although it was not answered: set by whoever works on it. Cheaper than `signal`. */
+  /** Called if the call is cancelled before it is answered. Cheaper than `signal`. */
   onCancel: (() => void) | undefined
   readonly bytes: number
   /** The request's data is a stream, so it cannot be sent again. */
@@ -29,21 +29,21 @@ export interface ServedCall {
   readonly returnable?: boolean
   /** The handler is about to start. */
   start?(): void
-  /** It left the queue, or was refused: gives its credit back. */
+  /** Returns the sender's credit when the call leaves the queue or is rejected. */
   release(): void
   /**
-   * Undefined when a reply or part may be written now. Else look again once it resolves, since others wait for the same
-   * room; it rejects when nobody reads any longer.
+   * Returns undefined if a reply or part can be written now. Otherwise, await the result and check again, because other
+   * calls share the link. It rejects if the reader is gone.
    */
   room(): Promise<void> | undefined
   reply(attributes: AttributeSet, data: unknown): void
   part(attributes: AttributeSet, data: unknown): void
   end(): void
-  /** `thrown`: by a handler, which had the request then. */
+  /** `thrown` marks a handler's error, which means that the request has run. */
   fail(error: unknown, thrown?: boolean): void
   /** Fails the call while its handler runs, and aborts the handler's signal. */
   abort(reason: MeshError): void
 }
 
-/** Takes the requests for the agents of this node. */
+/** Accepts an incoming request. */
 export type Serve = (call: ServedCall) => void

@@ -6,7 +6,7 @@ import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { declaredProtection } from '../base/core/protection.ts'
 import { Draft } from './message-builder.ts'
 
-/** A message that came, as one to be written once more: to disk, or on to somebody else. Its id, time and trace stay. */
+/** Converts a received message into an outgoing one, for spilling or forwarding. It keeps its id, time and trace. */
 export function toOutgoing(message: WireMessage): Draft {
   const draft = new Draft(message.attributes)
   draft.id = message.id
@@ -21,7 +21,7 @@ export function toOutgoing(message: WireMessage): Draft {
   return draft
 }
 
-/** What was proven of a message when it came holds for the one that this node has made of it. */
+/** Carries a verified security context over to this node's copy of the message. */
 export function believe(message: WireMessage, security: SecurityContext): void {
   message.proven = { protection: declaredProtection(security), of: () => ({ ...security }) }
 }

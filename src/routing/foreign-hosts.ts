@@ -1,9 +1,11 @@
+/** Adds external hosts, reached through gateways, to the routing table. */
+
 import type { Router } from './core/router.ts'
 import type { AgentChange } from './events.ts'
 import type { ForeignHost, ForeignHosts } from './foreign-types.ts'
 import type { AgentLocation, Claims } from './route-sync.ts'
 
-/** The one instance that a foreign host is said to have of each agent: which of them answers is its own affair. */
+/** An external host has one placeholder instance per agent, and picks the real instance itself. */
 export const FOREIGN_INSTANCE = 'foreign'
 
 interface Known {
@@ -11,10 +13,7 @@ interface Known {
   readonly agents: Set<string>
 }
 
-/**
- * Hosts outside the mesh, as members of the routing table. What nobody announced is there for whoever names its host, and
- * for nobody else.
- */
+/** An agent that a host has not announced is reachable only by naming that host. */
 export class ForeignTable implements ForeignHosts {
   readonly #hosts = new Map<string, Known>()
   readonly #router: Router
@@ -27,7 +26,7 @@ export class ForeignTable implements ForeignHosts {
     this.#emit = emit
   }
 
-  /** Who takes what is for that host; undefined where the links do, as for nearly all. */
+  /** Returns undefined for nodes of the mesh. */
   at(peer: string): ForeignHost | undefined {
     return this.#hosts.size === 0 ? undefined : this.#hosts.get(peer)?.host
   }
@@ -47,7 +46,7 @@ export class ForeignTable implements ForeignHosts {
     this.#settle(peer, agent)
   }
 
-  /** Other names count than before. */
+  /** Rechecks all announcements after the access rules have changed. */
   review(): void {
     for (const [peer, { agents }] of this.#hosts) for (const agent of agents) this.#settle(peer, agent)
   }

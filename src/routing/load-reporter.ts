@@ -1,16 +1,15 @@
+/** Publishes this node's event-loop utilization, so that routers prefer idle nodes. */
+
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Membership } from '../membership/types.ts'
 
-/** ms between two looks at the load, and how far it must have moved to be told again. Guesses: load is for the long run. */
+/** The minimum sampling interval, and the smallest change that is published. Routing needs only the long-term load. */
 const INTERVAL = 2_000
 const STEP = 0.1
-/**
- * ms between two looks for each member. All hear what each tells, and nodes on one busy machine have news all at once: so a mesh hears ten
- * such things a second at most, however large it is.
- */
+/** The interval grows with the mesh, so all nodes together publish at most about ten reports a second. */
 const EACH = 100
 
-/** Tells the mesh which share of its time this node works, 0 to 1, so that work goes where there is room. */
+/** Load ranges from 0 (idle) to 1 (saturated). */
 export class LoadReporter {
   readonly #membership: Membership
   readonly #clock: Clock

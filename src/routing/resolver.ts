@@ -1,3 +1,5 @@
+/** The slow path of routing: waits for capacity or looks up a name when the router has no available instance. */
+
 import { MeshError, wasThrown } from '../../protocols/errors.ts'
 import { bounded, type WaitBounds } from '../base/bounded-wait.ts'
 import type { Clock, Host } from '../base/ports.ts'
@@ -19,32 +21,32 @@ export interface ResolverComponents {
   directory: Pick<Directory, 'find' | 'forget'>
   foreign: Pick<ForeignTable, 'at'>
   claims: Pick<Claims, 'mayHost'>
-  /** How many hosts are said to have an agent of that name, and may not. */
+  /** Counts the nodes that announce the name but are not authorized to host it. */
   unbelieved: (name: string) => number
-  /** ms. */
+  /** In ms. */
   resolveTimeout: number
-  /** Somebody waits for room at a member that is called as much as it answers. */
+  /** Called when a call has to wait for the concurrency limit. */
   throttled: () => void
 }
 
-/** The instance of a member that the directory named: its host chooses. */
+/** The placeholder instance of a node found through the directory. That node picks the real one. */
 export const SOMEBODY = '*'
-/** ms for which what the directory said is believed. A guess. */
+/** How long a directory result is used. */
 const BELIEVED = 30_000
-/** ms for which a host that has no such agent, or is not there, is not taken again. A guess: a restart takes as long. */
+/** How long a stale directory result is ignored, about the time of a restart. */
 const REFUSED = 2_000
 const MAX_REFUSED = 4_096
-/** Hosts taken from one answer: one may be gone, more need not be known. */
+/** Nodes taken from one lookup, in case one is gone. */
 const ENOUGH = 3
 
 /**
- * What to do where the router knows nobody who may be called. With a full view nobody else has the name. Where news comes by way
- * of others it may be on its way, and beyond what a view has room for the directory is asked, once at a time for each name.
+ * With a complete view, an unknown name does not exist. If membership spreads indirectly, the resolver waits for an
+ * announcement. If the mesh exceeds the view, it queries the directory, with one lookup per name at a time.
  */
 export class Resolver {
   readonly #components: ResolverComponents
   readonly #asking = new Map<string, Promise<void>>()
-  /** What was said of hosts, and is not forgotten yet. */
+  /** Temporary routes that have not expired. */
   readonly #supposed = new Set<{ name: string; peer: string }>()
   readonly #refused = new ExpiringCache<true>(MAX_REFUSED)
 
@@ -53,12 +55,12 @@ export class Resolver {
   }
 
   /**
-   * Resolves once the router knows somebody, and for a call of that type that there may be room; rejects with
-   * `ERR_NO_RESPONDERS` or `ERR_CIRCUIT_OPEN`, and as `bounds` say.
+   * Resolves once the router has an instance and, with `type`, may have a slot. Rejects with `ERR_NO_RESPONDERS`,
+   * `ERR_CIRCUIT_OPEN`, `ERR_TIMEOUT` or `ERR_ABORTED`.
    */
   resolve(name: string, type: string | undefined, constraints?: RouteConstraints, bounds?: WaitBounds): Promise<void> {
     const { router, clock } = this.#components
-    // Whoever waits for room waits in the order of asking; that a wish's key has one owner only, that owner decides.
+    // Callers wait in FIFO order. A keyed call waits for its owner only.
     if (type !== undefined && router.throttled(name, type, clock.monotonic(), constraints)) {
       this.#components.throttled()
       return this.#room(name, type, constraints, bounds)
@@ -67,8 +69,8 @@ export class Resolver {
   }
 
   /**
-   * The same for a message, which must not lose its place: where it waits for room `found` is called when there is, and has to choose
-   * at once. After a promise there might be less again, or another message in its place.
+   * Like `resolve`, for messages that must keep their order. `found` must choose synchronously, because another message
+   * could take the slot during an await.
    */
   find(
     name: string,
@@ -96,7 +98,7 @@ export class Resolver {
     const members = router.group(name)?.members() ?? []
     const known = [...members].some((member) => fits(member, constraints))
     const otherwise = known ? mayNotBeCalled(name) : noAgentError(name, this.#components.unbelieved(name))
-    // The directory knows hosts, not instances; and a key does not leave its owner because that one is in trouble.
+    // A lookup cannot help: the directory lists no instances, and a key stays with a failing owner.
     const settled = constraints?.instance !== undefined || (known && constraints?.key !== undefined)
     if (settled || !membership.partial || (known && !membership.crowded)) return Promise.reject(otherwise)
     const key = `${constraints?.peer ?? ''}/${name}`
@@ -111,7 +113,7 @@ export class Resolver {
     return asking
   }
 
-  /** A host outside the mesh announces what it likes, and says itself whom it does not have. */
+  /** An external host need not announce its agents. Assume that it has this one, and let it answer. */
   #suppose(name: string, peer: string): Promise<void> {
     const { router, claims } = this.#components
     if (!claims.mayHost(name, peer)) return Promise.reject(noAgentError(name, 1))
@@ -121,7 +123,7 @@ export class Resolver {
     return Promise.resolve()
   }
 
-  /** For a while. */
+  /** Schedules the expiry of a temporary route. */
   #believe(name: string, peer: string): void {
     const { router, clock } = this.#components
     const supposed = { name, peer }
@@ -131,7 +133,7 @@ export class Resolver {
     })
   }
 
-  /** Other names count than before. */
+  /** Rechecks temporary routes after the access rules have changed. */
   review(): void {
     const { router, claims } = this.#components
     for (const supposed of this.#supposed) {
@@ -156,7 +158,7 @@ export class Resolver {
     })
   }
 
-  /** Those known now. A host that the directory named has one entry, and chooses its instance itself. */
+  /** The known instances. A node from the directory has one entry, without an instance. */
   members(name: string): { peer: string; instance: string | undefined }[] {
     return Array.from(this.#components.router.group(name)?.members() ?? [], ({ target, instance }) => ({
       peer: target.place.peer,
@@ -164,7 +166,7 @@ export class Resolver {
     }))
   }
 
-  /** A call failed at the member: where it has no such agent, or is not there, the directory was wrong about it. */
+  /** Removes a directory result if the error shows that the agent or its node is gone. */
   failed({ instance, target }: Member, error: unknown): void {
     if (instance !== SOMEBODY || wasThrown(error) || !isAbsence(error)) return
     const { router, directory, clock } = this.#components
@@ -174,7 +176,7 @@ export class Resolver {
     directory.forget(agent, place.peer)
   }
 
-  /** Settles once the view says that somebody has it. */
+  /** Waits for the name to appear in the membership view. */
   #hear(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
     const { clock, membership, router, resolveTimeout } = this.#components
     const { promise, resolve, reject } = Promise.withResolvers<void>()
@@ -189,7 +191,7 @@ export class Resolver {
     })
   }
 
-  /** Settles with the first host found; looks for a few more meanwhile. */
+  /** Resolves at the directory's first result, and collects a few more in the background. */
   #ask(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
     const { clock, resolveTimeout } = this.#components
     const found = Promise.withResolvers<void>()
@@ -215,7 +217,7 @@ export class Resolver {
     }
   }
 
-  /** False where the host is known to be no use now. */
+  /** Adds a directory result to the router. Returns false if it is known to be unusable. */
   #takes(name: string, peer: string): boolean {
     const { clock, router, claims } = this.#components
     const now = clock.monotonic()
@@ -230,12 +232,16 @@ export class Resolver {
 }
 
 function mayNotBeCalled(name: string): MeshError {
-  return new MeshError('ERR_CIRCUIT_OPEN', `nobody named ${name} may be called now`, { details: { agent: name } })
+  return new MeshError(
+    'ERR_CIRCUIT_OPEN',
+    `The circuit breaker is open for every matching instance of agent "${name}". Retry later.`,
+    { details: { agent: name } }
+  )
 }
 
 const ABSENCES = new Set<string | undefined>(['ERR_NO_RESPONDERS', 'ERR_PEER_UNREACHABLE', 'ERR_UNSUPPORTED'])
 
-/** Also where the link was never opened because its peer was not there, or is no node of ours. */
+/** Includes links that failed to open because the peer is unreachable or lacks the protocol. */
 function isAbsence(error: unknown): boolean {
   const { code, cause } = error as MeshError
   return ABSENCES.has(code === 'ERR_LINK_CLOSED' ? (cause as MeshError | undefined)?.code : code)

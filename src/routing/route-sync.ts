@@ -1,34 +1,36 @@
+/** Keeps the router in step with the membership view, and emits peer and agent events. */
+
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
 import type { Router } from './core/router.ts'
 import type { AgentChange, PeerEvent } from './events.ts'
 
-/** Where an agent of some name lives. */
+/** An agent instance and its node, as listed by `node.agents()`. */
 export interface AgentLocation {
   name: string
   instance: string
   peer: string
-  /** The host's label, region and zone. */
+  /** The node's display name. */
   host: string
   region: string | undefined
   zone: string | undefined
   local: boolean
 }
 
-/** Whose agents' names count. */
+/** Decides which nodes may host which agent names. */
 export interface Claims {
   mayHost(name: string, peer: string): boolean
-  /** The opposite, and whoever claims it is told of. */
+  /** The negation of `mayHost`. It also reports the rejected claim. */
   refuses(name: string, peer: string): boolean
 }
 
 const BELIEVED: Claims = { mayHost: () => true, refuses: () => false }
 
 const PREFIX = 'agent/'
-/** Names of which is remembered where they were last. A guess. */
+/** Maximum names whose last node is remembered. */
 const MAX_HOMES = 10_000
-/** ms between two looks at measured round trips. */
+/** How often round-trip times are copied to the router. */
 const REFRESH = 1_000
 
 /** The key under which a node announces an instance of an agent. */
@@ -36,14 +38,13 @@ export function agentKey(name: string, instance: string): string {
   return `${PREFIX}${name}/${instance}`
 }
 
-/** Draws the router's map from the membership view: who hosts what, how far away, how busy. */
 export class RouteSync {
   readonly #membership: Membership & { rtt(peer: string): number | undefined }
   readonly #router: Router
   readonly #clock: Clock
   readonly #emit: (event: AgentChange | PeerEvent) => void
   readonly #claims: Claims
-  /** Where a name that nobody has now was seen last, so that one that comes back elsewhere has moved. */
+  /** The last node of each name that has no instance, for `agent-moved` events. */
   readonly #homes = new Map<string, string>()
   #timer: Timer | undefined
 
@@ -67,7 +68,6 @@ export class RouteSync {
     this.#timer?.cancel()
   }
 
-  /** An instance on this node. */
   localUp(name: string, instance: string, coordinated: string | undefined): void {
     const { peer } = this.#membership.self
     this.#router.add(name, peer, instance, coordinated)
@@ -80,7 +80,7 @@ export class RouteSync {
     this.#down(name, instance, peer)
   }
 
-  /** Every location known of a name, or of all names. */
+  /** The known instances of one name, or of all names. */
   *locations(name: string | undefined, local: Iterable<{ name: string; instance: string }>): Iterable<AgentLocation> {
     const { self } = this.#membership
     for (const agent of local) {
@@ -97,7 +97,7 @@ export class RouteSync {
     }
   }
 
-  /** How many hosts are said to have an agent of that name, and may not. */
+  /** Counts the nodes that announce the name but are not authorized to host it. */
   unbelieved(name: string): number {
     const hosts = [...this.#membership.members()].filter(({ record, entries }) => {
       return !this.#claims.mayHost(name, record.peer) && entries.values().some((entry) => agentOf(entry)?.name === name)
@@ -142,7 +142,7 @@ export class RouteSync {
     this.#settle(member, agent, entry.value)
   }
 
-  /** Other names count than before. */
+  /** Rechecks all announcements after the access rules have changed. */
   review(): void {
     for (const member of this.#membership.members()) {
       for (const entry of member.entries.values()) {
@@ -152,7 +152,7 @@ export class RouteSync {
     }
   }
 
-  /** A name that its host may not have is as one that nobody has. */
+  /** An unauthorized announcement is treated as absent. */
   #settle({ record }: Member, { name, instance }: { name: string; instance: string }, value: unknown): void {
     const { peer } = record
     const known = this.#router.group(name)?.member(peer, instance) !== undefined
@@ -189,13 +189,13 @@ export class RouteSync {
   }
 }
 
-/** The group that the instance shares its deliveries by. */
+/** The consensus group named in an announcement, if any. */
 function coordinatedBy(value: unknown): string | undefined {
   const group = typeof value === 'object' && value !== null && 'coordinated' in value ? value.coordinated : undefined
   return typeof group === 'string' ? group : undefined
 }
 
-/** Another's word: what is no share of its time would make every comparison with it false. */
+/** Validates a peer's value, because NaN would make every cost comparison false. */
 function isLoad(value: unknown): value is number {
   return typeof value === 'number' && value >= 0 && value <= 1
 }

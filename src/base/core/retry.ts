@@ -1,20 +1,21 @@
+/** Retry delays for unacknowledged messages. */
+
 import type { RetryStrategy } from '../../../protocols/envelope/message.ts'
 import type { Random } from './machine.ts'
 
-/** How a message that was not acknowledged is tried again. */
+/** How an unacknowledged message is retried. */
 export interface RetryPolicy {
   strategy: RetryStrategy
   maxRetries: number
 }
 
-/** ms before the first retry (a guess: a link that was reset is open again by then), and at most before any. */
+/** The first and the longest retry delay, in ms. The first is enough for a reset link to reopen. */
 export const RETRY_BASE = 100
 export const RETRY_MAX = 5_000
 
 /**
- * ms to wait before attempt `attempts + 1`. Exponential has full jitter ("Exponential Backoff And Jitter", AWS
- * Architecture Blog 2015): uniform between nothing and the doubled delay, so that senders who failed together do not
- * come back together.
+ * The delay in ms before attempt `attempts + 1`. The exponential strategy uses full jitter, so senders that failed
+ * together do not retry together ("Exponential Backoff And Jitter", AWS Architecture Blog, 2015).
  */
 export function retryDelay(strategy: RetryStrategy, attempts: number, random: Random): number {
   switch (strategy) {

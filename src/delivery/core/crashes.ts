@@ -1,3 +1,5 @@
+/** Poison message detection: counts the workers that died while handling a message. */
+
 /** The part of a message's state that poison detection uses. */
 export interface CrashState {
   /** How many workers were lost while their handler ran this message. */

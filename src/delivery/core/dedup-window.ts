@@ -1,41 +1,42 @@
+/** The receiver's duplicate detection for one sender, based on epochs and sequence numbers. */
+
 import { type HasId, IdTable } from '../../base/core/id-table.ts'
 import { RangeSet } from '../../base/core/range-set.ts'
 
-/** Where a message stands in what one host numbers for this one: see `protocols/point-to-point`. */
+/** A message's position in its sender's sequence. See `protocols/point-to-point`. */
 export interface DedupStatus extends HasId {
   readonly epoch: number
   readonly floor: number
 }
 
-/** One delivery under way. */
+/** A delivery in progress. */
 export interface DedupEntry extends HasId {
   readonly epoch: number
 }
 
 /**
- * - `new`: never seen, or refused when it was; the caller goes on and says `start`.
- * - `under-way`: a copy of it is being handled, or its record is on its way to disk.
- * - `done`: handled, and recorded so.
- * - `fenced`: of a numbering that a newer one of the same host has replaced.
- * - `full`: it would open one more range than may be kept.
+ * - `new`: not handled yet. The caller must call `start`.
+ * - `under-way`: a copy is being handled, or its record is being written.
+ * - `done`: handled and recorded.
+ * - `fenced`: from an epoch that the sender has replaced.
+ * - `full`: the limit on ranges is reached.
  */
 export type Verdict = 'new' | 'under-way' | 'done' | 'fenced' | 'full'
 
 /**
- * Ranges kept of one host. A range more is begun wherever a number that its sender has not settled lies between two that
- * are done: a sender in order needs one, one with dead letters that wait for their replay one for each. A guess: it
- * bounds the record by some 100 KB. The number at the floor always passes, so that the ranges can close.
+ * Maximum ranges per sender, which limits the record to about 100 KB. Each unsettled number between handled ones, such
+ * as a dead letter, adds a range. The number at the floor is always accepted, so gaps can close.
  */
 export const MAX_RANGES = 16_384
 
 /**
- * What one host has sent this one, and what became of it: an Idempotent Receiver (Hohpe and Woolf, "Enterprise
- * Integration Patterns", 2003) whose memory follows the sender's own watermark, as Kafka's producer epochs and sequence
- * numbers do, and not a span of time: what is kept is bounded by what the sender has not settled.
+ * An Idempotent Receiver (Hohpe and Woolf, "Enterprise Integration Patterns", 2003) with Kafka-style producer epochs.
+ * It forgets by the sender's watermark, not by time, so its size depends only on what the sender has not settled.
  *
- * Invariants: every number below `floor` is settled at the sender and never comes to be handled; a number is in `done` from
- * the moment when its record was given to be written, and out again if that failed; what is under way is not answered
- * as done, whatever `done` says.
+ * Invariants:
+ * - Numbers below `floor` are settled at the sender and are never handled again.
+ * - A number enters `done` when its write is submitted, and leaves it if that write fails.
+ * - A delivery in progress is never reported as done, even if it is in `done`.
  */
 export class DedupWindow<T extends DedupEntry> {
   #epoch: number
@@ -44,7 +45,7 @@ export class DedupWindow<T extends DedupEntry> {
   readonly #entropy: number
   #underWay: IdTable<T>
 
-  /** `entropy`: any integer. `bounds`: of the ranges that are done. */
+  /** `entropy` keys the hash table. `bounds` holds the handled ranges. */
   constructor(entropy: number, epoch = 0, floor = 1, bounds: number[] = []) {
     this.#entropy = entropy
     this.#epoch = epoch
@@ -62,17 +63,17 @@ export class DedupWindow<T extends DedupEntry> {
     return this.#floor
   }
 
-  /** First, last, first, last … of the numbers at or above the floor that are done. */
+  /** The handled numbers at or above the floor, as first and last pairs. */
   get bounds(): readonly number[] {
     return this.#done.bounds
   }
 
-  /** Deliveries of the present epoch that are under way. */
+  /** Deliveries in progress in the current epoch. */
   get open(): number {
     return this.#underWay.size
   }
 
-  /** What to do with a message that came. */
+  /** Classifies an arriving message, and adopts its epoch and floor if they are newer. */
   begin({ epoch, number, floor }: DedupStatus): Verdict {
     if (epoch < this.#epoch) return 'fenced'
     if (epoch > this.#epoch) this.#replace(epoch)
@@ -85,32 +86,32 @@ export class DedupWindow<T extends DedupEntry> {
     return this.#done.count >= MAX_RANGES && number !== this.#floor ? 'full' : 'new'
   }
 
-  /** The copy that is being handled; undefined for a number that is not under way. */
+  /** The copy that is being handled, if any. */
   underWay(number: number): T | undefined {
     return this.#underWay.get(number)
   }
 
-  /** Follows a `new`. */
+  /** Call after `begin` returned `new`. */
   start(delivery: T): void {
     this.#underWay.add(delivery)
   }
 
-  /** Its record is given to be written. */
+  /** Call when the delivery's record is submitted to the store. */
   done(delivery: T): void {
     if (delivery.epoch === this.#epoch && delivery.number >= this.#floor) this.#done.add(delivery.number)
   }
 
-  /** Its record could not be written: it did not happen. */
+  /** Reverts `done` after a failed write. */
   undone(delivery: T): void {
     if (delivery.epoch === this.#epoch) this.#done.delete(delivery.number)
   }
 
-  /** It is no longer under way: recorded as done, or refused. */
+  /** Call once the delivery is recorded or rejected. */
   end(delivery: T): void {
     if (delivery.epoch === this.#epoch) this.#underWay.delete(delivery.number)
   }
 
-  /** A store that was lost or emptied began anew: what the old one numbered says nothing about the new numbers. */
+  /** A new epoch has unrelated numbers, for example because the sender lost its store. */
   #replace(epoch: number): void {
     this.#epoch = epoch
     this.#floor = 1

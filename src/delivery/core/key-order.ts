@@ -1,27 +1,29 @@
+/** Keeps a sender's messages in FIFO order per key. */
+
 import { type QueueMember, RemovableQueue } from '../../base/core/removable-queue.ts'
 
-/** Something of which, where it has an order, one at a time may go. */
+/** Items with the same `order` are sent one at a time. */
 export interface Ordered extends QueueMember {
   readonly order: string | undefined
 }
 
 interface Lane<T extends Ordered> {
-  /** It may go, or is under way. */
+  /** The item that is ready or in flight. */
   head: T
-  /** What waits behind it; most lanes have nobody there. */
+  /** The items behind it. Allocated lazily. */
   line: RemovableQueue<T> | undefined
 }
 
-/** First in, first out for each lane: the next may go when the one before has ended, however it ended. */
+/** One lane per key. An item is released when its predecessor ends, with any outcome. */
 export class KeyOrder<T extends Ordered> {
   readonly #lanes = new Map<string, Lane<T>>()
 
-  /** Lanes with something in them. */
+  /** The number of non-empty lanes. */
   get size(): number {
     return this.#lanes.size
   }
 
-  /** True where it may go now; else `ended` of the one before it returns it. */
+  /** Returns true if the item may be sent now. Otherwise `ended` returns it later. */
   enter(item: T): boolean {
     if (item.order === undefined) return true
     const lane = this.#lanes.get(item.order)
@@ -34,12 +36,12 @@ export class KeyOrder<T extends Ordered> {
     return false
   }
 
-  /** Whether it still waits for one before it. */
+  /** Whether the item is still behind another. */
   waits(item: T): boolean {
     return item.order !== undefined && this.#lanes.get(item.order)?.head !== item
   }
 
-  /** It is gone, wherever it was. Returns the one that may go now because of it. */
+  /** Removes an item from any position. Returns the item that this releases, if any. */
   ended(item: T): T | undefined {
     if (item.order === undefined) return undefined
     const lane = this.#lanes.get(item.order)

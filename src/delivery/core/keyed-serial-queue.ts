@@ -1,15 +1,14 @@
-/** Sequential convoys: of all that has one key at most one is being handled, and what comes meanwhile follows in its order. */
+/** Serializes work per key: at most one item of a key is active, and the others wait in FIFO order. */
 export class KeyedSerialQueue<T> {
   readonly #busy = new Set<string>()
   readonly #behind = new Map<string, T[]>()
   #waiting = 0
 
-  /** Items that wait behind others. */
   get waiting(): number {
     return this.#waiting
   }
 
-  /** Whether it may be handled now; else `next` returns it once those before it are over. */
+  /** Returns true if the item may start now. Otherwise `next` returns it later. */
   enter(key: string, item: T): boolean {
     if (this.#busy.has(key)) {
       const behind = this.#behind.get(key)
@@ -22,7 +21,7 @@ export class KeyedSerialQueue<T> {
     return true
   }
 
-  /** One with this key is over: the next, which may be handled now. Where there is none, the key is free. */
+  /** Call when a key's active item ends. Returns its successor, or releases the key. */
   next(key: string): T | undefined {
     const behind = this.#behind.get(key)
     if (behind === undefined) {
@@ -48,7 +47,7 @@ export class KeyedSerialQueue<T> {
     return taken
   }
 
-  /** Lets go of all that waits, and returns it. */
+  /** Removes and returns all waiting items. */
   clear(): T[] {
     const all = [...this.#behind.values()].flat()
     this.#behind.clear()

@@ -1,14 +1,18 @@
+/**
+ * The retry state machine of acknowledged messages. It decides when to transmit, retry or give up. The router picks the
+ * receiver of each attempt.
+ */
+
 import type { ErrorCode } from '../../../protocols/errors.ts'
 import { DeadlineHeap } from '../../base/core/deadline-heap.ts'
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
 import { MAX_RETRY_AFTER, type RetryPolicy, retryDelay } from '../../base/core/retry.ts'
 
 /**
- * At-least-once: a parcel stays in the outbox until it was acknowledged or given up. The machine decides when a parcel
- * is transmitted, again, and for how long; where to is the router's choice at each attempt.
+ * The retry state of one message.
  *
- * Invariants: a parcel is at any time in flight or waiting, never both; `done` or `given-up` is its last effect, once,
- * and no later than `expires`, whoever still has it then.
+ * Invariants: an entry is never both in flight and waiting. Its last effect is a single `done` or `given-up`, no later
+ * than `expires`, even if an attempt is still open.
  */
 export interface OutboxEntry {
   policy: RetryPolicy
@@ -18,7 +22,7 @@ export interface OutboxEntry {
   /** Attempts that do not count against `policy.maxRetries`. */
   spared: number
   state: 'new' | 'in-flight' | 'waiting' | 'settled'
-  /** Owned by the outbox: when it has to do something about the parcel next, and the place in its heap. */
+  /** Owned by the outbox: the entry's next deadline and its heap index. */
   at: number
   slot: number
   /** Why the last attempt failed. */
@@ -27,16 +31,16 @@ export interface OutboxEntry {
 
 export type OutboxInput<P extends OutboxEntry> =
   | { kind: 'send'; parcel: P }
-  /** The attempt was none: nothing was sent. As after `keep`. */
+  /** Nothing was sent. Undoes the attempt and returns the entry to its state after `keep`. */
   | { kind: 'withdraw'; parcel: P }
   | { kind: 'acknowledged'; parcel: P }
   /**
-   * The attempt failed. `final` ends it here; `delay` (ms, at most a day) overrides the strategy; one that is `spared`
-   * does not count.
+   * The attempt failed. `final` prevents retries, and `delay` (ms, at most a day) overrides the strategy. A `spared`
+   * attempt does not count towards the limit.
    */
   | { kind: 'failed'; parcel: P; error: unknown; final?: boolean; delay?: number | undefined; spared?: boolean }
   | { kind: 'tick' }
-  /** Nothing is tried again: what waits or may expire is given up with this error now, the rest once its attempt fails. */
+  /** Stops retrying. Entries with a deadline fail with this error now, and the others when their attempt fails. */
   | { kind: 'close'; error: unknown }
 
 export type OutboxEffect<P extends OutboxEntry> =
@@ -46,11 +50,10 @@ export type OutboxEffect<P extends OutboxEntry> =
 
 export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, OutboxEffect<P>> {
   readonly #random: Random
-  /** Parcels that wait for their next attempt, and those in flight that may expire. */
+  /** Entries that wait for a retry or can expire. */
   readonly #due = new DeadlineHeap<P>()
-  /** Parcels neither acknowledged nor given up. */
+  /** The number of unsettled entries. */
   size = 0
-  /** Why nothing is tried any more. */
   #closed: { error: unknown } | undefined
 
   constructor(random: Random) {
@@ -94,25 +97,25 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
     }
   }
 
-  /** Takes a parcel that is not sent before `begin`, and expires meanwhile. */
+  /** Adds an entry that is not sent until `begin`. It can expire meanwhile. */
   keep(parcel: P): void {
     this.size++
     this.#expire(parcel)
   }
 
-  /** Its turn has come. */
+  /** Starts an attempt for an entry added by `keep`. */
   begin(parcel: P, sink: Sink<OutboxEffect<P>>): void {
     this.#transmit(parcel, sink)
   }
 
-  /** `acknowledged`, without an input object: the hot path. An acknowledgement that comes late still counts. */
+  /** Handles `acknowledged` without allocating an input. A late acknowledgement still counts. */
   acknowledge(parcel: P, sink: Sink<OutboxEffect<P>>): void {
     if (parcel.state === 'settled') return
     this.#settle(parcel)
     sink.push({ kind: 'done', parcel })
   }
 
-  /** It ends without an effect: whoever calls knows. */
+  /** Settles an entry without producing an effect. */
   discard(parcel: P): void {
     if (parcel.state !== 'settled') this.#settle(parcel)
   }
@@ -146,7 +149,7 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
     sink.push({ kind: 'transmit', parcel })
   }
 
-  /** One that was kept stands there already. */
+  /** Schedules the expiry, unless `keep` already has. */
   #expire(parcel: P): void {
     if (parcel.expires === Number.POSITIVE_INFINITY || parcel.slot >= 0) return
     parcel.at = parcel.expires
@@ -165,7 +168,7 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
   }
 }
 
-/** A delay that a handler or a peer asked for; whatever is none leaves it to the strategy. */
+/** Clamps a delay requested by a handler or peer. Returns undefined if it is missing or invalid. */
 function asked(delay: number | undefined): number | undefined {
   return delay !== undefined && delay >= 0 ? Math.min(delay, MAX_RETRY_AFTER) : undefined
 }

@@ -1,13 +1,14 @@
+/** A compact index from the fingerprints of message ids to the stored pages that hold them. */
+
 const MIN = 1_024
-/** A fingerprint is less than 2^48; 0 stands for a free slot. */
+/** Marks a free slot. Fingerprints are stored plus one. */
 const FREE = 0
 
 /**
- * On which page something is, by 48 bits of its name: 12 bytes for each of a million names, where a `Map` takes ten times
- * as much. Pages rise, and whole pages are forgotten, the lowest first; a name may be said to be on a page where it is
- * not (2^-48 for each other name), so whoever asks looks there.
+ * A slot takes 12 bytes, about a tenth of a `Map` entry. Pages have increasing numbers and expire oldest first. The
+ * 48-bit fingerprints can collide, so callers must check the page.
  *
- * Open addressing with linear probing, at most half full; what was forgotten goes when the table is made anew.
+ * Uses open addressing with linear probing, at most half full. Expired entries are removed when the table is rebuilt.
  */
 export class PageIndex {
   #fingerprints = new Float64Array(MIN)
@@ -20,13 +21,13 @@ export class PageIndex {
     return this.#pages.length
   }
 
-  /** `fingerprint`: a whole number from 0 to 2^48 - 1, of which the low bits are evenly spread. */
+  /** `fingerprint` is an integer below 2^48 with uniform low bits. */
   add(fingerprint: number, page: number): void {
     if (2 * ++this.#used > this.#pages.length) this.#renew()
     this.#put(fingerprint + 1, page)
   }
 
-  /** The pages that it may be on, none of which was forgotten. */
+  /** The unexpired pages that may hold the id. */
   pagesOf(fingerprint: number): number[] {
     const found: number[] = []
     const mask = this.#pages.length - 1
@@ -37,7 +38,6 @@ export class PageIndex {
     return found
   }
 
-  /** Everything on lower pages is forgotten. */
   forgetBefore(page: number): void {
     this.#first = Math.max(this.#first, page)
   }
@@ -50,7 +50,7 @@ export class PageIndex {
     this.#pages[at] = page
   }
 
-  /** A table with room for as much again as is remembered. */
+  /** Rebuilds the table with space for twice the live entries. */
   #renew(): void {
     const fingerprints = this.#fingerprints
     const pages = this.#pages

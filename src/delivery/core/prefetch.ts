@@ -1,3 +1,5 @@
+/** Estimates how many unstarted jobs a pool worker should queue. */
+
 /** Bounds on how far ahead a pool worker queues work, in ms. */
 const MIN_HORIZON_MS = 10
 const MAX_HORIZON_MS = 500

@@ -1,38 +1,42 @@
+/**
+ * Picks the next tracked message to send, with per-key order, bounded concurrency and fairness between destinations.
+ */
+
 import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
 import type { Random } from '../../base/core/machine.ts'
 import { RemovableQueue } from '../../base/core/removable-queue.ts'
 import { retryDelay } from '../../base/core/retry.ts'
 import { KeyOrder, type Ordered } from './key-order.ts'
 
-/** A message that waits for its turn. */
 export interface ScheduledSend extends Ordered {
   /** The agent's name. */
   readonly agent: string
-  /** Bytes that it takes in memory while it is under way. */
+  /** Its size in memory while in flight. */
   readonly bytes: number
-  /** Whom it is for: what is for the same waits together while they cannot be reached. Changed by `park` alone. */
+  /** Messages for one destination wait together while it is unreachable. Only `park` changes this. */
   destination: string
   /** True from `next` until `park` or `ended`. */
   admitted: boolean
 }
 
 export interface SendSchedulerLimits {
-  /** Messages, and bytes of them, under way at once: in memory, whatever else is stored. */
+  /** Limits on admitted messages, whose payloads are in memory. */
   messages: number
   bytes: number
 }
 
-/** Looks in a row after which the wait for somebody grows no longer. */
+/** Caps the backoff exponent of an unreachable destination. */
 const MAX_MISSES = 30
 
 /**
- * Who goes next: order for each key, and a bounded number under way, of which nobody who is slow or away gets more than
- * is left for the others. That is the dynamic threshold of Choudhury and Hahne ("Dynamic Queue Length Thresholds for
- * Shared-Memory Packet Switches", IEEE/ACM Transactions on Networking, 1998) with alpha 1: a destination may have as
- * many under way as places are free, so one alone gets half of them. Destinations take turns.
+ * Serves destinations round-robin. Each may have as many messages in flight as there are free slots, so a slow one
+ * takes at most half. This is the dynamic threshold of Choudhury and Hahne with alpha = 1 ("Dynamic Queue Length
+ * Thresholds for Shared-Memory Packet Switches", IEEE/ACM Transactions on Networking, 1998).
  *
- * Invariants: of one lane at most one is admitted, the first of those that have not ended; what is admitted is at most
- * the limits, the last message's bytes aside; a destination where nobody was found has at most one admitted.
+ * Invariants:
+ * - Only the oldest unsettled message of a key is admitted.
+ * - Admitted messages stay within the limits, except for the bytes of the last one.
+ * - An unreachable destination is probed with one message at a time.
  */
 export class SendScheduler<T extends ScheduledSend> {
   readonly #limits: SendSchedulerLimits
@@ -50,12 +54,11 @@ export class SendScheduler<T extends ScheduledSend> {
     this.#random = random
   }
 
-  /** Messages under way. */
   get admitted(): number {
     return this.#messages
   }
 
-  /** When `tick` is due (monotonic ms); Infinity when nobody is waited for. */
+  /** When `tick` is next due, in monotonic ms. Infinity if no destination is parked. */
   get wakeAt(): number {
     return this.#parked.next
   }
@@ -64,7 +67,7 @@ export class SendScheduler<T extends ScheduledSend> {
     if (this.#order.enter(item)) this.#ready(item)
   }
 
-  /** The next to be sent now, if any: it is under way from here on. */
+  /** Admits and returns the next message, if any. */
   next(): T | undefined {
     for (let turns = this.#turns.length; turns > 0; turns--) {
       const free = this.#limits.messages - this.#messages
@@ -86,7 +89,7 @@ export class SendScheduler<T extends ScheduledSend> {
     return undefined
   }
 
-  /** Somebody was found for it: what is for the same goes on too. */
+  /** A receiver was found, so the destination's other messages may follow. */
   found(item: T): void {
     const destination = this.#destinations.get(item.destination)
     if (destination === undefined) return
@@ -94,15 +97,12 @@ export class SendScheduler<T extends ScheduledSend> {
     this.#queue(destination)
   }
 
-  /**
-   * Nobody was found: it and what else is for the same wait, each time longer, until `wake` or `tick`. `name`: the
-   * destination that it has from now on.
-   */
+  /** No receiver was found. Moves the item to the destination `name`, which backs off until `wake` or `tick`. */
   park(item: T, name: string, now: number): void {
     const former = this.#leave(item)
     item.destination = name
     const destination = this.#destinationOf(item)
-    // What comes back together keeps its order.
+    // Messages that are parked together keep their order.
     if (!destination.parked) destination.back = 0
     destination.ready.unshift(item, destination.back++)
     this.#drop(former)
@@ -113,7 +113,7 @@ export class SendScheduler<T extends ScheduledSend> {
     this.#parked.add(destination)
   }
 
-  /** An agent of that name is there now. */
+  /** An instance of the agent has appeared. */
   wake(agent: string): void {
     for (const destination of this.#byAgent.get(agent) ?? []) this.#unpark(destination)
   }
@@ -122,7 +122,7 @@ export class SendScheduler<T extends ScheduledSend> {
     for (let due = this.#parked.take(now); due !== undefined; due = this.#parked.take(now)) this.#unpark(due)
   }
 
-  /** It was settled or given up, wherever it was: it is gone now. The next of its lane may go. */
+  /** Removes a settled message in any state, and releases the next one with its key. */
   ended(item: T): void {
     if (item.admitted) {
       this.#drop(this.#leave(item))
@@ -134,8 +134,6 @@ export class SendScheduler<T extends ScheduledSend> {
     const next = this.#order.ended(item)
     if (next !== undefined) this.#ready(next)
   }
-
-  // ---- destinations ------------------------------------------------------------------------------------------------
 
   #ready(item: T): void {
     const destination = this.#destinationOf(item)
@@ -176,7 +174,7 @@ export class SendScheduler<T extends ScheduledSend> {
     return destination
   }
 
-  /** Forgets a destination that nothing is for. */
+  /** Deletes the destination if it has no messages. */
   #drop(destination: Destination<T>): void {
     if (destination.admitted > 0 || destination.ready.length > 0) return
     this.#parked.remove(destination)
@@ -187,20 +185,19 @@ export class SendScheduler<T extends ScheduledSend> {
   }
 }
 
-/** What is for the same agents. */
 class Destination<T extends ScheduledSend> implements Due {
   readonly agent: string
   readonly name: string
-  /** What may go, were there room. */
+  /** Messages that are ready for admission. */
   readonly ready = new RemovableQueue<T>()
   readonly gone = false
   admitted = 0
-  /** Looks in a row that found nobody: then one message at a time finds out whether somebody came. */
+  /** Consecutive failed lookups. While above 0, only one message is admitted. */
   misses = 0
   parked = false
-  /** How many came back since it was parked. */
+  /** Messages put back since it was parked. */
   back = 0
-  /** It stands in the round. */
+  /** Whether it is in the round-robin queue. */
   inTurn = false
   at = 0
   slot = -1

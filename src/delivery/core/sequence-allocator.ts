@@ -1,34 +1,38 @@
+/** Allocates the sequence numbers by which one receiver detects duplicates. */
+
 import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
 
-/** Numbers that are reserved at a time. A crash leaves at most so many unused; a reservation costs one small record. */
+/** Numbers reserved per disk write. A crash leaves the rest of a reservation unused. */
 export const BLOCK = 1_024
 
-/** A number in use: by what is outstanding, or by a dead letter that may be sent again. `at` is the number; `slot` is -1 once it is settled. */
+/**
+ * A number held by an unsettled message or a replayable dead letter. `at` is the number. `slot` is -1 once it is
+ * settled.
+ */
 export interface Claim extends Due {
-  /** Of a former life. */
+  /** Allocated by an earlier process. */
   readonly restored: boolean
   /** How often this process has sent a message under the number. */
   transmissions: number
 }
 
-/** Places of settled numbers that are given back at once. A guess. */
+/** Settled entries tolerated before the array is compacted. */
 const SLACK = 1_024
 
 /**
- * The numbers of the messages to one host: what its inbox recognises a second copy by. They rise from 1 and are never used
- * twice, also not by a later life of this node: a bound is on disk before a number below it leaves. (Hi/lo allocation;
- * the producer sequence of Kafka's KIP-98 has no such bound, and a new producer epoch instead.)
+ * Hi/lo allocator. Numbers increase and are never reused, even after a restart, because an upper bound is stored before
+ * any number below it is sent. Kafka's KIP-98 starts a new producer epoch instead.
  *
- * Invariants: `floor` is at most any number in use and never falls; `confirmed <= reserved`; a number that is at least
- * `confirmed` must not leave.
+ * Invariants: `floor` never decreases or exceeds a number in use, and `confirmed <= reserved`. Numbers from `confirmed`
+ * upwards must not be sent.
  */
 export class SequenceAllocator {
-  /** Those of former lives, which come in no order. */
+  /** Claims of earlier processes, which are restored in any order. */
   readonly #restored = new DeadlineHeap<Claim>()
-  /** Those of this life, in their order: most are settled in it too. What `#first` says is open, if anything is. */
+  /** This process's claims in order, which is also how most settle. `#first` indexes the oldest open one. */
   #taken: (Claim | undefined)[] = []
   #first = 0
-  /** Settled ones behind the first. */
+  /** Settled claims after `#first`. */
   #holes = 0
   #next: number
   #reserved: number
@@ -51,7 +55,7 @@ export class SequenceAllocator {
     return this.#next
   }
 
-  /** Every number below it is settled for good. */
+  /** Every lower number is permanently settled. */
   get floor(): number {
     return Math.min(this.#restored.next, this.#taken[this.#first]?.at ?? this.#next)
   }
@@ -61,7 +65,6 @@ export class SequenceAllocator {
     return this.#restored.size + this.#taken.length - this.#first - this.#holes
   }
 
-  /** The next number, in use from here on. */
   take(): Claim {
     const claim = { at: this.#next++, slot: 0, restored: false, transmissions: 0 }
     this.#taken.push(claim)
@@ -75,7 +78,7 @@ export class SequenceAllocator {
     return claim
   }
 
-  /** Nothing is sent under it any more. Of one that is settled already nothing happens. */
+  /** Releases a number. Safe to call twice. */
   settle(claim: Claim): void {
     if (claim.slot < 0) return
     if (claim.restored) {
@@ -88,14 +91,14 @@ export class SequenceAllocator {
     if (this.#first > SLACK || this.#holes > SLACK + this.size) this.#shorten()
   }
 
-  /** Whether the number may leave. */
+  /** Whether the number's reservation is on disk, so that it may be sent. */
   mayLeave(claim: Claim): boolean {
     return claim.at < this.#confirmed
   }
 
   /**
-   * The bound that has to be written, in the same batch as what uses the number or in one before: once half of a block is
-   * left. Undefined where what was asked for reaches. The answer comes by `confirm` or `failed`.
+   * Returns a new bound once less than half a block is left. Write it before or with the record that uses the number,
+   * then call `confirm` or `failed`.
    */
   reserve(): number | undefined {
     if (this.#next + BLOCK / 2 <= this.#reserved) return undefined
@@ -108,12 +111,12 @@ export class SequenceAllocator {
     this.#reserved = Math.max(this.#reserved, this.#confirmed)
   }
 
-  /** The bound was not written: it is asked for again. */
+  /** The write failed, so `reserve` must return a bound again. */
   failed(): void {
     this.#reserved = this.#confirmed
   }
 
-  /** The first is settled: so are perhaps some behind it. */
+  /** Moves `#first` past the settled claims. */
   #advance(): void {
     const taken = this.#taken
     taken[this.#first++] = undefined
@@ -123,7 +126,7 @@ export class SequenceAllocator {
     }
   }
 
-  /** Dead letters may stay open while millions behind them are settled. */
+  /** Compacts the array, because a dead letter can stay open while millions of later claims settle. */
   #shorten(): void {
     this.#taken = this.#taken.filter((claim) => claim !== undefined && claim.slot >= 0)
     this.#first = 0

@@ -1,3 +1,5 @@
+/** Keeps sequence numbers safe after a sender's data folder is restored or cloned. */
+
 import type { Random } from '../../base/core/machine.ts'
 
 /** Sequence numbers per millisecond of a store's age. No sender uses them faster. */

@@ -1,3 +1,5 @@
+/** The queue of due times for scheduled sends. */
+
 import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
 
 /** A reading of both clocks, in ms. */

@@ -1,32 +1,34 @@
+/** The stored record of which sequence numbers from one sender have been handled. */
+
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
 import { type DedupEntry, DedupWindow } from '../core/dedup-window.ts'
 
-/** The first number of both parts. */
+/** The format version of both parts. */
 const FORMAT = 1
-/** Ranges of the young part: with more, the older half of them joins the old one. A guess: twice what 256 in flight leave open. */
+/** Beyond this many ranges, the older half moves to the old part. Twice what 256 messages in flight can produce. */
 const MAX_YOUNG = 256
 
 /**
- * What is stored of one host's deliveries, so that what a write costs does not grow with what its sender leaves unsettled: a
- * young part that every write replaces, and an old one with the ranges below `split`, which is written only where
- * something in it changes. LEB128 each, the ranges as differences:
+ * The record has two parts, so that the cost of a write does not grow with the number of gaps. Every write replaces the
+ * young part. The old part holds the ranges below `split` and is written only when it changes. Fields are LEB128, and
+ * ranges are delta-encoded:
  *
- *     inbox/<peer>      format epoch floor split ranges…     usually one range and 20 bytes
- *     inbox/<peer>/old  format epoch ranges…                 not there while `split` is 1
+ * - `inbox/<peer>`: format, epoch, floor, split, ranges. Usually one range and 20 bytes.
+ * - `inbox/<peer>/old`: format, epoch, ranges. Absent while `split` is 1.
  *
- * Invariant: both of them, or neither, are of the same write, unless the old one has not changed since.
+ * Invariant: a change to the old part is written atomically with the young part.
  */
 export class DeliveryRecord {
-  /** Of the young part, which is in every write. */
+  /** The key of the young part. */
   readonly key: string
   readonly #store: Store
   readonly #mostYoung: number
   #split = 1
   #epoch = 0
-  /** The old part on disk is another than memory holds it to be. */
+  /** The old part on disk may differ from memory. */
   #stale = false
 
   constructor(peer: string, store: Store, mostYoung = MAX_YOUNG) {
@@ -35,7 +37,7 @@ export class DeliveryRecord {
     this.#store = store
   }
 
-  /** `entropy`: any integer, which no peer knows. `ERR_STORAGE`, `ERR_CORRUPT`. */
+  /** `entropy` is a secret hash key. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
   async load<T extends DedupEntry>(entropy: number): Promise<DedupWindow<T>> {
     const young = await this.#store.get(this.key)
     if (young === undefined) return new DedupWindow(entropy)
@@ -51,7 +53,7 @@ export class DeliveryRecord {
     return new DedupWindow(entropy, epoch, floor, bounds)
   }
 
-  /** What is to be written once these are done. */
+  /** The writes that record the deliveries in `done`. */
   changes({ epoch, floor, bounds }: DedupWindow<DedupEntry>, done: readonly DedupEntry[]): Change[] {
     let split = epoch !== this.#epoch || floor >= this.#split ? 1 : this.#split
     let at = bounds.length
@@ -64,7 +66,7 @@ export class DeliveryRecord {
     this.#epoch = epoch
     this.#split = split
     const young = bounds.slice(at)
-    // A gap that was closed since may have made one range of what lies on both sides.
+    // Closing a gap may have produced a range that spans the split.
     const across = at > 0 && bounds[at - 1]! >= split
     if (across) young.unshift(split, bounds[at - 1]!)
     const changes: Change[] = [{ key: this.key, value: bytesOf([FORMAT, epoch, floor, split], young) }]
@@ -76,12 +78,12 @@ export class DeliveryRecord {
     return changes
   }
 
-  /** The changes that were asked for last are on their way. */
+  /** Call once the latest changes are submitted to the store. */
   given(): void {
     this.#stale = false
   }
 
-  /** Some of what was given was not written: nobody knows which old part is on disk. */
+  /** Call after a failed write, which leaves the old part's state unknown. */
   failed(): void {
     this.#stale = true
   }
@@ -91,7 +93,7 @@ export class DeliveryRecord {
   }
 }
 
-/** Puts the older ranges before the others: the last of them may go on as the first of these. */
+/** Prepends the older ranges, merging two that touch at the split. */
 function join(older: readonly number[], bounds: number[]): void {
   if (older.length === 0) return
   if (older.at(-1)! + 1 === bounds[0]) bounds.splice(0, 1, ...older.slice(0, -1))
@@ -110,11 +112,11 @@ function bytesOf(head: readonly number[], bounds: readonly number[]): Uint8Array
     at = writeVarint(scratch, at, bound - previous)
     previous = bound
   }
-  // An array of its own, because a store in memory keeps it: a part of a slab would keep the slab.
+  // Copy, because an in-memory store keeps the value and a view would pin its whole buffer.
   return scratch.slice(0, at)
 }
 
-/** All that is behind the format's number, the ranges whole again. */
+/** Decodes the fields after the format version, and undoes the delta encoding. */
 function numbersOf(bytes: Uint8Array, head: number): number[] {
   const numbers: number[] = []
   try {
@@ -130,5 +132,5 @@ function numbersOf(bytes: Uint8Array, head: number): number[] {
 }
 
 function unreadable(cause?: unknown): MeshError {
-  return new MeshError('ERR_CORRUPT', 'the record of a host’s deliveries cannot be read', { cause })
+  return new MeshError('ERR_CORRUPT', 'The stored delivery record of a peer is corrupt.', { cause })
 }

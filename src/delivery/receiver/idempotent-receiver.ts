@@ -1,3 +1,5 @@
+/** Receiver-side deduplication: delivers each numbered message until it is handled once, and records that on disk. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -8,10 +10,7 @@ import { isRetryableWrite, WRITE_RETRY_MS } from '../../storage/write-retry.ts'
 import type { NumberedInbound } from './numbered-inbound.ts'
 import { Producer, type ProducerHost } from './producer.ts'
 
-/**
- * Hosts whose deliveries are kept in memory; of the others they are read when one of them sends again. A guess: it is the
- * view's default size, and an ordinary one takes some 500 bytes.
- */
+/** Senders cached in memory, at about 500 bytes each. Others are reloaded when they send again. */
 const MAX_PRODUCERS = 1_024
 
 /** Large enough not to fit into the last few free bytes of a full disk. */
@@ -27,25 +26,23 @@ export interface WriteFailedEvent {
 export interface IdempotentReceiverComponents {
   clock: Pick<Clock, 'after'>
   emit: (event: WriteFailedEvent) => void
-  /** The node's; asked for when the first message comes, at the earliest. */
+  /** Not called before the first message arrives. */
   store: () => Store
   turn: Pick<FlushScheduler, 'schedule' | 'number'>
-  /** Takes what is to be handled. */
+  /** Receives the messages that are not duplicates. */
   deliver: Deliver
-  /** Any integer, which no peer knows. */
+  /** A secret integer that keys the hash tables. */
   entropy: number
   /** Default 1,024. */
   mostProducers?: number | undefined
 }
 
 /**
- * Lets each numbered message through to its agent until it was handled once, and never after: the driver of `Deliveries`.
- * That it was handled is in the store before anybody is told so. What is handled in one turn of the event loop is one
- * write; a commit is one of its own, at once, because what handlers read next must see it.
+ * Drives one `DedupWindow` per sender. A message is acknowledged only after it is recorded. Messages handled in one
+ * event-loop iteration share a write. A commit is written at once, because the next handler must see it.
  *
- * On disk it keeps one record for each host that ever sent a numbered message (about 20 bytes, see `delivery-record.ts`).
- * None is ever dropped: nothing that a receiver knows by itself proves that a host which has been silent will not send
- * again what it sent last.
+ * Each sender's record takes about 20 bytes and is never deleted, because a silent sender may still resend its last
+ * messages.
  */
 export class IdempotentReceiver implements ProducerHost, Flushable {
   readonly entropy: number
@@ -62,7 +59,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   readonly #producers = new Map<string, Producer>()
   #gathering: Producer[] = []
   #flushedIn = -1
-  /** Writes on their way. */
+  /** Pending writes. */
   #writes = 0
   #quiet: PromiseWithResolvers<void> | undefined
 
@@ -88,12 +85,12 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     return this.#store()
   }
 
-  /** Hosts in memory. */
+  /** The number of cached senders. */
   get size(): number {
     return this.#producers.size
   }
 
-  /** Takes a message that has a place. */
+  /** The message must have a sequence number. */
   receive(inbound: Inbound): void {
     const { peer } = inbound
     let producer = this.#producers.get(peer)
@@ -114,8 +111,8 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   }
 
   /**
-   * Lets go of the first that is idle and was not asked for since the last look: the clock algorithm (Corbató, "A Paging
-   * Experiment with the Multics System", 1968). Where all are busy there is one more than should be.
+   * Evicts an idle sender by the clock algorithm (Corbató, "A Paging Experiment with the Multics System", 1968). If all
+   * are busy, the cache exceeds its limit.
    */
   #evict(): void {
     for (let round = 0; round < 2; round++) {
@@ -168,7 +165,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     const taken: [Producer, NumberedInbound[]][] = []
     for (const producer of producers) {
       const deliveries = producer.take()
-      // What was gathered may have gone with a commit.
+      // A commit may already have written the batch.
       if (deliveries.length > 0) taken.push([producer, deliveries])
     }
     this.#writes++
@@ -182,7 +179,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     if (failure !== undefined) throw failure
   }
 
-  /** Gives it to the store before it returns; resolves with why that failed, if it did. */
+  /** Submits the write synchronously. Resolves with its error, if any. */
   async #stored(
     taken: readonly [Producer, NumberedInbound[]][],
     changes: readonly Change[]

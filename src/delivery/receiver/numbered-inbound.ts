@@ -1,3 +1,5 @@
+/** Wraps an incoming numbered message so that it is recorded before it is acknowledged. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
@@ -5,25 +7,24 @@ import type { CommitRetry, Inbound, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import type { DedupEntry } from '../core/dedup-window.ts'
 
-/** Keeps the record of what was delivered. */
 export interface DeliveryRecorder {
-  /** Handled: acknowledged once that is on disk. */
+  /** Records the message as handled, then acknowledges it. */
   record(delivery: NumberedInbound): void
-  /** The same in one write with the changes that its handler made. Rejects with `ERR_STORAGE`: then it was refused. */
+  /** Like `record`, atomically with the handler's changes. On `ERR_STORAGE` the message is rejected. */
   commit(delivery: NumberedInbound, changes: readonly Change[], retry?: CommitRetry): Promise<void>
-  /** Not handled: it may come again. */
+  /** The message was not handled and may be redelivered. */
   refused(delivery: NumberedInbound): void
 }
 
 /**
- * The first copy of a message that is recognised when it comes twice, and whatever other copies came meanwhile: they end
- * as it does. Invariant: it is settled once, by the first of `done`, `again`, `commit` and `refuse`.
+ * Duplicates that arrive meanwhile share the first copy's outcome. It is settled once, by the first call of `done`,
+ * `again`, `commit` or `refuse`.
  */
 export class NumberedInbound implements Inbound, DedupEntry {
   readonly place: ProducerSequence
   readonly #first: Inbound
   readonly #recorder: DeliveryRecorder
-  /** Each fills its own sender's window until it is answered, which bounds them. */
+  /** Each copy keeps its sender's credit, which bounds this list. */
   #copies: Inbound[] | undefined
   #settled = false
   #recognised = false
@@ -67,7 +68,7 @@ export class NumberedInbound implements Inbound, DedupEntry {
   get bounded(): boolean {
     return this.#first.bounded
   }
-  /** Never: whoever sent it comes again with the same number, and is told then how it ended. */
+  /** Never orphaned, because the sender retries with the same number and then learns the outcome. */
   get orphaned(): boolean {
     return false
   }
@@ -82,7 +83,7 @@ export class NumberedInbound implements Inbound, DedupEntry {
     this.#first.pause(paused)
   }
 
-  /** Another copy came while this one is under way. */
+  /** Adds a duplicate that arrived during handling. */
   join(copy: Inbound): void {
     copy.detach()
     if (this.#copies === undefined) this.#copies = [copy]
@@ -114,9 +115,7 @@ export class NumberedInbound implements Inbound, DedupEntry {
     this.reject(error, delay, thrown)
   }
 
-  // ---- by the recorder ---------------------------------------------------------------------------------------------
-
-  /** It is recorded. */
+  /** Called by the recorder once the delivery is on disk. */
   acknowledge(): void {
     this.#answer(this.#first)
     if (this.#copies !== undefined) for (const copy of this.#copies) this.#answer(copy)

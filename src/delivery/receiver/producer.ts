@@ -1,3 +1,5 @@
+/** The receiver's state for one sender of numbered messages: duplicate checks and the writes of its record. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { CommitRetry, Deliver, Inbound } from '../../messaging/inbound.ts'
@@ -7,13 +9,12 @@ import type { DedupWindow } from '../core/dedup-window.ts'
 import { DeliveryRecord } from './delivery-record.ts'
 import { type DeliveryRecorder, NumberedInbound } from './numbered-inbound.ts'
 
-/** What the deliveries of one host need beyond them. */
 export interface ProducerHost {
   readonly store: Store
-  /** Any integer, which no peer knows. */
+  /** A secret integer that keys the hash tables. */
   readonly entropy: number
   readonly deliver: Deliver
-  /** Something of it was handled, and is to be written before long. */
+  /** Schedules a write for the producer's handled messages. */
   gathered(producer: Producer): void
   /** Its handled messages could not be recorded. The write is to be tried again later. */
   retryLater(producer: Producer): void
@@ -23,13 +24,14 @@ export interface ProducerHost {
   checkDisk(): Promise<MeshError | undefined>
   /** Writes all that the producers have gathered, with the `changes` of `committing`. Rejects with `ERR_STORAGE`. */
   write(producers: readonly Producer[], changes: readonly Change[], committing?: NumberedInbound): Promise<void>
-  /** Its record cannot be read. */
+  /** Evicts a producer whose record could not be read. */
   lost(producer: Producer): void
 }
 
 /**
- * One host that sends numbered messages: its record is read when the first of them comes, and what comes meanwhile waits
- * in order. Invariant: whatever it was told is handled is in `#gathered`, or in a write on its way, or in the store.
+ * The record is loaded at the first message, and later ones wait in order meanwhile.
+ *
+ * Invariant: every handled message is in `#gathered`, in a pending write or in the store.
  */
 export class Producer implements DeliveryRecorder {
   readonly peer: string
@@ -38,12 +40,12 @@ export class Producer implements DeliveryRecorder {
   #deliveries: DedupWindow<NumberedInbound> | undefined
   #waiting: Inbound[] = []
   #gathered: NumberedInbound[] = []
-  /** Deliveries not settled yet, those of former epochs included. */
+  /** Unsettled deliveries, including those of earlier epochs. */
   #open = 0
-  /** Writes of its record that are on their way, and what the store calls the last of them. */
+  /** Pending writes of its record, and the store version of the latest. */
   #writes = 0
   #version = 0
-  /** Asked for since somebody looked for one to let go of. */
+  /** The reference bit for clock eviction. */
   used = true
 
   constructor(peer: string, host: ProducerHost) {
@@ -53,7 +55,7 @@ export class Producer implements DeliveryRecorder {
     void this.#load()
   }
 
-  /** Nothing of it is lost if it is forgotten and read again. */
+  /** Whether it can be evicted without losing state. */
   get idle(): boolean {
     return this.#deliveries !== undefined && this.#open === 0 && this.#waiting.length === 0
   }
@@ -81,7 +83,7 @@ export class Producer implements DeliveryRecorder {
     try {
       deliveries = await this.#record.load(entropy)
     } catch (error) {
-      // The next that comes tries again.
+      // The next message retries the load.
       this.#host.lost(this)
       for (const inbound of this.#waiting) inbound.refuse(error)
       return
@@ -112,10 +114,20 @@ export class Producer implements DeliveryRecorder {
         inbound.again()
         break
       case 'fenced':
-        inbound.refuse(new MeshError('ERR_FENCED', `epoch ${place.epoch} of ${inbound.peer} is over`))
+        inbound.refuse(
+          new MeshError(
+            'ERR_FENCED',
+            `Epoch ${place.epoch} of sender ${inbound.peer} has been replaced by a newer one.`
+          )
+        )
         break
       case 'full':
-        inbound.refuse(new MeshError('ERR_LIMIT', `${inbound.peer} left too many gaps between what was handled`))
+        inbound.refuse(
+          new MeshError(
+            'ERR_LIMIT',
+            `Sender ${inbound.peer} has too many unsettled sequence numbers. Replay or drop its dead letters.`
+          )
+        )
         break
     }
   }
@@ -141,9 +153,7 @@ export class Producer implements DeliveryRecorder {
     this.#end(delivery)
   }
 
-  // ---- writing -----------------------------------------------------------------------------------------------------
-
-  /** What was gathered, which is the caller's to bring to its end: `changes` that are `written`, then `acknowledge`; or `fail`. */
+  /** Takes the batch. The caller must follow with `changes`, `written` and `acknowledge`, or with `fail`. */
   take(): NumberedInbound[] {
     const gathered = this.#gathered
     if (gathered.length === 0) return gathered
@@ -153,24 +163,24 @@ export class Producer implements DeliveryRecorder {
   }
 
   /**
-   * The record with these counted as done. Throws `ERR_STORAGE` where an earlier write has failed and nobody here was told
-   * yet: memory still counts as done then what will be taken back, and a record of it would make a loss of that.
+   * The writes that mark these deliveries as done. Throws `ERR_STORAGE` if an earlier write failed and has not been
+   * rolled back here yet, because recording its deliveries would lose them.
    */
   changes(deliveries: readonly NumberedInbound[]): Change[] {
     if (this.#host.store.version(this.#record.key) !== this.#version) {
-      throw new MeshError('ERR_STORAGE', 'a write before this one failed', { details: { reason: 'behind' } })
+      throw new MeshError('ERR_STORAGE', 'An earlier write failed.', { details: { reason: 'behind' } })
     }
     for (const delivery of deliveries) this.#deliveries!.done(delivery)
     return this.#record.changes(this.#deliveries!, deliveries)
   }
 
-  /** The record was given to the store. */
+  /** Call once the record is submitted to the store. */
   written(): void {
     this.#version = this.#host.store.version(this.#record.key)
     this.#record.given()
   }
 
-  /** It is on disk. */
+  /** Call once the record is on disk. */
   acknowledge(deliveries: readonly NumberedInbound[]): void {
     this.#ended()
     for (const delivery of deliveries) {

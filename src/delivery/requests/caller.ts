@@ -1,3 +1,5 @@
+/** Sends requests and streams: chooses an instance, waits for capacity and fails over when that is safe. */
+
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { aborted, bounded } from '../../base/bounded-wait.ts'
@@ -24,9 +26,9 @@ import {
 import { RemoteCalls } from './remote-calls.ts'
 import { requestTimedOut } from './timeouts.ts'
 
-/** Members tried for one request, those aside that had no room for it. */
+/** Maximum attempts per request, not counting rejections for capacity. */
 const MAX_ATTEMPTS = 4
-/** Asks for a stream, whose reader hears all. */
+/** A stream reports everything through its reader, so these callbacks are unused. */
 const NOBODY: Requester = { replied: () => {}, failed: () => {} }
 
 const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
@@ -48,7 +50,6 @@ const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
 /** Timers may fire this much before a deadline, because they count whole milliseconds from the start of a turn. */
 const TIMER_SLACK_MS = 10
 
-/** Brings requests to agents, and the replies back: whom to ask, and whether to ask another. */
 export class Caller {
   readonly #components: CallerComponents
   readonly #local: LocalCalls
@@ -63,7 +64,7 @@ export class Caller {
     this.#remote = new RemoteCalls(parts)
   }
 
-  /** Calls to other nodes end with their links. */
+  /** Remote calls fail when their links close. */
   stop(): void {
     this.#stopped = true
     this.#local.stop()
@@ -131,7 +132,7 @@ export class Caller {
     }
   }
 
-  /** Who can be asked at once. Each choice counts as a probe of a circuit that is half open. */
+  /** Chooses a member without waiting. A choice counts as a probe of a half-open circuit. */
   #choose(question: OutgoingRequest): Member | undefined {
     const { template, options } = question
     const { name, attributes } = template
@@ -146,7 +147,7 @@ export class Caller {
     return this.#ask(member, kept)
   }
 
-  /** What the caller changes while somebody is looked for is not sent. */
+  /** Copies the data, because the caller may modify it during the wait. */
   #kept(question: OutgoingRequest): OutgoingRequest {
     const { data } = question
     try {
@@ -156,7 +157,7 @@ export class Caller {
     }
   }
 
-  /** Without a promise but the caller's own: most requests have nothing to wait for before they leave. */
+  /** The fast path, which allocates only the promise that it returns. */
   #ask(member: Member, question: OutgoingRequest): Promise<WireMessage> {
     const { type } = question.template.attributes
     const { signal } = question.options
@@ -186,7 +187,7 @@ export class Caller {
     })
   }
 
-  /** The parts as they come. Leaving the loop early cancels the remote handler. */
+  /** Yields the replies. Leaving the loop early cancels the handler. */
   stream(template: Template, data: unknown, options: AgentCallOptions): AsyncIterableIterator<WireMessage, void> {
     return cancellableIterable(options.signal, (signal) => this.#stream(template, data, { ...options, signal }))
   }
@@ -207,7 +208,7 @@ export class Caller {
     }
   }
 
-  /** Returns what another member is to be asked, where nothing came of this one. */
+  /** Yields one attempt's replies. Returns the request to retry if it failed before the first. */
   async *#read(
     member: Member,
     call: OpenCall,
@@ -219,7 +220,7 @@ export class Caller {
     else signal?.addEventListener('abort', abort, { once: true })
     const parts = call.reader!
     const began = this.#components.links.turn.monotonic
-    // Of a call until it is answered, however long it goes on then.
+    // Cleared at the first reply, which frees the concurrency slot.
     let type: string | undefined = question.template.attributes.type
     let failure: unknown
     try {
@@ -242,7 +243,7 @@ export class Caller {
       const again = type === undefined ? undefined : this.#again(question, call, member, error)
       if (again !== undefined) return again
       if (type !== undefined) throw this.#failed(question, error, call)
-      // Its time was taken when the first part came.
+      // The duration was recorded at the first reply.
       this.#components.asked.failed++
       throw this.#explained(question, error, true)
     } finally {
@@ -251,7 +252,7 @@ export class Caller {
     }
   }
 
-  /** Waits until somebody can be asked. */
+  /** Waits for an available member. */
   async #find(question: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
     try {
       const waits = !this.#stopped && (question.returned === true || this.#mustWait(question))
@@ -269,7 +270,7 @@ export class Caller {
     const { router, clock, resolver } = this.#components
     const { signal } = options
     if (signal?.aborted) throw aborted(signal)
-    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'the node is stopped')
+    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
     const open = avoid === undefined ? options.constraints : { ...options.constraints, avoid }
     const constraints = refusals === undefined ? open : refusals.narrow(open)
     const { name } = template
@@ -279,9 +280,9 @@ export class Caller {
       const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
       await resolver.resolve(name, type, constraints, { timeout, signal })
       member = router.choose(name, type, this.#components.links.turn.monotonic, constraints)
-      // Whoever was called and finds no room waits again.
+      // If another caller took the slot, wait again.
       if (member === undefined && !router.throttled(name, type, clock.monotonic(), constraints))
-        throw new MeshError('ERR_NO_RESPONDERS', `${name} cannot be reached as asked`)
+        throw new MeshError('ERR_NO_RESPONDERS', `No reachable instance of agent "${name}" matches the target.`)
     }
     return member
   }
@@ -304,20 +305,20 @@ export class Caller {
     }
   }
 
-  /** What answers without a link: this node's own agents, and hosts outside the mesh. */
+  /** The handler for calls that use no link: those to local agents and external hosts. */
   #served({ target }: Member): Serve | undefined {
     const { self, serve, foreign } = this.#components
     const { peer } = target.place
     return peer === self ? serve : foreign.at(peer)?.serve
   }
 
-  /** What to ask another member after this one failed; undefined where something was executed, and may not be twice. */
+  /** Returns the request to retry, or undefined if a retry is useless or could run it twice. */
   #again(question: OutgoingRequest, call: OpenCall, member: Member, error: unknown): OutgoingRequest | undefined {
     const { template, options, refusals = new RefusedHosts() } = question
     if (wasReturned(error) && streamOf(question.data) === undefined)
       return { ...question, data: call.data, returned: true }
     this.#components.tracer?.failed(options.overrides?.parent, member.target.place.peer, error)
-    // A stream of data was begun, and nobody can begin it again.
+    // A streamed request body cannot be replayed.
     if (streamOf(question.data) !== undefined || wasThrown(error)) return undefined
     const { data } = call
     const { code } = error as MeshError
@@ -333,7 +334,7 @@ export class Caller {
     return { ...question, data, attempt, options: { ...options, overrides: attempted(options.overrides, attempt) } }
   }
 
-  /** Nobody else is asked, and whoever asked is told. */
+  /** Records the final failure and returns the error for the caller. */
   #failed(question: OutgoingRequest, error: unknown, call?: OpenCall): unknown {
     this.#components.asked.failed++
     this.#concluded(question)
@@ -353,7 +354,7 @@ export class Caller {
     return expired ? requestTimedOut(question, started) : error
   }
 
-  /** `type`: undefined where an answer came before. */
+  /** `type` is undefined if a stream has already freed its slot. */
   #ended(
     { template, ticket }: OutgoingRequest,
     member: Member,

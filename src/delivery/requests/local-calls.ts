@@ -7,7 +7,7 @@ import { Draft, type MessageBuilder } from '../../messaging/message-builder.ts'
 import type { Serve } from '../../messaging/served-call.ts'
 import { type CallerComponents, isUnshared, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
-/** Calls that no link carries, to agents of this node and to hosts outside the mesh, and their deadlines. */
+/** Sends and times out the requests that use no link: those to local agents and to external hosts. */
 export class LocalCalls {
   readonly #components: CallerComponents
   readonly #open = new IntrusiveSet<LocalCall>()
@@ -21,10 +21,10 @@ export class LocalCalls {
 
   stop(): void {
     this.#deadlines.stop()
-    for (const call of this.#open.values()) call.cancel(new MeshError('ERR_STOPPED', 'the node is stopped'))
+    for (const call of this.#open.values()) call.cancel(new MeshError('ERR_STOPPED', 'The node is stopped.'))
   }
 
-  /** `peer`: whose `serve` it is. `asker` hears of the one reply; of a stream, the call's `reader` does. */
+  /** `serve` belongs to `peer`. A single reply goes to `asker`, and a stream to the call's `reader`. */
   send(peer: string, serve: Serve, question: OutgoingRequest, asker: Requester): LocalCall {
     const { template, data, options, deadline, stream } = question
     const { messageBuilder, bus, self, sent } = this.#components
@@ -59,7 +59,10 @@ function lent(source: AsyncIterable<unknown>, call: LocalCall): AsyncIterable<un
   return { [Symbol.asyncIterator]: () => items }
 }
 
-/** What the handler reads. A source that breaks is its owner's affair, as it is over a link: the handler hears only that. */
+/**
+ * Copies a request body for the handler. If the source throws, the caller gets that error and the handler only
+ * `ERR_ABORTED`, as over a link.
+ */
 async function* copies(
   source: AsyncIterable<unknown>,
   messageBuilder: MessageBuilder,
@@ -70,7 +73,7 @@ async function* copies(
     call.onOver = () => leave(items)
     for await (const item of { [Symbol.asyncIterator]: () => items }) yield messageBuilder.copy(item)
   } catch (error) {
-    const reason = new MeshError('ERR_ABORTED', 'the stream of the request broke')
+    const reason = new MeshError('ERR_ABORTED', "The request's data stream failed.")
     call.cancel(reason, error)
     throw reason
   }

@@ -1,3 +1,5 @@
+/** Types and helpers shared by local and remote outgoing requests. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cancellable } from '../../base/cancellation.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -20,7 +22,6 @@ import type { OperationStats } from '../../telemetry/core/operation-stats.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import type { JobPools } from '../sender/job-pools.ts'
 
-/** What is needed to ask an agent, here or elsewhere. */
 export interface CallerComponents {
   self: string
   clock: Clock
@@ -37,42 +38,41 @@ export interface CallerComponents {
   sent: Pick<SentLog, 'asked'>
   pools: JobPools
   tracer?: Pick<Tracer, 'failed'> | undefined
-  /** What becomes of them, as those who ask see it. */
+  /** Client-side request metrics. */
   asked: OperationStats
 }
 
-/** What a caller says of one call. */
 export interface CallOptions {
   overrides: MessageOverrides | undefined
   constraints: RouteConstraints | undefined
-  /** ms; undefined: no deadline. */
+  /** In ms. Undefined means no deadline. */
   timeout: number | undefined
   signal: Cancellable | undefined
-  /** May run on another member although it was transmitted to one. */
+  /** Allows a retry even if the request may have reached a member. */
   idempotent: boolean
   /** The node's own call, which `explain` and the metrics leave out. */
   internal?: boolean
 }
 
-/** The same of a call by an agent, which may want a stream. */
+/** An agent's call needs a real `AbortSignal`, because streams combine it with their own. */
 export interface AgentCallOptions extends CallOptions {
   signal: AbortSignal | undefined
 }
 
-/** What is asked, whoever is to answer. */
+/** A request's state across attempts. */
 export interface OutgoingRequest {
   readonly template: Template
   readonly data: unknown
   readonly options: CallOptions
   /** Monotonic ms. */
   readonly deadline: number | undefined
-  /** Whether a stream is to answer. */
+  /** Whether the caller expects a stream of replies. */
   readonly stream: boolean
-  /** From 1 on; those aside that found no room. */
+  /** Counts from 1, excluding rejections for capacity. */
   readonly attempt: number
   /** What its `OperationStats` is to be given at its end. */
   readonly began: number
-  /** Who had no room for it. */
+  /** The nodes that rejected it for capacity. */
   readonly refusals?: RefusedHosts | undefined
   /** Its position in the order of sending, and the monotonic ms at which it was made. */
   readonly ticket: number
@@ -81,27 +81,27 @@ export interface OutgoingRequest {
   readonly returned?: boolean
 }
 
-/** One call on its way, wherever it is answered. */
+/** One attempt in flight, local or remote. */
 export interface OpenCall {
-  /** Where it asked for a stream. */
+  /** Set if the caller expects a stream. */
   readonly reader: PartReader | undefined
-  /** What was asked, as it was then: another attempt asks the same. */
+  /** The data as it was sent, for retries. */
   readonly data: unknown
-  /** False while it certainly has not left this node. */
+  /** False only if the request has certainly not left this node. */
   readonly transmitted: boolean
   /** Whether the handler has started. Undefined if that is unknown. */
   readonly started: boolean | undefined
   cancel(reason: MeshError): void
 }
 
-/** What a message says of itself from the second attempt on, for its handler's `ctx.attempt`. */
+/** Adds the attempt number to a retry, for the handler's `ctx.attempt`. */
 export function attempted(overrides: MessageOverrides | undefined, attempt: number): MessageOverrides | undefined {
   if (attempt === 1) return overrides
   const { id, time, parent, extra } = overrides ?? { id: undefined, parent: undefined, extra: undefined }
   return { id, time, parent, extra: { ...extra, extensions: { ...extra?.extensions, attempt } } }
 }
 
-/** The request's own stream of data, where it has one. */
+/** Returns the data if it is a streamed request body. */
 export function streamOf(data: unknown): AsyncIterable<unknown> | undefined {
   return typeof data === 'object' && data !== null && Symbol.asyncIterator in data
     ? (data as AsyncIterable<unknown>)
@@ -109,8 +109,7 @@ export function streamOf(data: unknown): AsyncIterable<unknown> | undefined {
 }
 
 /**
- * On a stream that is its reader's alone: nobody else holds its elements, and it breaks with its call. An agent of this node
- * reads it as it is.
+ * Marks a stream whose reader owns the elements, and which fails with its call. Local agents read it without copying.
  */
 export const UNSHARED: unique symbol = Symbol('unshared')
 
@@ -118,7 +117,7 @@ export function isUnshared(source: AsyncIterable<unknown>): boolean {
   return UNSHARED in source
 }
 
-/** Tells a source that nobody reads on, whatever it is waiting for and whatever it makes of that. */
+/** Closes an iterator without waiting, and ignores its errors. */
 export function leave(items: AsyncIterator<unknown>): void {
   const left = async (): Promise<unknown> => items.return?.()
   left().catch(() => {})

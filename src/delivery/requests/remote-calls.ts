@@ -7,7 +7,7 @@ import type { Template } from '../../messaging/templates.ts'
 import { isRealTime, laneFor } from '../sender/send-policy.ts'
 import { type CallerComponents, leave, type OutgoingRequest, streamOf } from './outgoing-request.ts'
 
-/** Calls to agents of other nodes. They end with their links. */
+/** Sends requests to other nodes over links or datagrams. A call fails when its link closes. */
 export class RemoteCalls {
   readonly #components: CallerComponents
 
@@ -15,7 +15,7 @@ export class RemoteCalls {
     this.#components = components
   }
 
-  /** `asker` hears of the one reply; of a stream, the call's `reader` does. */
+  /** A single reply goes to `asker`, and a stream to the call's `reader`. */
   send(peer: string, question: OutgoingRequest, asker: Requester): ClientCall {
     const { template, data, options, deadline, stream } = question
     const { links, roads, messageBuilder, requests, paths, sent } = this.#components
@@ -27,7 +27,7 @@ export class RemoteCalls {
     if (lone && isRealTime(paths, peer, draft) && roads.datagram?.takes(peer, draft)) {
       return roads.datagram.request(peer, draft, asker, deadline, sent.asked(draft, peer, 'datagram'))
     }
-    // Else only what certainly did not arrive is sent again.
+    // Only idempotent requests need a private copy, because they can be resent after transmission.
     if (options.idempotent && draft.data === data) draft.data = copyFrom(draft.data, 0)
     const lane = source === undefined ? laneFor(template.lane, draft.data) : laneOfStream(template.lane)
     const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
@@ -38,12 +38,12 @@ export class RemoteCalls {
     return call
   }
 
-  /** Sends the request's own stream, at the pace of its reader. */
+  /** Sends a streamed request body, with backpressure. */
   async #pump(call: ClientCall, template: Template, source: AsyncIterable<unknown>): Promise<void> {
     const { requests, messageBuilder } = this.#components
     try {
       const items = source[Symbol.asyncIterator]()
-      // The source may have nothing to say for a long time, or ever again.
+      // Close the source from outside the loop, because it may never yield again.
       call.window!.onClose = () => leave(items)
       for await (const item of { [Symbol.asyncIterator]: () => items }) {
         for (let wait = requests.room(call); wait !== undefined; wait = requests.room(call)) await wait
@@ -57,7 +57,7 @@ export class RemoteCalls {
   }
 }
 
-/** A stream may become large. */
+/** Streams may be large, so they use the bulk lane. */
 function laneOfStream(lane: Lane): Lane {
   return lane === 'normal' ? 'bulk' : lane
 }

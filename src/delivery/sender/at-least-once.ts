@@ -1,3 +1,5 @@
+/** The fast send path for at-least-once messages without durability, a key, an id or deduplication. */
+
 import { copyFrom } from '../../../protocols/envelope/copy.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { bounded } from '../../base/bounded-wait.ts'
@@ -23,10 +25,10 @@ import {
   type SendOverrides
 } from './send-policy.ts'
 
-/** Keeps what was given up as a dead letter; resolves when it is kept, or cannot be: with false where this life ended before. */
+/** Stores a dead letter. Resolves once it is stored or cannot be, with false if the node stopped first. */
 export type DeadLetterSink = (lost: Undelivered, code: string, error: unknown) => Promise<boolean>
 
-/** Brings messages to agents until they are acknowledged, and does nothing more: the path that most of them take. */
+/** Keeps each message in memory and retries it until it is acknowledged or becomes a dead letter. */
 export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
   readonly #components: SendingComponents
   readonly #carrier: AttemptSender
@@ -48,7 +50,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     this.#wakeup = new Wakeup(clock, () => this.#outbox.wakeAt, tick)
   }
 
-  /** Messages that are neither acknowledged nor given up. */
+  /** The number of unsettled messages. */
   get outstanding(): number {
     return this.#outbox.size
   }
@@ -60,7 +62,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     return this.#idle.promise
   }
 
-  /** What waits is given up now, what is in flight when its link closes: with `ERR_STOPPED`. */
+  /** Fails waiting messages with `ERR_STOPPED` now, and those in flight when their link closes. */
   stop(): void {
     this.#stopped = true
     this.#wakeup.stop()
@@ -73,7 +75,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     const { messageBuilder, clock, links } = this.#components
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
-    // Encoded now: what the caller changes later is not sent. A local receiver gets a copy of its own.
+    // Encode now, because the caller may modify the data later.
     messageBuilder.encode(draft, data)
     if (draft.data === data) draft.data = copyFrom(draft.data, 0)
     const expires = overrides?.ttl === undefined ? Number.POSITIVE_INFINITY : links.turn.monotonic + overrides.ttl
@@ -119,7 +121,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     this.#wakeup.arm()
   }
 
-  /** What was accepted becomes a letter, and its sender hears of it when that is kept. */
+  /** An accepted message becomes a dead letter, which is stored before the send rejects. */
   #giveUp(effect: Extract<OutboxEffect<PendingSend>, { kind: 'given-up' }>): void {
     const { parcel, code, error } = effect
     const why = deadLetterReason(parcel, code, error)
@@ -127,8 +129,6 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     if (this.#stopped || parcel.cancelled || wasUnaccepted(final)) parcel.reject(why)
     else void this.#bury(parcel, final, why).then(() => parcel.reject(why))
   }
-
-  // ---- one attempt -------------------------------------------------------------------------------------------------
 
   #transmit(pendingSend: PendingSend): void {
     const { pools } = this.#components
@@ -171,15 +171,15 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     try {
       this.#carrier.carry(pendingSend, peer)
     } catch (error) {
-      // Our own queue is full of what we send: that says nothing about whoever takes it.
+      // A full local queue says nothing about the receiver's health.
       const full = (error as MeshError).code === 'ERR_QUEUE_FULL'
       this.settle(pendingSend, error, undefined, full ? 'neutral' : undefined)
     }
   }
 
   /**
-   * Nobody of that name may be called now. That there is nobody is the answer at the first attempt; that all circuits
-   * are open passes, and is a failed attempt as it would be later.
+   * No instance is available. An unknown name is final on the first attempt. Open circuits are temporary and lead to a
+   * retry.
    */
   #unresolved(pendingSend: PendingSend): void {
     const first = pendingSend.member === undefined && pendingSend.attempts === 1
@@ -199,7 +199,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     )
   }
 
-  /** `outcome`: what the end says of the member, where the error's code does not. */
+  /** `outcome` overrides the routing outcome derived from the error code. */
   settle(pendingSend: PendingSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void {
     const code = error === undefined ? undefined : codeOf(error)
     this.#carrier.settled(pendingSend, error)

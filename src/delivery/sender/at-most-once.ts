@@ -1,3 +1,5 @@
+/** The send path for at-most-once messages. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { bounded } from '../../base/bounded-wait.ts'
@@ -17,19 +19,18 @@ import {
   type SendOverrides
 } from './send-policy.ts'
 
-/** What fills, and takes more once it has drained. */
 interface Drainable {
   drained(): Promise<void>
 }
 
-/** Brings messages to agents at most once: no state is kept, and whatever happens to one later is counted, not told. */
+/** Keeps no per-message state. Losses after the hand-off are counted, but not reported to the caller. */
 export class AtMostOnce {
   readonly #components: SendingComponents
   readonly #timeout: number
   readonly #scratch = new Draft({ source: '-', type: '-' })
   readonly #local: LocalWindow
 
-  /** `timeout`: ms that a sender waits for room where it does not say. `localMessages`: under way to agents of this node. */
+  /** `timeout` is the default wait for capacity, in ms. `localMessages` limits messages in flight to local agents. */
   constructor(components: SendingComponents, timeout: number, localMessages: number) {
     this.#components = components
     this.#timeout = timeout
@@ -37,8 +38,8 @@ export class AtMostOnce {
   }
 
   /**
-   * Resolves when the message was handed to its link and the link takes more, or took nothing more for the time given.
-   * Rejects with `ERR_BACKPRESSURE`, and with `ERR_TTL`, only where the message was not handed over.
+   * Resolves once the link has accepted the message and is writable again, or the timeout has passed. Rejects with
+   * `ERR_BACKPRESSURE` or `ERR_TTL` only if the message was not sent.
    */
   post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
     return this.#post(template, data, overrides, undefined)
@@ -53,7 +54,7 @@ export class AtMostOnce {
     const { router, links, roads, self, pointToPoint, order, messageBuilder, sent, foreign, paths } = this.#components
     const constraints = constraintsFor(this.#components, template.flow, overrides?.constraints)
     const member = router.choose(template.name, undefined, links.turn.monotonic, constraints)
-    // What the caller changes while it waits is not sent.
+    // Copy before the first wait, because the caller may modify the data.
     const kept = (): unknown => (patience === undefined ? messageBuilder.copy(data) : data)
     if (member === undefined) return this.#postLater(template, kept(), overrides, patience)
     router.unanswered(member)
@@ -103,8 +104,8 @@ export class AtMostOnce {
   }
 
   /**
-   * The message was handed over: its sender is only slowed. To tell it `ERR_BACKPRESSURE`, which asks for another try, would
-   * have the message sent twice; and whether its link lives is not told to who asked for no acknowledgement.
+   * Slows the sender after the message was accepted. It must not fail with a retryable error, or the caller would send
+   * a duplicate.
    */
   async #postDrained(link: Drainable, receipt: Receipt, overrides: SendOverrides | undefined): Promise<Receipt> {
     await this.#room(link.drained(), overrides, this.#patience(overrides)).catch((error: MeshError) => {
@@ -113,7 +114,7 @@ export class AtMostOnce {
     return receipt
   }
 
-  /** `deliver`: of the host outside the mesh that `peer` is; undefined for this node's own agents. */
+  /** Delivers without a link. `deliver` is given for an external host. */
   #postHere(
     deliver: Deliver = this.#components.deliver,
     peer: string,
@@ -125,7 +126,7 @@ export class AtMostOnce {
     const message = messageBuilder.local(draft, data)
     const writable = this.#local.enter()
     const inbound = new LocalInbound(message, peer, 1, undefined, pointToPoint.paused, undefined, this.#local, self)
-    // An agent here tells by itself.
+    // Local agents report their own losses.
     if (peer !== self) inbound.lost = (error) => lost(inbound, error)
     const receipt = new SettledReceipt(draft, 'sent', 1, peer, sent, undefined)
     bus.post(() => deliver(inbound))
@@ -138,22 +139,25 @@ export class AtMostOnce {
     return { until: now + (overrides?.timeout ?? this.#timeout), expires: now + ttl }
   }
 
-  /** Waits for it, as long as its sender would and the message is worth something. */
+  /** Waits until the caller's timeout or the message's expiry, whichever is first. */
   #room(wait: Promise<void>, overrides: SendOverrides | undefined, { until, expires }: Patience): Promise<void> {
     const late = (): MeshError =>
       expires <= until
-        ? new MeshError('ERR_TTL', 'the message outlived its time before its receiver took more')
-        : new MeshError('ERR_BACKPRESSURE', 'the receiver took nothing more in time')
+        ? new MeshError('ERR_TTL', "The message's ttl expired while it waited for the receiver.")
+        : new MeshError(
+            'ERR_BACKPRESSURE',
+            'Timed out waiting for the receiver to accept more messages. The message was not sent.'
+          )
     const timeout = Math.max(0, Math.min(until, expires) - this.#components.clock.monotonic())
     return bounded(wait, this.#components.clock, { timeout, signal: overrides?.signal }, late)
   }
 }
 
-/** Monotonic ms until which a sender waits, and until which its message is worth anything: all its waits together. */
+/** The caller's deadline and the message's expiry, in monotonic ms. They cover all waits of one send. */
 interface Patience {
   readonly until: number
   readonly expires: number
 }
 
-/** How a wait may end of which the sender of a message that was handed over is not told. */
+/** Errors that are ignored once the link has accepted the message. */
 const HANDED_OVER = new Set(['ERR_LINK_CLOSED', 'ERR_BACKPRESSURE', 'ERR_TTL'])

@@ -1,3 +1,7 @@
+/**
+ * Runs one attempt of a tracked send: picks the receiver, assigns a sequence number, waits for the disk and transmits.
+ */
+
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 import type { CallOutcome } from '../../routing/core/outcome.ts'
@@ -15,27 +19,28 @@ import { type PendingWrite, WriteAhead, type WriteAheadComponents, type WriteAhe
 const PRECHARGE_INTERVAL_MS = 250
 
 export interface AttemptRunnerComponents extends SendingComponents, WriteAheadComponents {
-  /** In total order. */
+  /** For total order. */
   places: SequencerClient
 }
 
-/** Whoever decides what comes of an attempt. */
+/** Receives the results of attempts. */
 export interface AttemptRunnerOwner {
-  /** Somebody may be called: what is for the same may go too. */
+  /** A receiver is available, so other messages for this destination may follow. */
   found(trackedSend: TrackedSend): void
-  /** There is nobody now, for a message that waits for somebody. */
+  /** No receiver is available for a durable message, which must wait for one. */
   missed(trackedSend: TrackedSend, error: unknown): void
   settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void
-  /** The attempt failed before anybody was chosen. One that is `spared` does not count. */
+  /** The attempt failed before transmission. A `spared` attempt does not count towards the retry limit. */
   failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, spared?: boolean): void
-  /** It could not be stored, and so was not accepted. */
+  /** The message was not accepted, because it could not be stored or the node stopped. */
   refused(trackedSend: TrackedSend, error: unknown): void
 }
 
 /**
- * One attempt to bring a consignment to somebody: who takes it, what has to be on disk before it leaves, and the
- * transmission. Invariants: a durable message leaves after its record, with its number, is on disk, or beside its first
- * (`WriteAhead`); no number leaves that another life could use again; what is exactly-once never leaves under a second number.
+ * Invariants:
+ * - A durable message is sent after its record and number are stored, or alongside its first write (`WriteAhead`).
+ * - No number is sent that a later process could reuse.
+ * - An exactly-once message that may have been handled keeps its number, unless its receivers are coordinated.
  */
 export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   readonly #components: AttemptRunnerComponents
@@ -57,12 +62,12 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     )
   }
 
-  /** Puts it on disk as it is now. A message that cannot be was not accepted. */
+  /** Stores the message. It is not accepted if this fails. */
   write(trackedSend: TrackedSend): void {
     this.#ahead.write(trackedSend)
   }
 
-  /** Its attempts outlive this process; nobody waits for that. */
+  /** Stores the attempt state without waiting. */
   note(trackedSend: TrackedSend): void {
     this.#ahead.note(trackedSend)
   }
@@ -73,7 +78,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     else this.#go(trackedSend)
   }
 
-  /** What it waited for is there. Its place is before those that are being read now: they came later. */
+  /** Resumes after a wait, ahead of the newer messages that are being loaded. */
   #goOn(trackedSend: TrackedSend): void {
     if (trackedSend.state === 'in-flight') this.#go(trackedSend)
   }
@@ -167,7 +172,9 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     this.#leave(trackedSend, peer)
   }
 
-  /** Where no group numbers it the first attempt has failed for good: it was never accepted. */
+  /**
+   * Obtains a total-order number. A failure on the first attempt is final, because the message was not yet accepted.
+   */
   #place(trackedSend: TrackedSend): void {
     this.#components.places.take(trackedSend as TrackedSend & { draft: Draft }).then(
       () => this.#goOn(trackedSend),
@@ -178,14 +185,14 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     )
   }
 
-  /** Whoever may have handled it already is asked first, where it would recognise it. */
+  /** Prefers the node that may already have handled the message, because it can detect the duplicate. */
   #choose(trackedSend: TrackedSend): Member | undefined {
     const { template, claimedAt, member, transmitted } = trackedSend
     const { router, links } = this.#components
     const now = links.turn.monotonic
     const { name, attributes, flow } = template
     const open = constraintsFor(this.#components, flow, trackedSend.constraints, trackedSend.refusals)
-    // The first attempt, as most of them are.
+    // The common case: a first attempt.
     if (!transmitted && member === undefined) return router.choose(name, attributes.type, now, open)
     const { pin, among } = trackedSend
     const constraints = among === undefined ? open : { ...open, coordinated: among }
@@ -204,7 +211,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     return uncertain && (template.durable || attempts <= 2)
   }
 
-  /** Now, or once what has to be on disk is there. */
+  /** Assigns a number if needed, and transmits once the required writes are on disk. */
   #leave(trackedSend: TrackedSend, peer: string): void {
     const { numbers } = this.#components
     if (trackedSend.template.numbered && trackedSend.claimedAt !== peer) {
@@ -216,12 +223,12 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     }
     const { claim, storedClaim, stored, record } = trackedSend
     const may = claim === undefined || numbers.for(peer).mayLeave(claim)
-    // A write that failed leaves the number as unused as it was: what comes after must not take it to be on disk.
+    // Check the reservation too, because a failed write may have left it unconfirmed.
     if (record !== '' && !(stored && storedClaim === claim && may)) this.#ahead.send(trackedSend)
     else if (may) this.carry(trackedSend)
     else {
       const carry = (): void => this.carry(trackedSend)
-      // Who carries it looks whether its number may leave now.
+      // `carry` checks whether the reservation succeeded.
       numbers.secured(peer).then(carry, carry)
     }
   }
@@ -231,20 +238,20 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     trackedSend.storedClaim = claim
     trackedSend.storedAt = claimedAt
     trackedSend.kept()
-    // It is read again when its turn comes.
+    // Free the payload. It is reloaded when the message is admitted.
     if (!trackedSend.admitted) trackedSend.draft = undefined
   }
 
   unstored({ trackedSend, waits }: PendingWrite, error: unknown): void {
     const told = trackedSend.stored && !trackedSend.gone
     if (waits && !told) this.#carrier.left(trackedSend)
-    // Another that is on its way decides.
+    // Another pending write will decide the outcome.
     if (trackedSend.gone || (!told && trackedSend.writes > 0)) return
     if (told) {
       this.#owner.settle(trackedSend, error, undefined, 'neutral')
       return
     }
-    // A letter that could not be sent again keeps its number.
+    // A dead letter whose replay failed keeps its number.
     const { numbers, store, outboxStore } = this.#components
     if (trackedSend.replaces === undefined) numbers.release(trackedSend)
     else numbers.abandon(trackedSend)
@@ -284,8 +291,8 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   }
 
   /**
-   * Nobody of that name may be called now. A durable message waits until somebody may; of any other, that there is nobody
-   * is the answer at the first attempt, and a failed attempt later.
+   * No instance is available. A durable message waits for one. For others, an unknown name is final on the first
+   * attempt and retried later.
    */
   #unresolved(trackedSend: TrackedSend): void {
     const { template, wanted } = trackedSend
@@ -315,7 +322,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     this.#carrier.settled(trackedSend, error)
   }
 
-  /** It is not sent any more, or not soon. */
+  /** Withdraws the message from causal order. */
   forget(trackedSend: TrackedSend): void {
     this.#carrier.forget(trackedSend)
   }
@@ -326,15 +333,18 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   }
 }
 
-/** In total order. */
+/** For total order. */
 function isPlaced({ draft }: TrackedSend): boolean {
   return draft?.extra?.sequence !== undefined
 }
 
 function beyondTheMesh(peer: string): MeshError {
-  return new MeshError('ERR_UNSUPPORTED', `${peer} is outside the mesh: nothing is delivered there exactly once`)
+  return new MeshError(
+    'ERR_UNSUPPORTED',
+    `Exactly-once delivery is not available for ${peer}, which is outside the mesh.`
+  )
 }
 
 function unsecured(): MeshError {
-  return new MeshError('ERR_STORAGE', 'the numbers of its receiver cannot be reserved')
+  return new MeshError('ERR_STORAGE', 'Cannot store the sequence number reservation for the receiver.')
 }

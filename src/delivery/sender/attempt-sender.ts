@@ -1,3 +1,5 @@
+/** Transmits one attempt of a message: locally, over a link, by datagram or through a gateway. */
+
 import { RemoteError, wasThrown } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
@@ -17,33 +19,31 @@ import { type PooledJob, wasReturned } from './job-pools.ts'
 import type { JobState } from './job-state.ts'
 import { checkWithin, goesByDatagram, laneFor, type SendingComponents } from './send-policy.ts'
 
-/** What is carried, and hears how it ended. */
+/** A message to transmit, with the callbacks for its outcome. */
 export interface Transmission extends Tracked {
   readonly template: Template
   readonly draft: Draft
   readonly attempts: number
-  /** Its place in the causal order, once it was sent to another host. */
+  /** Its position in causal order, once sent to another node. */
   mark: Mark | undefined
-  /** Of the last attempt. */
+  /** The transport of the last attempt. */
   way: SendPath
   /** Monotonic ms when the last attempt began. */
   began: number | undefined
 }
 
-/** What an attempt was for. */
 interface Ended extends Pick<Transmission, 'mark'> {
   readonly draft?: Draft | undefined
   readonly peer: string
 }
 
-/** What somebody was chosen for. */
+/** A message with its chosen receiver. */
 interface Chosen extends JobState, Omit<PooledJob, keyof JobState> {
   member: Member | undefined
   peer: string
   readonly began: number | undefined
 }
 
-/** One transmission to a host, to this one or to another. */
 export class AttemptSender {
   readonly #components: SendingComponents
 
@@ -77,7 +77,7 @@ export class AttemptSender {
     return send.crashes >= maxCrashes
   }
 
-  /** Throws where it cannot be handed over; else exactly one callback of `freight` is called. */
+  /** Either throws or eventually calls exactly one of the outcome callbacks. */
   carry(freight: Transmission, peer: string, place?: ProducerSequence): void {
     freight.began = this.#components.links.turn.monotonic
     const { self, deliver, foreign } = this.#components
@@ -88,7 +88,7 @@ export class AttemptSender {
     else this.#to(peer, freight, place)
   }
 
-  /** Without an acknowledgement: resolves when a link that is open has taken it. */
+  /** Sends without acknowledgement. Resolves when an open link has accepted the message. */
   async hand(freight: Transmission, peer: string): Promise<void> {
     const { self, deliver, foreign } = this.#components
     const outside = foreign.at(peer)
@@ -111,7 +111,7 @@ export class AttemptSender {
     if (ordered) order.sent(link)
   }
 
-  /** Tells the router and the resolver how it went, where somebody was chosen; `outcome`: what the end says of the member, where its code does not. */
+  /** Reports an attempt to the pools, router and resolver. `outcome` overrides the one derived from `code`. */
   ended(
     send: Chosen,
     code: string | undefined,
@@ -127,19 +127,22 @@ export class AttemptSender {
     if (error !== undefined) this.#components.resolver.failed(member, error)
   }
 
-  /** Nothing was sent to whoever was chosen. */
+  /** Undoes `bind` when nothing was sent. */
   left(freight: Chosen): void {
     this.ended(freight, undefined, undefined, 'neutral')
   }
 
-  /** An attempt has ended. Whatever the receiver's end said, it had handed the message out: only a link or a time-out says nothing. */
+  /**
+   * Any answer, even an error, shows that the receiver has released the message from causal order. A timeout or closed
+   * link does not.
+   */
   settled({ mark, draft, peer }: Ended, error: unknown): void {
     if (error !== undefined && !wasReturned(error)) this.#components.tracer?.failed(draft?.trace, peer, error)
     if (mark !== undefined && (error === undefined || error instanceof RemoteError))
       this.#components.order.settle(mark, true)
   }
 
-  /** It is not sent any more, or not soon: nobody is to wait for it. */
+  /** Withdraws the message from causal order, so later messages do not wait for it. */
   forget(freight: Pick<Transmission, 'mark'>): void {
     if (freight.mark !== undefined) this.#components.order.settle(freight.mark, false)
     freight.mark = undefined
@@ -165,7 +168,7 @@ export class AttemptSender {
     if (ordered) freight.mark = order.sentUntilSettled(link, freight.mark)
   }
 
-  /** To an agent of this node, or to one outside the mesh that this node reaches. */
+  /** Delivers to a local agent or an external host. */
   #here(
     deliver: Deliver,
     peer: string,
@@ -174,7 +177,7 @@ export class AttemptSender {
     place: ProducerSequence | undefined
   ): void {
     const { messageBuilder, bus, self, pointToPoint } = this.#components
-    // Here it follows what it must: this node was handed all that its agents know of.
+    // Local delivery is already causal, because this node has delivered everything its agents have seen.
     this.forget(freight)
     freight.way = undefined
     const message = messageBuilder.copied(freight.draft)

@@ -1,3 +1,5 @@
+/** Detects and resolves sequence number collisions after a data folder is restored or cloned. */
+
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
 import { Draft } from '../../messaging/message-builder.ts'

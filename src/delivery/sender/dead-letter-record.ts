@@ -1,3 +1,5 @@
+/** The storage format of a dead letter. */
+
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { encodeBehind, type StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
@@ -5,21 +7,20 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 
-/** What is noted of a dead letter beside the message. */
 export interface DeadLetterHeader {
   id: string
   agent: string
   code: string
   reason: string
   attempts: number
-  /** Wall-clock ms at which it was given up. */
+  /** When it failed, in wall-clock ms. */
   at: number
-  /** The host whose number it keeps, and the number; `''` and 0 where it has none. */
+  /** Its receiver and sequence number, or `''` and 0. */
   peer: string
   number: number
-  /** The group by which its receivers know what others have handled; left out where none. */
+  /** Its receivers' consensus group, if they are coordinated. */
   coordinated?: string | undefined
-  /** Where a stage could not process it: the pipeline's id, the stage, the item's number. */
+  /** Set for a failed pipeline item. */
   pipeline?: [id: string, stage: string, sequence: number] | undefined
   /** The outbox record that still holds the message, and the message's position in total order or 0. */
   body?: [record: string, sequence: number] | undefined
@@ -43,7 +44,7 @@ export function decodeDeadLetter(
   bytes: Uint8Array,
   decoder: StandaloneDecoder
 ): { head: DeadLetterHeader; message: WireMessage | undefined } {
-  if (bytes[0] !== VERSION) throw new MeshError('ERR_CORRUPT', `a letter of version ${bytes[0]}`)
+  if (bytes[0] !== VERSION) throw new MeshError('ERR_CORRUPT', `Unknown dead letter record version ${bytes[0]}.`)
   const cursor = new Cursor().open(bytes)
   cursor.position = 1
   const head = unpack(cursor.take(cursor.varint())) as DeadLetterHeader

@@ -1,3 +1,5 @@
+/** Stores and indexes dead letters. */
+
 import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -10,16 +12,16 @@ import { nameOf } from './idempotent-sends.ts'
 import { decodeRecord } from './outbox-record.ts'
 import type { ProducerSequences } from './producer-sequences.ts'
 
-/** What is remembered of a letter while it lies on disk. */
+/** The in-memory index entry of a dead letter. */
 export interface StoredDeadLetter {
   readonly id: string
   readonly record: string
   /** The outbox record that holds its message, if the letter's own record does not. */
   readonly body: string | undefined
   readonly agent: string
-  /** What the message is known by where its sender named it. */
+  /** The digest of its caller-supplied id, if any. */
   readonly name: string | undefined
-  /** The number that it keeps, so that a replay is recognised: unsettled until it is dropped. */
+  /** Its sequence number, held until it is dropped so that a replay can be deduplicated. */
   readonly claim: Claim | undefined
   readonly peer: string
   readonly coordinated: string
@@ -27,7 +29,7 @@ export interface StoredDeadLetter {
 
 const PREFIX = 'letters/'
 
-/** The dead letters of a node in its store: `letters/<n>`, oldest first, at most `limit`. */
+/** Keeps at most `limit` dead letters under `letters/<n>`, oldest first. */
 export class DeadLetterStore {
   readonly #store: () => Store
   readonly #numbers: ProducerSequences
@@ -35,7 +37,7 @@ export class DeadLetterStore {
   readonly #decoder = new StandaloneDecoder()
   readonly #lying = new Map<string, StoredDeadLetter>()
   readonly #byName = new Map<string, StoredDeadLetter>()
-  /** Of names whose letter somebody has taken, until it is let go. */
+  /** Letters between `take` and `letGo`, by id digest. */
   readonly #taken = new Map<string, PromiseWithResolvers<void>>()
   #last = 0
 
@@ -71,8 +73,8 @@ export class DeadLetterStore {
   }
 
   /**
-   * Puts a letter in, and makes the other changes with it, at once or not at all. Returns its id, which is the message's
-   * unless another letter has that, and the letters that had to make room. `ERR_STORAGE`.
+   * Stores a letter atomically with `others`. Returns its unique id and the evicted letters. Rejects with
+   * `ERR_STORAGE`.
    */
   async add(
     head: DeadLetterHeader,
@@ -99,17 +101,17 @@ export class DeadLetterStore {
     return { id, gone }
   }
 
-  /** Those that lie here now, oldest first. */
+  /** Lists the letters, oldest first. */
   lying(agent: string | undefined): StoredDeadLetter[] {
     return [...this.#lying.values()].filter((letter) => agent === undefined || letter.agent === agent)
   }
 
-  /** The letter of a message that its sender named so. */
+  /** Finds a letter by the digest of its caller-supplied id. */
   named(name: string): StoredDeadLetter | undefined {
     return this.#byName.get(name)
   }
 
-  /** Undefined where it has left meanwhile. `ERR_STORAGE`, `ERR_CORRUPT`. */
+  /** Returns undefined if the letter was deleted meanwhile. Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
   async read({ record }: StoredDeadLetter): Promise<{ head: DeadLetterHeader; message: WireMessage } | undefined> {
     const bytes = await this.#store().get(record)
     return bytes === undefined ? undefined : this.#decode(bytes)
@@ -127,25 +129,24 @@ export class DeadLetterStore {
     return new Set(this.lying(undefined).flatMap(({ body }) => body ?? []))
   }
 
-  /** Of a letter that was taken: resolves when it was sent again, is gone or lies here again. Undefined where none was. */
+  /** If the letter is currently taken, resolves when it is released. */
   taken(name: string): Promise<void> | undefined {
     return this.#taken.get(name)?.promise
   }
 
   /**
-   * Takes it out of reach, not off the disk: whoever takes it removes its record or puts it back, and then lets go of it.
-   * `ERR_NO_SUCH_LETTER`.
+   * Removes a letter from the index, but not from disk. The caller must delete it or `putBack`, and then call `letGo`.
    */
   take(id: string): StoredDeadLetter {
     const lying = this.#lying.get(id)
     if (lying === undefined)
-      throw new MeshError('ERR_NO_SUCH_LETTER', `there is no dead letter ${id}`, { details: { id } })
+      throw new MeshError('ERR_NO_SUCH_LETTER', `There is no dead letter "${id}".`, { details: { id } })
     this.#takeOut(lying)
     if (lying.name !== undefined) this.#taken.set(lying.name, Promise.withResolvers())
     return lying
   }
 
-  /** Whoever sends the same asks again who has it. */
+  /** Wakes the repeated sends that wait for this letter. */
   letGo({ name }: StoredDeadLetter): void {
     if (name === undefined) return
     this.#taken.get(name)?.resolve()
@@ -157,7 +158,7 @@ export class DeadLetterStore {
     if (lying.name !== undefined) this.#byName.set(lying.name, lying)
   }
 
-  /** They are the oldest again. */
+  /** Restores evicted letters as the oldest. */
   #putBackFirst(letters: readonly StoredDeadLetter[]): void {
     const younger = [...this.#lying.values()]
     this.#lying.clear()
@@ -170,7 +171,7 @@ export class DeadLetterStore {
     if (name !== undefined && this.#byName.get(name) === lying) this.#byName.delete(name)
   }
 
-  /** It is gone for good. `ERR_STORAGE`, `ERR_NO_SUCH_LETTER`. */
+  /** Deletes a letter and releases its number. Rejects with `ERR_STORAGE` or `ERR_NO_SUCH_LETTER`. */
   async drop(id: string): Promise<void> {
     const lying = this.take(id)
     try {
@@ -188,7 +189,7 @@ export class DeadLetterStore {
     if (claim !== undefined) this.#numbers.for(peer).settle(claim)
   }
 
-  /** Takes out the oldest, so that one more fits. */
+  /** Evicts the oldest letters until one more fits. */
   #crowd(): StoredDeadLetter[] {
     const gone: StoredDeadLetter[] = []
     for (const letter of this.#lying.values()) {
@@ -199,7 +200,7 @@ export class DeadLetterStore {
     return gone
   }
 
-  /** Agents may give their messages the same ids. */
+  /** Different agents may use the same message id. */
   #freeId(id: string): string {
     let free = id
     for (let n = 2; this.#lying.has(free); n++) free = `${id}#${n}`

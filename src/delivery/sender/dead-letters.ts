@@ -1,3 +1,5 @@
+/** The dead-letter queue behind `node.deadLetters`. */
+
 import type { Message, Payload } from '../../../protocols/envelope/message.ts'
 import { type MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
@@ -16,28 +18,32 @@ import type { LostItem } from './lost-item.ts'
 import { attemptKey, restoreSequence } from './outbox-store.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
-/** A message that was accepted and given up. */
+/** A message that was accepted for sending but failed permanently. */
 export interface DeadLetter {
-  /** Names the letter: the message's id, followed by `#2` and so on where another letter has it. */
+  /** The id to pass to `replay()` or `drop()`: the message id, with a suffix such as `#2` if that is taken. */
   readonly id: string
-  /** The agent that it is for, or the stage's where a pipeline gave it up. */
+  /** The target agent, or the agent of the failed pipeline stage. */
   readonly agent: string
   readonly type: string
   readonly source: string
   readonly data: Payload
   readonly message: Message
-  /** Why: `'ERR_MAX_RETRIES'`, `'ERR_COORDINATION_TIMEOUT'`, `'ERR_TTL'`, `'ERR_TERMINATED'`, `'ERR_NO_HANDLER'`, `'ERR_FENCED'`, a stage's error … */
+  /**
+   * The error code, such as `'ERR_MAX_RETRIES'`, `'ERR_TTL'`, `'ERR_TERMINATED'`, `'ERR_NO_HANDLER'`, `'ERR_POISON'`,
+   * `'ERR_FENCED'`, `'ERR_COORDINATION_TIMEOUT'` or a stage's own code.
+   */
   readonly code: string
   readonly reason: string
   readonly attempts: number
-  /** Wall-clock ms at which it was given up. */
+  /** When it failed, in ms since the Unix epoch. */
   readonly at: number
-  /** Where a stage with `onError: 'dead-letter'` could not process it; `data` is the item as it entered. */
+  /** Set if a pipeline stage with `onError: 'dead-letter'` failed. `data` is then the original input item. */
   readonly pipeline: { readonly id: string; readonly stage: string; readonly sequence: number } | undefined
 }
 
 /**
- * What was accepted and given up, on disk where there is a `dataDir`: the oldest go past `limits.deadLetters`.
+ * The messages that this node accepted but could not deliver. They survive restarts if the node has a `dataDir`. Beyond
+ * `limits.deadLetters`, the oldest are evicted.
  *
  * @example
  * for await (const letter of node.deadLetters.list({ agent: 'worker' })) {
@@ -45,22 +51,24 @@ export interface DeadLetter {
  * }
  */
 export interface DeadLetters {
-  /** Those that lie here now, oldest first. Rejects with `ERR_STORAGE`. */
+  /** Yields the dead letters, oldest first, optionally for one target agent. Throws `ERR_STORAGE`. */
   list(options?: { agent?: string | undefined }): AsyncIterable<DeadLetter>
   /**
-   * Sends it again, with all its retries and without its old time to live; a receiver recognises what it has handled.
-   * Resolves as its `send` would, durable where there is a `dataDir`; with undefined for a pipeline's item, once the
-   * pipeline has its result. Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE`, and as `send`.
+   * Sends a dead letter again, with a fresh retry budget and without its old `ttl`. It keeps any sequence number, so
+   * the receiver can still detect a duplicate. The send is durable if the node has a `dataDir`.
+   *
+   * Resolves like `send()`. For a pipeline item, resolves with undefined once the pipeline has processed it. Rejects
+   * with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE` or any error of `send()`.
    */
   replay(id: string): Promise<Receipt | undefined>
-  /** Forgets it. Rejects with `ERR_NO_SUCH_LETTER`, `ERR_STORAGE`. */
+  /** Deletes a dead letter. Rejects with `ERR_NO_SUCH_LETTER` or `ERR_STORAGE`. */
   drop(id: string): Promise<void>
 }
 
-/** What was given up. */
+/** A failed message that is about to become a dead letter. */
 export interface Undelivered {
   readonly template: Template
-  /** Undefined where it is on disk only. */
+  /** Undefined if the payload is only on disk. */
   readonly draft: Draft | undefined
   readonly attempts: number
   readonly record: string
@@ -76,18 +84,17 @@ export interface DeadLettersComponents {
   emit: (event: DeliveryEvent) => void
   limits: GuaranteeDefaults
   protect: Protect
-  /** The draft of a record of the outbox. */
+  /** Loads a message from the outbox. */
   load: (record: string) => Promise<Draft>
-  /** A message that is sent again. */
+  /** Builds the tracked send for a replay. */
   restore: (template: Template, draft: Draft, accepted: number) => TrackedSend
   ship: (trackedSend: TrackedSend) => Promise<Receipt>
   /** Feeds a pipeline. */
   feed: (pipeline: string, item: unknown) => Promise<unknown>
-  /** What is sent of an item: encoded as the node writes. Throws `ERR_UNREPRESENTABLE`. */
+  /** Encodes a pipeline item as a message. Throws `ERR_UNREPRESENTABLE`. */
   itemDraft: (item: LostItem) => Draft
 }
 
-/** `node.deadLetters`, and where letters come from. */
 export class DeadLetterQueue implements DeadLetters {
   readonly #components: DeadLettersComponents
 
@@ -95,11 +102,10 @@ export class DeadLetterQueue implements DeadLetters {
     this.#components = components
   }
 
-  // ---- coming in ---------------------------------------------------------------------------------------------------
-
   /**
-   * Keeps it, in one write with its leaving the outbox; what is in the outbox waits there for a disk that takes it. Never
-   * rejects: the event says whether it was kept. False where this life ended before: another one tries it again.
+   * Atomically moves a message from the outbox to the dead letters, retrying a failing disk if the message is stored.
+   * Never rejects; the `dead-letter` event reports whether it was kept. Resolves with false if the node stopped first,
+   * in which case the next process retries the message.
    */
   async bury(lost: Undelivered, code: string, error: unknown): Promise<boolean> {
     const { template, attempts, record } = lost
@@ -136,7 +142,7 @@ export class DeadLetterQueue implements DeadLetters {
     return new Promise((resolve) => void this.#components.clock.after(ms, resolve))
   }
 
-  /** The item of a stage with `onError: 'dead-letter'`. Never rejects. */
+  /** Stores the failed item of a stage with `onError: 'dead-letter'`. Never rejects. */
   async buryItem(item: LostItem): Promise<void> {
     const { agent, pipeline, stage, sequence, error, attempts } = item
     const code = toRemoteShape(error).code
@@ -168,13 +174,11 @@ export class DeadLetterQueue implements DeadLetters {
     emit({ kind: 'dead-letter', id, agent, code, message, attempts, kept: true })
   }
 
-  /** Its record in the outbox, where it has one, is still there. */
+  /** Reports a dead letter that could not be stored. Any outbox record remains. */
   #unkept({ agent, code, attempts }: { agent: string; code: string; attempts: number }, cause: unknown): void {
     const message = `not kept: ${reasonOf(cause)}`
     this.#components.emit({ kind: 'dead-letter', id: '', agent, code, message, attempts, kept: false })
   }
-
-  // ---- for people --------------------------------------------------------------------------------------------------
 
   async *list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
     const { box } = this.#components
@@ -195,7 +199,7 @@ export class DeadLetterQueue implements DeadLetters {
     const lying = box.take(id)
     try {
       const letter = await box.read(lying)
-      if (letter === undefined) throw new Error('unreachable: a letter that lies here has a record')
+      if (letter === undefined) throw new Error('Internal error: an indexed dead letter has no record.')
       const { head, message } = letter
       if (head.pipeline !== undefined) return await this.#feed(lying, head.pipeline[0], message.data)
       const draft = Draft.of(message.outgoing())
@@ -210,13 +214,13 @@ export class DeadLetterQueue implements DeadLetters {
     }
   }
 
-  /** The letter of a message that its sender named so. */
+  /** Finds a dead letter by the digest of its caller-supplied id. */
   named(name: string): Promise<{ id: string; draft: Draft } | undefined> | undefined {
     const lying = this.#components.box.named(name)
     return lying && this.#draftOf(lying)
   }
 
-  /** Resolves when it is known what becomes of the letter of that name which somebody has taken; undefined where none was. */
+  /** If that dead letter is being replayed or dropped, resolves when that is decided. */
   taken(name: string): Promise<void> | undefined {
     return this.#components.box.taken(name)
   }
@@ -243,12 +247,12 @@ export class DeadLetterQueue implements DeadLetters {
     if (template.durable) trackedSend.replaces = deletionOf(lying)
     else await store().write(deletionOf(lying))
     const receipt = ship(trackedSend)
-    // It is under way, and known there by its name.
+    // The replay is in flight, so repeated sends can now join it.
     box.letGo(lying)
     return receipt
   }
 
-  /** An item that is lost once more is another letter by then. */
+  /** If the item fails again it has a new dead letter, so the old one is deleted. */
   async #feed({ record }: StoredDeadLetter, pipeline: string, item: unknown): Promise<undefined> {
     const forget = () => this.#components.store().write([{ key: record, value: undefined }])
     try {

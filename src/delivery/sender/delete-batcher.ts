@@ -1,15 +1,16 @@
+/** Deletes the outbox records of settled messages in batches. */
+
 import type { Change } from '../../base/core/change.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { attemptKey } from './outbox-store.ts'
 
-/** ms that a settled message's record may stay on disk though nothing else is written. A guess. */
+/** The longest that a deletion waits for another write. */
 const LINGER = 1_000
 
 /**
- * Takes the records of settled messages off the disk: those settled together leave together, with the next write that
- * somebody waits for, or by themselves soon after. What a crash brings back is sent again and recognised; so long as nothing
- * is written that must not be put off, or its time would be up by then, and it a dead letter although it was delivered.
+ * Deletions join the next synced write, or are synced by a timer. After a crash, an undeleted message is resent and
+ * deduplicated. The timer keeps a delivered message from staying on disk until it expires and becomes a dead letter.
  */
 export class DeleteBatcher {
   readonly #store: () => Store
@@ -25,7 +26,7 @@ export class DeleteBatcher {
     this.#clock = clock
   }
 
-  /** `named`: what is to be remembered of its sender's own id. */
+  /** `named` holds the writes that remember a caller-supplied id. */
   add(record: string, named: readonly Change[] | undefined): void {
     if (this.#changes.length === 0) queueMicrotask(this.#removeAll)
     this.#changes.push({ key: record, value: undefined })
@@ -34,7 +35,7 @@ export class DeleteBatcher {
     if (named !== undefined) this.#changes.push(...named)
   }
 
-  /** What is left goes to disk as the store is closed. */
+  /** Remaining deletions are written when the store closes. */
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()

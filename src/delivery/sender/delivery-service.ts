@@ -1,3 +1,7 @@
+/**
+ * The entry point for sending: selects the path for each delivery guarantee and restores stored messages at start-up.
+ */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { bounded } from '../../base/bounded-wait.ts'
@@ -27,10 +31,10 @@ import type { TrackedSend } from './tracked-send.ts'
 export interface DeliveryServiceComponents extends SendingComponents {
   random: () => number
   limits: Limits
-  /** The node's store, from its start on. */
+  /** Valid once the node has started. */
   store: () => Store
   emit: (event: DeliveryEvent) => void
-  /** What gives total order. */
+  /** The consensus groups that assign total order. */
   groups: OrderingGroups
   nonce: () => string
   protect: Protect
@@ -38,10 +42,9 @@ export interface DeliveryServiceComponents extends SendingComponents {
   feed: (pipeline: string, item: unknown) => Promise<unknown>
 }
 
-/** At-most-once messages under way between agents of one node: as many as fill the queue of a link, taken as 256 bytes each. */
+/** Maximum local at-most-once messages in flight: a default link queue's worth at 256 bytes each. */
 const LOCAL_MESSAGES = 32_768
 
-/** The sending side of the three guarantees: which path a message takes, and what of it outlives the process. */
 export class DeliveryService {
   readonly letters: DeadLetterQueue
   readonly scheduler: Scheduler
@@ -112,7 +115,7 @@ export class DeliveryService {
     })
   }
 
-  /** Takes up what a former life left: letters first, whose numbers are in use. `ERR_STORAGE`. */
+  /** Restores stored state. Dead letters load before the outbox resumes, because they hold sequence numbers. */
   async load(): Promise<void> {
     await this.#numbers.load()
     await this.#box.load(this.#unreadable)
@@ -131,7 +134,7 @@ export class DeliveryService {
       if (trackedSend.name !== undefined) trackedSend.content = content
       trackedSend.attempts = attempts
       trackedSend.crashes = stored.crashes
-      // What was under way when that life ended has not failed.
+      // The attempt that the restart interrupted does not count as a failure.
       trackedSend.spared = Math.min(attempts, spared + 1)
       if (peer !== undefined && number > 0) {
         trackedSend.claim = trackedSend.storedClaim = this.#numbers.for(peer).restore(number)
@@ -145,12 +148,12 @@ export class DeliveryService {
     await this.scheduler.load()
   }
 
-  /** Resolves when the message was handed to its link and the link takes more. */
+  /** Sends at most once. Resolves when the link has accepted the message and is writable. */
   post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
     return this.#atMostOnce.post(template, data, overrides)
   }
 
-  /** Resolves when the receiver's handler has returned, or as the template's guarantee says. */
+  /** Sends with retries. Resolves at the point that the template's guarantee defines. */
   ship(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
     const plain =
       template.plain && (overrides === undefined || (overrides.key === undefined && overrides.id === undefined))
@@ -163,7 +166,7 @@ export class DeliveryService {
     return bounded(receipt, this.#components.clock, overrides, late)
   }
 
-  /** The place in total order of what goes to all members of a name: those of one sequence in the order of the calls. */
+  /** Obtains the total-order number of a `to: 'all'` send, in call order. */
   place(template: Template, id: string | undefined, key: string, timeout: number): Promise<number> {
     return this.#places.forAll(template, id, key, timeout)
   }
@@ -179,13 +182,13 @@ export class DeliveryService {
     return (await Promise.all(paths.map((path) => path.cancel(source, id)))).includes(true)
   }
 
-  /** An agent of that name is there now. */
+  /** Resumes messages that wait for an instance of the agent. */
   wake(agent: string): void {
     this.#dispatcher.wake(agent)
     this.#components.pointToPoint.paused.joined(agent)
   }
 
-  /** Messages that were accepted and are neither acknowledged nor given up; and those given up that are kept. */
+  /** The numbers of unsettled messages and dead letters. */
   get waiting(): { outbox: number; deadLetters: number } {
     return { outbox: this.#atLeastOnce.outstanding + this.#dispatcher.outstanding, deadLetters: this.#box.size }
   }
@@ -217,8 +220,11 @@ export class DeliveryService {
   }
 }
 
-/** Of a caller whose time was over before its message had a number. */
+/** The error for a send that timed out before it had a total-order number. */
 function unplaced({ extra, attributes }: Draft): MeshError | undefined {
   if (extra?.sequence !== undefined) return undefined
-  return new MeshError('ERR_NO_QUORUM', `the group ${attributes.guarantee?.group} gave no number in time`)
+  return new MeshError(
+    'ERR_NO_QUORUM',
+    `Timed out waiting for a sequence number from the consensus group "${attributes.guarantee?.group}".`
+  )
 }

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto'
 
-/** 128 bits of SHA-256, so that nobody who chooses texts makes two of them the same. */
+/** A 128-bit SHA-256 digest for message ids and contents. It is cryptographic because callers choose the input. */
 export function digestOf(text: string | Uint8Array): Buffer {
   return hash('sha256', text, 'buffer').subarray(0, DIGEST_BYTES)
 }

@@ -1,3 +1,5 @@
+/** The send path for tracked messages: those that are durable, deduplicated, keyed or have a caller-supplied id. */
+
 import { type ErrorCode, MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { destinationOf, type Template } from '../../messaging/templates.ts'
@@ -32,11 +34,13 @@ export interface DispatcherComponents extends AttemptRunnerComponents {
   random: () => number
   limits: { outboxMessages: number; durableTtl: number }
   bury: DeadLetterSink
-  /** Sends that their callers named. */
+  /** Deduplicates sends by caller-supplied id. */
   names: Pick<IdempotentSends, 'begin' | 'left' | 'done'>
 }
 
-/** Under way at once. Guesses: four times what keeps a link and a disk busy, and what a small machine can spare. */
+/**
+ * The in-flight limits: about four times what keeps a link and a disk busy, in memory that a small machine can spare.
+ */
 const WINDOW = { messages: 1_024, bytes: 64 * 2 ** 20 }
 
 /**
@@ -56,7 +60,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
   readonly #sink = { push: (effect: OutboxEffect<TrackedSend>) => this.#perform(effect) }
   readonly #wakeup: Wakeup
   #idle: PromiseWithResolvers<void> | undefined
-  /** Outstanding, and those of them that end with this process. */
+  /** All unsettled messages, and those of them that are not durable. */
   #size = 0
   #volatile = 0
   #pumping = false
@@ -78,7 +82,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     return this.#size
   }
 
-  /** Resolves once nothing is outstanding but what waits on disk for somebody who is not there. */
+  /** Resolves once only durable messages without a receiver remain. */
   drained(): Promise<void> {
     if (this.#resting) return Promise.resolve()
     this.#idle ??= Promise.withResolvers()
@@ -89,19 +93,22 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     return this.#volatile === 0 && this.#dispatch.admitted === 0
   }
 
-  /** What is under way ends with its link, all else now: with `ERR_STOPPED`. What is stored goes on in the next life. */
+  /**
+   * Rejects queued messages with `ERR_STOPPED` now, and those in flight when their link closes. Stored messages resume
+   * at the next start.
+   */
   stop(): void {
     this.#stopped = true
     this.#wakeup.stop()
     this.#removals.stop()
-    // One error for all: there may be a million.
+    // Share one error, because there may be a million messages.
     const error = stoppedError()
     for (const trackedSend of this.#all.values()) {
       if (trackedSend.state !== 'in-flight') this.#abandon(trackedSend, error)
     }
   }
 
-  /** An agent of that name is there now: whoever waits for it looks again. */
+  /** Resumes messages that wait for an instance of the agent. */
   wake(agent: string): void {
     this.#dispatch.wake(agent)
     this.#pump()
@@ -122,22 +129,23 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     return found.length > 0
   }
 
-  // ---- taking ------------------------------------------------------------------------------------------------------
-
   /** Throws `ERR_NO_DATA_DIR`, `ERR_QUEUE_FULL`. */
   compose(template: Template, data: unknown, overrides: SendOverrides | undefined): TrackedSend {
     const { store, limits } = this.#components
     if (this.#stopped) throw stoppedError()
     if (template.durable && !store().durable) {
-      throw new MeshError('ERR_NO_DATA_DIR', 'a durable message needs a node with a dataDir')
+      throw new MeshError('ERR_NO_DATA_DIR', 'A durable message needs a node with a dataDir.')
     }
     if (this.#size >= limits.outboxMessages) {
-      throw new MeshError('ERR_QUEUE_FULL', `${this.#size} messages are outstanding (limits.outboxMessages)`)
+      throw new MeshError(
+        'ERR_QUEUE_FULL',
+        `The outbox is full with ${this.#size} unsettled messages. Raise limits.outboxMessages.`
+      )
     }
     return this.packer.compose(template, data, overrides)
   }
 
-  /** Takes it: from here on it is delivered, or a dead letter. */
+  /** Queues a message for delivery and returns its receipt. */
   ship(trackedSend: TrackedSend): Promise<Receipt> {
     const { receipt } = trackedSend
     if (this.#stopped) {
@@ -151,7 +159,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     return receipt
   }
 
-  /** Takes what is on disk already. It is read again when its turn comes. */
+  /** Queues stored messages. Their payloads are reloaded on admission. */
   resume(trackedSends: Iterable<TrackedSend>): void {
     for (const trackedSend of trackedSends) {
       trackedSend.draft = undefined
@@ -171,9 +179,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     this.#wakeup.arm()
   }
 
-  // ---- effects -----------------------------------------------------------------------------------------------------
-
-  /** Begins what may go now. */
+  /** Starts every message that can be admitted. */
   #pump(): void {
     if (this.#pumping || this.#stopped) return
     this.#pumping = true
@@ -213,14 +219,14 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     this.#components.numbers.verify(trackedSend)
     this.#components.numbers.release(trackedSend)
     const named = trackedSend.name === undefined ? undefined : names.done(trackedSend)
-    // A name alone nobody would bring back.
+    // Without an outbox record, a lost id would not be restored by a resend, so write it now.
     if (trackedSend.record !== '') this.#removals.add(trackedSend.record, named)
     else if (named !== undefined && named.length > 0) void store().write(named).catch(ignored)
     this.#leave(trackedSend)
     trackedSend.ended(!trackedSend.template.acknowledged ? 'sent' : trackedSend.again ? 'duplicate' : 'delivered')
   }
 
-  /** What was accepted becomes a letter, and its sender hears of it when that is kept. */
+  /** An accepted message becomes a dead letter, which is stored before the send rejects. */
   #giveUp(trackedSend: TrackedSend, code: ErrorCode | undefined, error: unknown): void {
     const why = deadLetterReason(trackedSend, code, error)
     this.#leave(trackedSend)
@@ -231,7 +237,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
       return
     }
     const { names } = this.#components
-    // Its name is its own until it is a letter: whoever sends the same meanwhile hears of its end.
+    // Hold the id until the dead letter exists, so that a repeated send joins this outcome.
     names.begin(trackedSend)
     void this.#components.bury(trackedSend, final, why).then((over) => {
       names.left(trackedSend)
@@ -240,7 +246,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     })
   }
 
-  /** It was never accepted, or another life goes on with it. */
+  /** Rejects without a dead letter: the message was not accepted, was cancelled or is left to the next process. */
   #abandon(trackedSend: TrackedSend, error: unknown): void {
     this.#outbox.discard(trackedSend)
     this.#leave(trackedSend)
@@ -256,8 +262,6 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     this.#dispatch.ended(trackedSend)
     this.#pump()
   }
-
-  // ---- how it went -------------------------------------------------------------------------------------------------
 
   found(trackedSend: TrackedSend): void {
     this.#dispatch.found(trackedSend)
@@ -314,7 +318,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     } else this.failed(trackedSend, error, delay, barred || isFinal(error))
   }
 
-  /** Of a message in total order: false where its place came too late, and it can have no other. */
+  /** Updates total-order state. Returns false if the message's number was voided and cannot be replaced. */
   #placed(trackedSend: TrackedSend, error: unknown): boolean {
     const { draft } = trackedSend
     const { places } = this.#components
@@ -346,5 +350,5 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
   }
 }
 
-/** That it was sent is told all the same. */
+/** The send succeeds even if its id could not be stored. */
 function ignored(): void {}

@@ -1,3 +1,5 @@
+/** Forwards messages from full mailboxes, for `overflow: 'redirect'`. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { wasThrown } from '../../../protocols/errors.ts'
@@ -20,20 +22,17 @@ export interface ForwarderComponents extends SendingComponents {
   readonly protect: Protect
 }
 
-/** Times that a message is sent on at most, so that full agents which point at each other end. A guess. */
+/** Ends forwarding loops between full agents. */
 const MAX_HOPS = 8
-/** ms of an attempt that says nothing of its time: the specification's. */
+/** The attempt timeout for messages that carry none. */
 const TIMEOUT = 5_000
-/** Attribute sets remembered; each is one conversation with one agent that redirects. A guess. */
+/** Maximum cached attribute sets. */
 const KEPT = 1_024
 
-/**
- * Sends on what found no room here. Nothing is kept for it: of an acknowledged message, whatever becomes of the second leg is
- * told on the first, whose sender tries again.
- */
+/** Keeps no retry state. The second leg's outcome is passed back to the original sender, which retries. */
 export class Forwarder {
   readonly #components: ForwarderComponents
-  /** By target, then by the set that came: links name a set by its identity. */
+  /** By target, then by incoming set. They are cached because links intern attribute sets by identity. */
   readonly #sets = new Map<string, Map<AttributeSet, AttributeSet>>()
   #kept = 0
 
@@ -41,18 +40,18 @@ export class Forwarder {
     this.#components = components
   }
 
-  /** `instance`: whose mailbox is full. False where nobody else may have the message, or can take it now. */
+  /** `instance` has the full mailbox. Returns false if the message must stay, or no other instance is available. */
   redirect(inbound: Inbound, instance: string, to: MailboxRedirect): boolean {
     const { router, links, pointToPoint, self } = this.#components
     const message = inbound.message as WireMessage
     const hops = (message.routing?.hops ?? 0) + 1
-    // A key belongs to one member, and what is recognised by its place to one host.
+    // A key belongs to one instance, and a sequence number to one node.
     if (hops > MAX_HOPS || message.routing?.key !== undefined || inbound.place !== undefined) return false
     if (inbound.instance !== undefined) return false
     const name = to.name ?? inbound.target
     const now = links.turn.monotonic
     const full = router.group(inbound.target)?.member(self, instance)
-    // Where the group is asked, its host chooses the instance, and that may be the full one again.
+    // Local forwards name their instance below, or the registry could pick the full one again.
     const flow = flowOf(name, message.type)
     const paused = pointToPoint.paused.by(flow)
     const constraints = { peer: to.peer, instance: to.instance, avoid: full, full: paused }
@@ -76,7 +75,7 @@ export class Forwarder {
     const { peer } = member.target.place
     const outside = foreign.at(peer)
     const { type, said, security } = inbound.message as WireMessage
-    // Whoever sends it on speaks for it with a key of its own.
+    // The forwarding agent protects the message with its own key.
     const securitySpec = protect(
       sourceOf(self, inbound.target),
       draft.attributes.routing!.target!,
@@ -89,7 +88,7 @@ export class Forwarder {
     else router.began(member, inbound.message.type)
     try {
       if (peer === self || outside !== undefined) {
-        // What nobody acknowledges goes on filling its sender's window until there is room for it.
+        // An at-most-once message keeps its sender's credit until the new mailbox accepts it.
         const window = tracked === undefined ? { leave: () => inbound.done() } : undefined
         const { attempt, peer: from } = inbound
         const message = messageBuilder.copied(draft)
@@ -108,14 +107,14 @@ export class Forwarder {
       if (tracked !== undefined) router.ended(member, inbound.message.type, 'neutral', links.turn.monotonic)
       return false
     }
-    // Of an at-most-once message our part is done.
+    // An at-most-once message has no outcome to wait for.
     if (tracked === undefined) inbound.done()
     return true
   }
 
   /**
-   * Nobody speaks for another host, nor under a name that counts here for somebody else: what leaves this node is said by the agent that
-   * had no room for it, and where it came from stands behind that name.
+   * A node cannot send as another node. A message that leaves this one therefore gets the forwarding agent as its
+   * source, with the original source as a query parameter.
    */
   #addressed(set: AttributeSet, target: string, instance: string | undefined, stays: boolean): AttributeSet {
     const key = `${instance ?? ''}/${stays}/${target}`
@@ -128,7 +127,7 @@ export class Forwarder {
       sets = undefined
     }
     if (sets === undefined) this.#sets.set(key, (sets = new Map()))
-    // Of the causal order it has had its place here: whoever takes it gets it when it comes.
+    // Causal order was applied on arrival here, and does not apply to the second leg.
     const guarantee = set.guarantee && { ...set.guarantee, ordering: 'none' as const }
     const source = stays ? set.source : sourceOf(this.#components.self, set.routing?.target ?? '', originOf(set.source))
     const addressed: AttributeSet = { ...set, source, guarantee, routing: { ...set.routing, target, instance } }
@@ -137,7 +136,7 @@ export class Forwarder {
   }
 }
 
-/** The way of an acknowledged message from here on: its end is the end of the way before. */
+/** Passes the outcome of a forwarded message back to its sender. */
 class SecondLeg implements Tracked {
   readonly timeout: number
   readonly #inbound: Inbound

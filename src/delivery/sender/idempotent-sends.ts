@@ -1,3 +1,5 @@
+/** Makes sends with a caller-supplied id idempotent. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -13,31 +15,31 @@ export interface IdempotentSendsComponents {
   ids: SentIds
   clock: Clock
   sent: ReceiptLog
-  /** Takes a message that was not sent before. */
+  /** Sends a new message. */
   ship: (trackedSend: TrackedSend) => Promise<Receipt>
-  /** The dead letter of that name; undefined where there is none. */
+  /** Finds a dead letter by id digest. */
   letter: (name: string) => Promise<{ id: string; draft: Draft } | undefined> | undefined
-  /** Of a letter of that name that is being sent again or dropped: resolves when it is clear which. */
+  /** If that dead letter is being replayed or dropped, resolves when that is decided. */
   taken: (name: string) => Promise<void> | undefined
-  /** What a draft says, also where its data was written in another format since. */
+  /** The content digest of a draft, even if it has been re-encoded. */
   content: (draft: Draft) => string
   replay: (letter: string) => Promise<Receipt | undefined>
 }
 
 /**
- * Sends that their callers named: the same id from the same agent to the same name is the same message, whether it is
- * under way, has ended, or is a dead letter, which is sent again.
+ * The same id, sender and target identify the same message. A repeat joins the original if that is in flight, resolves
+ * as a duplicate if it was delivered, and replays it if it is a dead letter.
  */
 export class IdempotentSends {
   readonly #components: IdempotentSendsComponents
-  /** By name; one that is still being looked up stands here too, so that the next joins it. */
+  /** Unsettled sends by id digest, including those still being looked up, so that repeats join them. */
   readonly #underWay = new Map<string, TrackedSend>()
 
   constructor(components: IdempotentSendsComponents) {
     this.#components = components
   }
 
-  /** `ERR_ID_REUSED`, `ERR_STORAGE`, and as any send. */
+  /** Rejects with `ERR_ID_REUSED`, `ERR_STORAGE` or any send error. */
   send(trackedSend: TrackedSend): Promise<Receipt> {
     const first = this.#underWay.get(trackedSend.name!)
     if (first !== undefined) return this.#join(first, trackedSend)
@@ -80,7 +82,7 @@ export class IdempotentSends {
     trackedSend.joined((dead && (await this.#replay(dead.id))) ?? (await this.send(trackedSend)))
   }
 
-  /** Undefined where somebody else has taken the letter meanwhile. */
+  /** Returns undefined if another caller took the letter first. */
   async #replay(letter: string): Promise<Receipt | undefined> {
     try {
       return await this.#components.replay(letter)
@@ -92,25 +94,25 @@ export class IdempotentSends {
 
   #join(first: TrackedSend, second: TrackedSend): Promise<Receipt> {
     assertSame(second, first.content)
-    // Whether it is stored says nothing to whoever asked for its end.
+    // A non-durable send expects the final outcome, not a 'stored' receipt.
     if (!second.template.durable) return first.settled
     if (!first.stored) return first.receipt
     const { attempts, claimedAt, settled } = first
     return Promise.resolve(new StoredReceipt(second.draft!, attempts, claimedAt, this.#components.sent, settled))
   }
 
-  /** It is under way, in this life or since a former one. */
+  /** Registers a new or restored send as unsettled. */
   begin(trackedSend: TrackedSend): void {
     if (trackedSend.name !== undefined) this.#underWay.set(trackedSend.name, trackedSend)
   }
 
-  /** It is not under way any more. */
+  /** Reverses `begin`. */
   left(trackedSend: TrackedSend): void {
     const { name } = trackedSend
     if (name !== undefined && this.#underWay.get(name) === trackedSend) this.#underWay.delete(name)
   }
 
-  /** It has ended well: what to write, so that this is remembered. */
+  /** Returns the writes that remember a successful send. */
   done({ name, content, attempts, peer }: TrackedSend): Change[] {
     if (name === undefined) return []
     const record: SentRecord = { name, content, at: Math.floor(this.#components.clock.now()), attempts, peer }
@@ -118,14 +120,14 @@ export class IdempotentSends {
   }
 }
 
-/** What a message is known by, where its sender named it: who sent what name to whom. */
+/** The digest of a message's source, target and caller-supplied id. Undefined for a generated id. */
 export function nameOf({ id, attributes }: Draft): string | undefined {
   if (id === undefined) return undefined
   const { source, routing } = attributes
   return digestOf(JSON.stringify([source, routing?.target, routing?.peer, routing?.instance, id])).toString('latin1')
 }
 
-/** What was sent under a name: as it was encoded first. */
+/** The digest of a message's type and originally encoded data. */
 export function contentOf({ attributes, code, data }: Draft): string {
   return digestOf(Buffer.concat([digestOf(`${attributes.type}\n${code}`), data])).toString('latin1')
 }

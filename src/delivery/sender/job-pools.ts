@@ -1,3 +1,5 @@
+/** The sender's side of pool balancing: holds returned jobs until a worker offers a slot. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import { MAX_SLOTS, parseSlots, RESERVATION_INSTANCE, type Reservation } from '../../../protocols/jobs/reservation.ts'

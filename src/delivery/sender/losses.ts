@@ -1,3 +1,5 @@
+/** Counts lost at-most-once messages and emits their `dropped` events. */
+
 import { toRemoteShape } from '../../../protocols/errors.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
@@ -10,7 +12,7 @@ export interface LossComponents {
   emit: (event: DeliveryEvent) => void
 }
 
-/** A message to `agent` that nobody acknowledges came here and was lost. */
+/** Reports a message that arrived for `agent` and was lost on this node. */
 export function lost(
   { counters, coalescer, emit }: LossComponents,
   agent: string,
@@ -24,17 +26,17 @@ export function lost(
   )
 }
 
-/** What tells of messages between agents that were lost on their way: nobody acknowledges them. */
+/** Callbacks for messages lost in transit. */
 export function lossesOf(counters: Counters, emit: (event: DeliveryEvent) => void) {
   const tell = (peer: string, count: number, code: string, message: string): void =>
     emit({ kind: 'dropped', agent: '', peer, code, message, count })
   return {
-    /** It came after what it should have come before, and was given up already. */
+    /** The message arrived after causal order had skipped it. */
     late: (peer: string): void => {
       counters.dropped++
-      tell(peer, 1, 'ERR_GAP', 'it came after what follows it')
+      tell(peer, 1, 'ERR_GAP', 'the message arrived after its causal successors')
     },
-    /** They were in a link that closed. */
+    /** The messages were queued on a link that closed. */
     dropped: (peer: string, count: number, cause: Error | undefined): void => {
       counters.dropped += count
       tell(peer, count, 'ERR_LINK_CLOSED', cause?.message ?? 'closed')

@@ -1,13 +1,15 @@
+/** Reloads stored payloads before their attempts, preserving the send order. */
+
 import type { OutboxStore } from './outbox-store.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
-/** An attempt whose turn has come and whose record is being read, or one of those that wait behind it. */
+/** An admitted message that is loading, or waiting behind one that is. */
 interface Reading {
   readonly trackedSend: TrackedSend
   state: 'reading' | 'ready' | 'failed'
 }
 
-/** Reads what is only on disk before its attempt, in the order of turns: who need not be read does not overtake who must. */
+/** A message that is already in memory does not overtake one that must be read. */
 export class OutboxLoader {
   readonly #outboxStore: OutboxStore
   readonly #go: (trackedSend: TrackedSend) => void

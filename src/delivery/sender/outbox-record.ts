@@ -1,21 +1,23 @@
+/** The storage format of a durable message in the outbox. */
+
 import { encodeBehind, type StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { Cursor, MAX_VARINT, writeText, writeVarint } from '../../../protocols/envelope/varint.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 
-/** What is noted of a stored message beside itself. */
+/** The delivery state stored with a message. */
 export interface SendProgress {
   /** Wall-clock ms at which it was accepted. */
   accepted: number
   attempts: number
   spared: number
-  /** The host that it was sent to last, and its number there; undefined and 0 before that. */
+  /** The last receiver and the sequence number there. Undefined and 0 before the first attempt. */
   peer: string | undefined
   number: number
-  /** The digest of what it says, where its sender named it; else empty. */
+  /** The content digest if the caller supplied an id, or `''`. */
   content: string
-  /** The group by which its receivers know what others have handled; else empty. */
+  /** Its receivers' consensus group, or `''`. */
   coordinated: string
 }
 
@@ -24,15 +26,15 @@ export interface StoredMessage extends SendProgress {
 }
 
 const VERSION = 1
-/** With the group between content and message. */
+/** The version that includes a consensus group. */
 const COORDINATED = 2
 
-/** What stands before a message, until it is copied. Grows with the longest. Nothing awaits while it is in use. */
+/** A scratch buffer for the header. It grows as needed and is only used synchronously. */
 let head = Buffer.allocUnsafeSlow(1_024)
 
 /**
- * version(1) accepted attempts spared number peer-length peer content-length content, then the message with its header spelled
- * out; version 2 has group-length group before it.
+ * Layout: version byte; varints accepted, attempts, spared and number; length-prefixed peer, content and, in version 2,
+ * group; then the message with its full header.
  */
 export function encodeRecord(
   { accepted, attempts, spared, peer = '', number, content, coordinated }: SendProgress,
@@ -56,7 +58,7 @@ export function encodeRecord(
 export function decodeRecord(bytes: Uint8Array, decoder: StandaloneDecoder): StoredMessage {
   const version = bytes[0]
   if (version !== VERSION && version !== COORDINATED)
-    throw new MeshError('ERR_CORRUPT', `a record of version ${version}`)
+    throw new MeshError('ERR_CORRUPT', `Unknown outbox record version ${version}.`)
   const cursor = new Cursor().open(bytes)
   cursor.position = 1
   const accepted = cursor.varint()

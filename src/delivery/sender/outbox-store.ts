@@ -1,3 +1,5 @@
+/** Stores durable messages and their attempt state until they are settled. */
+
 import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
@@ -13,7 +15,7 @@ const ATTEMPT_PREFIX = 't/'
 const ATTEMPT_DIGITS = 10
 /** Hexadecimal digits of a key. */
 const DIGITS = 14
-/** The last two of them, ready made: a key for each message is to cost little. */
+/** Precomputed last two digits, which make keys cheap to build. */
 const LAST_TWO = Array.from({ length: 0x100 }, (_, n) => n.toString(16).padStart(2, '0'))
 
 /**
@@ -24,7 +26,7 @@ export class OutboxStore {
   readonly #store: () => Store
   readonly #decoder = new StandaloneDecoder()
   #last = 0
-  /** What the keys of the present 256 begin with. */
+  /** The prefix of the current 256 keys. */
   #beginning = ''
   #beginningOf = -1
 
@@ -32,7 +34,7 @@ export class OutboxStore {
     this.#store = store
   }
 
-  /** A key for one more record. */
+  /** Allocates the next record key. */
   key(): string {
     const n = ++this.#last
     const page = Math.floor(n / 0x100)
@@ -43,7 +45,7 @@ export class OutboxStore {
     return this.#beginning + LAST_TWO[n % 0x100]!
   }
 
-  /** What puts it here as it is now. Its draft must be here. */
+  /** The writes that store the message's current state. Its draft must be in memory. */
   changes(trackedSend: TrackedSend): Change[] {
     const { record, draft, accepted, attempts, spared, crashes, content, coordinated, stored, replaces } = trackedSend
     const peer = trackedSend.claimedAt === '' ? undefined : trackedSend.claimedAt
@@ -56,15 +58,15 @@ export class OutboxStore {
     return changes
   }
 
-  /** What takes a settled message off the shelf; nobody waits for it: one that comes back is recognised. */
+  /** The writes that delete a message. */
   removal({ record }: TrackedSend): Change[] {
     return record === '' ? [] : [record, attemptKey(record)].map((key) => ({ key, value: undefined }))
   }
 
-  /** The draft of a record. `ERR_STORAGE`, `ERR_CORRUPT`. */
+  /** Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
   async load(record: string): Promise<Draft> {
     const bytes = await this.#store().get(record)
-    if (bytes === undefined) throw new MeshError('ERR_CORRUPT', `the record ${record} is gone`)
+    if (bytes === undefined) throw new MeshError('ERR_CORRUPT', `The outbox record ${record} is missing.`)
     const draft = Draft.of(decodeRecord(bytes, this.#decoder).message.outgoing())
     const state = await this.#store().get(attemptKey(record))
     if (state !== undefined) restoreSequence(draft, decodeAttemptState(state))

@@ -1,3 +1,5 @@
+/** The sender's state for a plain in-memory at-least-once message. */
+
 import type { RetryPolicy } from '../../base/core/retry.ts'
 import type { Mark } from '../../causality/core/destination.ts'
 import type { Tracked } from '../../messaging/link-state.ts'
@@ -11,12 +13,11 @@ import type { Member } from '../../routing/core/target-group.ts'
 import type { OutboxEntry } from '../core/outbox.ts'
 import type { JobState } from './job-state.ts'
 
-/** Hears how a transmission ended: `error` undefined where it was acknowledged. */
+/** Receives the result of each transmission. `error` is undefined for an acknowledgement. */
 export interface PendingSendOwner {
   settle(pendingSend: PendingSend, error: unknown, delay: number | undefined): void
 }
 
-/** A message under way until it is acknowledged. */
 export class PendingSend implements OutboxEntry, Tracked, JobState {
   readonly template: Template
   readonly draft: Draft
@@ -39,12 +40,12 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
   cancelled = false
   unstarted = false
   failure: unknown
-  /** Who has it now, or had it last. */
+  /** The current or last receiver. */
   member: Member | undefined
-  /** Who had no room for it since it was last put off. */
+  /** The nodes that rejected it for capacity since the last backoff. */
   refusals: RefusedHosts | undefined
   peer = ''
-  /** Its place in the causal order, once it was sent to another host. */
+  /** Its position in causal order, once sent to another node. */
   mark: Mark | undefined
   way: SendPath
   began: number | undefined
@@ -70,7 +71,7 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
     return this.#receipt.promise
   }
 
-  /** It is numbered and stored nowhere. */
+  /** It has neither a record nor a sequence number. */
   get record(): string {
     return ''
   }
@@ -109,7 +110,7 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
     this.#shipper.settle(this, undefined, undefined)
   }
 
-  /** Never: it has no place. */
+  /** Not expected, because it has no sequence number. */
   recognised(): void {
     this.acknowledged()
   }

@@ -1,3 +1,5 @@
+/** The sender's epoch and per-peer sequence numbers, with their reservations on disk. */
+
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -7,7 +9,7 @@ import { firstNumber, SequenceHistory, type StoredHistory } from '../core/sequen
 import type { SequenceResetEvent } from '../events.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
-/** The number of a message, and the one that its record on disk has. */
+/** A message's current and stored sequence numbers. */
 type Claimed = Pick<TrackedSend, 'claim' | 'claimedAt' | 'storedClaim' | 'storedAt'>
 
 const EPOCH = 'meta/epoch'
@@ -124,24 +126,24 @@ export class ProducerSequences {
     return sequence
   }
 
-  /** The message's number is settled, or was never used. */
+  /** Releases both numbers of a message that is settled or was never sent. */
   release(trackedSend: Claimed): void {
     const { claim, claimedAt } = trackedSend
     if (claim !== undefined) this.for(claimedAt).settle(claim)
     this.forgetFormer(trackedSend)
   }
 
-  /** Another record than the one that had its former number is on disk. */
+  /** Releases the stored number after its record has been replaced. */
   forgetFormer({ storedClaim, storedAt }: Claimed): void {
     if (storedClaim !== undefined) this.for(storedAt).settle(storedClaim)
   }
 
-  /** It gets another number. The one that its record has must stay in use until the record has the other: a crash goes back to it. */
+  /** Releases the current number before renumbering, unless it is the stored one, to which a crash would revert. */
   abandon({ claim, claimedAt, storedClaim }: Claimed): void {
     if (claim !== undefined && claim !== storedClaim) this.for(claimedAt).settle(claim)
   }
 
-  /** What has to be written with whatever uses the last number taken: `done` or `failed` tells the numbering. */
+  /** Appends a reservation to `changes` if one is needed. Report the write's result through `done` or `failed`. */
   reserve(peer: string, changes: Change[]): Reservation | undefined {
     const numbering = this.for(peer)
     const bound = numbering.reserve()
@@ -159,12 +161,12 @@ export class ProducerSequences {
     return this.#store().version(key) === 0 ? [] : [{ key, value: undefined }]
   }
 
-  /** Resolves once the numbers taken may leave, for what is not stored itself. `ERR_STORAGE`. */
+  /** Stores a reservation for messages that have no record of their own. Rejects with `ERR_STORAGE`. */
   secured(peer: string): Promise<void> {
     const under = this.#securing.get(peer)
     if (under !== undefined) return under
     const changes: Change[] = []
-    // What others are about to write with their own records is written once more: nobody is asked how far they are.
+    // Repeat any reservation that is pending in another write, instead of tracking that write.
     this.for(peer).failed()
     const reservation = this.reserve(peer, changes)
     if (reservation === undefined) return Promise.resolve()
@@ -187,7 +189,7 @@ export interface Reservation {
   failed(): void
 }
 
-/** Text, so that whoever looks into the store can read it. */
+/** Decimal text, which is readable when inspecting the store. */
 function numeral(value: number): Uint8Array {
   return Buffer.from(String(value))
 }

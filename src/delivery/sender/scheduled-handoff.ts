@@ -1,3 +1,5 @@
+/** Passes scheduled messages to the normal send paths when they are due. */
+
 import { isoTime } from '../../../protocols/envelope/iso-time.ts'
 import { readData } from '../../../protocols/envelope/read-data.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'

@@ -1,3 +1,5 @@
+/** Holds sends with `delay` or `at` until they are due. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'

@@ -1,3 +1,5 @@
+/** Decisions shared by all send paths: routing constraints, immediate retries, lanes and datagrams. */
+
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import { describeProtection } from '../../base/core/protection.ts'
@@ -23,7 +25,6 @@ import type { PathMonitor } from '../../selection/path-monitor.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import type { JobPools } from './job-pools.ts'
 
-/** What both guarantees need to send a message. */
 export interface SendingComponents {
   self: string
   clock: Clock
@@ -40,24 +41,24 @@ export interface SendingComponents {
   bus: LocalBus
   deliver: Deliver
   foreign: ForeignTable
-  /** A message that nobody waits for did not reach its host outside the mesh. */
+  /** Reports an at-most-once message that did not reach its external host. */
   lost: (inbound: Inbound, error: unknown) => void
   paths: Pick<PathMonitor, 'transport' | 'isRealTime'>
   sent: ReceiptLog
   tracer?: Tracer | undefined
 }
 
-/** What a sender says of one message. */
+/** The options of a single send. */
 export interface SendOverrides extends MessageOverrides {
   key: string | undefined
   constraints: RouteConstraints | undefined
-  /** ms of life, and of the caller's wait. */
+  /** `ttl` and `timeout` are in ms. */
   ttl: number | undefined
   timeout: number | undefined
   signal: AbortSignal | undefined
 }
 
-/** The wish of a message to whoever has room: it waits for who is slow only where nobody else may have it. `refusals`: since it was last put off. */
+/** Adds a preference for nodes that have neither paused the flow nor rejected the message. */
 export function constraintsFor(
   { pointToPoint: { paused } }: Pick<SendingComponents, 'pointToPoint'>,
   flow: string,
@@ -69,14 +70,13 @@ export function constraintsFor(
   return refusals === undefined ? open : refusals.narrow(open)
 }
 
-/** What an attempt was for, and who refused it before. */
 interface Refused {
   readonly template: Template
   readonly member: Member | undefined
   refusals: RefusedHosts | undefined
 }
 
-/** Whether an attempt ended for want of room at its target while another has some: then it is tried there at once, and that one was none. */
+/** Whether the receiver was at capacity and another has some. The immediate retry does not count as an attempt. */
 export function goesElsewhere(
   components: SendingComponents,
   sent: Refused,
@@ -97,10 +97,7 @@ export function goesElsewhere(
   return elsewhere
 }
 
-/**
- * Of an attempt that nobody could be called for: when the next is worth something, where circuits are open. While one is being probed
- * that decides, and the attempt was none.
- */
+/** When to retry if all circuits are open. While a probe is in flight, the attempt does not count. */
 export function afterCoolDown(
   { router, links }: Pick<SendingComponents, 'router' | 'links'>,
   name: string,
@@ -111,25 +108,25 @@ export function afterCoolDown(
   return rest === 0 ? { spared: true } : { delay: Math.min(rest, RETRY_MAX) }
 }
 
-/** Data above this goes on the bulk lane: it would hold up what is small and urgent. One batch. */
+/** Payloads larger than one batch use the bulk lane, so they cannot delay small messages. */
 export const BULK_BYTES = 65_536
 
-/** `data` as it is written: a large object is as large as large bytes. */
+/** `data` is the encoded payload. */
 export function laneFor(lane: Lane, data: Uint8Array): Lane {
   return lane === 'normal' && data.length > BULK_BYTES ? 'bulk' : lane
 }
 
-/** Whether the matrix has the message go to the peer by datagram. */
+/** Whether transport selection allows a datagram for this message. */
 export function isRealTime(paths: Pick<PathMonitor, 'isRealTime'>, peer: string, { attributes, data }: Draft): boolean {
-  // What agents protect between each other goes over links.
+  // End-to-end protection needs a link.
   if (attributes.security?.authenticated) return false
   const { latency, consistency = 'eventual' } = attributes.qos ?? {}
   return latency === 'realtime' && paths.isRealTime(peer, { size: data.length, latency, consistency })
 }
 
 /**
- * Whether the message goes to the peer by datagram. In causal order only while nothing that it follows is still on its way there: it
- * would have to wait for that, and what is said in real time waits for nothing.
+ * Whether to send by datagram. A causal message qualifies only if no dependency is still in flight to the peer, because
+ * real-time messages must not be held back.
  */
 export function goesByDatagram(
   { roads, paths, order }: SendingComponents,
@@ -143,7 +140,7 @@ export function goesByDatagram(
   return (!ordered || draft.stamp !== undefined) && datagram.takes(peer, draft)
 }
 
-/** Throws `ERR_UNTRUSTED`: beyond the mesh are no keys of agents. HTTP/2 and Erlang protect the connection, by TLS. */
+/** Throws `ERR_UNTRUSTED` if a message to an external host needs end-to-end protection. Gateways offer only TLS. */
 export function checkWithin({ securitySpec, name }: Template, peer: string): void {
   if (securitySpec === undefined) return
   const must = describeProtection(securitySpec.protection)

@@ -1,3 +1,5 @@
+/** Remembers the caller-supplied ids of completed sends for `limits.idRetention`. */
+
 import type { Change } from '../../base/core/change.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
@@ -13,31 +15,30 @@ export interface SentIdsComponents {
 }
 
 const PREFIX = 'ids/'
-/** Ids on a page: one record when it is full, which keeps the store's own index small. A guess: some 100 KB. */
+/** Ids per page. A full page is one record of about 100 KB, which keeps the store's index small. */
 const PAGE = 1_024
 
 interface Page {
   readonly number: number
-  /** Wall-clock ms at which the last message on it ended. */
+  /** When its last message completed, in wall-clock ms. */
   last: number
 }
 
 /**
- * The ids that senders of this node gave their messages, until some time after those ended. Each is a record of its own,
- * `ids/<page>/<n>`, until the page is full; then the page is one, `ids/<page>`. In memory there is the page that is being
- * filled and 24 to 48 bytes for each other id.
+ * Ids are stored singly as `ids/<page>/<n>` until the page is full, then merged into `ids/<page>`. Memory holds the
+ * open page, and 24 to 48 bytes for each other id.
  */
 export class SentIds {
   readonly #components: SentIdsComponents
   readonly #index = new PageIndex()
-  /** Full ones, oldest first. */
+  /** Full pages, oldest first. */
   readonly #pages: Page[] = []
   /** Full pages whose write may have failed. Each is kept until the store is seen to have it. */
   readonly #unsaved = new Map<number, Change[]>()
   #open: SentRecord[] = []
   #byName = new Map<string, SentRecord>()
   #number = 1
-  /** Records that the open page has on disk, those that cannot be read included. */
+  /** Records of the open page on disk, including unreadable ones. */
   #used = 0
 
   constructor(components: SentIdsComponents) {
@@ -67,12 +68,12 @@ export class SentIds {
         .catch(() => {})
   }
 
-  /** Ids remembered, those that are too old included until their page goes. */
+  /** Includes expired ids until their page is deleted. */
   get size(): number {
     return this.#pages.length * PAGE + this.#open.length
   }
 
-  /** What is remembered of the name; a promise only where a page has to be read. `ERR_STORAGE`. */
+  /** Looks up an id digest. Returns a promise only if a page must be read. */
   find(name: string): SentRecord | undefined | Promise<SentRecord | undefined> {
     const open = this.#byName.get(name)
     if (open !== undefined) return this.#young(open)
@@ -80,7 +81,7 @@ export class SentIds {
     return pages.length === 0 ? undefined : this.#look(name, pages)
   }
 
-  /** Remembers it; returns what has to be written for that, together with what else its end changes. */
+  /** Adds an id, and returns the changes to write with the message's completion. */
   add(record: SentRecord): Change[] {
     const changes: Change[] = []
     const key = this.#key(this.#used++)
@@ -113,7 +114,7 @@ export class SentIds {
     return `${pageKey(this.#number)}/${n.toString(16).padStart(4, '0')}`
   }
 
-  /** The page is full: one record from here on. */
+  /** Merges the full page into one record. */
   #close(changes: Change[]): void {
     for (let n = 0; n < this.#used - 1; n++) changes.push({ key: this.#key(n), value: undefined })
     changes.push({ key: pageKey(this.#number), value: encodeSent(this.#open) })
@@ -135,7 +136,7 @@ export class SentIds {
     this.#pages.push({ number, last: records.at(-1)?.at ?? 0 })
   }
 
-  /** Whole pages go: what is too old, and what is too much. */
+  /** Deletes whole pages that are expired or over the limit. */
   #expire(changes: Change[]): void {
     const { clock, limits, emit } = this.#components
     const old = clock.now() - limits.idRetention

@@ -1,9 +1,9 @@
 import { Cursor, MAX_VARINT, writeVarint } from '../../../protocols/envelope/varint.ts'
 import { DIGEST_BYTES } from './digest.ts'
 
-/** What is remembered of a message that was named by its sender and has ended. */
+/** The stored record of a completed send with a caller-supplied id. */
 export interface SentRecord {
-  /** Digests, each character a byte: of who sent what name to whom, and of what was sent. */
+  /** Latin-1 digests. `name` covers source, target and id, and `content` covers type and data. */
   name: string
   content: string
   /** Wall-clock ms at which it ended. */
@@ -12,7 +12,7 @@ export interface SentRecord {
   peer: string
 }
 
-/** name(16) content(16) at attempts peer-length peer. */
+/** Layout per record: name (16 bytes), content (16 bytes), varints at and attempts, length-prefixed peer. */
 export function encodeSent(records: readonly SentRecord[]): Uint8Array {
   const size = records.reduce((sum, { peer }) => sum + 2 * DIGEST_BYTES + 3 * MAX_VARINT + 3 * peer.length, 0)
   const out = Buffer.allocUnsafe(size)

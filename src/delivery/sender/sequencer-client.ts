@@ -1,3 +1,5 @@
+/** Obtains total-order sequence numbers from a consensus group. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { numberIn } from '../../consensus/core/state/sequences.ts'
 import { messageSequence, queueKeyOf } from '../../consensus/total-order/sequences.ts'
@@ -5,48 +7,47 @@ import type { OrderingGroups } from '../../consensus/total-order/types.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
 
-/** A message that is to have a place in total order. */
 interface Candidate {
   readonly template: Template
   readonly draft: Draft
-  /** How often a place of it came too late. */
+  /** How often its number was voided. */
   readonly voids: number
 }
 
-/** Sequences of which it is remembered how far they are. A guess. */
+/** Maximum sequences whose progress is cached. */
 const REMEMBERED = 16_384
 
 /**
- * The places in total order of what this node sends: a group numbers them, each message once, whoever asks how often. What a
- * receiver has acknowledged tells the next one that all before it have met their end.
+ * The group gives each message id one number, however often it is requested. Each message also carries the highest
+ * acknowledged number, so a new receiver knows where to start.
  */
 export class SequencerClient {
   readonly #groups: OrderingGroups
   readonly #nonce: () => string
-  /** The highest number that was acknowledged, by what its receiver holds back together. */
+  /** The highest acknowledged number, by receiver-side sequence. */
   readonly #settled = new Map<string, number>()
-  /** Below which number nothing is under way, of sequences that their group had forgotten: by its name and theirs. */
+  /** The starting points of sequences that their group had forgotten, by group and sequence. */
   readonly #begun = new Map<string, number>()
-  /** The last question of each sequence that is asked in turn. */
+  /** The latest pending request of each `to: 'all'` sequence. */
   readonly #turns = new Map<string, Promise<unknown>>()
 
-  /** `nonce`: a text that is used once. */
+  /** `nonce` returns a unique string. */
   constructor(groups: OrderingGroups, nonce: () => string) {
     this.#groups = groups
     this.#nonce = nonce
   }
 
-  /** Gives the message its place. `ERR_NO_QUORUM`, `ERR_NO_CONSENSUS`, whatever else `propose` rejects with. */
+  /** Assigns the message its number. Rejects with `ERR_NO_CONSENSUS` or any error of `propose`. */
   async take({ template, draft, voids }: Candidate): Promise<void> {
     const { attributes } = draft
     const { extra = {} } = draft
-    // A second life of the message asks for the same.
+    // The id is stable, so a restored message gets the same number.
     const id = `${attributes.source}\n${draft.idText}${voids === 0 ? '' : `\n${voids}`}`
     const sequence = await this.#next(template.group!, messageSequence(attributes, extra), id, template.timeout)
     draft.extra = { ...extra, sequence }
   }
 
-  /** The place of what goes to all members of a name: in the order of the calls. */
+  /** Obtains the number of a `to: 'all'` send. Requests are serialized to keep the call order. */
   forAll({ group, attributes }: Template, id: string | undefined, key: string, timeout: number): Promise<number> {
     const sequence = messageSequence(attributes, { key, series: 'all' })
     const unique = id === undefined ? this.#nonce() : `${attributes.source}\n${id}`
@@ -61,7 +62,7 @@ export class SequencerClient {
     return place
   }
 
-  /** A number of the sequence, the same for the same id. */
+  /** Idempotent for a given id. */
   async #next(group: string, sequence: string, id: string, timeout: number): Promise<number> {
     const client = this.#groups.find(group)
     if (client === undefined) throw new MeshError('ERR_NO_CONSENSUS', `the group ${group} is not open on this node`)
@@ -71,7 +72,7 @@ export class SequencerClient {
     return number
   }
 
-  /** Its place came too late. Whether it can have another: what goes to all has one for all of them. */
+  /** Clears a voided number. Returns false for a `to: 'all'` copy, whose shared number cannot change. */
   voided(draft: Draft): boolean {
     const { extra } = draft
     if (extra?.series === 'all') return false
@@ -79,7 +80,7 @@ export class SequencerClient {
     return true
   }
 
-  /** Before each transmission: says how far its sequence is known to be. */
+  /** Adds the sequence's known progress to the message. Call it before each transmission. */
   tell(draft: Draft): void {
     const { extra, attributes } = draft
     if (extra?.sequence === undefined) return
@@ -88,7 +89,6 @@ export class SequencerClient {
     if (known !== undefined) draft.extra = { ...extra, settled: Math.min(known, extra.sequence - 1) }
   }
 
-  /** It was acknowledged. */
   acknowledged({ attributes, extra }: Draft): void {
     if (extra?.sequence === undefined) return
     const line = queueKeyOf(attributes, extra)
@@ -96,7 +96,7 @@ export class SequencerClient {
   }
 }
 
-/** The one noted longest ago goes first. */
+/** Evicts the least recently updated entry. */
 function remember(numbers: Map<string, number>, name: string, number: number): void {
   numbers.delete(name)
   if (numbers.size >= REMEMBERED) numbers.delete(numbers.keys().next().value!)

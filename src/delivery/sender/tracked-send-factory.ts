@@ -9,7 +9,7 @@ export interface TrackedSendFactoryComponents extends Pick<SendingComponents, 'm
   readonly limits: { readonly durableTtl: number }
 }
 
-/** Makes consignments: of what an agent sends, and of what a former life or a letter has left. */
+/** Builds tracked sends from `send()` calls, stored records and dead letters. */
 export class TrackedSendFactory {
   readonly #components: TrackedSendFactoryComponents
   readonly #consignor: TrackedSendOwner
@@ -24,14 +24,14 @@ export class TrackedSendFactory {
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
     messageBuilder.encode(draft, data)
-    // What the caller changes later is not sent.
+    // Copy raw bytes, because the caller may modify them later.
     if (draft.data === data) draft.data = copyFrom(draft.data, 0)
     return this.#trackedSend(template, draft, links.turn.wall, overrides?.constraints)
   }
 
   /**
-   * One of a former life, or a letter that is sent again: `draft` in full, `accepted` in wall-clock ms. One that was `sent` may
-   * have been handled, which its receiver knows: it is asked although the time is up, and refuses what it has not handled.
+   * `accepted` is in wall-clock ms. A message that was `sent` gets another attempt even if expired: the receiver then
+   * either reports a duplicate or rejects it.
    */
   restore(template: Template, draft: Draft, accepted: number, sent = false): TrackedSend {
     const { key } = draft.extra ?? {}
@@ -41,7 +41,7 @@ export class TrackedSendFactory {
     return this.#trackedSend(template, draft, accepted, constraints, sent ? template.timeout : 0)
   }
 
-  /** `least`: ms that are left for it, whatever its deadline says. */
+  /** `least` is the minimum remaining lifetime in ms, regardless of the deadline. */
   #trackedSend(
     template: Template,
     draft: Draft,

@@ -1,3 +1,5 @@
+/** The sender's state for a message that is durable, deduplicated, keyed or has a caller-supplied id. */
+
 import { formatId } from '../../../protocols/envelope/id.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
@@ -15,7 +17,7 @@ import type { ScheduledSend } from '../core/send-scheduler.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
 import type { JobState } from './job-state.ts'
 
-/** Hears how a transmission ended: `error` undefined where it was acknowledged. */
+/** Receives the result of each transmission. `error` is undefined for an acknowledgement. */
 export interface TrackedSendOwner {
   settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined): void
   recognised(trackedSend: TrackedSend): void
@@ -67,7 +69,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   readonly expires: number
   readonly bytes: number
   readonly order: string | undefined
-  /** Undefined while it waits on disk. */
+  /** Undefined while the payload is only on disk. */
   draft: Draft | undefined
   destination: string
   admitted = false
@@ -90,43 +92,43 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   slot = -1
   place = -1
   failure: unknown
-  /** Its record in the store; `''` where it has none. */
+  /** Its key in the store, or `''`. */
   record = ''
-  /** Its record is on its way to disk, or there. */
+  /** Its first write has been submitted. */
   writing = false
-  /** Writes of its record that are on their way. */
+  /** Pending writes of its record. */
   writes = 0
   /** The record is on disk. */
   stored = false
   /** The deletion of the dead letter that it was, written together with its record. */
   replaces: readonly Change[] | undefined
-  /** It was a dead letter, so it was accepted once: it is delivered or a letter again. */
+  /** It was accepted earlier, as a replayed dead letter was, so any failure must produce a dead letter. */
   resent = false
-  /** What it is known by where its sender named it, and what it says: digests. */
+  /** Digests of its identity and content, if the caller supplied an id. */
   name: string | undefined
   content = ''
-  /** Whose number `claim` is. */
+  /** Its sequence number, and the peer whose sequence that is. */
   claim: Claim | undefined
   claimedAt = ''
-  /** The number that its record on disk has, and whose it is. */
+  /** The same, as stored on disk. */
   storedClaim: Claim | undefined
   storedAt = ''
-  /** It may have left under its number, in this life or in a former one. */
+  /** This or an earlier process may have sent it. */
   transmitted = false
-  /** The group by which the member knows what others have handled that the first transmission was for; `''` where none. */
+  /** The consensus group of its first receiver, or `''`. */
   coordinated = ''
-  /** How often its place in total order came too late. */
+  /** How often its total-order number was voided. */
   voids = 0
-  /** Its receiver had handled it before. */
+  /** The receiver reported a duplicate. */
   again = false
-  /** Its time was up, or nearly, when a former life left it: it is sent to learn whether it was handled. */
+  /** It was restored at or near its expiry, and is sent only to learn whether it was handled. */
   overdue = false
-  /** Who has it now, or had it last. */
+  /** The current or last receiver. */
   member: Member | undefined
-  /** Who had no room for it since it was last put off. */
+  /** The nodes that rejected it for capacity since the last backoff. */
   refusals: RefusedHosts | undefined
   peer = ''
-  /** Its place in the causal order, once it was sent to another host. */
+  /** Its position in causal order, once sent to another node. */
   mark: Mark | undefined
   way: SendPath
   began: number | undefined
@@ -137,7 +139,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   readonly #idMs: number
   #end: PromiseWithResolvers<Receipt> | undefined
   #receipt: PromiseWithResolvers<Receipt> | undefined
-  /** Its sender has its receipt: it is stored. */
+  /** The caller has its 'stored' receipt. */
   #told = false
 
   constructor(
@@ -164,7 +166,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
       constraints === undefined
         ? template.destination
         : destinationOf(template.name, constraints.peer, constraints.instance)
-    // Members that the sender named are apart: one that is away holds up no other's copy of what goes to all.
+    // Order is per destination, so one absent instance does not block the other copies of a `to: 'all'` send.
     this.order = constraints?.key === undefined ? undefined : `${this.destination}\0${constraints.key}`
   }
 
@@ -184,17 +186,17 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
     return this.state === 'settled'
   }
 
-  /** It goes to the host whose number it has, and to no other. */
+  /** The only node that it may be sent to, if restricted. */
   get pin(): string | undefined {
     return this.#stays && this.coordinated === '' ? this.claimedAt : undefined
   }
 
-  /** It goes to members that know by this group whether it was handled, and to no others. */
+  /** The consensus group that its receivers must belong to, if restricted. */
   get among(): string | undefined {
     return this.#stays && this.coordinated !== '' ? this.coordinated : undefined
   }
 
-  /** Whom an attempt may go to. */
+  /** The routing constraints for the next attempt. */
   get wanted(): RouteConstraints | undefined {
     const { pin, among, constraints } = this
     if (pin === undefined && among === undefined) return constraints
@@ -204,8 +206,6 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   get #stays(): boolean {
     return this.transmitted && this.claim !== undefined && this.template.delivery === 'exactly-once'
   }
-
-  // ---- what becomes of a transmission ------------------------------------------------------------------------------
 
   progress(running: boolean): Promise<unknown> | undefined {
     this.running = running
@@ -225,15 +225,13 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
     this.#consignor.settle(this, error, delay)
   }
 
-  // ---- what its sender hears: nobody, of a message of a former life ---------------------------------------------------
-
-  /** The end. Nobody has to look at it. */
+  /** The final outcome. Callers need not observe it, and restored messages have no caller. */
   get settled(): Promise<Receipt> {
     this.#end ??= Promise.withResolvers()
     return this.#end.promise
   }
 
-  /** That it is stored, where it is to be; else the end. */
+  /** Resolves when a durable message is stored, and otherwise with the final outcome. */
   get receipt(): Promise<Receipt> {
     const end = this.settled
     if (!this.template.durable) return end
@@ -250,7 +248,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
     receipt.resolve(new StoredReceipt(draft, attempts, claimedAt, this.#log, this.settled))
   }
 
-  /** It was sent before, and this is what comes of that. */
+  /** Adopts the result of an earlier send with the same id. */
   joined(receipt: Receipt): void {
     this.#end?.promise.catch(ignored)
     this.#end?.resolve(receipt.settled)
@@ -270,5 +268,5 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   }
 }
 
-/** Nobody has to look at how it ended. */
+/** Prevents an unhandled rejection. */
 function ignored(): void {}

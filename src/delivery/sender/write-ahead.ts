@@ -1,3 +1,5 @@
+/** Orders the disk writes of durable messages against their transmission. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
@@ -11,23 +13,22 @@ export interface WriteAheadComponents {
   outboxStore: OutboxStore
 }
 
-/** Whoever decides what comes of a record. */
 export interface WriteAheadOwner {
-  /** All that has to be on disk before it leaves is there. */
+  /** The message may be transmitted now. */
   carry(trackedSend: TrackedSend): void
   stored(writing: PendingWrite): void
-  /** `waits`: the attempt at the member that it has waits for it, and ends here where nobody is told. */
+  /** The write failed. If `writing.waits`, the owner must also end the attempt that waited for it. */
   unstored(writing: PendingWrite, error: unknown): void
 }
 
-/** A record on its way to disk, as it was when it was written. */
+/** A pending write, with the sequence number that it contains. */
 export class PendingWrite {
   readonly trackedSend: TrackedSend
   readonly claim: Claim | undefined
   readonly claimedAt: string
-  /** Its attempt may begin before it is on disk. */
+  /** The message may be sent before the write completes. */
   readonly early: boolean
-  /** An attempt waits for it. */
+  /** An attempt is waiting for this write. */
   waits = false
 
   constructor(trackedSend: TrackedSend, early: boolean) {
@@ -38,10 +39,10 @@ export class PendingWrite {
   }
 }
 
-/** What reaches the disk together. */
+/** Writes that share one sync. */
 class Group {
   readonly written: Promise<void>
-  /** Resolves when its end was told, whichever it was. */
+  /** Resolves once the result has been reported, whether success or failure. */
   readonly ended: Promise<void>
   readonly writings: PendingWrite[] = []
   readonly reservations: Reservation[] = []
@@ -56,21 +57,22 @@ class Group {
 }
 
 /**
- * Puts the records of messages on disk and lets the messages leave, in the order of the writes: after their records, or,
- * what is sent at least once, beside its first, so that disk and network take their time together.
+ * Releases messages in write order, normally once they are stored. The first attempt of an at-least-once message is
+ * sent alongside its write, so disk and network latency overlap.
  *
- * Why that keeps every promise: its sender is told 'stored' when it is, as before. A crash before that leaves a message that
- * may have been delivered and that this node does not know: it is not sent again, and since its number lies below a bound
- * that was on disk before it left, no other message ever has it. A write that fails refuses a message that may have been
- * delivered, as a time-out does. So what is exactly-once, was named by its sender or was a letter waits for its record, and
- * so does every attempt after the first (`ended`): a record on disk must not name a number that was given up.
+ * This is safe because the caller gets 'stored' only after the write. An earlier crash leaves a message that may have
+ * been delivered but is never resent, and its reserved number is never reused. A failed write rejects a message that
+ * may have been delivered, as a timeout does.
+ *
+ * Exactly-once messages, messages with a caller-supplied id and replays always wait for their record. So do retries
+ * (`ended`), because a stored record must not name a released number.
  */
 export class WriteAhead {
   readonly #components: WriteAheadComponents
   readonly #owner: WriteAheadOwner
-  /** On their way, oldest first. */
+  /** Pending groups, oldest first. */
   readonly #groups: Group[] = []
-  /** Writings that an attempt waits for. */
+  /** The number of writes that an attempt waits for. */
   #waiting = 0
   /** New messages that wait for the store to look for room on a full disk. */
   #held: Group | undefined
@@ -80,7 +82,7 @@ export class WriteAhead {
     this.#owner = owner
   }
 
-  /** Puts it on disk as it is now. Its draft must be here. */
+  /** Stores the message's current state. Its draft must be in memory. */
   write(trackedSend: TrackedSend): PendingWrite {
     const held = isIntake(trackedSend) && (this.#held !== undefined || this.#components.store().full === true)
     const writing = new PendingWrite(trackedSend, !held && !trackedSend.writing && mayLeaveEarly(trackedSend))
@@ -91,7 +93,7 @@ export class WriteAhead {
     return writing
   }
 
-  /** The same, and then the attempt at the member that it has. */
+  /** Stores the message and transmits it as early as is safe. */
   send(trackedSend: TrackedSend): void {
     const writing = this.write(trackedSend)
     if (this.#waiting === 0 && this.#mayPrecede(writing)) {
@@ -130,13 +132,13 @@ export class WriteAhead {
     const reservation = claim === undefined ? undefined : numbers.reserve(claimedAt, changes)
     const written = store().write(changes, trackedSend.stored ? 'drain' : isIntake(trackedSend) ? 'intake' : 'normal')
     let group = this.#groups.at(-1)
-    // What shares an fdatasync shares its promise: nothing is made for each message.
+    // Writes in one fdatasync share a promise, so no promise is allocated per message.
     if (group?.written !== written) this.#groups.push((group = new Group(written, this.#tell)))
     if (reservation !== undefined) group.reservations.push(reservation)
     return group
   }
 
-  /** Resolves when it was told of all that is on its way. */
+  /** Resolves once all pending writes have been reported. */
   ended(): Promise<void> | undefined {
     return (this.#held ?? this.#groups.at(-1))?.ended
   }
@@ -164,7 +166,7 @@ export class WriteAhead {
     this.#advance()
   }
 
-  /** What waits only for its number, or for those before it, goes on. */
+  /** Releases early messages that waited only for their reservation or their predecessors. */
   #advance(): void {
     for (const { writings } of this.#groups) {
       for (const writing of writings) {

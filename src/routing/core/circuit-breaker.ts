@@ -1,17 +1,19 @@
+/** The circuit breaker for one agent name on one node. */
+
 import type { Random, Sink } from '../../base/core/machine.ts'
 import type { CircuitSettings } from './settings.ts'
 
 export type CircuitState = 'closed' | 'open' | 'half-open'
 
-/** What `node.events()` tells of a target: one agent name on one node. */
+/** A state change of the circuit breaker for `agent` on `peer`. */
 export type CircuitEvent =
   | { kind: 'circuit-opened'; peer: string; agent: string; failures: number; coolDown: number }
   | { kind: 'circuit-half-opened'; peer: string; agent: string }
   | { kind: 'circuit-closed'; peer: string; agent: string }
 
 /**
- * A circuit breaker (Nygard, "Release It!", 2007) that begins with the first failure: a target that never failed has none,
- * so success costs healthy targets nothing. Time is monotonic ms and never goes back.
+ * Circuit breaker (Nygard, "Release It!", 2007). It is created at a target's first failure, so healthy targets cost
+ * nothing. Times are monotonic ms.
  */
 export class CircuitBreaker {
   readonly peer: string
@@ -31,12 +33,12 @@ export class CircuitBreaker {
   #probesSent = 0
   #probesAnswered = 0
   #probeDeadline = 0
-  /** Of the last failure. */
+  /** The cause of the last failure. */
   #cause: unknown
-  /** Monotonic ms when it was last probed: of failures that began before nothing is concluded. */
+  /** When the last probe started. Failures of earlier calls are ignored. */
   probedAt: number
 
-  /** `probedAt`: of the target's former circuit. */
+  /** `probedAt` carries over from the target's previous breaker. */
   constructor(
     peer: string,
     agent: string,
@@ -53,25 +55,25 @@ export class CircuitBreaker {
     this.#events = events
   }
 
-  /** True when nothing is left to remember: closed, and a whole window without a failure. */
+  /** Whether the breaker can be discarded: it is closed, and a whole window had no failure. */
   get forgettable(): boolean {
     return this.state === 'closed' && this.#calls === this.#settings.window && this.#outcomes === 0
   }
 
-  /** Whether a call may go now. Changes nothing. */
+  /** Whether a call is allowed now. Has no side effects. */
   admits(now: number): boolean {
     if (this.state === 'closed') return true
     if (this.state === 'open') return now >= this.retryAt
     return this.#probesSent < this.#settings.probes || now >= this.#probeDeadline
   }
 
-  /** ms until a probe may go; 0 where one may or is on its way. Undefined while closed. */
+  /** The remaining cool-down in ms, or 0 if a probe is allowed or in flight. Undefined while closed. */
   rest(now: number): number | undefined {
     if (this.state === 'closed') return undefined
     return this.state === 'open' ? Math.max(0, this.retryAt - now) : 0
   }
 
-  /** A call that was admitted goes: while not closed it is a probe. */
+  /** Records an admitted call, which is a probe unless the circuit is closed. */
   enter(now: number): void {
     if (this.state === 'closed') return
     if (this.state === 'open') {
@@ -87,7 +89,7 @@ export class CircuitBreaker {
   }
 
   succeeded(): void {
-    // An answer to a call made before the circuit opened says nothing about now.
+    // Ignore late replies to calls made before the circuit opened.
     if (this.state === 'open') return
     if (this.state === 'half-open') {
       if (++this.#probesAnswered >= this.#settings.probes) this.#close()
@@ -97,7 +99,7 @@ export class CircuitBreaker {
     this.#record(0)
   }
 
-  /** `began`: when the call did. `cause`: what befell many calls at once, as a link that breaks does, has failed once. */
+  /** `began` is the call's start. Failures with the same `cause`, such as one broken link, count once. */
   failed(now: number, began = now, cause?: unknown): void {
     if (this.state === 'open' || began < this.probedAt || (cause !== undefined && cause === this.#cause)) return
     this.#cause = cause
@@ -112,7 +114,7 @@ export class CircuitBreaker {
     if (this.#failuresInARow >= consecutiveFailures || tooMany) this.#open(now)
   }
 
-  /** The call ended and says nothing: a probe's slot is free again. */
+  /** The call ended inconclusively, so its probe slot is freed. */
   abandoned(): void {
     if (this.state === 'half-open' && this.#probesSent > this.#probesAnswered) this.#probesSent--
   }
@@ -127,7 +129,7 @@ export class CircuitBreaker {
     this.#events.push({ kind: 'circuit-opened', peer: this.peer, agent: this.agent, failures, coolDown: jittered })
   }
 
-  /** The number of openings stays, so that a target which flaps cools down longer each time. */
+  /** Keeps the count of openings, so a flapping target cools down longer each time. */
   #close(): void {
     this.state = 'closed'
     this.#outcomes = this.#calls = this.#failuresInARow = 0

@@ -1,3 +1,5 @@
+/** Explains the router's choice among the instances of an agent. */
+
 import { TIER_NAMES } from '../../base/core/locality.ts'
 import type { Member, TargetGroup } from './target-group.ts'
 
@@ -6,7 +8,7 @@ export interface CandidateExplanation {
   instance: string
   /** 'same node', 'same zone', 'same region', 'elsewhere'. */
   tier: string
-  /** Measured, in ms; undefined where never measured. */
+  /** The measured round-trip time in ms, if any. */
   rtt: number | undefined
   load: number
   inFlight: number
@@ -18,13 +20,13 @@ export interface CandidateExplanation {
 
 export interface RoutingExplanation {
   chosen: { peer: string; instance: string } | undefined
-  /** The group by which the chosen one knows what others of it have handled. */
+  /** The consensus group of the chosen instance, if it is coordinated. */
   coordinated: string | undefined
   /** Nearest first. */
   candidates: CandidateExplanation[]
 }
 
-/** Why `chosen`, and why not the others. `keyed` says that the key decided, not cost. */
+/** Gives a reason for each candidate. `keyed` means that the key decided, not the cost. */
 export function explainChoice(
   group: TargetGroup,
   chosen: Member | undefined,
@@ -58,16 +60,14 @@ function reason(group: TargetGroup, member: Member, chosen: Member | undefined, 
   const tier = TIER_NAMES[place.tier]
   if (circuit !== undefined && !circuit.admits(now)) {
     const wait = Math.max(0, Math.ceil(circuit.retryAt - now))
-    return circuit.state === 'open'
-      ? `circuit open for another ${wait} ms`
-      : 'circuit half open, its probes are under way'
+    return circuit.state === 'open' ? `circuit open for another ${wait} ms` : 'circuit half open, probes in flight'
   }
   if (keyed) return member === chosen ? 'owns the key' : 'another member owns the key'
   if (member === chosen) return group.busy(member) ? `${tier}, cheapest of busy ones` : `${tier}, nearest that is free`
-  if (chosen === undefined) return 'not asked for'
+  if (chosen === undefined) return 'does not match the target'
   const nearer = chosen.target.place.tier
   if (place.tier > nearer) return `farther away than the chosen one (${TIER_NAMES[nearer]})`
   if (group.busy(member)) return `${tier}, busy`
-  if (place.tier < nearer) return `${tier}, not asked for`
+  if (place.tier < nearer) return `${tier}, does not match the target`
   return group.cost(member) > group.cost(chosen) ? `${tier}, costs more` : `${tier}, not drawn this time`
 }

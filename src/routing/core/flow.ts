@@ -1,15 +1,17 @@
+/** Concurrency limits and wait queues for each message type of an agent. */
+
 import { OrderMark } from './order-mark.ts'
 import { Throttle, type ThrottleSettings } from './throttle.ts'
 import { type Waiter, WaitQueue } from './wait-queue.ts'
 
-/** Types told apart at the members of one name; all others together are one more. A guess, above any agent's handlers. */
+/** Types tracked separately per agent name. Further types share one flow. */
 const MAX = 64
 
-/** The calls of one type to the members of a name. Each type has a handler and a queue of its own, so none waits for another. */
+/** The calls of one type to one agent name. Each type has its own handler queue, so types must not block each other. */
 export class Flow {
   /** Below `MAX`, or that. */
   readonly index: number
-  /** Whoever takes any member. */
+  /** Callers that accept any instance. */
   readonly line = new WaitQueue()
   #tickets = 0
 
@@ -17,30 +19,33 @@ export class Flow {
     this.index = index
   }
 
-  /** `at`: only for room there. */
+  /** With `at`, waits for a slot at that target only. */
   wait(at: TargetFlow | undefined, resume: () => void, late: boolean): Waiter {
     const line = at === undefined ? this.line : at.line
     return line.wait(++this.#tickets, resume, late)
   }
 }
 
-/** Does it when all that goes on now is done, and before anything else happens. */
+/** Runs a callback after the current synchronous work, like `queueMicrotask`. */
 export type Defer = (deed: () => void) => void
 
-/** A flow at one of the targets. */
+/** A flow's state at one target. */
 export class TargetFlow {
   readonly throttle: Throttle
   readonly order = new OrderMark()
-  /** Whoever takes none but a member there. */
+  /** Callers that need this target. */
   readonly line = new WaitQueue()
-  /** Those there is room for are about to be called. */
+  /** A wake-up is already scheduled. */
   #calling = false
 
   constructor(settings: ThrottleSettings) {
     this.throttle = new Throttle(settings)
   }
 
-  /** Calls those there is room for. Until then they stay in line, so that nobody who chooses meanwhile overtakes them. */
+  /**
+   * Schedules a wake-up for as many waiters as there are slots. They stay queued until then, so new callers cannot
+   * overtake.
+   */
   call({ line: any }: Flow, now: number, defer: Defer): void {
     if (this.#calling || this.line.length + any.length === 0) return
     this.#calling = true
@@ -52,25 +57,25 @@ export class TargetFlow {
 
   #call(any: WaitQueue, now: number): void {
     const own = this.line
-    // Each once: whoever finds no room waits again.
+    // Wake each waiter at most once, because one that finds no slot queues again.
     for (let left = own.length + any.length; left > 0 && this.#hasRoom(own.expected(now) + any.expected(now)); left--) {
       if (own.first < any.first) own.call(now)
       else any.call(now)
     }
   }
 
-  /** With nothing under way nobody would be called later. */
+  /** With no calls in flight, no completion would wake the waiters later. */
   #hasRoom(expected: number): boolean {
     const { limit, inFlight } = this.throttle
     return inFlight === 0 || inFlight + expected < limit
   }
 }
 
-/** The flows to the members of one name. */
+/** The flows of one agent name, by type. */
 export class Flows {
   readonly #flows = new Map<string, Flow>()
   #rest: Flow | undefined
-  /** The last one asked for: mostly it is the next. */
+  /** Caches the last lookup. */
   #type: string | undefined
   #flow: Flow | undefined
 

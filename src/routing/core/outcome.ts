@@ -1,18 +1,17 @@
-/** Codes that say the target, or the way to it, is in trouble. */
+/** Classifies the result of a call for circuit breakers and concurrency limits. */
+
+/** The target or the path to it is failing. */
 const TROUBLE = new Set(['ERR_TIMEOUT', 'ERR_PEER_UNREACHABLE', 'ERR_LINK_CLOSED', 'ERR_HTTP'])
-/** Codes by which a target that is well says that it has enough to do. */
+/** The target is healthy but at capacity. */
 const ENOUGH = new Set(['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_OVERLOADED'])
 
 /**
- * What a call says about its target. 'refused': it has too much to do, which asks its callers for less and not for
- * none, so it opens no circuit. 'neutral' says nothing: the caller gave up, or asked for what nobody there handles.
+ * 'refused' lowers the concurrency limit but never opens a circuit. 'neutral' has no effect: for example, the caller
+ * cancelled or there was no handler.
  */
 export type CallOutcome = 'success' | 'failure' | 'refused' | 'neutral'
 
-/**
- * What a call that ended with this error code says about its target. What a handler threw is an answer whatever its code
- * is, an application's own codes and plain errors included: it speaks of what the handler met, not of the way to it.
- */
+/** An error thrown by the handler counts as success, whatever its code, because the target was reached and answered. */
 export function outcomeOf(code: string | undefined, thrown = false): CallOutcome {
   if (code === undefined || thrown || code === 'ERR_HANDLER') return 'success'
   if (TROUBLE.has(code)) return 'failure'

@@ -1,8 +1,8 @@
 import type { Random } from '../../base/core/machine.ts'
 
 /**
- * Small integers at random, without the number box that a call through `Random` allocates each time: xorshift32
- * (Marsaglia, "Xorshift RNGs", 2003), seeded once from it. Good for choosing members, for nothing secret.
+ * Fast random integers for load balancing: xorshift32 (Marsaglia, "Xorshift RNGs", 2003), seeded once from `Random`. It
+ * avoids the boxed number that each call of `Random` allocates. Not cryptographic.
  */
 export class RandomIntegers {
   #state: number

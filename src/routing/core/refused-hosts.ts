@@ -1,20 +1,22 @@
+/** Tracks the nodes that rejected one message for lack of capacity. */
+
 import { fits, only, type RouteConstraints } from './route-constraints.ts'
 import { admits, type Member } from './target-group.ts'
 
 /**
- * Hosts that may refuse one message before its sender backs off: where all of a large group is full it is asked no more of it. 16: a
- * guess; with half of them full one message in 65,536 finds nobody.
+ * Nodes tried before backing off, so a full pool is not swept. If half the nodes are full, 1 message in 65,536 gets
+ * this far.
  */
 const MAX = 16
 
 /**
- * The hosts that had no room for a message or a request. It is tried elsewhere at once while there is somebody who has room and has not
- * refused it, and by its sender's strategy afterwards. No host is asked twice in between, so that ends.
+ * A rejected message is retried at once on a node that has capacity and has not rejected it. No node is tried twice, so
+ * this ends, and the normal retry strategy takes over.
  */
 export class RefusedHosts {
   readonly #hosts = new Set<string>()
 
-  /** Its attempt at `member` was refused. Whether another is worth something at once. `now`: monotonic ms. */
+  /** Records a rejection. Returns whether another node is worth trying at once. */
   add({ target }: Member, type: string, now: number, constraints: RouteConstraints | undefined): boolean {
     const { place, group } = target
     if (this.#hosts.has(place.peer)) return false
@@ -34,7 +36,7 @@ export class RefusedHosts {
     return false
   }
 
-  /** The wish of the next attempt: those who refused it come last. */
+  /** Constraints for the next attempt that put the rejecting nodes last. */
   narrow(constraints: RouteConstraints | undefined): RouteConstraints {
     const full = constraints?.full
     return { ...constraints, full: (peer) => this.#hosts.has(peer) || full?.(peer) === true }

@@ -1,25 +1,24 @@
 import type { Flow } from './flow.ts'
 import { type Avoided, admits, type Member, type Target, type TargetGroup } from './target-group.ts'
 
-/** What narrows a choice. */
+/** Constraints on the router's choice of an instance. This module applies them to a group. */
 export interface RouteConstraints {
   /** Messages with one key go to one member. */
   key?: string | undefined
   peer?: string | undefined
   instance?: string | undefined
-  /** Only a member that knows by that group what others of it have handled. */
+  /** Only members coordinated by this consensus group. */
   coordinated?: string | undefined
-  /** It waits for no room: what is under way there already is behind it. */
+  /** Bypasses the concurrency limit, because the message overtakes the receiver's queue. */
   urgent?: boolean | undefined
   /** The member that just failed: another one is tried first. */
   avoid?: Member | undefined
-  /** Whether the host takes no more of it now: others are tried first, the one that just failed last. */
+  /** Whether a node is at capacity. Such nodes are tried after the others, but before `avoid`. */
   full?: ((peer: string) => boolean) | undefined
 }
 
 /**
- * Whoever takes it, of those who may be called now; undefined where that is nobody. `flow`: of a call that is answered, which
- * has its turn after those who wait for room wherever the wish leaves it to go.
+ * Chooses an available member, if any. With `flow`, the call must not overtake callers that wait for the same targets.
  */
 export function choose(
   group: TargetGroup,
@@ -58,7 +57,7 @@ function pick(
   return member !== undefined && fits(member, constraints) ? member : undefined
 }
 
-/** The one target that the wish leaves; undefined where it leaves any, or none that is known. */
+/** The only target that satisfies the constraints. Undefined if several can, or it is unknown. */
 export function only(group: TargetGroup, constraints: RouteConstraints): Target | undefined {
   if (constraints.instance !== undefined) {
     for (const member of group.members()) if (fits(member, constraints)) return member.target
@@ -68,7 +67,7 @@ export function only(group: TargetGroup, constraints: RouteConstraints): Target 
   return constraints.key === undefined ? undefined : group.owner(constraints.key)?.target
 }
 
-/** Whether the member is one that was asked for by its host, its instance or its group of hosts. */
+/** Whether the member matches the required peer, instance and consensus group. */
 export function fits({ instance, target, coordinated }: Member, constraints: RouteConstraints | undefined): boolean {
   if (constraints?.instance !== undefined && instance !== constraints.instance) return false
   if (constraints?.coordinated !== undefined && coordinated !== constraints.coordinated) return false

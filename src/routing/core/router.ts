@@ -1,3 +1,5 @@
+/** The routing table: chooses the agent instance for each message. */
+
 import { type Locality, type Location, tierOf } from '../../base/core/locality.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
 import { CircuitBreaker, type CircuitEvent } from './circuit-breaker.ts'
@@ -13,15 +15,15 @@ import type { Waiter, WaitQueue } from './wait-queue.ts'
 export interface RouterOptions {
   self: Location
   random: Random
-  /** Takes the transitions of circuits. */
+  /** Receives circuit state changes. */
   events: Sink<CircuitEvent>
   defer: Defer
   settings?: Partial<RoutingSettings>
 }
 
 /**
- * Which member of a group takes the next message. Told by its owner who is where (`place`, `add`, `remove`), how calls
- * went (`began`, `ended`), and what time it is (monotonic ms).
+ * Pure state. The owner reports topology (`place`, `add`, `remove`) and calls (`began`, `ended`), and passes the time
+ * in monotonic ms.
  *
  * @example
  * const router = new Router({ self, random, events, defer: queueMicrotask })
@@ -39,12 +41,12 @@ export class Router {
   readonly #events: Sink<CircuitEvent>
   readonly #defer: Defer
   readonly #places = new Map<string, Locality>()
-  /** Targets on each node that only `add` told of: its place goes with the last of them. */
+  /** Target counts of nodes known only through `add`. Such a node is forgotten with its last target. */
   readonly #assumed = new Map<string, number>()
   readonly #groups = new Map<string, TargetGroup>()
-  /** Targets that have a circuit, the one longest without a failure first. At most `maxCircuits`. */
+  /** Targets that have a circuit breaker, least recently failed first. At most `maxCircuits`. */
   readonly troubled = new Set<Target>()
-  /** When somebody was last chosen. */
+  /** The time of the last `choose`. */
   #now = 0
 
   constructor(options: RouterOptions) {
@@ -57,7 +59,7 @@ export class Router {
     this.place(options.self)
   }
 
-  /** The node at that location, remembered where new. Write `rtt` and `load` on it as they are measured. */
+  /** Adds or updates a node. Write measurements to the result's `rtt` and `load`. */
   place(location: Location): Locality {
     this.#assumed.delete(location.peer)
     const known = this.#places.get(location.peer)
@@ -78,8 +80,8 @@ export class Router {
   }
 
   /**
-   * A node that is unknown stands elsewhere until `place` says more. One that is not `listed` is there for whoever names its
-   * host, and for nobody else.
+   * An unknown node is in the farthest tier until `place` is called. An unlisted member is chosen only when its node is
+   * named.
    */
   add(name: string, peer: string, instance: string, coordinated?: string, listed = true): Member {
     let place = this.#places.get(peer)
@@ -93,7 +95,7 @@ export class Router {
     const known = group.targets.has(peer)
     if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
     const member = group.add(place, instance, coordinated, listed)
-    // There is room that nobody's end tells of.
+    // A new target adds capacity, and no completion would wake the waiters.
     if (!known) this.#callAll(group.flows.all())
     return member
   }
@@ -115,7 +117,7 @@ export class Router {
     if (peer !== this.#self.peer) this.#places.delete(peer)
   }
 
-  /** Nodes remembered, our own included: for proving that nothing leaks. */
+  /** The number of known nodes, including this one, for leak tests. */
   get places(): number {
     return this.#places.size
   }
@@ -129,10 +131,11 @@ export class Router {
   }
 
   /**
-   * The member that takes the next message; undefined where nobody of that name is known (`has` is false then), where
-   * nobody fits the wish, where all circuits are open, or where as much is under way as they answer in time (`throttled` tells,
-   * `wait` waits for room). A choice counts as a probe of a circuit that is half open. `type`: of a call that `began` and
-   * `ended` are told of; undefined where nobody answers, which weighs on nobody.
+   * Chooses a member. Returns undefined if the name is unknown, no member matches, all circuits are open or all are at
+   * their concurrency limit (see `throttled` and `wait`). A choice counts as a probe of a half-open circuit.
+   *
+   * Pass `type` for calls reported through `began` and `ended`. Omit it for unacknowledged messages, which are not
+   * limited.
    */
   choose(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): Member | undefined {
     const group = this.#groups.get(name)
@@ -143,7 +146,7 @@ export class Router {
     return member
   }
 
-  /** What `choose` would say now, and why. Changes nothing but the dice. */
+  /** Explains what `choose` would return. Its only side effect is to advance the random generator. */
   explain(name: string, now: number, constraints?: RouteConstraints): RoutingExplanation {
     const group = this.#groups.get(name)
     if (group === undefined) return { chosen: undefined, coordinated: undefined, candidates: [] }
@@ -151,20 +154,23 @@ export class Router {
     return explainChoice(group, chosen, now, this.settings.penalties, constraints?.key !== undefined)
   }
 
-  /** A call that will be answered is on its way: until `ended` it weighs on the member. */
+  /** Counts a call as in flight until `ended`. */
   began(member: Member, type: string): void {
     member.inFlight++
     const { target } = member
     flowAt(target, target.group.flows.of(type), this.settings).throttle.began(this.#now)
   }
 
-  /** The first of many replies: how long they go on says nothing of a queue. `ended` is told of no type then. */
+  /**
+   * Frees a stream's slot at its first reply, because its length does not indicate queueing. Call `ended` without a
+   * type later.
+   */
   answered(member: Member, type: string, now: number): void {
     this.#released(member.target, type, 'success', now)
     this.report(member, 'success', now)
   }
 
-  /** `began`: monotonic ms when the call did. `cause`: the error, which calls that ended together may share. */
+  /** `began` is the call's start. `cause` is its error, which calls that failed together may share. */
   ended(
     member: Member,
     type: string | undefined,
@@ -191,11 +197,11 @@ export class Router {
     }
   }
 
-  /** Whether somebody who fits the wish could be called, but for what is under way there or waits to be. */
+  /** After a failed `choose`: whether only the concurrency limit or earlier waiters prevent the call. */
   throttled(name: string, type: string | undefined, now: number, constraints?: RouteConstraints): boolean {
     const group = this.#groups.get(name)
     if (group === undefined || type === undefined || constraints?.urgent) return false
-    // Others that may be called are no use to whoever takes one alone: nothing is under way there, so nobody would call.
+    // Check only the required target. If its circuit is open, no completion would ever wake the caller.
     const target = constraints && only(group, constraints)
     if (target !== undefined) return admits(target, now, undefined)
     for (const member of group.members()) {
@@ -205,8 +211,8 @@ export class Router {
   }
 
   /**
-   * ms until the first of those who fit the wish may be probed whose circuits keep calls back; 0 while one is being probed. Undefined
-   * where no circuit does.
+   * The shortest remaining cool-down among matching members in ms, or 0 during a probe. Undefined if all circuits are
+   * closed.
    */
   coolDown(name: string, now: number, constraints?: RouteConstraints): number | undefined {
     const group = this.#groups.get(name)
@@ -222,8 +228,8 @@ export class Router {
   }
 
   /**
-   * Calls back when there may be room for a call of that type: then somebody is to be chosen again, at once, or soon where whoever
-   * waits is `late`: others may take its place then. Undefined where nobody has the name. Whoever gives up leaves.
+   * Calls `resume` when a slot may be free. The caller must then `choose` synchronously or, with `late`, soon after, at
+   * the risk of losing the slot. To cancel, call `leave` on the result. Returns undefined if the name is unknown.
    */
   wait(
     name: string,
@@ -239,12 +245,12 @@ export class Router {
     return flow.wait(target && flowAt(target, flow, this.settings), resume, late)
   }
 
-  /** The member was chosen, and nobody will say how it went (nobody answers, or nothing was sent): that probed no circuit. */
+  /** Frees the probe slot of a choice that will have no outcome, because nothing was sent or no answer is expected. */
   unanswered(member: Member): void {
     member.target.circuit?.abandoned()
   }
 
-  /** How a call went that was not counted by `began`. */
+  /** Reports an outcome to the circuit breaker only. */
   report(member: Member, outcome: CallOutcome, now: number, began?: number, cause?: unknown): void {
     const { target } = member
     if (outcome === 'failure') {
@@ -259,7 +265,7 @@ export class Router {
   }
 
   #failed(target: Target, now: number, began: number | undefined, cause: unknown): void {
-    // What ends after its target is gone must not bring back a circuit that nobody would remove.
+    // A late failure must not create a breaker for a removed target, because it would leak.
     if (this.#groups.get(target.agent)?.targets.get(target.place.peer) !== target) return
     this.troubled.delete(target)
     if (this.troubled.size >= this.settings.maxCircuits) this.#forget(this.troubled.values().next().value!)
@@ -277,7 +283,7 @@ export class Router {
     target.circuit.failed(now, began, cause)
   }
 
-  /** A target's last member went. */
+  /** Cleans up after a target's last member was removed. */
   #gone(target: Target): void {
     this.troubled.delete(target)
     this.#callAll(target.flows)
@@ -298,7 +304,7 @@ export class Router {
     this.troubled.delete(target)
   }
 
-  /** A node that moved to another zone: its members change tier. */
+  /** Moves a node's members to another tier after its region or zone changed. */
   #resettle(from: Locality, to: Locality): void {
     for (const group of [...this.#groups.values()]) {
       const target = group.targets.get(from.peer)
@@ -310,5 +316,5 @@ export class Router {
   }
 }
 
-/** What the end of a call says of how much its target can take. */
+/** Maps a call's outcome to a sample for the concurrency limiter. */
 const HOW = { success: 'answered', failure: 'overloaded', refused: 'overloaded', neutral: 'unknown' } as const

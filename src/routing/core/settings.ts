@@ -1,41 +1,43 @@
+/** Tuning parameters of the router and its circuit breakers. */
+
 import { THROTTLE_DEFAULTS, type ThrottleSettings } from './throttle.ts'
 
 export interface CircuitSettings {
-  /** Failures in a row that open a circuit. 5: Envoy's `consecutive_5xx`. */
+  /** Consecutive failures that open a circuit. The default follows Envoy's `consecutive_5xx`. */
   consecutiveFailures: number
-  /** Calls that the failure rate looks back on, at most 32 (they are bits of one integer). 20: a guess. */
+  /** The number of recent calls in the failure rate. At most 32, because they are bits of one integer. */
   window: number
-  /** Calls that the window must hold before its rate counts. 10: a guess. */
+  /** The minimum number of calls before the failure rate applies. */
   minimumCalls: number
-  /** Share of failures in the window that opens a circuit. 0.5: resilience4j's default. */
+  /** The failure rate that opens a circuit. The default follows resilience4j. */
   failureRate: number
-  /** ms before the first probe, before jitter of half of it. 1,000: a guess. */
+  /** The delay before the first probe, in ms. Jitter shortens it by up to half. */
   coolDown: number
-  /** ms that the cool-down grows to, doubling with each opening. 30,000: a guess. */
+  /** The cool-down doubles with each opening, up to this many ms. */
   maxCoolDown: number
-  /** Calls let through while half open, and successes that close the circuit. 1: Nygard, "Release It!". */
+  /** The calls allowed while half open, all of which must succeed to close the circuit. */
   probes: number
-  /** ms after which a probe that nobody reported on no longer holds its slot. 10,000: twice the request timeout. */
+  /** An unreported probe frees its slot after this many ms, twice the default request timeout. */
   probeTimeout: number
 }
 
 export interface RoutingSettings {
-  /** ms that a member must be better by to be worth leaving the tier for; one for each tier. Guesses, of the order of what a hop costs. */
+  /** The cost in ms added for each tier, roughly that of the extra hop. */
   penalties: readonly [sameNode: number, sameZone: number, sameRegion: number, elsewhere: number]
-  /** Round trip in ms assumed until one is measured, one for each tier. Guesses. */
+  /** The round-trip time in ms assumed for each tier until it is measured. */
   assumedRtt: readonly [sameNode: number, sameZone: number, sameRegion: number, elsewhere: number]
-  /** ms that a member is taken to need for one call, so that calls in flight weigh something. 1: a guess. */
+  /** The assumed time per call in ms, so that calls in flight have a cost even at zero latency. */
   serviceTime: number
-  /** A member at this load or above is busy. 0.8: where an M/M/1 queue is four deep. */
+  /** A member is busy from this load on. At 0.8, an M/M/1 queue is four deep. */
   busyLoad: number
-  /** A member with as many calls of ours in flight is busy. 256: a guess, about what saturates one event loop. */
+  /** A member is also busy with this many of this node's calls in flight, about what saturates an event loop. */
   busyInFlight: number
-  /** Two costs within this share of each other are equal: jitter in a round trip must not starve a member. 0.25: a guess. */
+  /** Costs within this fraction count as equal, so round-trip jitter cannot starve a member. */
   tolerance: number
   circuit: CircuitSettings
-  /** How many calls may be under way to one agent's name on one node. */
+  /** The adaptive concurrency limit. */
   throttle: ThrottleSettings
-  /** Circuits remembered at most; the one longest without trouble goes first. Only targets that failed lately have one. */
+  /** Maximum circuit breakers kept. The least recently failed is evicted first. */
   maxCircuits: number
 }
 

@@ -1,3 +1,5 @@
+/** The instances of one agent name, and the load balancing among them. */
+
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 import type { Locality, Tier } from '../../base/core/locality.ts'
 import type { CircuitBreaker } from './circuit-breaker.ts'
@@ -5,17 +7,17 @@ import { type Flow, Flows, TargetFlow } from './flow.ts'
 import type { RandomIntegers } from './random-integers.ts'
 import type { RoutingSettings } from './settings.ts'
 
-/** An agent's name on one node: what a circuit guards. */
+/** An agent name on one node. Circuit breakers and concurrency limits apply per target. */
 export interface Target {
   readonly agent: string
   readonly place: Locality
   readonly members: Member[]
-  /** Undefined while nothing failed lately. */
+  /** Undefined unless a call failed recently. */
   circuit: CircuitBreaker | undefined
-  /** When the last circuit that it had was probed, monotonic ms. */
+  /** When its previous breaker was last probed, in monotonic ms. */
   probedAt: number | undefined
   readonly group: TargetGroup
-  /** By the index of the flow: how many calls may be under way; undefined before the first. */
+  /** Indexed by flow, and created on first use. */
   readonly flows: (TargetFlow | undefined)[]
 }
 
@@ -24,25 +26,24 @@ export interface Member {
   readonly instance: string
   readonly target: Target
   readonly hash: number
-  /** The group of hosts by which it knows what any of its members that say so too has handled; undefined: by none. */
+  /** The consensus group that holds its delivery log, if it is coordinated. */
   readonly coordinated: string | undefined
-  /** False: only whoever names its host is given it. */
+  /** If false, it is chosen only when the sender names its node. */
   readonly listed: boolean
-  /** Calls of this node that it has not answered yet. */
+  /** This node's unanswered calls to it. */
   inFlight: number
 }
 
-/** Says whom not to choose. */
+/** Returns true for members that must not be chosen. */
 export type Avoided = (member: Member) => boolean
 
 /**
- * The members of one name, sorted by tier. `pick` allocates nothing.
+ * Members are kept by locality tier, and `pick` does not allocate.
  *
- * The rule: in each tier, nearest first, two members drawn at random are compared and the cheaper stands for the tier
- * (Mitzenmacher, "The Power of Two Choices in Randomized Load Balancing", 2001); costs that are nearly equal go by the
- * draw, so equal members share evenly. The first tier whose member is not busy ends the search: topology comes first.
- * Where every member so far is busy, the lowest cost plus tier penalty wins: a saturated near one loses to an idle far
- * one. Members whose circuit is open are never drawn.
+ * Each tier, nearest first, proposes the cheaper of two random members (Mitzenmacher, "The Power of Two Choices in
+ * Randomized Load Balancing", 2001). Nearly equal costs are decided by the draw, so equal members share evenly. The
+ * search stops at the first member that is not busy, and the lowest cost plus tier penalty wins. A saturated near
+ * member can therefore lose to an idle far one. Members with an open circuit are skipped.
  */
 export class TargetGroup {
   readonly name: string
@@ -72,7 +73,7 @@ export class TargetGroup {
     return this.targets.get(peer)?.members.find((member) => member.instance === instance)
   }
 
-  /** The member with that identity, added where it is new. */
+  /** Adds a member, or returns the existing one. */
   add(place: Locality, instance: string, coordinated?: string, listed = true): Member {
     let target = this.targets.get(place.peer)
     if (target === undefined) {
@@ -89,7 +90,7 @@ export class TargetGroup {
     return member
   }
 
-  /** Returns the target when its last member went. */
+  /** Returns the target if this was its last member. */
   remove(peer: string, instance: string): Target | undefined {
     const target = this.targets.get(peer)
     const member = target?.members.find((candidate) => candidate.instance === instance)
@@ -102,7 +103,7 @@ export class TargetGroup {
     return target
   }
 
-  /** Undefined where nobody may be called now. Whom `avoid` names is never picked. `flow`: only where there is room for a call of it. */
+  /** Picks an available member that is not avoided. With `flow`, it must also be below its concurrency limit. */
   pick(now: number, flow: Flow | undefined, avoid?: Avoided): Member | undefined {
     let best: Member | undefined
     let lowest = 0
@@ -121,13 +122,13 @@ export class TargetGroup {
     return best
   }
 
-  /** As `pick`, on one node only. */
+  /** Like `pick`, restricted to one node. */
   pickAt(peer: string, now: number, flow: Flow | undefined, avoid?: Avoided): Member | undefined {
     const target = this.targets.get(peer)
     return target === undefined ? undefined : this.#draw(target.members, now, flow, avoid)
   }
 
-  /** As `pick`, of those that know by that group what the others have handled: the cheapest. */
+  /** The cheapest available member that is coordinated by the given group. */
   pickCoordinated(coordinated: string, now: number, flow: Flow | undefined, avoid?: Avoided): Member | undefined {
     let best: Member | undefined
     for (const member of this.members()) {
@@ -138,9 +139,9 @@ export class TargetGroup {
   }
 
   /**
-   * The member that owns the key, the same on every node that knows the same members. Load and circuits do not move a
-   * key: its messages keep their order only while they go to one member. A host outside the mesh, which other nodes may not
-   * know, owns one only where nobody inside has the name.
+   * The key's rendezvous owner, the same on all nodes that know the same members. Load and circuits never move a key,
+   * because that would break its order. External hosts, which other nodes may not know, own keys only if the mesh has
+   * no member.
    */
   owner(key: string): Member | undefined {
     const hash = hashText(key)
@@ -163,7 +164,9 @@ export class TargetGroup {
     return best
   }
 
-  /** ms that a call is expected to wait: round trip and service, for each call ahead, stretched as an M/M/1 queue by load. */
+  /**
+   * The expected wait in ms: round trip plus service time for each call in flight, scaled by load as in an M/M/1 queue.
+   */
   cost(member: Member): number {
     const { rtt, load, tier } = member.target.place
     const once = (rtt ?? this.#settings.assumedRtt[tier]) + this.#settings.serviceTime
@@ -191,7 +194,9 @@ export class TargetGroup {
     return this.cost(second) * (1 + this.#settings.tolerance) < this.cost(first) ? second : first
   }
 
-  /** Somebody here may not be called: the k-th of those who may, so that no neighbour gets the share of the missing. */
+  /**
+   * Draws uniformly among available members. Taking the next one would give it the unavailable member's whole share.
+   */
   #redraw(
     members: readonly Member[],
     now: number,
@@ -210,13 +215,12 @@ function callable(member: Member, now: number, flow: Flow | undefined, avoid: Av
   return avoid?.(member) !== true && admits(member.target, now, flow)
 }
 
-/** Whether a target may be called now: its circuit lets it and, for a call that is answered, its flow has room. */
+/** Whether the target's circuit and, if `flow` is given, its concurrency limit allow a call. */
 export function admits({ circuit, flows }: Target, now: number, flow: Flow | undefined): boolean {
   if (circuit !== undefined && !circuit.admits(now)) return false
   return flow === undefined || flows[flow.index]?.throttle.open !== false
 }
 
-/** What is known of the flow there. */
 export function flowAt(target: Target, flow: Flow, settings: RoutingSettings): TargetFlow {
   return (target.flows[flow.index] ??= new TargetFlow(settings.throttle))
 }
@@ -227,7 +231,7 @@ function precedes(a: Member, b: Member): boolean {
     : a.target.place.peer < b.target.place.peer
 }
 
-/** Order means nothing here, so the last fills the gap. */
+/** Removes a member by moving the last one into its slot. */
 function take(members: Member[], member: Member): void {
   const index = members.indexOf(member)
   const last = members.pop()!

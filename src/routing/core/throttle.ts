@@ -1,21 +1,23 @@
+/** An adaptive limit on the calls in flight to one target, driven by latency and rejections. */
+
 export interface ThrottleSettings {
-  /** Calls that may be under way to a target of which nothing is known yet. 1,024: a guess; it doubles in each window while the target is calm. */
+  /** The limit for a new target. It doubles in each busy window while latency stays below `calm`. */
   initial: number
-  /** Calls that always may. 16: a guess; Netflix's Gradient2 has 20. */
+  /** The minimum and maximum limit. Netflix's Gradient2 has a minimum of 20. */
   least: number
   most: number
-  /** ms of a window, at least, and calls that must have ended well in it. 100 and 10: a guess, and Netflix's `WindowedLimit`. */
+  /** A window's minimum length in ms, and its minimum number of completed calls, as in Netflix's `WindowedLimit`. */
   window: number
   samples: number
-  /** Mean ms below which nothing is done. 50, a guess: a queue so short costs nobody, and batches gain by it. */
+  /** The mean latency in ms below which the limit is not reduced. Such a short queue is harmless and helps batching. */
   calm: number
-  /** Factor by which calls may become slower without being held to wait. 1.2: a guess; Gradient2 has 1.5. */
+  /** The slowdown factor that is not yet attributed to queueing. Gradient2 uses 1.5. */
   tolerance: number
-  /** Share of calls refused or lost in a window from which the limit falls as if they were all there is to know. 0.05: a guess. */
+  /** The fraction of rejected or lost calls above which the limit is cut, regardless of latency. */
   errors: number
-  /** Factor by which it then falls. 0.9: Netflix's `AIMDLimit`. */
+  /** The factor of that cut, as in Netflix's `AIMDLimit`. */
   backOff: number
-  /** Windows above `calm` after which it is measured anew how fast the target is. 30: a guess. */
+  /** The number of windows above `calm` after which the base latency is measured again. */
   probeEvery: number
 }
 
@@ -35,41 +37,40 @@ export const THROTTLE_DEFAULTS: ThrottleSettings = {
 const SMALLEST = 16
 
 /**
- * How many calls may be under way to one target: as many as it answers without a queue, and a few more. The rule is TCP
- * Vegas' (Brakmo and Peterson, 1995) as Netflix's concurrency-limits has it in `VegasLimit`: of `limit` calls,
- * limit × (1 − tolerance × base / mean) wait in a queue, where `base` is what a call takes without one. Fewer than alpha =
- * 3 log₁₀ limit, and the limit grows by log₁₀ limit; more than beta = 6 log₁₀ limit, and it shrinks; beyond twice beta it
- * shrinks at once to what was not waiting, plus beta, but never by more than half. While less than half of it is used
- * nothing is done (`Gradient2Limit`).
+ * Follows TCP Vegas (Brakmo and Peterson, 1995), as in Netflix's `VegasLimit`. The estimated queue is limit × (1 −
+ * tolerance × base / mean), where `base` is the latency without a queue.
+ * - Below alpha = 3 log₁₀ limit, the limit grows by log₁₀ limit.
+ * - Above beta = 6 log₁₀ limit, it shrinks by the same step.
+ * - Above twice beta, it drops to the unqueued calls plus beta, but at most by half.
+ * - While less than half of the limit is used, it stays unchanged, as in `Gradient2Limit`.
  *
- * Calls of agents differ by orders of magnitude, so nothing is concluded from the fastest of them: `base` is the mean of a
- * whole window, in which as many calls ended as were under way when it began. It is measured as BBR measures its round trip
- * (Cardwell et al., 2016): now and then the limit is halved for two windows, one that drains the queue and one that shows how
- * fast the target is without it. Only where that finds a queue the limit shrinks, and it is done again once it has.
+ * Handler durations vary by orders of magnitude, so `base` is the mean of a whole window, not a minimum. It is probed
+ * as in BBR (Cardwell et al., 2016): the limit is halved for one window to drain the queue and for one to measure. The
+ * limit shrinks only if the probe finds a queue, and the probe is then repeated.
  *
- * A call's time is taken between the k-th beginning and the k-th end. Where calls end in another order, the mean is still
- * exact over any time in which all of them ended, and no call needs a note of its own.
+ * Latency is measured from the k-th start to the k-th completion. This needs no per-call state, and the mean is exact
+ * once all calls have completed, in any order.
  */
 export class Throttle {
   readonly #settings: ThrottleSettings
   #limit: number
-  /** A whole number: calls that may be under way. */
+  /** The current limit, as an integer. */
   limit: number
   inFlight = 0
   #begun: Float64Array = new Float64Array(SMALLEST)
   #first = 0
-  // ---- the window
+  // The current window.
   #since = 0
   #succeeded = 0
   #errors = 0
   #time = 0
   #most = 0
-  // ---- what is known of the target
+  // Estimates for the target.
   #base = Number.POSITIVE_INFINITY
   #before = 0
-  /** Windows since it was measured. */
+  /** Windows since the last probe. */
   #stale = 0
-  /** Whether there was a queue. */
+  /** Whether the last probe found a queue. */
   #queued = false
   #phase: 'steady' | 'draining' | 'measuring' = 'steady'
 
@@ -90,7 +91,7 @@ export class Throttle {
     if (++this.inFlight > this.#most) this.#most = this.inFlight
   }
 
-  /** 'overloaded': it was refused for want of room, or never answered. 'unknown' says nothing. */
+  /** 'overloaded' means rejected for capacity or unanswered. 'unknown' gives no sample. */
   ended(now: number, how: 'answered' | 'overloaded' | 'unknown'): void {
     if (this.inFlight === 0) return
     const took = now - this.#begun[this.#first]!
@@ -123,7 +124,7 @@ export class Throttle {
     this.#succeeded = this.#errors = this.#time = 0
   }
 
-  /** `mean`: ms of the window's calls. */
+  /** `mean` is the window's mean latency in ms. */
   #judge(mean: number): void {
     const { calm, probeEvery } = this.#settings
     if (this.#phase === 'draining' && mean > calm) {
@@ -138,10 +139,10 @@ export class Throttle {
       this.#phase = 'steady'
       this.#base = mean
       this.#stale = 0
-      // Slow start (RFC 5681): while nothing queues, what is allowed doubles with each window that uses it.
+      // Slow start (RFC 5681): while nothing queues, each window that uses the limit doubles it.
       if (2 * this.#most >= this.limit) this.#limit *= 2
     } else if (2 * this.#most >= this.limit) {
-      // The first window has the calls that found the target idle.
+      // Skip the first window, whose calls found the target idle.
       const first = this.#stale === 0 && this.#base === Number.POSITIVE_INFINITY
       const slower = this.#stale >= SETTLED && mean > SLOWER * this.#base
       const probe = this.#stale >= probeEvery || slower || this.#base === Number.POSITIVE_INFINITY
@@ -179,8 +180,8 @@ export class Throttle {
   }
 }
 
-/** With half as much under way calls took less than this share: there was a queue. A guess, half way between the two. */
+/** A queue existed if halving the limit cut latency below this fraction, midway between halved and unchanged. */
 const QUEUED = 0.75
-/** Above this factor of `base` the target is measured again, once so many windows have passed. Guesses. */
+/** A slowdown by this factor triggers an early probe, after a minimum number of windows. */
 const SLOWER = 1.5
 const SETTLED = 5

@@ -1,12 +1,13 @@
-/** ms after which somebody who was called, is `late` and has not chosen is taken to have left. A guess: it is done in the same turn. */
+/** A FIFO queue of callers that wait for a concurrency slot. */
+
+/** How long a slot is kept for a `late` waiter. It normally claims the slot in the same event-loop iteration. */
 const LEFT = 5
 
-/** Somebody who waits for room. */
 export class Waiter {
   readonly resume: () => void
-  /** Lower ones came first. */
+  /** Increases in order of arrival. */
   readonly ticket: number
-  /** It does not choose while it is called, but soon after. */
+  /** It claims its slot shortly after `resume`, not during it. */
   readonly late: boolean
   readonly #line: WaitQueue
   waits = true
@@ -18,7 +19,7 @@ export class Waiter {
     this.late = late
   }
 
-  /** It waits no longer, whether it was called or not. */
+  /** Leaves the queue. Safe to call twice. */
   leave(): void {
     if (!this.waits) return
     this.waits = false
@@ -26,17 +27,17 @@ export class Waiter {
   }
 }
 
-/** Whoever waits for room, first come, first served: those who are called have the next choices. */
+/** Woken waiters take precedence over new callers. */
 export class WaitQueue {
-  /** From `#head` on; some of them may have left. */
+  /** Valid from `#head` on. May include waiters that have left. */
   #waiting: Waiter[] = []
   #head = 0
   length = 0
-  /** Called, and have not chosen yet. */
+  /** Waiters that were woken and have not claimed their slot. */
   #called = 0
   #calledAt = 0
 
-  /** Whether somebody who chooses now may: nobody waits, or it is one of those who were called. */
+  /** Whether a caller may choose now: the queue is empty, or it consumes a wake-up. */
   admits(): boolean {
     if (this.#called === 0) return this.length === 0
     this.#called--
@@ -50,20 +51,20 @@ export class WaitQueue {
     return waiter
   }
 
-  /** Those who were called and are expected. `now`: monotonic ms. */
+  /** The number of woken waiters that may still claim a slot. `now` is monotonic ms. */
   expected(now: number): number {
     if (now - this.#calledAt > LEFT) this.#called = 0
     return this.#called
   }
 
-  /** The ticket of whoever has waited longest; Infinity where nobody waits. */
+  /** The oldest waiter's ticket, or Infinity. */
   get first(): number {
     if (this.length === 0) return Number.POSITIVE_INFINITY
     while (!this.#waiting[this.#head]!.waits) this.#head++
     return this.#waiting[this.#head]!.ticket
   }
 
-  /** Calls whoever has waited longest. */
+  /** Wakes the oldest waiter. */
   call(now: number): void {
     if (this.first === Number.POSITIVE_INFINITY) return
     const waiter = this.#waiting[this.#head++]!
@@ -73,7 +74,7 @@ export class WaitQueue {
     try {
       waiter.resume()
     } finally {
-      // Whoever has not chosen now does not want to any more.
+      // A synchronous waiter that did not claim its slot no longer needs it.
       if (!waiter.late) this.#called = Math.min(this.#called, before)
     }
   }
@@ -82,7 +83,7 @@ export class WaitQueue {
     for (let left = this.length; left > 0; left--) this.call(now)
   }
 
-  /** One of them does not wait any more. */
+  /** Called by a waiter that leaves. */
   left(): void {
     this.length--
     if (this.length === 0) {
@@ -95,5 +96,5 @@ export class WaitQueue {
   }
 }
 
-/** Places of those who left that are not worth being cleared away. A guess. */
+/** Stale entries tolerated before the array is compacted. */
 const SPARE = 64
