@@ -7,19 +7,19 @@ import { publicationOf } from './total-order/sequence-reader.ts'
 
 const SEQUENCES = 'sequences'
 
-/** Why a host may not ask that of a group's replica here. */
+/** Authorizes a peer's call to a local consensus replica. Returns the error if it is denied. */
 export function callRefusal(authority: Authorizer, peer: string, group: string, call: Call): MeshError | undefined {
   let part: string | undefined
   if (call.op === 'propose') {
     part = partOf(call.command)
     const publisher = part === SEQUENCES ? publisherIn(call.command) : undefined
-    // Whoever reads it in the log has nobody's word but that.
+    // Readers of the log cannot verify the publisher, so it is checked here.
     if (publisher !== undefined && publisher !== peer)
-      return new MeshError('ERR_UNTRUSTED', `${peer} publishes as ${publisher}`)
+      return new MeshError('ERR_UNTRUSTED', `${peer} cannot publish as ${publisher}`)
   } else if ('part' in call) part = call.part
   if (authority.open) return undefined
   const action = actionOf(call.op, part)
-  // A session is opened before anything is proposed, a lock taken included.
+  // Taking a lock requires a session, so the `lock` permission also covers sessions.
   if (part === 'sessions' && authority.judgeHost('lock', peer, group) === undefined) return undefined
   return authority.refusalOfHost(action, peer, group)
 }
@@ -30,7 +30,7 @@ function actionOf(op: Call['op'], part: string | undefined): Action {
   return op === 'change' || op === 'transfer' || op === 'snapshot' ? 'admin' : 'read'
 }
 
-/** Of a publication in total order; undefined for what is none. */
+/** The publisher of a totally ordered publication. Undefined for other commands. */
 function publisherIn(command: Uint8Array): string | undefined {
   try {
     return publicationOf(Object(decodeCommand(command).body).data)?.publisher

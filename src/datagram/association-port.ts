@@ -3,21 +3,21 @@ import type { Outgoing } from '../../protocols/envelope/outgoing.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { PacketContents } from './packet-contents.ts'
 
-/** What calls and acknowledged messages ask of an association. */
+/** The sending side of a datagram association, as used by requests and acknowledged messages. */
 export interface AssociationPort {
   readonly peer: string
-  /** The link on which the two nodes agreed about datagrams. */
+  /** The link that negotiated the association. */
   readonly link: StreamLink
   /** The number of the next request or acknowledged message. */
   next(): number
-  /** A message that has to arrive, of that kind and number; `second`: what follows the number, where something does. */
+  /** Encodes reliable content. `second` is an optional second varint: the time left or the attempt number. */
   compose(kind: number, number: number, second: number | undefined, message: Outgoing): PacketContents
-  /** An answer, as `attributes` and data. */
+  /** Encodes a reply. */
   answer(kind: number, number: number, attributes: AttributeSet, data: unknown): PacketContents
-  /** By datagram: one takes it. */
+  /** Sends by datagram. The caller has checked that the path accepts it. */
   send(parcel: PacketContents): void
-  /** By datagram if one takes it, else over the link. Throws where that takes no more. */
+  /** Sends by datagram or over the link. Throws if the link rejects it. */
   say(parcel: PacketContents): void
-  /** The same, and what cannot leave is given up: never throws. */
+  /** Sends by datagram or over the link, and discards the content on failure. */
   tell(parcel: PacketContents): void
 }

@@ -1,3 +1,5 @@
+/** The datagram state shared with one peer: encodes, deduplicates and dispatches packet contents. */
+
 import { CALL_WINDOW, Content } from '../../protocols/datagram/constants.ts'
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
@@ -21,21 +23,18 @@ import type { PathComponents, PathOwner } from './path-owner.ts'
 export interface AssociationComponents extends PathComponents, DatagramCallsComponents, DatagramDeliveriesComponents {
   messageBuilder: MessageBuilder
   order: Pick<CausalDriver, 'arriveBeside'>
-  /** A message that nobody repeats was lost on its way. */
+  /** Called when an at-most-once message is lost. */
   lost: () => void
-  /** Sends over the link what no datagram takes. Throws where the link does not take it either. */
+  /** Sends content over the link as a fallback. Throws if the link rejects it. */
   carry: (content: Uint8Array) => void
 }
 
 const NOTHING = new Uint8Array(0)
 
-/** Bytes of a content before its header, at most: kind, number and one more. */
+/** Maximum bytes before the message header: the kind and two varints. */
 const PREFIX = 1 + 2 * MAX_VARINT
 
-/**
- * What two nodes say to each other by datagram, or over the link on which they agreed about them where none gets through. It
- * lives as long as that link: so what waits ends when the peer is gone, and both ends forget together.
- */
+/** Lives as long as the link that negotiated it, so pending calls fail with the link and both ends drop their state. */
 export class Association implements PathOwner, AssociationPort {
   readonly path: DatagramPath
   readonly link: StreamLink
@@ -45,12 +44,12 @@ export class Association implements PathOwner, AssociationPort {
   readonly #encoder = new HeaderEncoder('datagrams')
   readonly #decoder: HeaderDecoder
   readonly #cursor = new Cursor()
-  /** Sets that are under way alone. */
+  /** Attribute sets whose standalone definition is in flight. */
   readonly #defining = new Set<AttributeSet>()
-  /** Numbers of requests and acknowledged messages that have come. */
-  readonly #had = new PacketWindow()
+  /** Numbers of received requests and acknowledged messages. */
+  readonly #received = new PacketWindow()
   #next = 0
-  /** The datagram of the last message in causal order that was handed out. */
+  /** Packet number of the last causally ordered message that was delivered. */
   #newest = -1
 
   constructor(components: AssociationComponents, link: StreamLink) {
@@ -67,7 +66,7 @@ export class Association implements PathOwner, AssociationPort {
     return this.link.peer
   }
 
-  /** True while something is expected of either side. */
+  /** Whether a call or acknowledged message is open in either direction. */
   get busy(): boolean {
     return this.calls.open + this.deliveries.open > 0
   }
@@ -84,7 +83,7 @@ export class Association implements PathOwner, AssociationPort {
     return false
   }
 
-  /** What all messages of a conversation have in common may be what the first of them has no room for. */
+  /** Sends an attribute set by itself, so that later messages fit in a packet by referring to it. */
   #define(message: Outgoing): void {
     const { attributes } = message
     if (this.#defining.has(attributes) || !this.#encoder.hasSlotFor(attributes)) return
@@ -97,28 +96,28 @@ export class Association implements PathOwner, AssociationPort {
       code: DataCode.none,
       data: NOTHING
     }
-    const parcel = this.#parcel(Content.define, undefined, undefined, alone, true)
+    const parcel = this.#encode(Content.define, undefined, undefined, alone, true)
     if (!this.path.takes(parcel.content.length)) return
     this.#defining.add(attributes)
     this.path.send(parcel)
   }
 
-  /** Something is repeated of which the receiver might soon no longer know whether it had it. */
+  /** Whether a retransmitted call is about to fall out of the receiver's deduplication window. */
   get #lags(): boolean {
     const mark = this.path.oldest?.mark
     return mark !== undefined && this.#next - mark >= CALL_WINDOW
   }
 
   post(message: Draft): void {
-    this.path.send(this.#parcel(Content.message, undefined, undefined, message, false))
+    this.path.send(this.#encode(Content.message, undefined, undefined, message, false))
   }
 
-  #parcel(
+  #encode(
     kind: number,
     number: number | undefined,
     second: number | undefined,
     message: Outgoing,
-    certain = true
+    reliable = true
   ): PacketContents {
     const encoder = this.#encoder
     const content = Buffer.allocUnsafe(encoder.measure(message) + PREFIX)
@@ -128,21 +127,21 @@ export class Association implements PathOwner, AssociationPort {
     if (second !== undefined) at = writeVarint(content, at, second)
     const written = content.subarray(0, encoder.write(content, at, message))
     const defines = encoder.defined ? message.attributes : undefined
-    return new PacketContents(written, certain, defines, second === undefined ? undefined : number)
+    return new PacketContents(written, reliable, defines, second === undefined ? undefined : number)
   }
 
-  // ---- Way ---------------------------------------------------------------------------------------------------------
+  // ---- sending ----
 
   next(): number {
     return this.#next++
   }
 
   compose(kind: number, number: number, second: number | undefined, message: Outgoing): PacketContents {
-    return this.#parcel(kind, number, second, message)
+    return this.#encode(kind, number, second, message)
   }
 
   answer(kind: number, number: number, attributes: AttributeSet, data: unknown): PacketContents {
-    return this.#parcel(kind, number, undefined, this.#components.messageBuilder.compose(attributes, data, this.link))
+    return this.#encode(kind, number, undefined, this.#components.messageBuilder.compose(attributes, data, this.link))
   }
 
   send(parcel: PacketContents): void {
@@ -231,33 +230,33 @@ export class Association implements PathOwner, AssociationPort {
         this.path.responded(decodeNumber(bytes.subarray(from)))
         break
       default:
-        throw new MeshError('ERR_PROTOCOL', `a datagram of the unknown kind ${kind}`)
+        throw new MeshError('ERR_PROTOCOL', `Unknown datagram content kind ${kind}`)
     }
   }
 
-  /** Handled once, however often it comes. */
+  /** Handles a request or acknowledged message, ignoring duplicates. */
   #numbered(kind: number, bytes: Uint8Array, from: number, datagram: number): void {
     const cursor = this.#from(bytes, from)
     const [number, second] = [cursor.varint(), cursor.varint()]
-    if (this.#had.has(number)) return
+    if (this.#received.has(number)) return
     const message = this.#decoder.read(bytes, cursor.position)
     void message.data
-    this.#had.add(number)
+    this.#received.add(number)
     if (kind === Content.request) this.calls.arrived(number, second, message)
     else {
       const arrived = this.deliveries.arrived(number, second, message)
-      if (!arrived.settled) this.#hand(arrived, datagram)
+      if (!arrived.settled) this.#deliver(arrived, datagram)
     }
   }
 
   #message(bytes: Uint8Array, from: number, datagram: number): void {
     const message = this.#decoder.read(bytes, from)
     void message.data
-    this.#hand(new DatagramInbound(this.#components.arrivals, this.peer, message), datagram)
+    this.#deliver(new DatagramInbound(this.#components.arrivals, this.peer, message), datagram)
   }
 
-  /** The message that was read last. In causal order what comes behind a later one is late; without an order nothing is. */
-  #hand(arrived: DatagramInbound, datagram: number): void {
+  /** Delivers the message just decoded. A causally ordered message that arrives after a newer one is late. */
+  #deliver(arrived: DatagramInbound, datagram: number): void {
     if (!this.#decoder.stamped) arrived.hand()
     else if (datagram < this.#newest) arrived.late()
     else {
@@ -272,7 +271,7 @@ export class Association implements PathOwner, AssociationPort {
     return cursor
   }
 
-  /** The link is gone, and the peer with it. */
+  /** Fails everything pending after the link has closed. */
   end(cause: Error | undefined): void {
     this.path.stop()
     const reason = new MeshError('ERR_LINK_CLOSED', `the link to ${this.peer} closed before an answer`, { cause })

@@ -1,3 +1,5 @@
+/** Client and server sides of requests over datagrams. */
+
 import { CALL_WINDOW, Content } from '../../protocols/datagram/constants.ts'
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
@@ -21,65 +23,63 @@ export interface DatagramCallsComponents {
   alarm: TimerQueue<ClientCall | ServedRequest>
 }
 
-/** A request by datagram. */
 class AskedCall extends ClientCall {
-  /** What is repeated until it has arrived. */
+  /** Retransmitted until it is acknowledged. */
   parcel: PacketContents | undefined
-  /** Where the node keeps what carried it. */
+  /** Records which transport carried the request. */
   record: Urgent | undefined
 }
 
-/** The requests of an association, either way. */
 export class DatagramCalls implements CallOwner, Answering {
   readonly #components: DatagramCallsComponents
-  readonly #way: AssociationPort
-  readonly #asked: IdTable<AskedCall>
+  readonly #port: AssociationPort
+  readonly #pending: IdTable<AskedCall>
   readonly #served: IdTable<ServedRequest>
 
-  constructor(components: DatagramCallsComponents, way: AssociationPort, entropy: number) {
+  constructor(components: DatagramCallsComponents, port: AssociationPort, entropy: number) {
     this.#components = components
-    this.#way = way
-    this.#asked = new IdTable(entropy)
+    this.#port = port
+    this.#pending = new IdTable(entropy)
     this.#served = new IdTable(entropy)
   }
 
   get peer(): string {
-    return this.#way.peer
+    return this.#port.peer
   }
 
   get open(): number {
-    return this.#asked.size + this.#served.size
+    return this.#pending.size + this.#served.size
   }
 
   // ---- client ------------------------------------------------------------------------------------------------------
 
   request(message: Draft, asker: Requester, deadline = Number.POSITIVE_INFINITY, record: Urgent): ClientCall {
-    const number = this.#way.next()
+    const number = this.#port.next()
     const left = timeLeft(deadline, this.#components.clock)
-    const parcel = this.#way.compose(Content.request, number, left, message)
-    const call = new AskedCall(this, this.#way.link, number, message, deadline, asker)
+    const parcel = this.#port.compose(Content.request, number, left, message)
+    const call = new AskedCall(this, this.#port.link, number, message, deadline, asker)
     call.parcel = parcel
     call.record = record
-    this.#asked.add(call)
+    this.#pending.add(call)
     if (left !== 0) this.#components.alarm.add(call)
-    this.#way.send(parcel)
+    this.#port.send(parcel)
     return call
   }
 
-  /** No datagram brings the request of that number there: the link has it. */
+  /** Records that a request fell back to the link. */
   changedOver(number: number): void {
-    const record = this.#asked.get(number)?.record
-    if (record !== undefined) record.way = this.#way.link.transport
+    const record = this.#pending.get(number)?.record
+    if (record !== undefined) record.way = this.#port.link.transport
   }
 
   cancel(call: AskedCall, reason: unknown): void {
     if (!this.#settle(call)) return
-    this.#way.tell(contentsOf(Content.cancel, encodeNumber(call.number)))
+    this.#port.tell(contentsOf(Content.cancel, encodeNumber(call.number)))
     call.reject(reason)
   }
 
   replied(number: number, message: WireMessage): void {
-    const call = this.#asked.get(number)
+    const call = this.#pending.get(number)
     if (call !== undefined && this.#settle(call)) call.resolve(message.detach())
   }
 
@@ -88,17 +88,17 @@ export class DatagramCalls implements CallOwner, Answering {
     this.reject(number, new RemoteError(error))
   }
 
-  /** The request of that number, if it is one that waits, has this end. */
+  /** Fails a request if it is still pending. */
   reject(number: number, error: unknown): void {
-    const call = this.#asked.get(number)
+    const call = this.#pending.get(number)
     if (call !== undefined && this.#settle(call)) call.reject(error)
   }
 
-  /** What is answered need not be repeated. */
+  /** Also stops retransmission. */
   #settle(call: AskedCall): boolean {
     if (call.settled) return false
     call.settled = true
-    this.#asked.delete(call.number)
+    this.#pending.delete(call.number)
     this.#components.alarm.remove(call)
     call.parcel!.settled = true
     return true
@@ -106,7 +106,7 @@ export class DatagramCalls implements CallOwner, Answering {
 
   // ---- server ------------------------------------------------------------------------------------------------------
 
-  /** A request that did not come before. `timeLeft`: ms, 0 for no deadline. */
+  /** Handles a new request. `timeLeft` is in ms, and 0 means no deadline. */
   arrived(number: number, timeLeft: number, message: WireMessage): void {
     const { clock, alarm, serve } = this.#components
     const due = timeLeft === 0 ? Number.POSITIVE_INFINITY : clock.monotonic() + timeLeft
@@ -114,19 +114,19 @@ export class DatagramCalls implements CallOwner, Answering {
     this.#served.add(call)
     if (timeLeft !== 0) alarm.add(call)
     if (this.#served.size <= CALL_WINDOW) serve(call)
-    else call.fail(new MeshError('ERR_LIMIT', `more than ${CALL_WINDOW} calls at once`))
+    else call.fail(new MeshError('ERR_LIMIT', `More than ${CALL_WINDOW} datagram requests are in flight`))
   }
 
   cancelled(body: Uint8Array): void {
-    this.#served.get(decodeNumber(body))?.cancel(new MeshError('ERR_ABORTED', 'the caller waits no longer'))
+    this.#served.get(decodeNumber(body))?.cancel(new MeshError('ERR_ABORTED', 'The caller cancelled the request'))
   }
 
   reply({ number }: ServedRequest, attributes: AttributeSet, data: unknown): void {
-    this.#way.say(this.#way.answer(Content.reply, number, attributes, data))
+    this.#port.say(this.#port.answer(Content.reply, number, attributes, data))
   }
 
   fail({ number }: ServedRequest, error: RemoteErrorShape): void {
-    this.#way.tell(contentsOf(Content.fail, encodeFail(number, error)))
+    this.#port.tell(contentsOf(Content.fail, encodeFail(number, error)))
   }
 
   served(call: ServedRequest): void {
@@ -134,9 +134,9 @@ export class DatagramCalls implements CallOwner, Answering {
     this.#components.alarm.remove(call)
   }
 
-  /** The peer is gone: whatever was asked has no answer. */
+  /** Fails outgoing calls and cancels incoming ones. */
   end(reason: MeshError): void {
-    for (const call of this.#asked.values()) if (this.#settle(call)) call.reject(reason)
+    for (const call of this.#pending.values()) if (this.#settle(call)) call.reject(reason)
     for (const call of this.#served.values()) call.cancel(reason)
   }
 }

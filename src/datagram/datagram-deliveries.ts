@@ -1,3 +1,5 @@
+/** Sender and receiver sides of acknowledged messages over datagrams. */
+
 import { CALL_WINDOW, Content } from '../../protocols/datagram/constants.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, RemoteError, type RemoteErrorShape } from '../../protocols/errors.ts'
@@ -13,11 +15,11 @@ import { AcknowledgedMessage, type Acknowledging, type Arrivals } from './inboun
 import { contentsOf, type PacketContents } from './packet-contents.ts'
 import type { Urgent } from './types.ts'
 
-/** Signs of life within the time that a sender gives its attempt, and the ms between them however short that is. Guesses, as over links. */
-const SIGNS = 3
-const SHORTEST_HOLD = 50
+/** In-progress notices per timeout period, and the minimum interval between them. */
+const NOTICES_PER_TIMEOUT = 3
+const MIN_NOTICE_MS = 50
 
-/** What a sender waits for: the end of one attempt. */
+/** An attempt awaiting its acknowledgement. */
 export class Awaited implements Due, HasId {
   readonly number: number
   readonly entry: Tracked & Urgent
@@ -48,49 +50,49 @@ export class Awaited implements Due, HasId {
 export interface DatagramDeliveriesComponents {
   clock: Clock
   arrivals: Arrivals
-  /** Of what is being handled here, or waits for it, nobody hears the end any longer. */
+  /** Called when queued or running messages can no longer be acknowledged. */
   orphaned: (reason: MeshError) => void
   waiting: TimerQueue<Awaited | AcknowledgedMessage>
 }
 
-/** The acknowledged messages of an association, either way: an attempt ends with an answer, or once nothing was heard for its timeout. */
+/** An attempt ends with an ack, a refusal, or a timeout period without any notice. */
 export class DatagramDeliveries implements Acknowledging {
   readonly #components: DatagramDeliveriesComponents
-  readonly #way: AssociationPort
+  readonly #port: AssociationPort
   readonly #sent: IdTable<Awaited>
-  readonly #had: IdTable<AcknowledgedMessage>
+  readonly #received: IdTable<AcknowledgedMessage>
 
-  constructor(components: DatagramDeliveriesComponents, way: AssociationPort, entropy: number) {
+  constructor(components: DatagramDeliveriesComponents, port: AssociationPort, entropy: number) {
     this.#components = components
-    this.#way = way
+    this.#port = port
     this.#sent = new IdTable(entropy)
-    this.#had = new IdTable(entropy)
+    this.#received = new IdTable(entropy)
   }
 
   get peer(): string {
-    return this.#way.peer
+    return this.#port.peer
   }
 
   get open(): number {
-    return this.#sent.size + this.#had.size
+    return this.#sent.size + this.#received.size
   }
 
   // ---- sender ------------------------------------------------------------------------------------------------------
 
   track(message: Draft, attempt: number, entry: Tracked & Urgent): void {
-    const number = this.#way.next()
-    const parcel = this.#way.compose(Content.tracked, number, attempt, message)
+    const number = this.#port.next()
+    const parcel = this.#port.compose(Content.tracked, number, attempt, message)
     const due = this.#components.clock.monotonic() + entry.timeout
     const awaited = new Awaited(number, entry, parcel, due, (late) => this.#late(late))
     this.#sent.add(awaited)
     this.#components.waiting.add(awaited)
-    this.#way.send(parcel)
+    this.#port.send(parcel)
   }
 
-  /** No datagram brings the message of that number there: the link has it. */
+  /** Records that a message fell back to the link. */
   changedOver(number: number): void {
     const awaited = this.#sent.get(number)
-    if (awaited !== undefined) awaited.entry.way = this.#way.link.transport
+    if (awaited !== undefined) awaited.entry.way = this.#port.link.transport
   }
 
   acknowledged(body: Uint8Array): void {
@@ -105,7 +107,7 @@ export class DatagramDeliveries implements Acknowledging {
     this.fail(sequence, new RemoteError(error), delay)
   }
 
-  /** It is there, and waits for its turn or is being handled. */
+  /** Handles an in-progress notice by restarting the timeout. */
   held(body: Uint8Array): void {
     const awaited = this.#sent.get(decodeNumber(body))
     if (awaited === undefined) return
@@ -115,7 +117,7 @@ export class DatagramDeliveries implements Acknowledging {
     waiting.add(awaited)
   }
 
-  /** The attempt of that number, if it is one that waits, has this end. */
+  /** Fails an attempt if it is still pending. */
   fail(number: number, error: unknown, delay?: number): void {
     const awaited = this.#sent.get(number)
     if (awaited === undefined) return
@@ -135,13 +137,15 @@ export class DatagramDeliveries implements Acknowledging {
 
   // ---- receiver ----------------------------------------------------------------------------------------------------
 
-  /** A message that did not come before, on its way to an agent. */
+  /** Starts tracking a new inbound message. */
   arrived(number: number, attempt: number, message: WireMessage): AcknowledgedMessage {
     const arrived = new AcknowledgedMessage(this.#components.arrivals, this, number, attempt, message.detach())
-    this.#had.add(arrived)
+    this.#received.add(arrived)
     this.#holds(arrived)
-    if (this.#had.size > CALL_WINDOW) {
-      arrived.refuse(new MeshError('ERR_LIMIT', `more than ${CALL_WINDOW} messages at once`))
+    if (this.#received.size > CALL_WINDOW) {
+      arrived.refuse(
+        new MeshError('ERR_LIMIT', `More than ${CALL_WINDOW} acknowledged datagram messages are in flight`)
+      )
     }
     return arrived
   }
@@ -149,37 +153,37 @@ export class DatagramDeliveries implements Acknowledging {
   #holds(arrived: AcknowledgedMessage): void {
     const { clock, waiting } = this.#components
     if (arrived.timeout === undefined) return
-    arrived.at = clock.monotonic() + Math.max(SHORTEST_HOLD, arrived.timeout / SIGNS)
+    arrived.at = clock.monotonic() + Math.max(MIN_NOTICE_MS, arrived.timeout / NOTICES_PER_TIMEOUT)
     waiting.add(arrived)
   }
 
   hold(arrived: AcknowledgedMessage): void {
-    this.#way.tell(contentsOf(Content.hold, encodeNumber(arrived.number)))
+    this.#port.tell(contentsOf(Content.hold, encodeNumber(arrived.number)))
     this.#holds(arrived)
   }
 
   done({ number }: AcknowledgedMessage): void {
-    this.#over(number)
-    this.#way.tell(contentsOf(Content.done, encodeNumber(number)))
+    this.#remove(number)
+    this.#port.tell(contentsOf(Content.done, encodeNumber(number)))
   }
 
   refuse({ number }: AcknowledgedMessage, error: RemoteErrorShape, delay: number | undefined): void {
-    this.#over(number)
-    this.#way.tell(contentsOf(Content.refuse, encodeNak({ sequence: number, error, delay })))
+    this.#remove(number)
+    this.#port.tell(contentsOf(Content.refuse, encodeNak({ sequence: number, error, delay })))
   }
 
-  #over(number: number): void {
-    this.#components.waiting.remove(this.#had.get(number)!)
-    this.#had.delete(number)
+  #remove(number: number): void {
+    this.#components.waiting.remove(this.#received.get(number)!)
+    this.#received.delete(number)
   }
 
-  /** The peer is gone: attempts have failed, and nobody hears what becomes of what it sent. */
+  /** Fails outgoing attempts and orphans inbound messages. */
   end(reason: MeshError): void {
     for (const { number } of this.#sent.values()) this.fail(number, reason)
-    const had = this.#had.values()
+    const had = this.#received.values()
     for (const arrived of had) {
       arrived.orphaned = true
-      this.#over(arrived.number)
+      this.#remove(arrived.number)
     }
     if (had.length > 0) this.#components.orphaned(reason)
   }

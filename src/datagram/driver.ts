@@ -1,3 +1,5 @@
+/** Driver of `protocols/datagram`: sends small real-time messages over UDP, and negotiates keys over a link. */
+
 import { decodeAnswer, decodeOffer, encodeAnswer, encodeOffer, readHeader } from '../../protocols/datagram/codec.ts'
 import { Content, ENTRY, Kind, MAX_ADDRESSES, MAX_BYTES, PROTOCOL } from '../../protocols/datagram/constants.ts'
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
@@ -25,7 +27,7 @@ export interface DatagramComponents {
   clock: Clock
   rng: RandomSource
   datagrams: Datagrams
-  /** Where datagrams are taken. */
+  /** The local UDP address. */
   listen: Endpoint
   links: LinkTable
   membership: Membership
@@ -36,22 +38,18 @@ export interface DatagramComponents {
   serve: Serve
   arrivals: Arrivals
   orphaned: (reason: MeshError) => void
-  /** A message that nobody repeats was lost on its way to the peer. */
+  /** Called when an at-most-once message is lost. */
   lost: () => void
-  /** A datagram came that was nobody's, forged, or had come before. */
+  /** Called for a datagram that is unknown, forged or a duplicate. */
   refused: () => void
 }
 
-/** ms without a datagram after which the link by which two nodes agreed about them may close. A guess. */
-const IDLE = 60_000
-/**
- * ms until datagrams are begun again with a peer whose link has closed, and peers for which that is known. A guess: a peer may
- * name addresses that are not its own, to each of which we send a probe.
- */
-const PAUSE = 1_000
+/** The negotiating link stays open for this long after the last datagram. */
+const IDLE_MS = 60_000
+/** Minimum time between negotiations with one peer. Each one probes addresses that the peer may not own. */
+const RENEGOTIATE_MS = 1_000
 const MAX_PAUSED = 4_096
 
-/** The driver of `protocols/datagram`: small real-time messages beside the streams. */
 export class DatagramDriver implements LinkHandler, DatagramTransport {
   readonly protocol = PROTOCOL
   readonly lanes = ['control'] as const
@@ -60,14 +58,14 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   readonly #sessions: Sessions
   readonly #alarm: TimerQueue<ClientCall | ServedRequest>
   readonly #waiting: TimerQueue<Awaited | AcknowledgedMessage>
-  /** By peer: over links that this node opened, and over theirs. One is enough for both to send. */
+  /** Associations on outbound and inbound links, by peer. Either carries traffic in both directions. */
   readonly #ours = new Map<string, Association>()
   readonly #theirs = new Map<string, Association>()
-  /** Monotonic ms when datagrams were begun last with each peer. */
+  /** Monotonic time of the last negotiation with each peer. */
   readonly #begun = new Map<string, number>()
   #socket: DatagramSocket | undefined
-  /** Whose `takes` said yes last. */
-  #taker: Association | undefined
+  /** The association that the last successful `takes` selected. */
+  #selected: Association | undefined
 
   constructor(components: DatagramComponents) {
     this.#components = components
@@ -85,7 +83,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     membership.set(ENTRY, true)
   }
 
-  /** Links are closed by whoever has them, and calls end with them. */
+  /** The link table closes the links, which ends their calls. */
   async stop(): Promise<void> {
     this.#alarm.stop()
     this.#waiting.stop()
@@ -99,8 +97,8 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     if (message.attributes.qos?.latency !== 'realtime') return false
     const ours = this.#ours.get(peer)
     const theirs = this.#theirs.get(peer)
-    if (ours?.takes(message)) this.#taker = ours
-    else if (theirs?.takes(message)) this.#taker = theirs
+    if (ours?.takes(message)) this.#selected = ours
+    else if (theirs?.takes(message)) this.#selected = theirs
     else {
       if (ours === undefined && theirs?.path.open !== true) this.#begin(peer)
       return false
@@ -113,22 +111,22 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   }
 
   post(_peer: string, message: Draft): void {
-    this.#taker!.post(message)
+    this.#selected!.post(message)
   }
 
   request(_peer: string, message: Draft, asker: Requester, deadline: number | undefined, record: Urgent): ClientCall {
-    return this.#taker!.calls.request(message, asker, deadline, record)
+    return this.#selected!.calls.request(message, asker, deadline, record)
   }
 
   track(_peer: string, message: Draft, attempt: number, entry: Tracked & Urgent): void {
-    this.#taker!.deliveries.track(message, attempt, entry)
+    this.#selected!.deliveries.track(message, attempt, entry)
   }
 
   #begin(peer: string): void {
     const { links, membership, clock } = this.#components
     if (this.#socket === undefined || membership.member(peer)?.entries.has(ENTRY) !== true) return
     const now = clock.monotonic()
-    if (now - (this.#begun.get(peer) ?? Number.NEGATIVE_INFINITY) < PAUSE) return
+    if (now - (this.#begun.get(peer) ?? Number.NEGATIVE_INFINITY) < RENEGOTIATE_MS) return
     if (this.#begun.size >= MAX_PAUSED) this.#begun.clear()
     this.#begun.set(peer, now)
     const link = links.to(peer, PROTOCOL, 'control')
@@ -165,7 +163,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
 
   // ---- datagrams ---------------------------------------------------------------------------------------------------
 
-  /** What nobody here has keys for costs a look into a table; what was not sealed with them, one call of the cipher. */
+  /** An unknown session costs one map lookup, and a forged packet one decryption. */
   #datagram(datagram: Buffer, from: Endpoint): void {
     const header = readHeader(datagram)
     const session = header && this.#sessions.get(header.session)
@@ -199,7 +197,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   }
 
   #offered(link: StreamLink, body: Uint8Array): void {
-    if (this.#socket === undefined) throw new MeshError('ERR_UNSUPPORTED', 'no datagrams are taken here')
+    if (this.#socket === undefined) throw new MeshError('ERR_UNSUPPORTED', 'This node is not accepting datagrams')
     const association = (link.state as Association | undefined) ?? this.#associate(this.#theirs, link)
     const answer = this.#sessions.answer(association, decodeOffer(body))
     link.send(Kind.answer, encodeAnswer({ ...answer, addresses: this.#addresses(this.#socket.local) }), false)
@@ -214,7 +212,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     path.try()
   }
 
-  /** Where the socket takes datagrams of all the host's addresses, those that libp2p tells of: `::` stands for those of IPv4 too. */
+  /** Expands a wildcard listen address to the host's libp2p addresses. `::` includes IPv4. */
   #addresses({ address, port }: Endpoint): Endpoint[] {
     if (address !== '0.0.0.0' && address !== '::') return [{ address, port }]
     const families = address === '::' ? ['ip4', 'ip6'] : ['ip4']
@@ -236,20 +234,23 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   busy(link: Link): boolean {
     const association = (link as StreamLink).state as Association | undefined
     if (association === undefined) return false
-    return association.busy || this.#components.clock.monotonic() - association.path.activeAt < IDLE
+    return association.busy || this.#components.clock.monotonic() - association.path.activeAt < IDLE_MS
   }
 }
 
 /**
- * Only what had to arrive comes so, and only an answer may be too large for a datagram: what is open here is bounded by number.
- * And where a peer is shows by datagrams alone.
+ * Only reliable content may fall back to the link, and never address validation. Requests and acknowledged messages
+ * must still fit a datagram, because they are limited by count and not by size.
  */
 function checkCarried(body: Uint8Array): void {
   const [kind] = body
   const asks = kind === Content.request || kind === Content.tracked
   const never = kind === Content.message || kind === Content.challenge || kind === Content.response
   if (never || (asks && body.length > MAX_BYTES)) {
-    throw new MeshError('ERR_PROTOCOL', `${body.length} bytes of kind ${kind} over a link`)
+    throw new MeshError(
+      'ERR_PROTOCOL',
+      `Datagram content of kind ${kind} with ${body.length} bytes is not allowed on a link`
+    )
   }
 }
 

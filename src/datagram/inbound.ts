@@ -1,3 +1,5 @@
+/** Inbound datagram messages, with and without acknowledgement. */
+
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
 import type { Due } from '../base/core/deadline-heap.ts'
@@ -5,14 +7,16 @@ import type { HasId } from '../base/core/id-table.ts'
 import type { OrderedMessage } from '../causality/ordered-message.ts'
 import type { Deliver, Inbound } from '../messaging/inbound.ts'
 
-/** Where messages go that came by datagram. */
+/** The consumer of messages that arrive by datagram. */
 export interface Arrivals {
   deliver: Deliver
-  /** Something that follows it was handed out already. `dropped`: nobody acknowledges it, so it is worth nothing now. */
+  /**
+   * Reports a message whose causal successor was already delivered. It is dropped unless it needs an acknowledgement.
+   */
   late(peer: string, dropped: boolean): void
 }
 
-/** A message that came by datagram, of which nobody hears what becomes of it. */
+/** An at-most-once message. */
 export class DatagramInbound implements Inbound, OrderedMessage {
   readonly message: WireMessage
   readonly peer: string
@@ -40,7 +44,7 @@ export class DatagramInbound implements Inbound, OrderedMessage {
   get timeout(): number | undefined {
     return undefined
   }
-  /** Its sender is not held back by what waits here. */
+  /** No flow control limits the sender. */
   get bounded(): boolean {
     return false
   }
@@ -53,44 +57,44 @@ export class DatagramInbound implements Inbound, OrderedMessage {
     this.to.late(this.peer, true)
   }
 
-  /** It has its bytes for itself. */
+  /** The message already owns its bytes. */
   wait(): void {}
   detach(): void {}
   release(): void {}
   done(): void {}
   again(): void {}
   refuse(_error: unknown, _delay?: number, _thrown?: boolean): void {}
-  /** Who speaks in real time is not slowed: what finds no room is dropped and counted, or refused. */
+  /** Real-time senders are never paused. Overflow is dropped and counted, or refused. */
   pause(): void {}
 }
 
-/** Who tells the sender what became of its messages. */
+/** Reports message outcomes to the sender. */
 export interface Acknowledging {
   readonly peer: string
   done(message: AcknowledgedMessage): void
   refuse(message: AcknowledgedMessage, error: RemoteErrorShape, delay: number | undefined): void
-  /** It is still here, and its sender may be getting impatient. */
+  /** Sends an in-progress notice, which extends the sender's timeout. */
   hold(message: AcknowledgedMessage): void
 }
 
-/** One whose sender waits for the end of it. */
+/** A message whose sender waits for an acknowledgement. */
 export class AcknowledgedMessage extends DatagramInbound implements Due, HasId {
   readonly number: number
   at = Number.POSITIVE_INFINITY
   slot = -1
-  readonly #way: Acknowledging
+  readonly #owner: Acknowledging
   #settled = false
 
-  constructor(to: Arrivals, way: Acknowledging, number: number, attempt: number, message: WireMessage) {
-    super(to, way.peer, message, attempt)
-    this.#way = way
+  constructor(to: Arrivals, owner: Acknowledging, number: number, attempt: number, message: WireMessage) {
+    super(to, owner.peer, message, attempt)
+    this.#owner = owner
     this.number = number
   }
 
   override get timeout(): number | undefined {
     return this.message.attributes.guarantee?.timeout
   }
-  /** Its sender keeps it. */
+  /** The sender keeps the message until it is acknowledged. */
   override get bounded(): boolean {
     return true
   }
@@ -99,14 +103,14 @@ export class AcknowledgedMessage extends DatagramInbound implements Due, HasId {
     return this.#settled
   }
 
-  /** Its sender waits, and would send it again. */
+  /** Delivered despite being late, because the sender would only retry it. */
   override late(): void {
     this.to.late(this.peer, false)
     this.hand()
   }
 
   override done(): void {
-    if (this.#settle()) this.#way.done(this)
+    if (this.#settle()) this.#owner.done(this)
   }
 
   override again(): void {
@@ -114,14 +118,14 @@ export class AcknowledgedMessage extends DatagramInbound implements Due, HasId {
   }
 
   override refuse(error: unknown, delay?: number, thrown = false): void {
-    if (this.#settle()) this.#way.refuse(this, { ...toRemoteShape(error), thrown }, delay)
+    if (this.#settle()) this.#owner.refuse(this, { ...toRemoteShape(error), thrown }, delay)
   }
 
   due(): void {
-    this.#way.hold(this)
+    this.#owner.hold(this)
   }
 
-  /** Once, and only while somebody hears of it. */
+  /** Returns false if the message is already settled or its link has closed. */
   #settle(): boolean {
     if (this.#settled || this.orphaned) return false
     this.#settled = true

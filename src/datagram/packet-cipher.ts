@@ -1,3 +1,5 @@
+/** Key agreement (X25519, HKDF) and packet encryption (ChaCha20-Poly1305) for datagrams. */
+
 import { hkdfSync } from 'node:crypto'
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto'
 import { writeHeader } from '../../protocols/datagram/codec.ts'
@@ -8,20 +10,20 @@ import { cipher } from '../network/cipher.ts'
 const NONCE_BYTES = 12
 const PURPOSE = 'phoenix datagram 1'
 
-/** One direction of a session: ChaCha20-Poly1305 with the header in clear as associated data, as Noise's cipher does it here. */
+/** The cipher for one direction. The cleartext header is associated data. */
 export class PacketCipher {
   readonly #key: Uint8Array
   readonly #base: Buffer
   readonly #nonce: Buffer
 
-  /** `secret`: a key and a nonce, one behind the other. */
+  /** `secret` is the key followed by the base nonce. */
   constructor(secret: Uint8Array) {
     this.#key = secret.subarray(0, KEY_BYTES)
     this.#base = Buffer.from(secret.subarray(KEY_BYTES))
     this.#nonce = Buffer.from(this.#base)
   }
 
-  /** The datagram. A number is never used twice under one key. */
+  /** The caller must never reuse a packet number with one key. */
   seal(session: number, number: number, plaintext: Uint8Array): Buffer {
     const datagram = Buffer.allocUnsafe(HEADER_BYTES + plaintext.length + TAG_BYTES)
     writeHeader(datagram, session, number)
@@ -31,7 +33,7 @@ export class PacketCipher {
     return datagram
   }
 
-  /** Undefined for what nobody sealed with this key. */
+  /** Returns undefined if authentication fails. */
   open(datagram: Uint8Array, number: number): Uint8Array | undefined {
     if (datagram.length < HEADER_BYTES + TAG_BYTES) return undefined
     const head = datagram.subarray(0, HEADER_BYTES)
@@ -44,7 +46,7 @@ export class PacketCipher {
     }
   }
 
-  /** As TLS 1.3 makes it (RFC 8446 §5.3): the number over the end of a secret. */
+  /** XORs the packet number into the base nonce, as TLS 1.3 does (RFC 8446 §5.3). */
   #nonceOf(number: number): Uint8Array {
     const at = NONCE_BYTES - 6
     this.#nonce.writeUIntBE(number, at, 6)
@@ -53,11 +55,10 @@ export class PacketCipher {
   }
 }
 
-/** What two nodes have agreed on. */
 export interface Keys {
-  /** Names them to the peer. */
+  /** The id under which the peer knows these keys. */
   readonly session: number
-  /** Later ones take the place of earlier ones. */
+  /** Generation counter. Higher values replace lower ones. */
   readonly age: number
   readonly outbound: PacketCipher
   readonly inbound: PacketCipher
@@ -68,13 +69,13 @@ export interface KeyPair {
   readonly privateKey: Uint8Array
 }
 
-/** X25519. `seed`: 32 bytes that nobody can guess. */
+/** Creates an X25519 key pair from 32 random bytes. */
 export function keyPairOf(seed: Uint8Array): KeyPair {
   const { publicKey, privateKey } = defaultCrypto.generateX25519KeyPairFromSeed(seed)
   return { publicKey, privateKey }
 }
 
-/** Both directions, the offering side's first. `ERR_PROTOCOL` for a key that gives no secret. */
+/** Derives both ciphers. Throws `ERR_PROTOCOL` for an invalid public key. */
 export function agree(
   own: KeyPair,
   theirs: Uint8Array,
@@ -84,7 +85,7 @@ export function agree(
   try {
     shared = defaultCrypto.generateX25519SharedKey(own.privateKey, theirs).subarray()
   } catch (cause) {
-    throw new MeshError('ERR_PROTOCOL', 'a key that agrees with none', { cause })
+    throw new MeshError('ERR_PROTOCOL', 'The peer sent an invalid X25519 public key', { cause })
   }
   const salt = Buffer.concat(offering ? [own.publicKey, theirs] : [theirs, own.publicKey])
   const length = KEY_BYTES + NONCE_BYTES

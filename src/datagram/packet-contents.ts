@@ -1,17 +1,17 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 
-/** What one datagram is about, until it is known to have arrived. */
+/** The content of one datagram, kept until it is acknowledged. */
 export class PacketContents {
   readonly content: Uint8Array
-  /** It is repeated until it has arrived, in the end over the stream. Else it is lost with its datagram. */
+  /** Reliable content is retransmitted, and falls back to the stream. Other content is sent once. */
   readonly certain: boolean
-  /** A set that its header spells out. */
+  /** The attribute set that its header defines, if any. */
   readonly defines: AttributeSet | undefined
-  /** By which the receiver recognises a copy; undefined where it need not. */
+  /** The call number used for deduplication, if any. */
   readonly mark: number | undefined
-  /** The datagram that carried it last. */
+  /** Number of the last packet that carried it. */
   number = -1
-  /** It has arrived, or nobody needs it any more. */
+  /** Acknowledged or no longer needed. */
   settled = false
 
   constructor(content: Uint8Array, certain: boolean, defines?: AttributeSet, mark?: number) {
@@ -22,12 +22,12 @@ export class PacketContents {
   }
 }
 
-/** What asks for an answer and says nothing. */
+/** Empty content that elicits an acknowledgement. */
 export const PROBE = new PacketContents(new Uint8Array(1), false)
-/** The same, as large as a datagram may become: that it is lost says something of its size alone. */
+/** An MTU probe. Its loss does not count as congestion. */
 export const SIZE_PROBE = new PacketContents(new Uint8Array(1), false)
 
-/** Has to arrive: a kind, and what belongs to it. */
+/** Creates reliable content from a kind and a body. */
 export function contentsOf(kind: number, body: Uint8Array): PacketContents {
   const content = Buffer.allocUnsafe(1 + body.length)
   content[0] = kind

@@ -1,3 +1,5 @@
+/** The dependencies and callbacks of a datagram path. */
+
 import type { Random } from '../base/core/machine.ts'
 import type { Clock, DatagramSocket } from '../base/ports.ts'
 import type { PacketContents } from './packet-contents.ts'
@@ -8,14 +10,13 @@ export interface PathComponents {
   socket: Pick<DatagramSocket, 'send' | 'largest'>
 }
 
-/** Whoever uses a path. */
 export interface PathOwner {
-  /** `bytes` from `at` on are the content of a datagram. Throws where it makes no sense. */
+  /** Handles content that starts at offset `at`. Throws if it is invalid. */
   content(bytes: Uint8Array, at: number, number: number): void
-  /** The peer has it. */
+  /** The peer acknowledged the content. */
   arrived(parcel: PacketContents): void
-  /** It was not certain to arrive, and did not. */
+  /** Unreliable content was lost. */
   lost(parcel: PacketContents): void
-  /** It must arrive, and no datagram takes it now. */
+  /** Reliable content cannot be sent by datagram and must use the link. */
   astray(parcel: PacketContents): void
 }

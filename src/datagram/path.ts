@@ -1,3 +1,5 @@
+/** The UDP path to one peer. Drives loss detection, congestion control, MTU discovery and address validation. */
+
 import { readAcknowledgement, writeAcknowledgement } from '../../protocols/datagram/codec.ts'
 import {
   BASE_BYTES,
@@ -21,59 +23,58 @@ import type { Keys } from './packet-cipher.ts'
 import { contentsOf, type PacketContents, PROBE, SIZE_PROBE } from './packet-contents.ts'
 import type { PathComponents, PathOwner } from './path-owner.ts'
 
-/** Datagrams are put together here. */
+/** Shared buffer for assembling packets. */
 const scratch = Buffer.allocUnsafeSlow(MAX_BYTES)
 
-/** Datagrams to and from one peer: the driver of the machines that say how many, how large, which are lost, and whether at all. */
 export class DatagramPath implements PacketOutcome<PacketContents> {
-  /** Set once keys are agreed. Numbers go on under new ones. */
+  /** Set after key agreement. Packet numbers continue across key changes. */
   keys: Keys | undefined
   readonly #components: PathComponents
   readonly #owner: PathOwner
   readonly #loss = new LossDetection<PacketContents>(this)
   readonly #congestion = new CongestionController()
   readonly #mtu: PathMtu
-  readonly #standing: PathHealth
-  readonly #reception = new AckTracker()
-  readonly #whereabouts: PathValidator
+  readonly #health: PathHealth
+  readonly #acks = new AckTracker()
+  readonly #validator: PathValidator
   readonly #cursor = new Cursor()
-  /** What must arrive, in the order of sending. Invariant: the first has not, but for what arrived since anything was sent. */
+  /** Reliable content in send order. Settled entries are removed lazily from the front. */
   readonly #awaited: PacketContents[] = []
   #number = 0
   #now = 0
   readonly #wakeup: Wakeup
-  #useless = false
+  #failed = false
 
   constructor(components: PathComponents, owner: PathOwner) {
     this.#components = components
     this.#owner = owner
     this.#mtu = new PathMtu(components.socket.largest)
-    this.#standing = new PathHealth(components.random)
-    this.#whereabouts = new PathValidator(components.random)
+    this.#health = new PathHealth(components.random)
+    this.#validator = new PathValidator(components.random)
     this.#wakeup = new Wakeup(
       components.clock,
-      () => Math.min(this.#loss.due, this.#reception.due),
+      () => Math.min(this.#loss.due, this.#acks.due),
       (now) => this.#tick(now)
     )
   }
 
-  /** The peer says where it takes datagrams; where it was heard from counts more. */
+  /** Sets the peer's advertised addresses, unless an address is already known. */
   told(endpoints: readonly Endpoint[]): void {
-    if (this.#whereabouts.endpoints.length === 0) this.#whereabouts.endpoints = endpoints
+    if (this.#validator.endpoints.length === 0) this.#validator.endpoints = endpoints
   }
 
   get open(): boolean {
-    return this.#standing.open
+    return this.#health.open
   }
 
-  /** Monotonic ms when anything was sent, came, or was missed last. */
+  /** Monotonic time of the last send, receive or timer. */
   get activeAt(): number {
     return this.#now
   }
 
-  /** Whether a datagram with so many bytes of content may leave now. Asking finds out, in time, whether a closed path is open again. */
+  /** Whether this much content can be sent now. On a closed path, it sends a probe if one is due. */
   takes(bytes: number): boolean {
-    if (!this.#standing.open) {
+    if (!this.#health.open) {
       this.try()
       return false
     }
@@ -83,7 +84,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     )
   }
 
-  /** The oldest that must arrive and is not known to have. */
+  /** The oldest unacknowledged reliable content. */
   get oldest(): PacketContents | undefined {
     this.#tidy()
     return this.#awaited[0]
@@ -93,7 +94,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     while (this.#awaited[0]?.settled) this.#awaited.shift()
   }
 
-  /** `takes` has said yes. */
+  /** Requires that `takes` returned true. */
   send(parcel: PacketContents): void {
     if (parcel.certain) {
       this.#tidy()
@@ -104,11 +105,11 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     this.#wakeup.arm()
   }
 
-  /** Finds out whether datagrams get through, where it is time to. */
+  /** Probes a closed path if its backoff has ended. */
   try(): void {
-    if (this.keys === undefined || this.#whereabouts.endpoints.length === 0) return
+    if (this.keys === undefined || this.#validator.endpoints.length === 0) return
     this.#now = this.#components.clock.monotonic()
-    if (!this.#standing.tries(this.#now)) return
+    if (!this.#health.tries(this.#now)) return
     this.#forget()
     this.#probe(PROBE, BASE_BYTES)
     this.#wakeup.arm()
@@ -116,57 +117,57 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   // ---- receiving ---------------------------------------------------------------------------------------------------
 
-  /** False for a number that came before, or so long ago that nobody knows. */
+  /** False for a duplicate, or a number older than the replay window. */
   isFresh(number: number): boolean {
-    return !this.#reception.has(number)
+    return !this.#acks.has(number)
   }
 
-  /** What was sealed with our keys, and is fresh. Throws `ERR_MALFORMED`, `ERR_PROTOCOL`. */
+  /** Handles a fresh, decrypted packet. Throws `ERR_MALFORMED` or `ERR_PROTOCOL`. */
   arrive(number: number, plaintext: Uint8Array, from: Endpoint): void {
     const now = this.#components.clock.monotonic()
     this.#now = now
     const cursor = this.#cursor.open(plaintext)
     const told = cursor.byte() !== 0 && this.#loss.acknowledged(readAcknowledgement(cursor), now)
-    if (this.#useless) this.#judge()
-    else if (this.#whereabouts.proved && (told || !this.#standing.failed)) this.#standing.proved(now)
+    if (this.#failed) this.#handleFailure()
+    else if (this.#validator.proved && (told || !this.#health.failed)) this.#health.proved(now)
     const at = cursor.position
     const asks = at < plaintext.length
-    if (this.#reception.came(number, asks, now)) this.#heardFrom(from)
+    if (this.#acks.came(number, asks, now)) this.#heardFrom(from)
     if (asks) this.#owner.content(plaintext, at, number)
-    // Unless an answer has said so.
-    if (this.#reception.due <= now) this.#tell()
-    this.#judge()
+    // A reply may already have carried the acknowledgement.
+    if (this.#acks.due <= now) this.#sendAck()
+    this.#handleFailure()
     this.#wakeup.arm()
   }
 
   #heardFrom(from: Endpoint): void {
-    const token = this.#whereabouts.heardFrom(from, this.#now, this.#loss.roundTrip.timeout)
-    if (token !== undefined) this.#aside(Content.challenge, token, [from])
+    const token = this.#validator.heardFrom(from, this.#now, this.#loss.roundTrip.timeout)
+    if (token !== undefined) this.#sendOnce(Content.challenge, token, [from])
   }
 
-  /** The peer asks whether we are where it has sent this. */
+  /** Answers an address challenge. */
   respond(token: number): void {
-    this.#aside(Content.response, token)
+    this.#sendOnce(Content.response, token)
   }
 
-  /** The peer is where we have sent that, if we have. */
+  /** Handles the response to an address challenge. */
   responded(token: number): void {
-    if (this.#whereabouts.repeated(token) && !this.#useless) this.#standing.proved(this.#components.clock.monotonic())
+    if (this.#validator.repeated(token) && !this.#failed) this.#health.proved(this.#components.clock.monotonic())
   }
 
-  /** Nobody misses it where it is lost: what comes next from the peer, if only since this was not acknowledged, asks again. */
-  #aside(kind: number, token: number, to?: readonly Endpoint[]): void {
+  /** Sends a challenge or response once. If it is lost, the next packet triggers a new challenge. */
+  #sendOnce(kind: number, token: number, to?: readonly Endpoint[]): void {
     if (!this.#loss.takes(this.#number)) return
     const parcel = contentsOf(kind, encodeNumber(token))
     parcel.settled = true
     this.#transmit(parcel, to)
   }
 
-  // ---- Fate --------------------------------------------------------------------------------------------------------
+  // ---- packet outcomes ----
 
   arrived({ at, bytes }: SentPacket<PacketContents>, parcel: PacketContents): void {
     this.#mtu.arrived(bytes)
-    this.#standing.arrived()
+    this.#health.arrived()
     const { latest, least } = this.#loss.roundTrip
     this.#congestion.arrived(bytes, at, this.#loss.bytes + bytes, latest - least, this.#now)
     if (parcel === PROBE || parcel === SIZE_PROBE) return
@@ -178,17 +179,17 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     this.#mtu.lost(bytes)
     if (parcel === SIZE_PROBE) return
     this.#congestion.lost(at, this.#now)
-    if (this.#standing.lost(this.#now)) this.#useless = true
+    if (this.#health.lost(this.#now)) this.#failed = true
     this.#missed(parcel)
-    if (parcel.certain && !parcel.settled && parcel.number === number && !this.#useless) this.#repeat(parcel)
+    if (parcel.certain && !parcel.settled && parcel.number === number && !this.#failed) this.#retransmit(parcel)
   }
 
-  #repeat(parcel: PacketContents): void {
+  #retransmit(parcel: PacketContents): void {
     if (this.takes(parcel.content.length)) this.#transmit(parcel)
-    else this.#astray(parcel)
+    else this.#fallBack(parcel)
   }
 
-  #astray(parcel: PacketContents): void {
+  #fallBack(parcel: PacketContents): void {
     parcel.settled = true
     this.#owner.astray(parcel)
   }
@@ -197,22 +198,22 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   #tick(now: number): void {
     this.#now = now
-    if (now >= this.#reception.due) this.#tell()
+    if (now >= this.#acks.due) this.#sendAck()
     if (this.#loss.tick(now)) this.#timedOut()
-    this.#judge()
-    if (this.#standing.open && this.#loss.takes(this.#number)) {
+    this.#handleFailure()
+    if (this.#health.open && this.#loss.takes(this.#number)) {
       const size = this.#mtu.probe(now)
       if (size !== undefined) this.#probe(SIZE_PROBE, size)
     }
   }
 
   /**
-   * Two datagrams, so that one more loss does not cost another time-out (RFC 9002 §6.2.4). Beside a large one a small one: if that
-   * alone comes, it was the size.
+   * Sends two packets, so that a single loss does not cause another timeout (RFC 9002 §6.2.4). A large packet is paired
+   * with a small one to detect an MTU problem.
    */
   #timedOut(): void {
-    if (this.#standing.silent(this.#loss.timeouts, this.#now)) {
-      this.#useless = true
+    if (this.#health.silent(this.#loss.timeouts, this.#now)) {
+      this.#failed = true
       return
     }
     const [first, second = first] = this.#awaited.filter(({ settled }) => !settled)
@@ -223,15 +224,15 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     }
   }
 
-  /** Where datagrams are no use any longer, what must arrive goes another way. */
-  #judge(): void {
-    if (!this.#useless) return
-    this.#useless = false
+  /** Moves reliable content to the link if the path has failed. */
+  #handleFailure(): void {
+    if (!this.#failed) return
+    this.#failed = false
     this.#forget()
-    for (const parcel of this.#awaited.splice(0)) if (!parcel.settled) this.#astray(parcel)
+    for (const parcel of this.#awaited.splice(0)) if (!parcel.settled) this.#fallBack(parcel)
   }
 
-  /** Of what is under way nothing will be heard. */
+  /** Abandons all packets in flight. */
   #forget(): void {
     this.#mtu.forget()
     for (const parcel of this.#loss.forget()) this.#missed(parcel)
@@ -241,15 +242,14 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     if (!parcel.certain && !parcel.settled && parcel !== PROBE && parcel !== SIZE_PROBE) this.#owner.lost(parcel)
   }
 
-  /** Says what has come, with nothing else to say. */
-  #tell(): void {
+  #sendAck(): void {
     this.#seal(this.#compose())
   }
 
   stop(): void {
     this.#wakeup.stop()
     this.keys = undefined
-    this.#standing.open = false
+    this.#health.open = false
   }
 
   // ---- datagrams ---------------------------------------------------------------------------------------------------
@@ -259,31 +259,31 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     scratch.set(parcel.content, at)
     parcel.number = this.#number
     const bytes = this.#seal(at + parcel.content.length, to)
-    // What is lost elsewhere says nothing of this path: else whoever forges sources could have it given up.
-    if (to === undefined) this.#follow(parcel, bytes)
+    // Packets to unvalidated addresses are not tracked. Otherwise spoofed sources could make the path fail.
+    if (to === undefined) this.#track(parcel, bytes)
   }
 
-  /** `size`: bytes of the whole datagram at least. */
+  /** Pads the packet to at least `size` bytes. */
   #probe(parcel: PacketContents, size: number): void {
     const at = this.#compose()
     const end = Math.max(at + 1, size - HEADER_BYTES - TAG_BYTES)
     scratch.fill(0, at, end)
-    this.#follow(parcel, this.#seal(end))
+    this.#track(parcel, this.#seal(end))
   }
 
-  #follow(parcel: PacketContents, bytes: number): void {
+  #track(parcel: PacketContents, bytes: number): void {
     this.#loss.sent(this.#number - 1, bytes, parcel, this.#now)
   }
 
-  /** Begins a datagram with what is to be acknowledged; returns where its content goes. */
+  /** Starts a packet with any pending acknowledgement, and returns the content offset. */
   #compose(): number {
-    const told = this.#reception.tell(this.#now)
+    const told = this.#acks.tell(this.#now)
     scratch[0] = told === undefined ? 0 : 1
     return told === undefined ? 1 : writeAcknowledgement(scratch, 1, told)
   }
 
-  /** Sends what is in `scratch`; returns the bytes of the datagram. */
-  #seal(end: number, to: readonly Endpoint[] = this.#whereabouts.endpoints): number {
+  /** Encrypts and sends `scratch`, and returns the packet size. */
+  #seal(end: number, to: readonly Endpoint[] = this.#validator.endpoints): number {
     const { session, outbound } = this.keys!
     const datagram = outbound.seal(session, this.#number++, scratch.subarray(0, end))
     for (const endpoint of to) this.#components.socket.send(datagram, endpoint)
@@ -291,7 +291,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
   }
 }
 
-/** Not every path takes it. */
+/** Whether the packet exceeds the size that every path supports. */
 function isLarge({ content }: PacketContents): boolean {
   return content.length + OVERHEAD > BASE_BYTES
 }

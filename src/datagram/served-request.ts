@@ -1,3 +1,5 @@
+/** Server-side state of a request that arrived by datagram. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError, type RemoteErrorShape, toRemoteShape } from '../../protocols/errors.ts'
@@ -5,16 +7,15 @@ import type { Due } from '../base/core/deadline-heap.ts'
 import type { HasId } from '../base/core/id-table.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 
-/** Who brings the answers back. */
+/** Sends replies to the caller. */
 export interface Answering {
   readonly peer: string
   reply(call: ServedRequest, attributes: AttributeSet, data: unknown): void
   fail(call: ServedRequest, error: RemoteErrorShape): void
-  /** The call is over. */
+  /** Called when the request has ended. */
   served(call: ServedRequest): void
 }
 
-/** A request that came by datagram, until it is answered. */
 export class ServedRequest implements ServedCall, Due, HasId {
   readonly number: number
   readonly message: WireMessage
@@ -24,13 +25,13 @@ export class ServedRequest implements ServedCall, Due, HasId {
   slot = -1
   over = false
   onCancel: (() => void) | undefined
-  readonly #way: Answering
+  readonly #owner: Answering
   #abort: AbortController | undefined
   #reason: unknown
 
-  /** `at`: monotonic ms of its deadline. */
-  constructor(way: Answering, number: number, message: WireMessage, at: number) {
-    this.#way = way
+  /** `at` is the deadline in monotonic ms. */
+  constructor(owner: Answering, number: number, message: WireMessage, at: number) {
+    this.#owner = owner
     this.number = number
     this.message = message
     this.bytes = message.byteLength
@@ -44,7 +45,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
     return this.message.attributes.routing?.instance
   }
   get peer(): string {
-    return this.#way.peer
+    return this.#owner.peer
   }
   get deadline(): number | undefined {
     return this.at === Number.POSITIVE_INFINITY ? undefined : this.at
@@ -53,25 +54,25 @@ export class ServedRequest implements ServedCall, Due, HasId {
   get signal(): AbortSignal {
     if (this.#abort === undefined) {
       this.#abort = new AbortController()
-      if (this.over) this.#abort.abort(this.#reason ?? new MeshError('ERR_ABORTED', 'the call is over'))
+      if (this.over) this.#abort.abort(this.#reason ?? new MeshError('ERR_ABORTED', 'The request has ended'))
     }
     return this.#abort.signal
   }
 
-  /** How many may be open bounds them. */
+  /** There is no credit to return. Datagram requests are limited by count. */
   release(): void {}
 
   room(): undefined {}
 
   reply(attributes: AttributeSet, data: unknown): void {
     if (this.over) return
-    this.#way.reply(this, attributes, data)
+    this.#owner.reply(this, attributes, data)
     this.#finish()
   }
 
-  /** Who wants a stream asks for it over one. */
+  /** Streaming requests always use a link. */
   part(): void {
-    throw new MeshError('ERR_UNSUPPORTED', 'a stream of replies to a request by datagram')
+    throw new MeshError('ERR_UNSUPPORTED', 'A datagram request cannot have a streamed reply. Use stream().')
   }
 
   end(): void {
@@ -80,7 +81,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
 
   fail(error: unknown, thrown = false): void {
     if (this.over) return
-    this.#way.fail(this, { ...toRemoteShape(error), thrown })
+    this.#owner.fail(this, { ...toRemoteShape(error), thrown })
     this.#finish()
   }
 
@@ -91,7 +92,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
     this.onCancel?.()
   }
 
-  /** Nobody waits any longer: stops whatever works on it. */
+  /** Aborts the handler without replying. */
   cancel(reason: MeshError): void {
     if (this.over) return
     this.#reason = reason
@@ -102,6 +103,6 @@ export class ServedRequest implements ServedCall, Due, HasId {
 
   #finish(): void {
     this.over = true
-    this.#way.served(this)
+    this.#owner.served(this)
   }
 }

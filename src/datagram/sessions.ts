@@ -1,3 +1,5 @@
+/** Negotiates and rotates the keys of all datagram associations. */
+
 import { KEY_LIFE, KEY_OVERLAP } from '../../protocols/datagram/constants.ts'
 import type { Answer, Offer } from '../../protocols/datagram/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -5,7 +7,7 @@ import type { Clock, RandomSource, Timer } from '../base/ports.ts'
 import type { Association } from './association.ts'
 import { agree, type KeyPair, type Keys, keyPairOf } from './packet-cipher.ts'
 
-/** Keys under the session by which the peer names them. */
+/** The keys that an inbound packet's session id selects. */
 export interface Session {
   readonly association: Association
   readonly keys: Keys
@@ -16,18 +18,17 @@ interface Offered extends KeyPair {
 }
 
 /**
- * The keys of all associations. Whoever opened the link offers, again after each `KEY_LIFE`, and uses what was agreed at once; the
- * other side once something comes that was sealed so. Older keys still open what is on its way.
+ * The link's opener offers new keys every `KEY_LIFE` and uses them as soon as they are agreed. The other side switches
+ * on the first packet that uses them. Old keys stay for `KEY_OVERLAP` to open packets in flight.
  */
 export class Sessions {
   readonly #clock: Clock
   readonly #rng: RandomSource
   readonly #sessions = new Map<number, Session>()
-  /** Offers that were not answered. */
+  /** Unanswered offers. */
   readonly #offered = new Map<Association, Offered>()
-  /** The last offer of each that was answered: monotonic ms, and the age of the keys. */
+  /** Monotonic time and key generation of the last offer that this node answered. */
   readonly #answered = new Map<Association, { readonly at: number; readonly age: number }>()
-  /** When each that we offered to is to have new keys. */
   readonly #renewals = new Map<Association, Timer>()
   #age = 0
 
@@ -46,13 +47,13 @@ export class Sessions {
     return { session: offered.session, key: offered.publicKey }
   }
 
-  /** Throws `ERR_PROTOCOL`, also for who offers again while the last keys are hardly in use: agreeing costs more than asking. */
+  /** Throws `ERR_PROTOCOL` for an invalid key, or for offers that come too often, since each costs a key agreement. */
   answer(association: Association, { session: theirs, key }: Offer): Omit<Answer, 'addresses'> {
     const now = this.#clock.monotonic()
     const last = this.#answered.get(association)
     if (last !== undefined) {
       if (now - last.at < KEY_OVERLAP) throw new MeshError('ERR_PROTOCOL', 'new keys are offered too soon')
-      // Whoever offers again has used those since, even where nothing gets through: else they would pile up.
+      // A new offer implies that the peer switched keys. Drop older ones even if no packet has arrived.
       this.#forget(association, last.age)
     }
     const pair = keyPairOf(this.#rng.bytes(32))
@@ -67,7 +68,7 @@ export class Sessions {
   /** `renew` is called when it is time to offer again. Throws `ERR_PROTOCOL`. */
   complete(association: Association, { session: theirs, key, offered }: Answer, renew: () => void): void {
     const own = this.#offered.get(association)
-    if (own?.session !== offered) throw new MeshError('ERR_PROTOCOL', 'an answer to what was not offered')
+    if (own?.session !== offered) throw new MeshError('ERR_PROTOCOL', 'The datagram key answer matches no offer')
     this.#offered.delete(association)
     const [outbound, inbound] = agree(own, key, true)
     const session = { association, keys: { session: theirs, age: this.#age++, outbound, inbound } }
@@ -76,7 +77,7 @@ export class Sessions {
     this.#renewals.set(association, this.#clock.after(KEY_LIFE, renew))
   }
 
-  /** Its keys are the ones to use from now on, unless there are later ones. */
+  /** Switches to the session's keys, unless newer ones are in use. */
   use({ association, keys }: Session): void {
     const former = association.path.keys
     if (former === keys || (former !== undefined && former.age > keys.age)) return
@@ -84,7 +85,7 @@ export class Sessions {
     if (former !== undefined) this.#clock.after(KEY_OVERLAP, () => this.#forget(association, keys.age))
   }
 
-  /** The association is over. */
+  /** Drops all keys and timers of an association. */
   end(association: Association): void {
     this.#offered.delete(association)
     this.#answered.delete(association)
@@ -93,7 +94,7 @@ export class Sessions {
     this.#forget(association, Number.POSITIVE_INFINITY)
   }
 
-  /** Those that came before. */
+  /** Drops keys older than generation `age`. */
   #forget(association: Association, age: number): void {
     for (const [session, one] of this.#sessions) {
       if (one.association === association && one.keys.age < age) this.#sessions.delete(session)

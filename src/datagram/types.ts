@@ -1,33 +1,33 @@
+/** The interface through which senders use the datagram transport. */
+
 import type { ConnectionTransport } from '../base/ports.ts'
 import type { ClientCall, Requester } from '../messaging/client-call.ts'
 import type { Tracked } from '../messaging/link-state.ts'
 import type { Draft } from '../messaging/message-builder.ts'
 
-/** What has to arrive, if not by datagram. */
+/** A reliable send that can fall back to a stream. */
 export interface Urgent {
-  /** What carries it: set where it changes over to the stream. Undefined: the connection that there is. */
+  /** The transport used, updated on fallback. Undefined means the default connection. */
   way: 'datagram' | ConnectionTransport | undefined
 }
 
-/** The way for small messages that are worth most now. */
 export interface DatagramTransport {
   /**
-   * Whether this message goes to the peer by datagram: it asks for that (`qos.latency` is `'realtime'`), datagrams get through, it fits
-   * into one, and the path has room. Whoever is told no sends it over a stream; datagrams to that peer are begun, or tried
-   * again, by the question.
+   * True if `qos.latency` is `'realtime'`, the path is open, and the message fits a packet and the congestion window.
+   * Otherwise the caller uses a stream. Also starts negotiation or probing when needed.
    */
   takes(peer: string, message: Draft): boolean
-  /** Whether datagrams get through to the peer now. Asking changes nothing. */
+  /** Whether the path to the peer is open. Has no side effects. */
   isOpen(peer: string): boolean
-  /** For what `takes` has just said yes to, as the next: it may be lost, and nobody hears of it. */
+  /** Sends at most once. Like `track` and `request`, it must directly follow a successful `takes`. */
   post(peer: string, message: Draft): void
-  /** Exactly one callback of `entry` is called, unless this throws: once the handler has returned, or the attempt has failed. */
+  /** Sends with acknowledgement. Unless this throws, exactly one callback of `entry` is called. */
   track(peer: string, message: Draft, attempt: number, entry: Tracked & Urgent): void
-  /** `asker` hears of the one reply. The handler runs once, whatever is lost. `deadline`: monotonic ms, undefined: none. */
+  /** Sends a request. Retransmissions never run the handler twice. `deadline` is in monotonic ms. */
   request(peer: string, message: Draft, asker: Requester, deadline: number | undefined, record: Urgent): ClientCall
 }
 
-/** The ways beside the links. What is not there was not configured. */
+/** Optional transports, undefined unless configured. */
 export interface OptionalTransports {
   readonly datagram: DatagramTransport | undefined
 }

@@ -1,28 +1,29 @@
+/** FIFO queue of a link's finished batches. Large ones are sent in slices, so that other lanes can interleave. */
+
 import { PORTION_BYTES } from './bulk-pacer.ts'
 
-/** Of a large frame so much leaves at once: one more write costs 20 µs at each end, a longer slice only delays the other lanes. */
+/** Each extra write costs about 20 µs at both ends. Larger slices would only delay other lanes. */
 const SLICE_BYTES = PORTION_BYTES
 
 interface Batch {
   bytes: Uint8Array
   frames: number
   counted: number
-  /** What proves its messages, where they are signed. */
+  /** Hashes of its messages, on a signed link. */
   evidence: Uint8Array | undefined
 }
 
-/** Sealed batches that wait to leave, in order; a large one leaves in slices, so that the other lanes get their turns. */
 export class BatchQueue {
   readonly #batches: Batch[] = []
   /** Where the next slice of the first batch begins. */
   #at = 0
-  /** Bytes that wait. */
+  /** Unsent bytes. */
   bytes = 0
-  /** Counted frames in batches of which nothing has left, and their bytes. */
+  /** Number and size of the counted frames in batches that have not started sending. */
   frames = 0
   counted = 0
 
-  /** True while a batch has left in part. */
+  /** True while a batch is partly sent. */
   get midway(): boolean {
     return this.#at > 0
   }
@@ -58,7 +59,7 @@ export class BatchQueue {
     return from === 0 && end === bytes.length ? bytes : bytes.subarray(from, end)
   }
 
-  /** Whether a batch that waits lies in the same memory. Batches of one slab are neighbours. */
+  /** Whether a queued batch uses this slab. A slab's batches are adjacent, so checking both ends is enough. */
   holds({ buffer }: Uint8Array): boolean {
     return this.#batches[0]?.bytes.buffer === buffer || this.#batches.at(-1)?.bytes.buffer === buffer
   }

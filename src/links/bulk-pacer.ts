@@ -1,17 +1,16 @@
+/** Paces the bulk lane while the control lane to the same peer is active. */
+
 import type { Clock, Timer } from '../base/ports.ts'
 
-/** ms for which a frame on the control lane counts as use of it. A guess: requests one after the other are closer. */
-const RECENT = 20
-/** Bytes in a portion: two full Noise messages behind one Yamux header. With one in 2 ms, bulk still has 500 Mbit/s. */
+/** The control lane counts as active for this long after its last frame. */
+const CONTROL_ACTIVE_MS = 20
+/** Two full Noise messages, less one Yamux header. One portion every 2 ms still gives 500 Mbit/s. */
 export const PORTION_BYTES = 2 * 65_519 - 12
-/** ms from one portion to the next. */
-const PAUSE = 2
+const PAUSE_MS = 2
 
 /**
- * Bulk gives way: while the control lane of the same peer is in use it leaves in portions with a pause between them.
- * Without, a control request beside a full bulk lane has the bulk's bytes ahead of it in the socket and shares two
- * saturated processors with it and the collections it causes: p99 was 16 ms where an idle link has 1.3. With a pause of
- * 1 ms it was 5 to 11, with 2 it is 1.4 to 4.3 (measured).
+ * Without pauses, control requests queue behind bulk data in the socket and compete with it for CPU, which raises their
+ * p99 latency about tenfold. A 1 ms pause removes only half of that increase.
  */
 export class BulkPacer {
   readonly #clock: Clock
@@ -29,13 +28,13 @@ export class BulkPacer {
     return this.#timer !== undefined
   }
 
-  /** So many bytes left. `controlUsedAt`: monotonic ms. */
+  /** Records sent bytes. `controlUsedAt` is in monotonic ms. */
   sent(bytes: number, controlUsedAt: number): void {
     this.#sent += bytes
     if (this.#sent < PORTION_BYTES) return
     this.#sent = 0
-    if (this.#clock.monotonic() - controlUsedAt > RECENT) return
-    this.#timer = this.#clock.after(PAUSE, () => {
+    if (this.#clock.monotonic() - controlUsedAt > CONTROL_ACTIVE_MS) return
+    this.#timer = this.#clock.after(PAUSE_MS, () => {
       this.#timer = undefined
       this.#resume()
     })

@@ -1,10 +1,9 @@
+/** Credit-based flow control for links, with cumulative limits like QUIC's MAX_DATA (RFC 9000 §4.1). */
+
 import { BATCH_BYTES, BATCH_FRAMES, INITIAL_CREDIT } from '../../protocols/framing/constants.ts'
 import type { Credit } from '../../protocols/framing/messages.ts'
 
-/**
- * The sender's side of credit: cumulative counts against cumulative limits, as QUIC's MAX_DATA (RFC 9000 §4.1).
- * Invariant: a batch leaves only while both counts are below their limits, so one batch or one frame may overshoot.
- */
+/** A batch is sent only while both counts are below their limits, so at most one batch or frame overshoots. */
 export class SendCredit {
   #frames = 0
   #bytes = 0
@@ -20,7 +19,7 @@ export class SendCredit {
     return this.#frames < this.#limitFrames && this.#bytes < this.#limitBytes
   }
 
-  /** Whether `frames` and `bytes` that wait to be sent leave room for more. */
+  /** Whether credit remains after the queued `frames` and `bytes`. */
   roomBeyond(frames: number, bytes: number): boolean {
     return this.#frames + frames < this.#limitFrames && this.#bytes + bytes < this.#limitBytes
   }
@@ -37,7 +36,7 @@ export class SendCredit {
   }
 }
 
-/** The receiver's side: what came, what was consumed, and when to grant more. */
+/** Tracks received and consumed frames, and decides when to grant more credit. */
 export class ReceiveCredit {
   readonly #windowFrames: number
   readonly #windowBytes: number
@@ -83,7 +82,7 @@ export class ReceiveCredit {
 
   /** The new limits, once half a window has been consumed since the last grant. */
   consume(bytes: number): Credit | undefined {
-    // A frame that cost nothing gives nothing back.
+    // An uncounted frame returns no credit.
     if (this.#consumedFrames >= this.#receivedFrames) return undefined
     this.#consumedFrames++
     this.#consumedBytes += bytes

@@ -1,25 +1,30 @@
+/** Checks a link for handshake timeouts, read timeouts and invalid keys. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { StreamLink } from './link.ts'
 
 export interface LinkDeadlines {
-  /** ms for the first frame of a new stream, or for the stream itself to open. */
+  /** Time in ms for a stream to open, and for its first frame to arrive. */
   handshakeTimeout: number
-  /** ms that a frame may stay unfinished. */
+  /** Time in ms that a frame may stay incomplete. */
   readTimeout: number
-  /** ms without a frame after which an outbound link is closed. */
+  /** Idle time in ms after which an outbound link is closed. */
   idleTimeout: number
 }
 
-/** Why the stream has to end now, if it has to. */
+/** Returns the error with which to abort the link, if any. */
 export function breach(
   link: StreamLink,
   now: number,
   { readTimeout, handshakeTimeout }: LinkDeadlines
 ): MeshError | undefined {
   const { security } = link
-  // Whoever has taken it back, the peer has done nothing wrong.
+  // This error code does not count as a violation by the peer.
   if (security?.state === 'over') {
-    return new MeshError('ERR_LINK_CLOSED', `a key between agents here and of ${link.peer} counts no longer`)
+    return new MeshError(
+      'ERR_LINK_CLOSED',
+      `An agent key of the secure link with ${link.peer} has expired or was revoked`
+    )
   }
   for (const since of [link.unfinishedSince, security?.unfinishedSince ?? -1]) {
     if (since < 0 || now - since <= readTimeout) continue

@@ -1,19 +1,19 @@
+/** Exponential backoff with full jitter between attempts to reach a peer. */
+
 import type { Clock, RandomSource } from '../base/ports.ts'
 
-/** Between attempts to reach a peer: 50 ms doubling to 5 s, full jitter. A guess, halved by each test of it. */
-const FIRST = 50
-const MAX = 5_000
-/** Ways that are kept in mind. */
-const KEPT = 4_096
+const BASE_MS = 50
+const MAX_MS = 5_000
+const MAX_TARGETS = 4_096
 
-/** A way that led nowhere: how often in a row, until when (monotonic ms) it is not tried, and whom that ends for. */
+/** Consecutive failures, the monotonic end of the backoff, and the promise that waiters share. */
 interface Failure {
   count: number
   until: number
   over: PromiseWithResolvers<void> | undefined
 }
 
-/** When to try again what could not be reached. A way is a peer, or a peer over one transport: the one says nothing about the other. */
+/** A target is a peer, or a peer over one transport. Each target backs off independently. */
 export class DialBackoff {
   readonly #clock: Clock
   readonly #rng: RandomSource
@@ -24,13 +24,13 @@ export class DialBackoff {
     this.#rng = rng
   }
 
-  holds(way: string): boolean {
-    return this.#failures.has(way)
+  holds(target: string): boolean {
+    return this.#failures.has(target)
   }
 
-  /** Until its time is over, or the way is heard to be open. */
-  async wait(way: string): Promise<void> {
-    const failure = this.#failures.get(way)
+  /** Waits until the backoff ends or `open` is called. */
+  async wait(target: string): Promise<void> {
+    const failure = this.#failures.get(target)
     if (failure === undefined) return
     const wait = failure.until - this.#clock.monotonic()
     if (wait <= 0) return
@@ -40,20 +40,20 @@ export class DialBackoff {
     timer.cancel()
   }
 
-  /** Nothing speaks for waiting any longer. */
-  open(way: string): void {
-    this.#failures.get(way)?.over?.resolve()
-    this.#failures.delete(way)
+  /** Clears the backoff and wakes its waiters. */
+  open(target: string): void {
+    this.#failures.get(target)?.over?.resolve()
+    this.#failures.delete(target)
   }
 
-  /** Links that were being opened together fail together: that is one failure, and whoever waits for its end still does. */
-  failed(way: string): void {
+  /** Failures during a backoff are ignored, so links that fail together count once. */
+  failed(target: string): void {
     const now = this.#clock.monotonic()
-    const former = this.#failures.get(way)
+    const former = this.#failures.get(target)
     if (former !== undefined && now < former.until) return
     const count = (former?.count ?? 0) + 1
-    const until = now + Math.min(MAX, FIRST * 2 ** (count - 1)) * this.#rng.random()
-    if (this.#failures.size > KEPT) this.#failures.clear()
-    this.#failures.set(way, { count, until, over: undefined })
+    const until = now + Math.min(MAX_MS, BASE_MS * 2 ** (count - 1)) * this.#rng.random()
+    if (this.#failures.size > MAX_TARGETS) this.#failures.clear()
+    this.#failures.set(target, { count, until, over: undefined })
   }
 }

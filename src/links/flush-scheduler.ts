@@ -7,15 +7,15 @@ export interface Flushable {
 }
 
 /**
- * When batches leave. The first flush a link asks for in a turn of the event loop comes right after the code that is
- * running (a lone message leaves at once); what it sends later in the same turn leaves together at the turn's end.
+ * Schedules link flushes. A link's first flush in an event loop iteration runs in a microtask, so a single message is
+ * not delayed. Later sends are batched until the iteration ends.
  */
 export class FlushScheduler {
   readonly #clock: Clock
   #due: Flushable[] = []
   readonly #spent: Uint8Array[] = []
   #armed = false
-  /** Rises with every turn in which something was sent. */
+  /** Counts event loop iterations in which something was sent. */
   number = 0
 
   #wall = 0
@@ -28,8 +28,8 @@ export class FlushScheduler {
   }
 
   /**
-   * The time, read anew in each turn and after every 16 questions: two clocks for each message were a tenth of the cost
-   * of sending it (measured). Where no link has anything to send, nobody tells when a turn ends.
+   * Cached time, refreshed each iteration and every 16 reads, which saves about 10% of a send. The cache is bypassed
+   * while no flush is scheduled, because nothing would invalidate it.
    */
   get wall(): number {
     if (!this.#armed) return this.#clock.now()
@@ -51,9 +51,9 @@ export class FlushScheduler {
     this.#monotonic = this.#clock.monotonic()
   }
 
-  /** `lastFlush` is the turn in which the link flushed last. */
+  /** `lastFlush` is the iteration in which the link last flushed. */
   schedule(link: Flushable, lastFlush: number): void {
-    // A flush of which no turn was told (a stream that opened, say) is no reason to wait.
+    // An unscheduled flush, as when a stream opens, must not delay the first message.
     const first = !this.#armed
     if (first) {
       this.#armed = true
@@ -63,7 +63,7 @@ export class FlushScheduler {
     else queueMicrotask(() => link.flush())
   }
 
-  /** Gives their memory back at the end of the turn, when nothing that runs now can be about to read it. */
+  /** Frees slabs at the end of the iteration, when no running code can still read them. */
   release(slabs: readonly Uint8Array[]): void {
     this.#spent.push(...slabs)
     if (this.#armed) return

@@ -1,20 +1,20 @@
 import type { StreamLink } from './link.ts'
 import { SlowReaderGuard, type SlowReaderLimits } from './slow-reader-guard.ts'
 
-/** Links that peers opened, by peer. Invariant: no peer has more of them than `streamsPerPeer`. */
+/** Inbound links by peer, with at most `streamsPerPeer` each. */
 export class InboundLinks {
-  readonly #most: number
-  readonly #unread: SlowReaderGuard
+  readonly #maxPerPeer: number
+  readonly #slowReaders: SlowReaderGuard
   readonly #links = new Map<string, Set<StreamLink>>()
 
   constructor(limits: SlowReaderLimits & { streamsPerPeer: number }) {
-    this.#most = limits.streamsPerPeer
-    this.#unread = new SlowReaderGuard(limits)
+    this.#maxPerPeer = limits.streamsPerPeer
+    this.#slowReaders = new SlowReaderGuard(limits)
   }
 
   /** Whether the peer may open another. */
   hasRoom(peer: string): boolean {
-    return (this.#links.get(peer)?.size ?? 0) < this.#most
+    return (this.#links.get(peer)?.size ?? 0) < this.#maxPerPeer
   }
 
   add(link: StreamLink): void {
@@ -37,10 +37,10 @@ export class InboundLinks {
     for (const links of this.#links.values()) yield* links
   }
 
-  /** Ends those whose peers ask and do not read. `now`: monotonic ms; to be called every second or so. */
+  /** Aborts links whose peers do not read their replies. Call about once a second with the monotonic time. */
   sweep(now: number): void {
     for (const links of this.#links.values()) {
-      for (const [link, error] of [...this.#unread.of(links, now)]) link.abort(error)
+      for (const [link, error] of [...this.#slowReaders.of(links, now)]) link.abort(error)
     }
   }
 }

@@ -1,3 +1,5 @@
+/** Owns all links of a node: opens them on demand, accepts inbound ones, and enforces limits and timeouts. */
+
 import type { Compression, Format } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
@@ -29,22 +31,21 @@ export interface LinkTableOptions {
       /** Inbound streams that one peer may have open. */
       streamsPerPeer: number
     }
-  /** Protects links between agents. Default: there are none. */
+  /** Enables agent-to-agent secure links. */
   secureChannels?: LinkSecurityFactory | undefined
   onEvent: (event: LinkEvent) => void
-  /** Something came from the peer: it lives. */
+  /** Called whenever data arrives from a peer, as evidence of liveness. */
   onHeard: (peer: string) => void
 }
 
 export type LinkEvent =
-  /** The peer does not consume what it is sent: its senders here now wait. */
+  /** The peer has stopped granting credit, so local senders wait. */
   | { kind: 'slow-consumer'; peer: string; lane: Lane; queued: number }
-  /** A stream was reset for what came over it. */
+  /** A stream was reset for a protocol violation. */
   | { kind: 'refused'; peer: string; protocol: string; code: string; message: string }
 
-const SWEEP = 1_000
+const SWEEP_MS = 1_000
 
-/** All links of a node, by peer, protocol and lane. */
 export class LinkTable implements Links, LinkOwner {
   readonly clock: Clock
   readonly turn: FlushScheduler
@@ -56,24 +57,24 @@ export class LinkTable implements Links, LinkOwner {
   readonly #options: LinkTableOptions
   readonly #handlers = new Map<string, LinkHandler>()
   readonly #outbound = new OutboundLinkTable()
-  readonly #leaving: DrainingLinks
+  readonly #draining: DrainingLinks
   readonly #inbound: InboundLinks
   readonly #opener: StreamOpener
-  /** What each peer's hellos said, so that a new link need not find out by losing its stream. */
+  /** Each peer's latest hello, so that a new link respects its limits from the first frame. */
   readonly #hellos = new Map<string, Hello>()
-  readonly #free: PeerQuota
+  readonly #uncountedQuota: PeerQuota
   readonly #rounds: PeriodicCheck
   #stopped = false
 
   constructor(options: LinkTableOptions) {
     this.#options = options
     this.clock = options.clock
-    this.#leaving = new DrainingLinks(options.clock)
-    this.#opener = new StreamOpener(options, this.#leaving)
+    this.#draining = new DrainingLinks(options.clock)
+    this.#opener = new StreamOpener(options, this.#draining)
     this.limits = options.limits
     this.turn = new FlushScheduler(options.clock)
     this.#inbound = new InboundLinks(options.limits)
-    this.#free = new PeerQuota(FREE_FRAMES, options.clock.monotonic())
+    this.#uncountedQuota = new PeerQuota(FREE_FRAMES, options.clock.monotonic())
     this.hello = {
       version: FRAMING_VERSION,
       ...options.limits.window,
@@ -83,7 +84,7 @@ export class LinkTable implements Links, LinkOwner {
       runtime: RUNTIME,
       features: [JOBS_FEATURE]
     }
-    this.#rounds = new PeriodicCheck(options.clock, SWEEP, (now) => this.#sweep(now))
+    this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
     this.#rounds.start()
   }
 
@@ -129,17 +130,17 @@ export class LinkTable implements Links, LinkOwner {
   /** Every open link, outbound and inbound. */
   *all(): Iterable<StreamLink> {
     yield* this.#outbound
-    yield* this.#leaving
+    yield* this.#draining
     yield* this.#inbound
   }
 
-  /** Whether anything has not left yet. */
+  /** Whether any link has unsent data. */
   get waiting(): boolean {
     for (const link of this.all()) if (link.queued > 0) return true
     return false
   }
 
-  /** What went over links since the node began, by what carried it. */
+  /** Bytes sent and received since startup, by transport and lane. */
   traffic(): Iterable<LaneTraffic> {
     return this.#traffic.with(this.all())
   }
@@ -148,23 +149,23 @@ export class LinkTable implements Links, LinkOwner {
     for (const link of this.all()) link.flush()
   }
 
-  /** Sends what waits and closes every link. Bounded by the caller. */
+  /** Flushes and closes every link. The caller applies the timeout. */
   async stop(): Promise<void> {
     this.#stopped = true
     this.#rounds.stop()
     await Promise.allSettled([...this.all()].map((link) => link.close()))
   }
 
-  /** A connection to the peer came up: nothing speaks for waiting any longer. */
+  /** Ends the backoff for a peer that has connected. */
   reachable(peer: string): void {
     this.#opener.reachable(peer)
-    // It may have been started anew, with other limits.
+    // The peer may have restarted with different limits.
     this.#hellos.delete(peer)
   }
 
   /**
-   * The peer is connected by a better way than its links were opened on: what is sent from now on goes there, behind all that
-   * is under way. Acknowledgements and replies still come over the old links. `only`: of these links, and of those that a transport was asked for where it names one.
+   * Moves a peer's outbound links to a better connection, preserving order. Outstanding acknowledgements and replies
+   * still use the old links. `only` filters the links; without a `transport` it selects the default ones.
    */
   moved(
     peer: string,
@@ -173,17 +174,17 @@ export class LinkTable implements Links, LinkOwner {
     const { protocol, transport, lanes = LANES } = only
     for (const link of [...this.#outbound.to(peer)]) {
       if (link.transport !== transport || !lanes.includes(link.lane)) continue
-      if ((protocol ?? link.protocol) === link.protocol) this.#succeed(link)
+      if ((protocol ?? link.protocol) === link.protocol) this.#retire(link)
     }
   }
 
-  /** What is sent from now on goes over another link, behind all that is under way on this one. */
-  #succeed(link: StreamLink): void {
+  /** Retires a link. The next send opens its successor. */
+  #retire(link: StreamLink): void {
     this.#outbound.delete(link)
-    this.#leaving.add(link)
+    this.#draining.add(link)
   }
 
-  /** What the peer said last of itself; undefined while it is not known. */
+  /** The peer's latest hello, if known. */
   helloOf(peer: string): Hello | undefined {
     return this.#hellos.get(peer)
   }
@@ -202,20 +203,20 @@ export class LinkTable implements Links, LinkOwner {
   linkClosed(link: StreamLink, error: Error | undefined): void {
     if (link.direction === 'outbound') {
       this.#outbound.delete(link)
-      this.#leaving.delete(link)
+      this.#draining.delete(link)
       this.#opener.closed(link)
     } else {
       this.#inbound.delete(link)
     }
     this.#traffic.closed(link)
-    // Where nothing came over it, it was our own attempt: that a peer does not speak a protocol is no fault of its.
+    // A failure to open, such as an unsupported protocol, is not a violation by the peer.
     if (link.attached && error instanceof MeshError && REFUSALS.has(error.code)) {
       this.#refused(link.peer, link.protocol, error)
     }
   }
 
   bears(peer: string, frames: number): boolean {
-    return this.#free.take(peer, frames, this.turn.monotonic)
+    return this.#uncountedQuota.take(peer, frames, this.turn.monotonic)
   }
 
   heard(peer: string): void {
@@ -232,7 +233,7 @@ export class LinkTable implements Links, LinkOwner {
     return at
   }
 
-  /** Monotonic ms when the connection with the peer last served anything but itself; infinite while it does. */
+  /** Monotonic time of the last non-maintenance traffic with the peer. Infinity while such a link is busy. */
   usedAt(peer: string): number {
     let at = Number.NEGATIVE_INFINITY
     for (const link of this.#linksOf(peer)) {
@@ -243,7 +244,7 @@ export class LinkTable implements Links, LinkOwner {
 
   *#linksOf(peer: string): Iterable<StreamLink> {
     yield* this.#outbound.to(peer)
-    for (const link of this.#leaving) if (link.peer === peer) yield link
+    for (const link of this.#draining) if (link.peer === peer) yield link
     yield* this.#inbound.from(peer)
   }
 
@@ -273,18 +274,18 @@ export class LinkTable implements Links, LinkOwner {
   #sweep(now: number): void {
     this.#inbound.sweep(now)
     for (const link of [...this.all()]) {
-      const leaves = this.#leaving.has(link)
+      const leaves = this.#draining.has(link)
       const wrong = breach(link, now, this.limits)
       if (wrong !== undefined) link.abort(wrong)
       else if (link.direction === 'inbound') continue
       else if (!link.busy && (leaves || now - link.lastActive > this.limits.idleTimeout)) {
         void link.close().catch(() => {})
-      } else if (!leaves && link.security?.state === 'ending') this.#succeed(link)
+      } else if (!leaves && link.security?.state === 'ending') this.#retire(link)
     }
   }
 }
 
-/** What a peer did, as against what happened to the connection. */
+/** Error codes that indicate a violation by the peer, as opposed to a connection failure. */
 const REFUSALS = new Set<string>([
   'ERR_PROTOCOL',
   'ERR_MALFORMED',

@@ -1,3 +1,5 @@
+/** A link: one framed, flow-controlled stream to a peer for one protocol and lane. */
+
 import { HeaderDecoder } from '../../protocols/envelope/header-decoder.ts'
 import { HeaderEncoder } from '../../protocols/envelope/header-encoder.ts'
 import { MAX_VARINT } from '../../protocols/envelope/varint.ts'
@@ -13,7 +15,7 @@ import type { Link, LinkHandler, LinkSecurity } from './types.ts'
 
 export type LinkLimits = SenderOwner['limits'] & LinkReceiverOwner['limits']
 
-/** What a link tells the table of links that made it. */
+/** The link table, as seen by a link. */
 export interface LinkOwner extends SenderOwner, LinkReceiverOwner {
   readonly hello: Hello
   readonly limits: LinkLimits
@@ -23,38 +25,38 @@ export interface LinkOwner extends SenderOwner, LinkReceiverOwner {
   slowConsumer(link: StreamLink): void
 }
 
-/** A link over one channel. The channel may come later (`attach`): what is sent before waits here, bounded. */
+/** Frames sent before `attach` supplies the channel wait in a bounded queue. */
 export class StreamLink implements Link {
   readonly peer: string
   readonly protocol: string
   readonly handler: LinkHandler
   readonly lane: Lane
   readonly direction: 'inbound' | 'outbound'
-  /** The one that was asked for; undefined where any will do. */
+  /** The requested transport. Undefined means any. */
   readonly transport: ConnectionTransport | undefined
-  /** Undefined where hosts talk, and agents whose messages are protected as those of their hosts are. */
+  /** Agent-to-agent protection. Undefined if the link relies on the connection's encryption. */
   readonly security: LinkSecurity | undefined
-  /** The state of the binary header in each direction. */
+  /** Header compression state for each direction. */
   readonly encoder: HeaderEncoder
   readonly decoder: HeaderDecoder
-  /** What the protocol keeps for this link. */
+  /** Owned by the protocol handler. */
   state: unknown
-  /** What causal order keeps for the peer; undefined while nothing in that order went over this link. */
+  /** Owned by causal ordering. Undefined until the link carries an ordered message. */
   order: unknown
   greeted = false
-  /** Monotonic ms when the channel came; from then on the peer owes its hello. Infinity before. */
+  /** Monotonic time of `attach`, which starts the hello timeout. Infinity until then. */
   attachedAt = Number.POSITIVE_INFINITY
-  /** Counted frames that had not left when the link closed. */
+  /** Counted frames that were unsent when the link closed. */
   unsent = 0
   /** The peer's hello. */
   remote: Hello | undefined
-  /** What carries it, once it has a channel that tells. */
+  /** The actual transport, if the channel reports it. */
   carrier: ConnectionTransport | undefined
 
   readonly #owner: LinkOwner
   readonly #sender: LinkSender
   readonly #receiver: LinkReceiver
-  readonly #echoes = new PendingPings()
+  readonly #pings = new PendingPings()
   #channel: Channel | undefined
 
   constructor(
@@ -81,7 +83,7 @@ export class StreamLink implements Link {
     this.#sender.sendUrgent(Kind.hello, encodeHello(owner.hello))
   }
 
-  /** What is known of whoever reads here: the peer's hello, or what it said on another link. */
+  /** The peer's hello, from this link or an earlier one. */
   get reader(): Hello | undefined {
     return this.remote ?? this.#owner.helloOf(this.peer)
   }
@@ -90,17 +92,17 @@ export class StreamLink implements Link {
     return this.#sender.closed
   }
 
-  /** False while nothing can have left yet. */
+  /** While false, nothing has been transmitted. */
   get attached(): boolean {
     return this.#channel !== undefined
   }
 
-  /** Whether what agents say passes here: only that has all the lanes. */
+  /** Whether the link carries agent traffic. Only those protocols have a bulk lane. */
   get ofAgents(): boolean {
     return this.handler.lanes.includes('bulk')
   }
 
-  /** Whether it passes here with priority. */
+  /** Whether the link carries high-priority agent traffic. */
   get urgent(): boolean {
     return this.lane === 'control' && this.ofAgents
   }
@@ -109,42 +111,42 @@ export class StreamLink implements Link {
     return this.#sender.writable
   }
 
-  /** Bytes waiting to leave. */
+  /** Unsent bytes. */
   get queued(): number {
     return this.#sender.queued
   }
 
-  /** Whether something waits to leave, or somebody to send it. */
+  /** Whether data is queued or a sender is waiting for capacity. */
   get awaited(): boolean {
     return this.queued > 0 || this.#sender.awaited
   }
 
-  /** Bytes of what was sent that have left; an overhead of some bytes a frame is left out. */
+  /** Counted bytes sent, excluding framing. */
   get carried(): number {
     return this.#sender.carried
   }
 
-  /** Likewise of what came. */
+  /** Counted bytes received, excluding framing. */
   get received(): number {
     return this.#receiver.credit.received
   }
 
-  /** Monotonic ms when more was last to be sent than it could take. */
+  /** Monotonic time at which the link was last saturated. */
   get crowdedAt(): number {
     return this.#sender.crowdedAt
   }
 
-  /** Somebody has more for it than its reader lets through. */
+  /** Marks the link as saturated because a sender is blocked by its receiver. */
   crowd(): void {
     this.#sender.crowdedAt = this.#owner.turn.monotonic
   }
 
-  /** Monotonic ms of the last bytes. */
+  /** Monotonic time of the last read. */
   get heardAt(): number {
     return this.#receiver.heardAt
   }
 
-  /** Monotonic ms since when an unfinished frame is held; -1: none. */
+  /** Monotonic arrival time of an incomplete frame, or -1. */
   get unfinishedSince(): number {
     return this.#receiver.unfinishedSince
   }
@@ -154,9 +156,9 @@ export class StreamLink implements Link {
     return Math.max(this.heardAt, this.#sender.activeAt)
   }
 
-  /** True while something waits to leave, to be consumed, or to be answered. */
+  /** True while any frame is unsent, unconsumed or unanswered. */
   get busy(): boolean {
-    if (this.queued > 0 || this.#receiver.credit.outstanding > 0 || this.#echoes.awaited) return true
+    if (this.queued > 0 || this.#receiver.credit.outstanding > 0 || this.#pings.awaited) return true
     return this.handler.busy?.(this) === true
   }
 
@@ -180,8 +182,8 @@ export class StreamLink implements Link {
   }
 
   /**
-   * A frame that costs no credit and yet keeps its place behind what was sent before it. Never throws: it ends calls,
-   * often from a timer. A peer that lets too many of them pile up loses its stream.
+   * Sends a frame in order without using credit. Never throws, since timers use it to end calls. The link is aborted if
+   * too many such frames queue up.
    */
   sendInOrder(kind: number, body: Uint8Array): void {
     this.#sender.sendInOrder(kind, body)
@@ -197,10 +199,7 @@ export class StreamLink implements Link {
     return this.#sender.begin(kind, bound)
   }
 
-  /**
-   * Ends the frame begun last. A `counted` frame costs credit; one that is not still keeps its place in the order.
-   * Returns whether the sender may go on.
-   */
+  /** Finishes the current frame. Only a `counted` frame uses credit. Returns whether the link is still writable. */
   end(end: number, counted: boolean): boolean {
     return this.#sender.end(end, counted)
   }
@@ -214,19 +213,19 @@ export class StreamLink implements Link {
   }
 
   /**
-   * Resolves with the ms until the peer has answered. `behind`: it does so once all that was sent before has come to it.
+   * Pings the peer and resolves with the round-trip time in ms. With `behind`, the ping follows all queued frames.
    * Rejects with `ERR_LINK_CLOSED`.
    */
   echo(behind = false): Promise<number> {
-    if (this.#echoes.unanswered) this.abort(new MeshError('ERR_LIMIT', `${this.peer} answers no echo`))
+    if (this.#pings.unanswered) this.abort(new MeshError('ERR_LIMIT', `${this.peer} does not answer pings`))
     if (this.closed) return Promise.reject(new MeshError('ERR_LINK_CLOSED', `the link to ${this.peer} is closed`))
-    const { body, answer } = this.#echoes.ask(this.#owner.clock.monotonic())
+    const { body, answer } = this.#pings.ask(this.#owner.clock.monotonic())
     if (behind) this.#sender.sendInOrder(Kind.echo, body)
     else this.#sender.sendUrgent(Kind.echo, body)
     return answer
   }
 
-  /** The peer does not take what waits for it: said once a stall. */
+  /** Called once each time the link runs out of credit. */
   stalled(): void {
     this.#owner.slowConsumer(this)
   }
@@ -238,7 +237,7 @@ export class StreamLink implements Link {
     if (credit !== undefined) this.#sender.sendUrgent(Kind.credit, encodeCredit(credit))
   }
 
-  /** What links say to each other. */
+  /** Handles link-level frames. */
   #control(kind: number, body: Uint8Array): void {
     if (kind === Kind.credit) {
       this.#receiver.bear(1)
@@ -249,14 +248,15 @@ export class StreamLink implements Link {
       this.#receiver.bear(ECHO_COST)
       this.#sender.sendUrgent(Kind.echoed, body)
     } else if (kind === Kind.echoed) {
-      this.#echoes.answered(body, this.#owner.clock.monotonic())
+      this.#pings.answered(body, this.#owner.clock.monotonic())
     } else if (kind !== Kind.padding) {
       throw new MeshError('ERR_PROTOCOL', `unexpected frame of kind ${kind}`)
     }
   }
 
   #greet(hello: Hello): void {
-    if (hello.version !== FRAMING_VERSION) throw new MeshError('ERR_UNSUPPORTED', `framing version ${hello.version}`)
+    if (hello.version !== FRAMING_VERSION)
+      throw new MeshError('ERR_UNSUPPORTED', `Unsupported framing version ${hello.version}`)
     this.greeted = true
     this.remote = hello
     this.#owner.greeted(this, hello)
@@ -273,7 +273,7 @@ export class StreamLink implements Link {
     this.#close(error)
   }
 
-  /** Sends what waits, as far as credit allows, and closes in good order. */
+  /** Flushes as much as credit allows and closes gracefully. */
   async close(): Promise<void> {
     if (this.closed) return
     this.#sender.finish()
@@ -285,7 +285,7 @@ export class StreamLink implements Link {
   #close(error: Error | undefined): void {
     if (this.closed) return
     this.unsent = this.#sender.close(error)
-    if (this.#echoes.awaited) this.#echoes.close(new MeshError('ERR_LINK_CLOSED', `the link to ${this.peer} closed`))
+    if (this.#pings.awaited) this.#pings.close(new MeshError('ERR_LINK_CLOSED', `the link to ${this.peer} closed`))
     this.#owner.linkClosed(this, error)
     this.handler.closed?.(this, error)
   }

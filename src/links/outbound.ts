@@ -1,9 +1,11 @@
+/** Index of outbound links by peer, protocol, lane, transport and protection. */
+
 import type { Lane } from '../../protocols/framing/constants.ts'
 import type { ConnectionTransport } from '../base/ports.ts'
 import type { StreamLink } from './link.ts'
 import type { ChannelSecuritySpec } from './types.ts'
 
-/** Links by peer, then protocol, then lane: looked up for each message. */
+/** Nested maps avoid building a key for each message. */
 class OutboundLinks {
   readonly #links = new Map<string, Map<string, Partial<Record<Lane, StreamLink>>>>()
 
@@ -24,7 +26,7 @@ class OutboundLinks {
     else lanes[lane] = link
   }
 
-  /** Leaves one alone that has taken its place. */
+  /** Does nothing if the link has been replaced. */
   delete(link: StreamLink): void {
     const { peer, protocol, lane } = link
     const protocols = this.#links.get(peer)
@@ -44,7 +46,7 @@ class OutboundLinks {
   }
 }
 
-/** All outbound links: those that nothing was asked of, and apart from them those of each transport and each safeguard. */
+/** Default links have their own index. Each combination of requested transport and protection has another. */
 export class OutboundLinkTable {
   readonly #usual = new OutboundLinks()
   readonly #chosen = new Map<string, OutboundLinks>()
@@ -69,7 +71,7 @@ export class OutboundLinkTable {
     links.set(link)
   }
 
-  /** Leaves one alone that has taken its place. */
+  /** Does nothing if the link has been replaced. */
   delete(link: StreamLink): void {
     const { transport, security } = link
     const links = this.#among(transport, security?.securitySpec)

@@ -1,33 +1,34 @@
+/** Tracks a link's outstanding pings (echo frames) and measures their round-trip time. */
+
 import { Cursor, MAX_VARINT, writeVarint } from '../../protocols/envelope/varint.ts'
 import { MeshError } from '../../protocols/errors.ts'
 
-interface Asked {
+interface Ping {
   readonly at: number
   readonly answer: PromiseWithResolvers<number>
 }
 
-/** Echoes that may be awaited: whoever answers none of so many keeps a link open for nothing. A guess. */
-const MAX = 64
+/** Outstanding pings keep a link open, so a peer that ignores this many loses the link. */
+const MAX_PENDING = 64
 
-/** Echoes that one end of a link waits for. */
 export class PendingPings {
-  readonly #asked = new Map<number, Asked>()
+  readonly #pending = new Map<number, Ping>()
   #last = 0
 
   get awaited(): boolean {
-    return this.#asked.size > 0
+    return this.#pending.size > 0
   }
 
-  /** So many are awaited that the peer answers none. */
+  /** Whether the limit of outstanding pings is reached. */
   get unanswered(): boolean {
-    return this.#asked.size >= MAX
+    return this.#pending.size >= MAX_PENDING
   }
 
-  /** The body of the frame to send now, at `now` (monotonic ms), and the ms that its answer will have taken. */
+  /** Returns the frame body to send and a promise of the round-trip time in ms. `now` is monotonic. */
   ask(now: number): { body: Uint8Array; answer: Promise<number> } {
     const number = ++this.#last
     const answer = Promise.withResolvers<number>()
-    this.#asked.set(number, { at: now, answer })
+    this.#pending.set(number, { at: now, answer })
     const body = new Uint8Array(MAX_VARINT)
     return { body: body.subarray(0, writeVarint(body, 0, number)), answer: answer.promise }
   }
@@ -35,18 +36,17 @@ export class PendingPings {
   /** Throws `ERR_MALFORMED`, `ERR_PROTOCOL`. */
   answered(body: Uint8Array, now: number): void {
     const number = new Cursor().open(body).varint()
-    const asked = this.#asked.get(number)
-    if (asked === undefined)
-      throw new MeshError('ERR_PROTOCOL', `an answer to an echo ${number} that was not asked for`)
-    this.#asked.delete(number)
-    asked.answer.resolve(now - asked.at)
+    const ping = this.#pending.get(number)
+    if (ping === undefined) throw new MeshError('ERR_PROTOCOL', `Received a reply to unknown ping ${number}`)
+    this.#pending.delete(number)
+    ping.answer.resolve(now - ping.at)
   }
 
   close(error: Error): void {
-    for (const { answer } of this.#asked.values()) {
+    for (const { answer } of this.#pending.values()) {
       answer.promise.catch(() => {})
       answer.reject(error)
     }
-    this.#asked.clear()
+    this.#pending.clear()
   }
 }

@@ -1,12 +1,13 @@
+/** Measures a link's bandwidth by timing a transfer of padding. */
+
 import { Kind } from '../../protocols/framing/constants.ts'
 import type { StreamLink } from './link.ts'
 
-/** Nothing that could be compressed on the way. */
+/** Non-uniform, to resist compression in transit. */
 const PADDING = new Uint8Array(32_768).map((_, i) => (i * i * 31) >> 7)
 
 /**
- * Resolves with the ms that so many bytes take which mean nothing, once as many before them have brought the way up to its pace.
- * Rejects with `ERR_LINK_CLOSED`.
+ * Sends `bytes` to warm up the path, then resolves with the ms that as many more take. Rejects with `ERR_LINK_CLOSED`.
  */
 export async function probeBandwidth(link: StreamLink, bytes: number): Promise<number> {
   const half = (): Promise<number> => {

@@ -1,3 +1,5 @@
+/** The receiving half of a link: parses frames, enforces credit and dispatches them. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { COUNTED, FIRST_PROTOCOL_KIND, Kind } from '../../protocols/framing/constants.ts'
 import { FrameReader, type OnFrame } from '../../protocols/framing/frame-reader.ts'
@@ -7,34 +9,29 @@ import { releaseBuffer } from '../base/release-buffer.ts'
 import { ReceiveCredit } from './credit.ts'
 import type { Link, LinkHandler } from './types.ts'
 
-/** What receiving needs of the table of links. */
 export interface LinkReceiverOwner {
   readonly clock: Clock
   readonly limits: {
-    /** What this end is ready to take: the hello of each of its streams. */
+    /** The receive limits, advertised in each hello. */
     readonly window: Credit
     readonly maxFrame: number
   }
   heard(peer: string): void
-  /** Whether the peer may send so many more frames that cost no credit. */
+  /** Charges uncounted frames to the peer's rate limit. Returns false if it is exceeded. */
   bears(peer: string, frames: number): boolean
 }
 
-/** What receiving needs of its link. */
 export interface ReceiverLink extends Link {
-  /** Whether the peer's hello has come. */
+  /** Whether the peer's hello has arrived. */
   readonly greeted: boolean
 }
 
-/**
- * The receiving half of a link: bytes become frames, for the protocol or for the link itself. Each has to cost what its kind costs:
- * credit, or part of what the peer may send without.
- */
+/** Every protocol frame uses either credit or the peer's quota of uncounted frames. */
 export class LinkReceiver {
   readonly credit: ReceiveCredit
-  /** Monotonic ms of the last bytes. */
+  /** Monotonic time of the last read. */
   heardAt: number
-  /** Monotonic ms since when an unfinished frame is held; -1: none. */
+  /** Monotonic arrival time of an incomplete frame, or -1. */
   unfinishedSince = -1
   readonly #owner: LinkReceiverOwner
   readonly #link: ReceiverLink
@@ -42,7 +39,7 @@ export class LinkReceiver {
   readonly #control: OnFrame
   readonly #reader: FrameReader
 
-  /** `control` is given the frames that links say to each other; what it throws costs the peer the stream. */
+  /** `control` handles link-level frames. If it throws, the link is aborted. */
   constructor(owner: LinkReceiverOwner, link: ReceiverLink, handler: LinkHandler, control: OnFrame) {
     const { window, maxFrame } = owner.limits
     this.#owner = owner
@@ -72,9 +69,10 @@ export class LinkReceiver {
   #frame(kind: number, body: Uint8Array): void {
     const link = this.#link
     if (link.closed) return
-    // What is held after this belongs to another frame: chunks of a busy stream hardly ever end where frames do.
+    // Reset per frame, because chunks on a busy stream rarely end at a frame boundary.
     this.unfinishedSince = -1
-    if (!link.greeted && kind !== Kind.hello) throw new MeshError('ERR_PROTOCOL', 'the first frame is no hello')
+    if (!link.greeted && kind !== Kind.hello)
+      throw new MeshError('ERR_PROTOCOL', 'The first frame on a link must be a hello')
     if (kind < FIRST_PROTOCOL_KIND) {
       this.#control(kind, body)
       return
@@ -82,16 +80,16 @@ export class LinkReceiver {
     if (kind >= COUNTED) {
       if (!this.credit.receive(body.length)) throw new MeshError('ERR_PROTOCOL', `${link.peer} sends beyond its credit`)
     } else {
-      // Were it the sender's choice, a message without the bit would pass every bound that rests on credit.
+      // Otherwise a sender could bypass flow control by clearing the counted bit.
       if (this.#handler.counted?.has(kind) === true) {
-        throw new MeshError('ERR_PROTOCOL', `a frame of kind ${kind} that costs no credit`)
+        throw new MeshError('ERR_PROTOCOL', `A frame of kind ${kind} must have the counted bit set`)
       }
       this.bear(1)
     }
     this.#handler.frame(link, kind & ~COUNTED, body)
   }
 
-  /** Throws `ERR_LIMIT` where the peer sends too many frames that cost no credit. */
+  /** Throws `ERR_LIMIT` if the peer exceeds its quota of uncounted frames. */
   bear(frames: number): void {
     if (this.#owner.bears(this.#link.peer, frames)) return
     throw new MeshError('ERR_LIMIT', `${this.#link.peer} sends too many frames that cost no credit`)

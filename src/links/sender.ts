@@ -1,3 +1,5 @@
+/** The sending half of a link: packs frames into batches and applies backpressure. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { BATCH_BYTES, BATCH_FRAMES, COUNTED } from '../../protocols/framing/constants.ts'
 import { FrameWriter } from '../../protocols/framing/frame-writer.ts'
@@ -8,28 +10,24 @@ import type { SenderLink, SenderOwner } from './sender-port.ts'
 import { Transmitter } from './transmitter.ts'
 
 const NO_OVERHEAD = { batch: 0, message: 0 }
-/** Room for a batch and the frame that fills it. */
+/** Holds a batch and the frame that completes it. */
 const SLAB_BYTES = BATCH_BYTES + 8192
-/** Unsent bytes above which `writable` is false. With 4 batches senders wait more often, and small messages are a tenth slower (measured). */
+/** Unsent bytes at which `writable` turns false. With 4 batches, small messages are about 10% slower. */
 const HIGH_WATER = 16 * BATCH_BYTES
-/** Bytes of acknowledgements and credit that a peer which stopped reading may cost; then its stream is reset. */
+/** Limit on queued acknowledgements and credit. A peer that exceeds it by not reading loses the stream. */
 const MAX_URGENT = 1 << 20
 
-/**
- * The sending half of a link: frames become batches, which leave when one is full, at the end of the turn, or at once.
- * What is sent before there is a channel waits here, bounded.
- */
+/** A batch is sent when it is full or when the scheduler flushes it. Frames queue until a channel is attached. */
 export class LinkSender implements Flushable {
   readonly #owner: SenderOwner
   readonly #link: SenderLink
   readonly #writer: FrameWriter
   readonly #transmitter: Transmitter
-  /** Bytes waiting from which the link is not writable. */
   readonly #highWater: number
-  /** Bytes of a batch that fills a message of the connection, and what of them each frame takes beside its own. */
+  /** The batch size that fills one transport message, and the security overhead per frame. */
   readonly #batchBytes: number
   readonly #frameBytes: number
-  /** As the peer's hello has it. */
+  /** From the peer's hello. */
   #maxFrame: number | undefined
   /** Counted frames in the batch being built, and their bytes. */
   #frames = 0
@@ -37,7 +35,7 @@ export class LinkSender implements Flushable {
   #scheduled = false
   #flushedIn = -1
   #drained: PromiseWithResolvers<void> | undefined
-  /** Monotonic ms when more was last to be sent than it could take. */
+  /** Monotonic time at which the link was last saturated. */
   crowdedAt = Number.NEGATIVE_INFINITY
 
   constructor(owner: SenderOwner, link: SenderLink) {
@@ -64,22 +62,22 @@ export class LinkSender implements Flushable {
     )
   }
 
-  /** Bytes waiting to leave. */
+  /** Unsent bytes. */
   get queued(): number {
     return this.#transmitter.queue.bytes + this.#writer.size
   }
 
-  /** Whether somebody waits for room. */
+  /** Whether a caller is waiting in `drained`. */
   get awaited(): boolean {
     return this.#drained !== undefined
   }
 
-  /** Counted bytes that have left. */
+  /** Counted bytes sent. */
   get carried(): number {
     return this.#transmitter.credit.spent
   }
 
-  /** Monotonic ms when something last left, or would have. */
+  /** Monotonic time of the last attempt to transmit. */
   get activeAt(): number {
     return this.#transmitter.activeAt
   }
@@ -96,12 +94,12 @@ export class LinkSender implements Flushable {
     this.flush()
   }
 
-  /** The channel takes bytes again. */
+  /** Called when the channel has drained. */
   unblocked(): void {
     this.#transmitter.unblocked()
   }
 
-  /** What the peer takes. What waits for it leaves with the next flush. */
+  /** Applies the peer's limits. Queued frames go out with the next flush. */
   greeted(hello: Hello): void {
     this.#maxFrame = hello.maxFrame
     this.#transmitter.credit.raise(hello)
@@ -113,14 +111,14 @@ export class LinkSender implements Flushable {
 
   // ---- frames ------------------------------------------------------------------------------------------------------
 
-  /** A frame that costs credit. Throws as `begin`. */
+  /** Sends a frame that uses credit. Throws like `begin`. */
   send(kind: number, body: Uint8Array): boolean {
     const at = this.begin(kind | COUNTED, body.length)
     this.buffer.set(body, at)
     return this.end(at + body.length, true)
   }
 
-  /** A frame that costs no credit and yet keeps its place. Never throws. */
+  /** Sends a frame in order without using credit. Never throws. */
   sendInOrder(kind: number, body: Uint8Array): void {
     if (this.closed) return
     if (this.queued > this.#owner.limits.queueBytes + MAX_URGENT) {
@@ -132,7 +130,7 @@ export class LinkSender implements Flushable {
     this.end(at + body.length, false)
   }
 
-  /** A frame that overtakes what waits for credit. Never throws. */
+  /** Sends a frame ahead of those that wait for credit. Never throws. */
   sendUrgent(kind: number, body: Uint8Array): void {
     if (this.closed) return
     const { urgent } = this.#transmitter
@@ -149,12 +147,18 @@ export class LinkSender implements Flushable {
     const { peer } = this.#link
     if (this.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${peer} is closed`)
     if (bound >= (this.#maxFrame ?? this.#owner.maxFrameOf(peer))) {
-      throw new MeshError('ERR_MESSAGE_TOO_LARGE', `a message of ${bound} bytes; send larger data as a stream`)
+      throw new MeshError(
+        'ERR_MESSAGE_TOO_LARGE',
+        `A message of ${bound} bytes exceeds the peer's frame limit; send larger data as a stream`
+      )
     }
     const { queueBytes } = this.#owner.limits
-    // Whoever was told `writable` may send one more, however large: else large messages sent in turn fail by chance.
+    // A writable link accepts one more frame of any size. Otherwise large messages would fail unpredictably.
     if (this.queued + bound > queueBytes && this.queued >= this.#highWater) {
-      throw new MeshError('ERR_QUEUE_FULL', `${this.queued} bytes wait for ${peer} already`)
+      throw new MeshError(
+        'ERR_QUEUE_FULL',
+        `The send queue for ${peer} is full with ${this.queued} bytes. Await earlier sends before sending more.`
+      )
     }
     return this.#start(kind, bound)
   }
@@ -165,7 +169,7 @@ export class LinkSender implements Flushable {
     return this.#writer.begin(kind, bound)
   }
 
-  /** Ends the frame begun last. Returns whether the sender may go on. */
+  /** Finishes the current frame. Returns whether the link is still writable. */
   end(end: number, counted: boolean): boolean {
     const bytes = this.#writer.end(end)
     if (counted) {
@@ -203,7 +207,7 @@ export class LinkSender implements Flushable {
     this.#transmit(false)
   }
 
-  /** While nothing can leave, the batch being built goes on growing: how large one is adapts to how fast the link is. */
+  /** The open batch keeps growing while the link is stalled, so batch size adapts to link speed. */
   #transmit(last: boolean): void {
     if (this.closed) return
     if (this.#transmitter.queue.next !== undefined) this.#transmitter.pump(last)
@@ -221,7 +225,7 @@ export class LinkSender implements Flushable {
     return this.#drained.promise
   }
 
-  /** As much has left as could: what was gathered behind it follows. */
+  /** Runs after each transmission: schedules the open batch and wakes waiting senders. */
   #pumped(): void {
     if (this.#writer.size > 0 && !this.#transmitter.stalled) this.#schedule()
     if (this.#drained !== undefined && this.writable) {
@@ -232,12 +236,12 @@ export class LinkSender implements Flushable {
 
   // ---- ending ------------------------------------------------------------------------------------------------------
 
-  /** Sends what waits, as far as credit allows. */
+  /** Flushes as much as credit allows. */
   finish(): void {
     this.#transmit(true)
   }
 
-  /** Drops what waits. Returns how many counted frames had not left. */
+  /** Discards the queue and returns the number of unsent counted frames. */
   close(cause: Error | undefined): number {
     const unsent = this.#transmitter.queue.frames + this.#frames
     this.#transmitter.close()

@@ -1,19 +1,21 @@
+/** Detects peers that send requests but do not read the replies. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { StreamLink } from './link.ts'
 
-/** What may wait for one peer on all the streams that it opened, in bounds of one: 32 MiB by default. A guess. */
-const MAX = 4
+/** Limit across a peer's inbound links, as a multiple of `queueBytes`: 32 MiB by default. */
+const MAX_QUEUES = 4
 
 export interface SlowReaderLimits {
   /** Bytes that may wait in one link. */
   queueBytes: number
-  /** ms within which some of them have to leave. */
+  /** Time in ms within which a queue must make progress. */
   readTimeout: number
 }
 
 /**
- * Notices who asks and does not read what is answered: one stream holds little, but whoever opens all that he may, under many
- * names, would fill the memory. What is sent of one's own accord may wait for as long as its senders like.
+ * Per-link limits alone would let many links and identities exhaust memory. Outbound links are exempt, since local
+ * senders control them.
  */
 export class SlowReaderGuard {
   readonly #limits: SlowReaderLimits
@@ -23,17 +25,19 @@ export class SlowReaderGuard {
     this.#limits = limits
   }
 
-  /** Of the streams that one peer opened, those that it loses now. `now`: monotonic ms; to be asked every second or so. */
+  /**
+   * Yields those of one peer's inbound links that must be aborted. Call about once a second with the monotonic time.
+   */
   *of(links: Iterable<StreamLink>, now: number): Generator<[StreamLink, MeshError]> {
     let waiting = 0
     for (const link of links) {
       waiting += link.queued
-      if (waiting <= MAX * this.#limits.queueBytes && !this.#stands(link, now)) continue
+      if (waiting <= MAX_QUEUES * this.#limits.queueBytes && !this.#isStalled(link, now)) continue
       yield [link, new MeshError('ERR_LIMIT', `${link.peer} does not read its replies`)]
     }
   }
 
-  #stands(link: StreamLink, now: number): boolean {
+  #isStalled(link: StreamLink, now: number): boolean {
     const { queued, carried } = link
     const seen = this.#seen.get(link)
     if (link.awaited && seen !== undefined && carried === seen.carried && queued >= seen.queued) {

@@ -1,3 +1,5 @@
+/** Opens the stream of each outbound link, after any backoff, predecessor link and link limit. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import type { Clock, Host, RandomSource } from '../base/ports.ts'
@@ -11,55 +13,51 @@ export interface StreamOpenerOptions {
   readonly clock: Clock
   readonly rng: RandomSource
   readonly limits: {
-    /** ms for a stream to open. */
+    /** Time in ms for a stream to open. */
     readonly handshakeTimeout: number
-    /** Inbound streams that one peer may have open: here and, as is assumed, there. */
+    /** Inbound streams per peer. Peers are assumed to have the same limit. */
     readonly streamsPerPeer: number
   }
 }
 
-/**
- * Opens a stream for each outbound link: once it is its turn, no more often than a peer that cannot be reached deserves, and
- * behind the link whose place it takes.
- */
 export class StreamOpener {
   readonly #options: StreamOpenerOptions
-  readonly #leaving: DrainingLinks
+  readonly #draining: DrainingLinks
   readonly #backOff: DialBackoff
-  /** Half of what the peer takes of streams is for what hosts say to each other. */
+  /** Secure links may use half of the peer's stream limit. The rest is reserved for ordinary links. */
   readonly #secured: LinkLimiter
 
-  constructor(options: StreamOpenerOptions, leaving: DrainingLinks) {
+  constructor(options: StreamOpenerOptions, draining: DrainingLinks) {
     const { clock, rng, limits } = options
     this.#options = options
-    this.#leaving = leaving
+    this.#draining = draining
     this.#backOff = new DialBackoff(clock, rng)
     this.#secured = new LinkLimiter(clock, Math.ceil(limits.streamsPerPeer / 2))
   }
 
-  /** Attaches a channel to the link, or aborts the link with the reason why there is none. */
+  /** Attaches a channel to the link, or aborts the link with the dial error. */
   async open(link: StreamLink): Promise<void> {
     const { peer, transport } = link
     const { clock, limits } = this.#options
-    // That one way to the peer is closed says nothing about another.
-    const way = transport === undefined ? peer : `${peer} over ${transport}`
-    if (this.#backOff.holds(way)) await this.#backOff.wait(way)
+    // Each transport backs off independently.
+    const target = transport === undefined ? peer : `${peer} over ${transport}`
+    if (this.#backOff.holds(target)) await this.#backOff.wait(target)
     const protocol = protocolKey(link)
     if (this.#backOff.holds(protocol)) await this.#backOff.wait(protocol)
-    const former = this.#leaving.before(link)
+    const former = this.#draining.before(link)
     if (former !== undefined) await former
     if (link.security !== undefined) await this.#secured.take(link)
     const until = clock.monotonic() + limits.handshakeTimeout
-    for (let error = await this.#dial(link, way); error !== undefined; error = await this.#dial(link, way)) {
-      const isAway = (error as MeshError).code === 'ERR_PEER_UNREACHABLE'
+    for (let error = await this.#dial(link, target); error !== undefined; error = await this.#dial(link, target)) {
+      const isUnreachable = (error as MeshError).code === 'ERR_PEER_UNREACHABLE'
       const isPatient = link.handler.patient === true && !link.closed
-      if (!isAway || !isPatient || clock.monotonic() >= until) return link.abort(error)
-      await this.#backOff.wait(way)
+      if (!isUnreachable || !isPatient || clock.monotonic() >= until) return link.abort(error)
+      await this.#backOff.wait(target)
     }
   }
 
-  /** Resolves with the error where it leads nowhere. */
-  async #dial(link: StreamLink, way: string): Promise<Error | undefined> {
+  /** Resolves with the error on failure. */
+  async #dial(link: StreamLink, target: string): Promise<Error | undefined> {
     if (link.closed) return undefined
     const { peer, transport } = link
     const { host, clock, limits } = this.#options
@@ -71,26 +69,26 @@ export class StreamOpener {
       const { signal } = deadline
       const id = `${link.protocol}/${link.lane}${link.security === undefined ? '' : SECURE}`
       const channel = await host.open(peer, id, { signal, transport })
-      this.#backOff.open(way)
+      this.#backOff.open(target)
       this.#backOff.open(protocolKey(link))
       if (link.closed) channel.abort(new MeshError('ERR_LINK_CLOSED', 'the link was closed while it opened'))
       else link.attach(channel)
       return undefined
     } catch (error) {
       // A peer that refuses one protocol is still reachable, so its other streams must not be delayed.
-      this.#backOff.failed((error as MeshError).code === 'ERR_UNSUPPORTED' ? protocolKey(link) : way)
+      this.#backOff.failed((error as MeshError).code === 'ERR_UNSUPPORTED' ? protocolKey(link) : target)
       return error as Error
     } finally {
       timer.cancel()
     }
   }
 
-  /** A connection to the peer came up: nothing speaks for waiting any longer. */
+  /** Ends the backoff for a peer that has connected. */
   reachable(peer: string): void {
     this.#backOff.open(peer)
   }
 
-  /** The link is closed: another may have its place. */
+  /** Releases a closed link's slot. */
   closed(link: StreamLink): void {
     if (link.security !== undefined) this.#secured.leave(link)
   }

@@ -1,10 +1,12 @@
+/** Totals link traffic by transport and lane. */
+
 import type { Lane } from '../../protocols/framing/constants.ts'
 import type { ConnectionTransport } from '../base/ports.ts'
 import type { StreamLink } from './link.ts'
 
-/** Bytes of messages, without what frames and batches take beside them. */
+/** Message bytes, excluding framing. */
 export interface LaneTraffic {
-  /** Undefined where the stream did not say. */
+  /** Undefined if the channel did not report one. */
   readonly transport: ConnectionTransport | undefined
   readonly lane: Lane
   sent: number
@@ -13,7 +15,7 @@ export interface LaneTraffic {
 
 type Carried = Pick<StreamLink, 'carrier' | 'lane' | 'carried' | 'received'>
 
-/** What went over links, those included that are closed. Each counts for itself, so a message costs nothing here. */
+/** Each link counts its own bytes. This class accumulates closed links, so it adds no per-message cost. */
 export class TrafficCounters {
   readonly #closed = new Map<string, LaneTraffic>()
 
@@ -21,7 +23,7 @@ export class TrafficCounters {
     add(this.#closed, link)
   }
 
-  /** Together with what went over links that are open. */
+  /** Returns the totals including the given open links. */
   with(open: Iterable<Carried>): Iterable<LaneTraffic> {
     const all = new Map(Array.from(this.#closed, ([key, traffic]) => [key, { ...traffic }]))
     for (const link of open) add(all, link)

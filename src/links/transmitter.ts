@@ -6,28 +6,27 @@ import { BulkPacer } from './bulk-pacer.ts'
 import { SendCredit } from './credit.ts'
 import type { SenderLink, SenderOwner } from './sender-port.ts'
 
-/** Sealed batches leave as credit, the channel and the lane allow; what is urgent overtakes them. */
+/** Writes a link's batches to its channel as credit, backpressure and pacing allow. Urgent frames go first. */
 export class Transmitter {
-  /** Acknowledgements, credit and the like: frames that wait for no credit. */
+  /** Frames that do not wait for credit, such as acknowledgements and credit grants. */
   readonly urgent = new FrameWriter(8192)
   readonly queue = new BatchQueue()
   readonly credit = new SendCredit()
-  /** Monotonic ms when something last left, or would have. */
+  /** Monotonic time of the last attempt to transmit. */
   activeAt: number
   closed = false
   readonly #owner: SenderOwner
   readonly #link: SenderLink
-  /** Where the batches are written. */
   readonly #writer: FrameWriter
   readonly #afterwards: () => void
   readonly #pace: BulkPacer | undefined
-  /** Slabs whose bytes the channel has, and may still read while it is blocked. */
+  /** Slabs already written, which a blocked channel may still read. */
   readonly #spent: Uint8Array[] = []
   #channel: Channel | undefined
   #blocked = false
   #slow = false
 
-  /** `afterwards` is called when as much has left as could. */
+  /** `afterwards` runs after each `pump`. */
   constructor(owner: SenderOwner, link: SenderLink, writer: FrameWriter, afterwards: () => void) {
     this.#owner = owner
     this.#link = link
@@ -37,7 +36,7 @@ export class Transmitter {
     this.#pace = link.lane === 'bulk' ? new BulkPacer(owner.clock, () => this.pump()) : undefined
   }
 
-  /** Whether something waits already, so that nothing sealed now could leave. */
+  /** Whether a new batch would have to wait. */
   get stalled(): boolean {
     return this.#blocked || this.queue.next !== undefined
   }
@@ -52,21 +51,21 @@ export class Transmitter {
     this.pump()
   }
 
-  /** The channel takes bytes again. */
+  /** Called when the channel has drained. */
   unblocked(): void {
     this.#blocked = false
-    this.#letGo()
+    this.#releaseSlabs()
     this.pump()
   }
 
-  /** `last`: whatever credit allows leaves now, since nobody will be called back. */
+  /** `last` ignores backpressure and pacing, because the link is closing. Credit still applies. */
   pump(last = false): void {
     const channel = this.#channel
     if (channel === undefined || this.closed) return
     this.activeAt = this.#owner.clock.monotonic()
     const { queue } = this
     while (!this.closed && (last || !this.#blocked)) {
-      // Between any two batches: an acknowledgement that came in the midst of a large frame must not wait for the next send.
+      // Checked between batches, so that an ack queued during a large frame does not wait for the next send.
       if (this.urgent.size > 0 && !queue.midway) {
         this.#blocked = !channel.write(this.urgent.seal())
         continue
@@ -81,16 +80,16 @@ export class Transmitter {
         this.credit.spend(batch.frames, batch.counted)
       }
       const slice = queue.slice()
-      // A message has come once all of it has.
+      // Message hashes go with the last slice, which completes the messages.
       this.#blocked = !channel.write(slice, queue.midway ? undefined : batch.evidence)
       this.#pace?.sent(slice.length, this.#owner.controlUsedAt(this.#link.peer))
       if (!queue.holds(slice) && this.#writer.leave(slice)) this.#spent.push(new Uint8Array(slice.buffer))
     }
     this.#afterwards()
-    this.#letGo()
+    this.#releaseSlabs()
   }
 
-  /** Nothing will be added to the slab; its memory goes back once no batch in it waits. */
+  /** Called when the writer has finished with a slab. It is released once no queued batch uses it. */
   left(slab: Uint8Array): void {
     if (!this.queue.holds(slab)) this.#spent.push(slab)
   }
@@ -101,15 +100,15 @@ export class Transmitter {
     this.#pace?.stop()
   }
 
-  /** The peer does not take what waits for it: said once a stall. */
+  /** Reports a slow consumer once per stall. */
   #creditSpent(): void {
     if (this.#slow) return
     this.#slow = true
     this.#link.stalled()
   }
 
-  /** Gives back the slabs of which the channel reads nothing any more. */
-  #letGo(): void {
+  /** Releases slabs that the channel no longer reads. */
+  #releaseSlabs(): void {
     if (this.#spent.length > 0 && !this.#blocked) this.#owner.turn.release(this.#spent.splice(0))
   }
 }

@@ -1,3 +1,5 @@
+/** Enforces the message protection policy on outgoing and incoming messages. */
+
 import type { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { ALL, Protection } from '../../protocols/secure-channel/constants.ts'
@@ -11,7 +13,7 @@ import type { Counters } from '../telemetry/core/counters.ts'
 import { securitySpec } from './channel/security-spec.ts'
 import type { ProtectionPolicy } from './core/policy.ts'
 
-/** For the agents of this node: the stricter of what a call asks for and what the policy demands. */
+/** For local agents: combines the protection that a call requests with what the policy requires. */
 export function protectBy(policy: ProtectionPolicy): Protect {
   return (source, to, type, options) => {
     const protection = protectionOf(options) | policy.demands(type, to)
@@ -19,7 +21,7 @@ export function protectBy(policy: ProtectionPolicy): Protect {
   }
 }
 
-/** For whoever speaks through this node from outside the mesh: nothing here could prove who that is. */
+/** For external callers, which have no agent keys: rejects messages that require protection. */
 export function noProtection(policy: ProtectionPolicy): Protect {
   return (source, to, type, options) => {
     const protection = protectionOf(options) | policy.demands(type, to)
@@ -33,14 +35,14 @@ export function noProtection(policy: ProtectionPolicy): Protect {
 export interface ProtectionGateComponents {
   readonly self: string
   readonly policy: ProtectionPolicy
-  /** The id of the key of an agent of this node. */
+  /** Returns a local agent's key id. */
   readonly keyOf: (agent: string) => string
   readonly counters: Counters
   readonly coalescer: Coalescer
   readonly emit: (event: ProtectionEvent) => void
 }
 
-/** Lets nothing in that lacks what the policy demands, or what it says that it has. */
+/** Rejects messages that lack the protection that the policy requires or that they declare. */
 export class ProtectionGate {
   readonly #components: ProtectionGateComponents
 
@@ -48,7 +50,7 @@ export class ProtectionGate {
     this.#components = components
   }
 
-  /** Undefined: it may come in. */
+  /** Returns undefined if the message is accepted. */
   refusal({
     message: given,
     target,
@@ -61,7 +63,7 @@ export class ProtectionGate {
     const demanded = policy.demands(message.type, target)
     const wanted = demanded | (said === undefined ? 0 : declaredProtection(said))
     if (wanted === 0) return undefined
-    // What is said within this process nobody else can say.
+    // A message that never left this process counts as fully protected.
     if (message.proven === undefined && peer === self && message.routing?.hops === undefined) {
       const agent = agentOf(message.source)
       message.proven = { protection: ALL, of: () => ({ agent, key: keyOf(agent), ...marksOf(wanted) }) }

@@ -1,29 +1,30 @@
+/** Counts agents' messages and requests, and times them while metrics are being read. */
+
 import type { Clock, Timer } from '../base/ports.ts'
 import { DurationHistogram } from './core/duration-histogram.ts'
 import { OperationStats, type Stopwatch } from './core/operation-stats.ts'
 
-/** What the handlers of one agent do on this node, all its instances together. */
+/** Handler statistics for all local instances of one agent. */
 export interface AgentStats {
   readonly messages: OperationStats
   readonly requests: OperationStats
 }
 
-/** ms for which durations are measured after somebody has looked at them. A guess: several scrapes. */
-const INTEREST = 300_000
+/** Timing stays on for this long after a read, which spans several scrapes. */
+const TIMING_PERIOD_MS = 300_000
 
-/** What this node's agents do, counted; and timed while somebody looks. */
 export class AgentMetrics implements Stopwatch {
   running: boolean
   readonly messages = new DurationHistogram()
   readonly requests = new DurationHistogram()
   readonly answers = new DurationHistogram()
-  /** Requests that agents here have sent, as they see them: with all their attempts. */
+  /** Outgoing requests, timed across all their attempts. */
   readonly asked = new OperationStats(this, this.answers)
   readonly #clock: Clock
   readonly #always: boolean
   #timer: Timer | undefined
 
-  /** `always`: durations are measured from the start on. */
+  /** `always` keeps timing on permanently. */
   constructor(clock: Clock, always: boolean) {
     this.#clock = clock
     this.#always = this.running = always
@@ -37,12 +38,12 @@ export class AgentMetrics implements Stopwatch {
     return { messages: new OperationStats(this, this.messages), requests: new OperationStats(this, this.requests) }
   }
 
-  /** Somebody looks. */
+  /** Starts or extends the timing period. */
   watch(): void {
     if (this.#always) return
     this.running = true
     this.#timer?.cancel()
-    this.#timer = this.#clock.after(INTEREST, () => {
+    this.#timer = this.#clock.after(TIMING_PERIOD_MS, () => {
       this.running = false
     })
   }

@@ -3,13 +3,13 @@ import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { formatTraceparent, parseTraceparent } from '../../protocols/envelope/trace.ts'
 import { spanOf } from './spans.ts'
 
-/** Where the process has OpenTelemetry running: what is active there, and how to make a trace the active one. */
+/** Reads and sets the process's active OpenTelemetry context. */
 export interface AmbientContext {
   active(): TraceContext | undefined
   within<T>(trace: TraceContext, run: () => T): T
 }
 
-/** Undefined where nothing keeps a context: the process has no OpenTelemetry, or it is started later. */
+/** Returns undefined if no context manager is registered yet. */
 export function ambientContext(): AmbientContext | undefined {
   const probe = createContextKey('phoenix-mesh')
   const isKept = context.with(ROOT_CONTEXT.setValue(probe, true), () => context.active().getValue(probe) === true)
@@ -29,7 +29,7 @@ export function ambientContext(): AmbientContext | undefined {
   }
 }
 
-/** Of a trace that can be read. */
+/** Requires a valid `traceparent`. */
 export function spanContextOf({ traceparent, tracestate }: TraceContext): SpanContext {
   const { traceId, spanId, flags } = parseTraceparent(traceparent)!
   const known = { traceId, spanId, traceFlags: flags, isRemote: true }

@@ -1,7 +1,9 @@
+/** Coalesces repeated events: reports the first at once, then one total per second. */
+
 import type { Clock, Timer } from '../base/ports.ts'
 
-/** Kinds that are told of within a second; past them others are not. A kind may have a name in it that whoever floods has made up. A guess. */
-const KINDS = 1_000
+/** Further keys are not reported. Keys can contain names that a peer chooses, so their number must be bounded. */
+const MAX_KEYS = 1_000
 
 interface Pending {
   count: number
@@ -10,7 +12,6 @@ interface Pending {
   timer: Timer
 }
 
-/** A flood of drops is not a flood of events: the first of a kind is told at once, the others summed up once a second. */
 export class Coalescer {
   readonly #clock: Clock
   readonly #pending = new Map<string, Pending>()
@@ -27,7 +28,7 @@ export class Coalescer {
       pending.tell = tell
       return
     }
-    if (this.#pending.size >= KINDS) return
+    if (this.#pending.size >= MAX_KEYS) return
     tell(1, bytes)
     this.#wait(key, tell)
   }
@@ -43,7 +44,7 @@ export class Coalescer {
     this.#pending.set(key, { count: 0, bytes: 0, tell, timer })
   }
 
-  /** Tells what is pending and forgets all. */
+  /** Reports pending totals and clears all state. */
   stop(): void {
     for (const { count, bytes, tell, timer } of this.#pending.values()) {
       timer.cancel()

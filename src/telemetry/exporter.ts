@@ -1,12 +1,14 @@
+/** Opens the span exporter: a user-supplied one, or OTLP over HTTP for a URL. */
+
 import type { SpanExporter } from '@opentelemetry/sdk-trace'
 
 export interface OpenExporter {
   readonly exporter: SpanExporter
-  /** Whoever hands in an exporter shuts it down. */
+  /** Does nothing for a user-supplied exporter, which its owner shuts down. */
   readonly close: () => Promise<void>
 }
 
-/** What else it takes to reach a collector stands in OpenTelemetry's own variables, such as `OTEL_EXPORTER_OTLP_HEADERS`. */
+/** Further settings come from OpenTelemetry's variables, such as `OTEL_EXPORTER_OTLP_HEADERS`. */
 export async function openExporter(given: string | SpanExporter): Promise<OpenExporter> {
   if (typeof given !== 'string') return { exporter: given, close: async () => {} }
   const { OTLPTraceExporter } = await import('@opentelemetry/exporter-trace-otlp-http')
@@ -14,7 +16,7 @@ export async function openExporter(given: string | SpanExporter): Promise<OpenEx
   return { exporter, close: () => exporter.shutdown() }
 }
 
-/** A collector's address without a path is that of all that it takes, as in `OTEL_EXPORTER_OTLP_ENDPOINT`. */
+/** A URL without a path is a base URL, as in `OTEL_EXPORTER_OTLP_ENDPOINT`. */
 function tracesAt(address: string): string {
   const url = new URL(address)
   if (url.pathname === '/') url.pathname = '/v1/traces'

@@ -1,3 +1,5 @@
+/** The logger interface, with JSON and text implementations. */
+
 import { Console } from 'node:console'
 import { pino } from 'pino'
 import { propertyOf, toRemoteShape } from '../../protocols/errors.ts'

@@ -1,3 +1,5 @@
+/** Types and constructors for counters, gauges and histograms. */
+
 import { BUCKETS, type DurationHistogram } from './core/duration-histogram.ts'
 
 type Labels = Readonly<Record<string, string>>
@@ -6,11 +8,11 @@ type Labels = Readonly<Record<string, string>>
 export interface Sample {
   readonly labels: Labels
   readonly value: number
-  /** Of a histogram, whose samples have names of their own: `…_bucket`, `…_sum`, `…_count`. */
+  /** Set for histogram samples: `…_bucket`, `…_sum` or `…_count`. */
   readonly metricName?: string
 }
 
-/** What a node measures, as Prometheus has it: in seconds and bytes, and a `counter` only rises. */
+/** A metric in Prometheus' data model. Units are seconds and bytes. */
 export interface Metric {
   readonly name: string
   readonly type: 'counter' | 'gauge' | 'histogram'
@@ -18,7 +20,6 @@ export interface Metric {
   readonly values: readonly Sample[]
 }
 
-/** Values by their one label. */
 type ByLabel = Iterable<readonly [label: string, value: number]>
 
 export function counter(name: string, help: string, value: number | readonly Sample[]): Metric {

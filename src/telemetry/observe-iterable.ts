@@ -1,7 +1,4 @@
-/**
- * The same items. `ended` hears how that ended, once: with the error where it broke; `within` runs each step, as it is
- * where it is left out.
- */
+/** Wraps an async iterable to call `ended` when it finishes, fails or is closed. `within` wraps each step. */
 export function observeIterable<T>(
   items: AsyncIterable<T>,
   ended: (error?: unknown) => void,

@@ -1,20 +1,18 @@
+/** Bounded queue that exports spans one batch at a time. */
+
 import { context, ROOT_CONTEXT } from '@opentelemetry/api'
 import { type ExportResult, ExportResultCode, suppressTracing } from '@opentelemetry/core'
 import type { ReadableSpan, SpanExporter, SpanProcessor } from '@opentelemetry/sdk-trace'
 import type { Clock, Timer } from '../base/ports.ts'
 
-/** Spans that wait, spans exported at once, ms that they wait for company, and ms that an export may take: those of OpenTelemetry's own processor. */
-const MAX = 2_048
-const BATCH = 512
-const DELAY = 5_000
-const PATIENCE = 30_000
-/** ms for the last export. A guess: what stopping a node keeps back for leaving. */
-const LAST = 1_000
+/** The defaults of OpenTelemetry's `BatchSpanProcessor`. */
+const MAX_QUEUED = 2_048
+const BATCH_SIZE = 512
+const DELAY_MS = 5_000
+const EXPORT_TIMEOUT_MS = 30_000
+const SHUTDOWN_TIMEOUT_MS = 1_000
 
-/**
- * Spans on their way to an exporter: one batch at a time, and no more than it has room for. OpenTelemetry's `BatchSpanProcessor`
- * reads the process's clock, and does not say what it drops.
- */
+/** Replaces `BatchSpanProcessor`, which cannot use an injected clock and does not report drops. */
 export class SpanQueue implements SpanProcessor {
   onDropped: (spans: number) => void = () => {}
   readonly #exporter: SpanExporter
@@ -25,7 +23,7 @@ export class SpanQueue implements SpanProcessor {
   #exporting: Promise<void> | undefined
   #stopped = false
 
-  /** `close`: what is to be done with the exporter at the end. */
+  /** `close` releases the exporter on shutdown. */
   constructor(exporter: SpanExporter, close: () => Promise<void>, clock: Clock) {
     this.#exporter = exporter
     this.#close = close
@@ -35,7 +33,7 @@ export class SpanQueue implements SpanProcessor {
   onStart(): void {}
 
   onEnd(span: ReadableSpan): void {
-    if (this.#stopped || this.#waiting.length === MAX) {
+    if (this.#stopped || this.#waiting.length === MAX_QUEUED) {
       this.onDropped(1)
       return
     }
@@ -45,9 +43,9 @@ export class SpanQueue implements SpanProcessor {
 
   #arm(): void {
     if (this.#stopped || this.#exporting !== undefined || this.#waiting.length === 0) return
-    if (this.#timer !== undefined && this.#waiting.length !== BATCH) return
+    if (this.#timer !== undefined && this.#waiting.length !== BATCH_SIZE) return
     this.#timer?.cancel()
-    this.#timer = this.#clock.after(this.#waiting.length < BATCH ? DELAY : 0, () => {
+    this.#timer = this.#clock.after(this.#waiting.length < BATCH_SIZE ? DELAY_MS : 0, () => {
       this.#timer = undefined
       void this.#export().then(() => this.#arm())
     })
@@ -55,7 +53,7 @@ export class SpanQueue implements SpanProcessor {
 
   /** Never rejects. */
   #export(): Promise<void> {
-    const batch = this.#waiting.splice(0, BATCH)
+    const batch = this.#waiting.splice(0, BATCH_SIZE)
     this.#exporting = this.#give(batch).then((exported) => {
       this.#exporting = undefined
       if (!exported) this.onDropped(batch.length)
@@ -65,10 +63,10 @@ export class SpanQueue implements SpanProcessor {
 
   #give(batch: ReadableSpan[]): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>()
-    const timer = this.#clock.after(PATIENCE, () => resolve(false))
+    const timer = this.#clock.after(EXPORT_TIMEOUT_MS, () => resolve(false))
     const settled = ({ code }: ExportResult): void => resolve(code === ExportResultCode.SUCCESS)
     try {
-      // Whoever traces this process's HTTP has no use for these requests.
+      // Keep HTTP instrumentation from tracing the export itself.
       context.with(suppressTracing(ROOT_CONTEXT), () => this.#exporter.export(batch, settled))
     } catch {
       resolve(false)
@@ -76,20 +74,19 @@ export class SpanQueue implements SpanProcessor {
     return promise.finally(() => timer.cancel())
   }
 
-  /** Exports all that waits. */
   async forceFlush(): Promise<void> {
     await this.#exporting
     while (this.#waiting.length > 0) await this.#export()
     await this.#exporter.forceFlush?.()
   }
 
-  /** The same, for a second at most. */
+  /** Flushes for at most one second. */
   async shutdown(): Promise<void> {
     if (this.#stopped) return
     this.#stopped = true
     this.#timer?.cancel()
     const { promise: late, resolve } = Promise.withResolvers<void>()
-    const timer = this.#clock.after(LAST, resolve)
+    const timer = this.#clock.after(SHUTDOWN_TIMEOUT_MS, resolve)
     await Promise.race([this.forceFlush().catch(() => {}), late])
     timer.cancel()
     if (this.#waiting.length > 0) this.onDropped(this.#waiting.splice(0).length)

@@ -1,16 +1,17 @@
+/** Wraps OpenTelemetry spans to use the node's clock, and finds them by trace context. */
+
 import { type Span as ApiSpan, type Attributes as Given, type HrTime, SpanStatusCode } from '@opentelemetry/api'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { toRemoteShape } from '../../protocols/errors.ts'
 import type { Attributes, Span } from './types.ts'
 
-/** Of all nodes in this process, by the trace that follows from each. */
+/** Shared by all nodes in the process. */
 const recorded = new WeakMap<TraceContext, RecordedSpan>()
 
 export function spanOf(trace: TraceContext): RecordedSpan | undefined {
   return recorded.get(trace)
 }
 
-/** A span of OpenTelemetry's SDK, by the node's own clock. */
 export class RecordedSpan implements Span {
   readonly trace: TraceContext
   readonly inner: ApiSpan
@@ -36,7 +37,7 @@ export class RecordedSpan implements Span {
     if (!this.inner.isRecording()) return
     if (error !== undefined) {
       const code = codeOf(error)
-      // An error's message may have what a message was about.
+      // Only the code is recorded, because error messages can contain payload data.
       this.inner.setStatus({ code: SpanStatusCode.ERROR, message: code })
       this.inner.setAttribute('error.type', code)
     }

@@ -1,3 +1,5 @@
+/** Implements the Tracer interface with the OpenTelemetry SDK. */
+
 import {
   type Span as ApiSpan,
   type Tracer as ApiTracer,
@@ -19,7 +21,7 @@ import { RecordedSpan, spanOf } from './spans.ts'
 import { type Operation, SendContext, type Tracer } from './types.ts'
 
 export interface TracerComponents extends OpenExporter {
-  /** Of the traces that begin here, from 0 to 1. */
+  /** Sampling ratio for new traces, from 0 to 1. */
   sample: number
   clock: Clock
   rng: RandomSource
@@ -29,17 +31,17 @@ export interface TracerComponents extends OpenExporter {
 }
 
 /**
- * Messages as spans of OpenTelemetry's SDK. Loaded only where somebody wants them: with the exporter it takes 0.4 s and 25 MB.
- * Ids and times are of the node's dice and clock, so that a simulation repeats them.
+ * Loaded only if tracing is enabled, since it costs about 0.4 s and 25 MB. Ids and times come from the injected random
+ * source and clock, so simulations are reproducible.
  */
 export class OpenTelemetryTracer implements Tracer {
-  /** Of the process; undefined where it has no OpenTelemetry running. */
+  /** Undefined unless the application runs OpenTelemetry itself. */
   readonly surroundings: AmbientContext | undefined
   readonly #sampler: Sampler
   readonly #queue: SpanQueue
   readonly #tracer: ApiTracer
   readonly #clock: Clock
-  /** What the monotonic clock lacks of the wall clock, which has no fractions of a ms. */
+  /** Wall-clock time minus monotonic time. */
   #offset = 0
 
   constructor({ sample, exporter, close, clock, rng, name, peer }: TracerComponents) {
@@ -51,7 +53,7 @@ export class OpenTelemetryTracer implements Tracer {
         generateTraceId: () => this.#sampler.traceId(),
         generateSpanId: () => this.#sampler.spanId()
       },
-      // `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` have the last word.
+      // `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES` take precedence.
       resource: defaultResource()
         .merge(resourceFromAttributes({ 'service.name': name, 'service.instance.id': peer }))
         .merge(detectResources({ detectors: [envDetector] })),
@@ -100,7 +102,7 @@ export class OpenTelemetryTracer implements Tracer {
     return this.#queue.shutdown()
   }
 
-  /** Wall-clock time with the fractions of the monotonic clock, however that is set meanwhile. */
+  /** Wall-clock time with the monotonic clock's sub-millisecond precision. Follows clock steps. */
   #now(): HrTime {
     const monotonic = this.#clock.monotonic()
     const now = this.#clock.now()

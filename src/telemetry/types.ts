@@ -1,47 +1,48 @@
+/** Tracing interfaces that do not load the OpenTelemetry SDK. */
+
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 
-/** What OpenTelemetry calls a span's kind: who sends, who handles, who waits for an answer, who gives it. */
+/** OpenTelemetry's span kind. */
 export type Role = 'producer' | 'consumer' | 'client' | 'server' | 'internal'
 
 export type Attributes = Record<string, string | number | undefined>
 
-/** What is done with a message, by OpenTelemetry's conventions for messaging. */
+/** A traced operation, following OpenTelemetry's messaging conventions. */
 export interface Operation {
   readonly role: Role
-  /** `'request'`; with the destination it names the span. */
+  /** For example `'request'`. The span name is this followed by the destination. */
   readonly name: string
-  /** Left out for what no message is sent or handled by. */
+  /** Omitted if the operation neither sends nor processes a message. */
   readonly type?: 'send' | 'process' | undefined
   /** An agent, a topic or a pipeline. */
   readonly destination: string
   readonly attributes?: Attributes | undefined
 }
 
-/** Something that takes time, on record. */
 export interface Span {
-  /** What follows from it goes on with this. */
+  /** The parent context for child spans. */
   readonly trace: TraceContext
   set(attributes: Attributes): void
-  /** With an error where it failed, of which only the code is told. The first end counts. */
+  /** Records only the error's code. Later calls are ignored. */
   end(error?: unknown): void
 }
 
-/** Puts what is sampled on record, and tells an exporter of it. Nothing here throws, nor waits for the exporter. */
+/** Records and exports sampled spans. Recording never throws or waits for the exporter. */
 export interface Tracer {
-  /** Whether what goes on with `parent` is sampled; without one a trace begins, and this decides. Call it once, before `start`. */
+  /** Follows the parent's sampling decision, or makes one for a new trace. Call it once, before `start`. */
   samples(parent: TraceContext | undefined): boolean
   start(operation: Operation, parent: TraceContext | undefined): Span
-  /** An attempt came to nothing: of the message that is sent in that trace, if it is on record. */
+  /** Adds a failed attempt to the send span of `trace`, if it is sampled. */
   failed(trace: TraceContext | undefined, peer: string, error: unknown): void
-  /** Takes the number of spans that nobody got to see. */
+  /** Receives the number of spans that could not be exported. */
   onDropped: (spans: number) => void
-  /** Exports what it has, for a second at most. */
+  /** Flushes for at most one second. */
   stop(): Promise<void>
 }
 
 /**
- * The trace that a message has whose sending is on record: its span is that one, where it else would be the next. Whoever looks
- * for the record finds it by this object.
+ * The context of a traced send. The message carries this span id instead of a new one, and the span is looked up by
+ * this object's identity.
  */
 export class SendContext implements TraceContext {
   readonly traceparent: string

@@ -1,7 +1,7 @@
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import type { Attributes, Span } from './types.ts'
 
-/** Does `work`, whose message has the span's trace, and ends the span with it. `facts`: what is worth knowing of how it went. */
+/** Runs `work` with a span's trace context and ends the span when it settles. `facts` maps the result to attributes. */
 export function withSpan<T>(
   span: Span,
   work: (trace: TraceContext) => Promise<T>,

@@ -13,7 +13,7 @@ describe('attack: a clock far off', () => {
     const events = record(victim.node.events())
     await liar.node.agent('planner')
     await withHonestTraffic(victim.node, liar.node, async () => {
-      await assert.rejects(victim.services.keys.of(liar.peer, 'planner'), /has not begun/)
+      await assert.rejects(victim.services.keys.of(liar.peer, 'planner'), /is not yet valid/)
       const skew = await events.first((event) => event.kind === 'clock-skew')
       assert.equal(skew.peer, liar.peer)
       assert.equal(Math.round(skew.offset / HOUR), 1)

@@ -40,7 +40,7 @@ describe('attack: a delegation in the wrong hands', () => {
       assert.equal(await ask(friend, 'helper', 'read', delegation), 'read')
       await assert.rejects(ask(thief, 'helper', 'read', delegation), FORBIDDEN)
       await assert.rejects(ask(friend, 'thief', 'read', delegation), FORBIDDEN)
-      await events.first((event) => event.kind === 'forbidden' && event.delegation === 'it was given to another')
+      await events.first((event) => event.kind === 'forbidden' && event.delegation === 'it was issued to another agent')
       assert.equal(await ask(friend, 'helper', 'read', delegation), 'read')
     })
     assert.ok(bank.node.counters().forbidden >= 2)
@@ -61,7 +61,7 @@ describe('attack: a delegation in the wrong hands', () => {
       const onward = signed(friend, delegation, { peer: thief.peer, agent: 'helper' })
       assert.equal(await ask(thief, 'helper', 'read', onward), 'read')
       await assert.rejects(ask(thief, 'helper', 'write', onward), FORBIDDEN)
-      await events.first((event) => event.kind === 'forbidden' && event.delegation === 'it does not go so far')
+      await events.first((event) => event.kind === 'forbidden' && event.delegation === 'it does not cover this action')
       // Taken out of its chain.
       const alone = signed(thief, delegation, { peer: thief.peer, agent: 'helper' })
       await assert.rejects(ask(thief, 'helper', 'read', alone), FORBIDDEN)

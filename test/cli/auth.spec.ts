@@ -22,7 +22,7 @@ describe('phoenix auth, of a file', () => {
     const allowed = await auth('check', 'planner', 'request', 'ledger', '--type', 'balance.read')
     assert.match(allowed.stdout, /^allowed: a rule allows it.*\nto refuse it, add: .*balance\.read }\n/)
     assert.match(allowed.stdout, new RegExp(`host +${HOST} +planner`))
-    assert.doesNotMatch(allowed.stdout, /of this node alone/)
+    assert.doesNotMatch(allowed.stdout, /only for agents of this node/)
     const unbound = await of(
       RULES.replace('to: planner }', 'to: other }'),
       'check',
@@ -32,13 +32,13 @@ describe('phoenix auth, of a file', () => {
       '--type',
       'balance.read'
     )
-    assert.match(unbound.stdout, /^allowed: .*; to agents of this node alone, since no host rule binds planner\n/)
+    assert.match(unbound.stdout, /^allowed: .*; only for agents of this node, since no host rule binds planner\n/)
     const nobody = await auth('check', 'planner', 'request', 'ledger')
     assert.match(nobody.stdout, /^refused: no rule allows it\nto allow it, add: .*to: ledger }\n/)
     const denied = await auth('check', 'mallory', 'send', 'ledger', '--json')
     const { allowed: isAllowed, rule, change } = JSON.parse(denied.stdout)
     assert.deepEqual([isAllowed, rule.from], [false, 'mallory'])
-    assert.match(change, /^to allow it, take out the rule that denies it, and add: /)
+    assert.match(change, /^to allow it, remove the rule that denies it, and add: /)
   })
 
   it('names what is wrong, and where', async () => {
@@ -49,8 +49,8 @@ describe('phoenix auth, of a file', () => {
         /, line 1: \[0\]\.effect must be 'allow' or 'deny', not "alow"/
       ],
       ['- effect: deny\n  action: send\n  from: a', /, line 1: \[0\]\.to must be/],
-      ['rules:\n  - { effect: deny, action: send, from: a*, to: b }', /, line 2: \[0\]\.from must be a text/],
-      ['- { effect: deny, action: send, from: a, to: b, at: c }', /\[0\]\.at is no key of a rule/],
+      ['rules:\n  - { effect: deny, action: send, from: a*, to: b }', /, line 2: \[0\]\.from must be a string/],
+      ['- { effect: deny, action: send, from: a, to: b, at: c }', /\[0\]\.at is not a valid rule key/],
       ['- { effect: deny', /, line 1: /],
       ['', /must be a list of rules/]
     ] as const) {

@@ -85,7 +85,7 @@ export const duplicates: readonly Mutant[] = [
     scenario: 'real-time',
     soon: true,
     file: 'src/datagram/association.ts',
-    find: 'if (this.#had.has(number)) return',
+    find: 'if (this.#received.has(number)) return',
     replace: ''
   }
 ]

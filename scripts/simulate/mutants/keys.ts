@@ -36,15 +36,15 @@ export const keys: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/security/keys/core/revocations.ts',
-    find: 'if (said.size >= MAX_OF_ISSUER)',
-    replace: 'if (said.size >= 1)'
+    find: 'if (entries.size >= MAX_PER_ISSUER)',
+    replace: 'if (entries.size >= 1)'
   },
   {
     name: 'a node that starts again has forgotten what was revoked',
     promise,
     scenario,
     file: 'src/security/keys/revocations.ts',
-    find: 'this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === OF_STRANGERS }, () => {})',
+    find: 'this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === NON_MEMBER_PREFIX }, () => {})',
     replace: 'void blob'
   }
 ]

@@ -18,7 +18,7 @@ export const protection: readonly Mutant[] = [
     scenario: 'group-keys',
     soon: true,
     file: 'src/security/sealed/core/retrying-calls.ts',
-    find: 'else if (call.due <= now) this.#say(name, call, now, sink)',
+    find: 'else if (call.due <= now) this.#send(name, call, now, sink)',
     replace: 'else call.due = Number.POSITIVE_INFINITY'
   },
   {
@@ -51,8 +51,8 @@ export const protection: readonly Mutant[] = [
     promise,
     scenario: 'protected-messages',
     file: 'src/security/channel/shared-secrets.ts',
-    find: 'return this.#keep(this.#made, pair,',
-    replace: 'return this.#keep(this.#made, peer.agent + peer.peer,'
+    find: 'return this.#cached(this.#made, pair,',
+    replace: 'return this.#cached(this.#made, peer.agent + peer.peer,'
   },
   {
     name: 'a channel outlives the keys that it began with',

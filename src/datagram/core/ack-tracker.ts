@@ -2,37 +2,38 @@ import { ACK_DELAY, ACK_REACH } from '../../../protocols/datagram/constants.ts'
 import type { Acknowledgement } from '../../../protocols/datagram/messages.ts'
 import { PacketWindow } from './packet-window.ts'
 
-/** Which datagrams have come, and when their sender is to be told. */
+/** Tracks received packet numbers and schedules acknowledgements. */
 export class AckTracker {
-  /** Monotonic ms when an acknowledgement is due; Infinity while there is nothing to tell. */
+  /** Monotonic time at which an acknowledgement is due, or Infinity. */
   due = Number.POSITIVE_INFINITY
   readonly #seen = new PacketWindow()
-  #untold = 0
-  /** When the highest number came. */
+  #unacknowledged = 0
+  /** Arrival time of the highest number. */
   #highestAt = 0
 
-  /** True for a number that came before, or so long ago that nobody knows. */
+  /** True for a duplicate, or a number older than the window. */
   has(number: number): boolean {
     return this.#seen.has(number)
   }
 
-  /** `asks`: it wants to be acknowledged. Returns whether it is the highest so far. */
-  came(number: number, asks: boolean, now: number): boolean {
+  /** Records a packet, and returns whether its number is the highest so far. */
+  came(number: number, ackEliciting: boolean, now: number): boolean {
     const highest = number > this.#seen.highest
     if (highest) this.#highestAt = now
     this.#seen.add(number)
-    if (!asks) return highest
-    this.#untold++
-    // One that was overtaken may be held to be lost already, and of more than half of what one answer tells one must not be lost.
-    if (!highest || 2 * this.#untold > ACK_REACH) this.due = now
-    else if (this.#untold === 1) this.due = now + ACK_DELAY
+    if (!ackEliciting) return highest
+    this.#unacknowledged++
+    // Acknowledge at once if a reordered packet risks being declared lost, or if half the ack range is used. The second
+    // rule lets the next ack cover for a lost one.
+    if (!highest || 2 * this.#unacknowledged > ACK_REACH) this.due = now
+    else if (this.#unacknowledged === 1) this.due = now + ACK_DELAY
     return highest
   }
 
-  /** What has come, where somebody waits to hear it: from now on nobody does. */
+  /** Returns the pending acknowledgement, if any, and clears it. */
   tell(now: number): Acknowledgement | undefined {
-    if (this.#untold === 0) return undefined
-    this.#untold = 0
+    if (this.#unacknowledged === 0) return undefined
+    this.#unacknowledged = 0
     this.due = Number.POSITIVE_INFINITY
     const largest = this.#seen.highest
     const [recent, earlier] = [this.#seen.before(largest), this.#seen.before(largest - 32)]

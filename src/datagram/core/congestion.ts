@@ -1,46 +1,43 @@
+/** Congestion control for datagrams: NewReno (RFC 9002 §7) that also backs off on queueing delay (RFC 8298). */
+
 import { BASE_BYTES } from '../../../protocols/datagram/constants.ts'
 
-/** Bytes under way at first: RFC 9002 §7.2. */
-const INITIAL = 10 * BASE_BYTES
-/** And at least, however much is lost: as there. */
-const MIN = 2 * BASE_BYTES
-/** A guess: what real-time messages never need. More is bulk, and belongs on a stream. */
-const MAX = 1_048_576
-/** ms above the least round trip from which a queue is building up: SCReAM's target (RFC 8298 §4.1.1.1, QDELAY_TARGET_LO). */
-const QUEUEING = 100
+/** Initial and minimum window in bytes (RFC 9002 §7.2). */
+const INITIAL_WINDOW = 10 * BASE_BYTES
+const MIN_WINDOW = 2 * BASE_BYTES
+/** Traffic that needs a larger window belongs on a stream. */
+const MAX_WINDOW = 1_048_576
+/** Delay above the minimum RTT that counts as congestion (RFC 8298 §4.1.1.1, QDELAY_TARGET_LO). */
+const MAX_QUEUEING_MS = 100
 
-/**
- * How much may be under way: NewReno as RFC 9002 §7 has it, which also gives way once a queue builds up, before anything is
- * lost (RFC 8298): who talks in real time would suffer from the queue as much as others. What finds no room does not wait
- * here: it goes over the stream.
- */
+/** Real-time traffic suffers from queues before any loss occurs. Messages that do not fit the window use the stream. */
 export class CongestionController {
   /** Bytes. */
-  window = INITIAL
+  window = INITIAL_WINDOW
   #threshold = Number.POSITIVE_INFINITY
-  /** Monotonic ms when it gave way last: what was sent before tells nothing new. */
-  #gaveWayAt = Number.NEGATIVE_INFINITY
+  /** Monotonic start of the recovery period. Packets sent earlier do not change the window. */
+  #recoveryStart = Number.NEGATIVE_INFINITY
 
-  /** `sentAt`: monotonic ms. `under`: bytes that were under way, `queueing`: ms of the round trip above the least one. */
-  arrived(bytes: number, sentAt: number, under: number, queueing: number, now: number): void {
-    if (queueing > QUEUEING) {
-      this.#giveWay(sentAt, now)
+  /** Handles an acknowledged packet. `inFlight` is in bytes, and `queueing` is the RTT above its minimum in ms. */
+  arrived(bytes: number, sentAt: number, inFlight: number, queueing: number, now: number): void {
+    if (queueing > MAX_QUEUEING_MS) {
+      this.#reduce(sentAt, now)
       return
     }
-    // What is not used need not grow: nobody knows whether the path would bear it (RFC 9002 §7.8).
-    if (sentAt <= this.#gaveWayAt || 2 * under < this.window) return
+    // An underused window does not grow (RFC 9002 §7.8).
+    if (sentAt <= this.#recoveryStart || 2 * inFlight < this.window) return
     const growth = this.window < this.#threshold ? bytes : (BASE_BYTES * bytes) / this.window
-    this.window = Math.min(MAX, this.window + growth)
+    this.window = Math.min(MAX_WINDOW, this.window + growth)
   }
 
   lost(sentAt: number, now: number): void {
-    this.#giveWay(sentAt, now)
+    this.#reduce(sentAt, now)
   }
 
-  #giveWay(sentAt: number, now: number): void {
-    if (sentAt <= this.#gaveWayAt) return
-    this.#gaveWayAt = now
-    this.window = Math.max(MIN, this.window / 2)
+  #reduce(sentAt: number, now: number): void {
+    if (sentAt <= this.#recoveryStart) return
+    this.#recoveryStart = now
+    this.window = Math.max(MIN_WINDOW, this.window / 2)
     this.#threshold = this.window
   }
 }

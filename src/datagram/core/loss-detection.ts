@@ -1,76 +1,75 @@
+/** Tracks packets in flight and detects losses and probe timeouts (RFC 9002 §6). */
+
 import type { Acknowledgement } from '../../../protocols/datagram/messages.ts'
 import { RttEstimator } from './rtt-estimator.ts'
 
-/** Datagrams under way at most, counted from the oldest. A guess; each costs its place for as long as the peer is known. */
-const UNDER_WAY = 256
+/** Maximum span of packet numbers in flight. The ring is preallocated per peer. */
+const MAX_IN_FLIGHT = 256
 
-/** A datagram that is to be acknowledged. The object is used again for another. */
+/** A packet awaiting acknowledgement. These objects are reused. */
 export interface SentPacket<T> {
   number: number
   /** Monotonic ms. */
   at: number
   bytes: number
-  /** Undefined where nothing stands here. */
+  /** Undefined if the slot is free. */
   what: T | undefined
 }
 
-/** Hears what becomes of each datagram, once. */
+/** Receives at most one outcome per packet. */
 export interface PacketOutcome<T> {
   arrived(sent: Readonly<SentPacket<T>>, what: T): void
   lost(sent: Readonly<SentPacket<T>>, what: T): void
 }
 
-/**
- * What was sent and has not been acknowledged, and when it is lost: RFC 9002 §6, by time alone, as RACK has it (RFC 8985). Datagrams
- * that leave together come in any order where the path varies, so their numbers say little.
- */
+/** Uses only a time threshold, like RACK (RFC 8985), because jitter reorders packets that are sent together. */
 export class LossDetection<T> {
   readonly roundTrip = new RttEstimator()
-  /** Bytes under way. */
+  /** Bytes in flight. */
   bytes = 0
-  /** Time-outs since anything was acknowledged. */
+  /** Timeouts since the last acknowledgement. */
   timeouts = 0
-  readonly #fate: PacketOutcome<T>
-  readonly #ring: SentPacket<T>[] = Array.from({ length: UNDER_WAY }, () => ({
+  readonly #outcome: PacketOutcome<T>
+  readonly #ring: SentPacket<T>[] = Array.from({ length: MAX_IN_FLIGHT }, () => ({
     number: -1,
     at: 0,
     bytes: 0,
     what: undefined
   }))
-  /** No datagram with a lower number is under way, and none from `#next` on was sent. */
+  /** All packets in flight have numbers in [#oldest, #next). */
   #oldest = 0
   #next = 0
   #count = 0
-  /** Monotonic ms from which a time-out counts, and when anything was heard last, or what is under way began. */
+  /** Monotonic times: the base of the probe timeout, and the last acknowledgement or the start of the flight. */
   #lastAt = 0
   #heardAt = 0
-  /** The highest number that has come. */
+  /** The largest acknowledged number. */
   #largest = -1
-  /** When the oldest that it has overtaken counts as lost. */
+  /** When the oldest unacknowledged packet below `#largest` counts as lost. */
   #lossAt = Number.POSITIVE_INFINITY
 
-  constructor(fate: PacketOutcome<T>) {
-    this.#fate = fate
+  constructor(outcome: PacketOutcome<T>) {
+    this.#outcome = outcome
   }
 
-  /** Datagrams under way. */
+  /** Packets in flight. */
   get count(): number {
     return this.#count
   }
 
-  /** Whether a datagram of that number can be followed. */
+  /** Whether the ring can track this packet number. */
   takes(number: number): boolean {
-    return this.#count === 0 || number - this.#oldest < UNDER_WAY
+    return this.#count === 0 || number - this.#oldest < MAX_IN_FLIGHT
   }
 
-  /** Numbers rise. Those that are not followed are not told of. */
+  /** Numbers must increase. Untracked packets leave gaps. */
   sent(number: number, bytes: number, what: T, now: number): void {
     if (this.#count++ === 0) {
       this.#oldest = number
       this.#heardAt = now
     }
     this.#next = number + 1
-    // Not for ever, as in RFC 9002: who speaks all the time would not notice that nobody hears it.
+    // Unlike in RFC 9002, sends stop postponing the timeout. Otherwise a constant sender would never detect silence.
     if (now - this.#heardAt < this.roundTrip.timeout) this.#lastAt = now
     this.bytes += bytes
     const sent = this.#at(number)
@@ -80,33 +79,33 @@ export class LossDetection<T> {
     sent.what = what
   }
 
-  /** Monotonic ms when `tick` has something to do; Infinity while nothing is under way. */
+  /** Monotonic time at which to call `tick`, or Infinity if nothing is in flight. */
   get due(): number {
     if (this.#count === 0) return Number.POSITIVE_INFINITY
-    // Of what is overtaken it is clear soon what became of it (RFC 9002 §6.2.1).
+    // The loss timer takes precedence over the probe timeout (RFC 9002 §6.2.1).
     if (this.#lossAt < Number.POSITIVE_INFINITY) return this.#lossAt
     return this.#lastAt + this.roundTrip.timeout * 2 ** this.timeouts
   }
 
-  /** Returns whether it told anything new. */
+  /** Returns whether any packet was newly acknowledged. */
   acknowledged({ largest, delay, recent, earlier }: Acknowledgement, now: number): boolean {
     if (this.#count === 0) return false
-    const newest = this.#under(largest)
+    const newest = this.#inFlight(largest)
     if (newest !== undefined) this.roundTrip.sample(now - newest.at, delay, now)
     const before = this.#count
     if (newest !== undefined) this.#arrived(newest)
-    this.#words(largest, recent)
-    this.#words(largest - 32, earlier)
+    this.#ackBitmap(largest, recent)
+    this.#ackBitmap(largest - 32, earlier)
     if (this.#count === before) return false
     this.timeouts = 0
     this.#heardAt = now
-    // Who claims to have what was not sent yet must not make us hold it to be overtaken then.
+    // Clamped, so that acknowledging unsent numbers cannot make future packets look lost.
     this.#largest = Math.max(this.#largest, Math.min(largest, this.#next - 1))
     this.#detect(now)
     return true
   }
 
-  /** True where nothing was heard for too long: something has to be sent again. */
+  /** Returns true on a probe timeout. The caller must then send a packet. */
   tick(now: number): boolean {
     if (now < this.due) return false
     if (now >= this.#lossAt) {
@@ -114,16 +113,16 @@ export class LossDetection<T> {
       return false
     }
     this.timeouts++
-    // Counted from here, as if it had been sent now: there may be nothing to repeat.
+    // Restart the timer here, since there may be nothing to retransmit.
     this.#lastAt = now
     return true
   }
 
-  /** Nothing of what is under way is waited for any longer. Returns what that was: its fate nobody is told. */
+  /** Stops tracking all packets in flight and returns them without reporting an outcome. */
   forget(): T[] {
     const forgotten: T[] = []
     for (let number = this.#oldest; number < this.#next; number++) {
-      const sent = this.#under(number)
+      const sent = this.#inFlight(number)
       if (sent === undefined) continue
       forgotten.push(sent.what!)
       this.#take(sent)
@@ -133,9 +132,9 @@ export class LossDetection<T> {
     return forgotten
   }
 
-  #words(largest: number, seen: number): void {
+  #ackBitmap(largest: number, seen: number): void {
     for (let number = largest - 1, bits = seen | 0; bits !== 0; number--, bits <<= 1) {
-      const sent = bits < 0 ? this.#under(number) : undefined
+      const sent = bits < 0 ? this.#inFlight(number) : undefined
       if (sent !== undefined) this.#arrived(sent)
     }
   }
@@ -143,15 +142,15 @@ export class LossDetection<T> {
   #arrived(sent: SentPacket<T>): void {
     const { what } = sent
     this.#take(sent)
-    this.#fate.arrived(sent, what!)
+    this.#outcome.arrived(sent, what!)
   }
 
-  /** Of what was sent before the last one that came some is lost by now. */
+  /** Declares overdue packets below the largest acknowledged number lost. */
   #detect(now: number): void {
     const { patience } = this.roundTrip
     this.#lossAt = Number.POSITIVE_INFINITY
     for (let number = this.#oldest; number < this.#largest; number++) {
-      const sent = this.#under(number)
+      const sent = this.#inFlight(number)
       if (sent === undefined) {
         if (number === this.#oldest) this.#oldest++
         continue
@@ -162,7 +161,7 @@ export class LossDetection<T> {
       }
       const { what } = sent
       this.#take(sent)
-      this.#fate.lost(sent, what!)
+      this.#outcome.lost(sent, what!)
     }
   }
 
@@ -173,10 +172,10 @@ export class LossDetection<T> {
   }
 
   #at(number: number): SentPacket<T> {
-    return this.#ring[number % UNDER_WAY]!
+    return this.#ring[number % MAX_IN_FLIGHT]!
   }
 
-  #under(number: number): SentPacket<T> | undefined {
+  #inFlight(number: number): SentPacket<T> | undefined {
     if (number < this.#oldest) return undefined
     const sent = this.#at(number)
     return sent.number === number && sent.what !== undefined ? sent : undefined

@@ -1,26 +1,25 @@
-/** Words of 32 numbers. One of them is being filled, so that the others are remembered whole. */
+/** Sliding anti-replay window over packet or call numbers (RFC 6479). */
+
+/** The newest word is only partly in use, so it does not count towards the window. */
 const WORDS = 64
 
-/** Numbers before the highest of which it is known whether they came: what is older counts as seen. */
+/** Numbers this far below the highest count as seen. */
 export const WINDOW_SIZE = (WORDS - 1) * 32
 
-/**
- * Which numbers have come, as IPsec's replay protection keeps it without shifting (RFC 6479): a ring of words, of which
- * those that a higher number passes are cleared. For what came once, and what may only count once.
- */
+/** A ring of 32-bit words. Advancing clears the words that it passes, so no shifting is needed. */
 export class PacketWindow {
-  /** -1: none has come. */
+  /** -1 before the first number. */
   highest = -1
   readonly #words = new Uint32Array(WORDS)
 
-  /** True for a number that came, and for one of which nobody knows any more. */
+  /** True for a duplicate, or a number older than the window. */
   has(number: number): boolean {
     if (number > this.highest) return false
     if (this.highest - number >= WINDOW_SIZE) return true
     return (this.#words[wordOf(number) % WORDS]! & (1 << (number % 32))) !== 0
   }
 
-  /** `has` says no of it. */
+  /** Requires that `has(number)` is false. */
   add(number: number): void {
     if (number > this.highest) {
       const last = wordOf(number)
@@ -32,7 +31,7 @@ export class PacketWindow {
     this.#words[word] = this.#words[word]! | (1 << (number % 32))
   }
 
-  /** Of the 32 numbers before this one, which are remembered, those that came: the highest bit is the highest number. */
+  /** Bitmap of the 32 preceding numbers, which must be within the window. The highest bit is `number - 1`. */
   before(number: number): number {
     const first = number - 32
     if (first <= -32) return 0

@@ -1,20 +1,21 @@
+/** Decides when to fall back from datagrams to the stream, and when to try datagrams again. */
+
 import type { Random } from '../../base/core/machine.ts'
 
-/** Time-outs in a row after which a path is silent. With a twentieth lost each way that takes a hundred thousand calls. */
-const SILENT = 3
-/** Share lost from which a path is no use, on a mean over the last 64 or so. A guess: then hardly half of the calls pass at once. */
-const TOO_LOSSY = 0.3
+/** At 5% loss each way, this many consecutive timeouts occur about once in 100,000 calls. */
+const MAX_TIMEOUTS = 3
+/** Limit on the moving average of loss. Above it, fewer than half of all calls succeed on the first try. */
+const MAX_LOSS = 0.3
 const WEIGHT = 1 / 64
-/** ms until a path that failed is tried again, doubling, with full jitter on the second half. Guesses. */
-const FIRST = 1_000
-const LONGEST = 300_000
-/** ms for which a path has to hold until its next failure counts as its first. */
-const REPENTED = 60_000
+/** Exponential backoff with equal jitter. */
+const BACKOFF_BASE_MS = 1_000
+const BACKOFF_MAX_MS = 300_000
+/** The backoff resets once a path has worked for this long. */
+const STABLE_MS = 60_000
 
-/** Whether datagrams are of use between two hosts: else everything goes over the stream, and they are tried again later. */
 export class PathHealth {
   open = false
-  /** Share of what was sent that did not come, of late. */
+  /** Moving average of the loss rate. */
   loss = 0
   readonly #random: Random
   #failures = 0
@@ -25,14 +26,14 @@ export class PathHealth {
     this.#random = random
   }
 
-  /** True once after each back-off while nothing passes: something is to be sent that asks for an answer. */
+  /** Returns true once after each backoff while the path is closed. The caller must then send a probe. */
   tries(now: number): boolean {
     if (this.open || now < this.#retryAt) return false
     this.#retryAt = Number.POSITIVE_INFINITY
     return true
   }
 
-  /** Something that was sent has come, or, of a path that did not fail yet, something came from there. */
+  /** Opens the path after an acknowledgement, or after any packet if the path has never failed. */
   proved(now: number): void {
     if (this.open) return
     this.open = true
@@ -48,20 +49,20 @@ export class PathHealth {
     this.loss -= this.loss * WEIGHT
   }
 
-  /** Returns true where the path is no use any longer. */
+  /** Records a loss. Returns true if the path has now failed. */
   lost(now: number): boolean {
     this.loss += (1 - this.loss) * WEIGHT
-    return this.loss > TOO_LOSSY && this.#fail(now)
+    return this.loss > MAX_LOSS && this.#fail(now)
   }
 
-  /** Nothing was heard for so many time-outs. Returns true where the path is silent. */
+  /** Returns true if this many consecutive timeouts fail the path. */
   silent(timeouts: number, now: number): boolean {
-    return timeouts >= SILENT && this.#fail(now)
+    return timeouts >= MAX_TIMEOUTS && this.#fail(now)
   }
 
   #fail(now: number): boolean {
-    if (this.open && now - this.#openedAt > REPENTED) this.#failures = 0
-    const wait = Math.min(LONGEST, FIRST * 2 ** this.#failures)
+    if (this.open && now - this.#openedAt > STABLE_MS) this.#failures = 0
+    const wait = Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures)
     this.#failures++
     this.#retryAt = now + (wait * (1 + this.#random())) / 2
     this.open = false

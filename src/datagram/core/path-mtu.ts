@@ -1,42 +1,42 @@
+/** Path MTU discovery for datagrams (DPLPMTUD, RFC 8899). */
+
 import { BASE_BYTES, MAX_BYTES } from '../../../protocols/datagram/constants.ts'
 
 /**
- * Sizes that are tried, the largest first: UDP payloads of Ethernet over IPv4 and IPv6, of PPPoE, of WireGuard, of IPv6's
- * least MTU. RFC 8899 §5.3.2 allows a table.
+ * Probe sizes (RFC 8899 §5.3.2): UDP payloads for Ethernet with IPv4 and IPv6, PPPoE, WireGuard and the IPv6 minimum.
  */
 const SIZES = [MAX_BYTES, 1_452, 1_444, 1_392, 1_232] as const
-/** ms after which larger ones are tried again: PMTU_RAISE_TIMER, RFC 8899 §5.1.1. */
-const RAISE = 600_000
-/** Large datagrams lost in a row, with none between that came, after which the path does not take them any longer. */
+/** PMTU_RAISE_TIMER (RFC 8899 §5.1.1). */
+const RAISE_MS = 600_000
+/** Consecutive losses of large packets that reset the size to the base. */
 const BLACK_HOLE = 3
 
 /**
- * How large a datagram may be so that it passes whole: the search of RFC 8899 (DPLPMTUD), from a size that every path takes.
- * A size is tried once: a kernel that was told that it is too large would cut the next such datagram into fragments, which
- * arrive and prove nothing.
+ * Each size is probed once per search. After an ICMP "too big" the kernel would fragment a retry, and its arrival would
+ * prove nothing.
  */
 export class PathMtu {
-  /** Bytes of UDP payload that pass. */
+  /** The largest confirmed UDP payload, in bytes. */
   size: number = BASE_BYTES
-  readonly #most: number
+  readonly #maxBytes: number
   #next = 0
   #trying = 0
   #raiseAt = Number.POSITIVE_INFINITY
   #lostInARow = 0
 
-  /** `most`: bytes that leave this host in one piece. */
-  constructor(most: number) {
-    this.#most = most
+  /** `maxBytes` is the local interface's limit. */
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes
   }
 
-  /** The size of the next probe; undefined while there is nothing to try. */
+  /** Returns the next probe size, if a probe is due. */
   probe(now: number): number | undefined {
     if (now >= this.#raiseAt) this.#search()
     if (this.#trying !== 0) return undefined
-    while (SIZES[this.#next]! > this.#most) this.#next++
+    while (SIZES[this.#next]! > this.#maxBytes) this.#next++
     const size = SIZES[this.#next]
     if (size === undefined || size <= this.size) {
-      if (this.#raiseAt === Number.POSITIVE_INFINITY) this.#raiseAt = now + RAISE
+      if (this.#raiseAt === Number.POSITIVE_INFINITY) this.#raiseAt = now + RAISE_MS
       return undefined
     }
     this.#next++
@@ -59,7 +59,7 @@ export class PathMtu {
     }
   }
 
-  /** Nobody will hear what became of the last probe: the next is of another size. */
+  /** Abandons the outstanding probe. */
   forget(): void {
     this.#trying = 0
   }

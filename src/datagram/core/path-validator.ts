@@ -1,23 +1,24 @@
+/** Validates a peer's UDP address with a challenge and response (RFC 9000 §8.2). */
+
 import type { Endpoint } from '../../../protocols/datagram/messages.ts'
 import type { Random } from '../../base/core/machine.ts'
 
-/** A place that the peer seems to be at, and what only who hears us there can repeat. */
+/** A candidate address and its challenge token. */
 interface Claim {
   readonly endpoint: Endpoint
   readonly token: number
-  /** Monotonic ms when it was asked for last. */
+  /** Monotonic time of the last challenge. */
   at: number
 }
 
 /**
- * Where a peer takes datagrams. Whoever has keys can write any source on a datagram, and anybody on the way can send one on from
- * elsewhere: so nothing but what answers is sent to a place before the peer has shown that it hears us there (RFC 9000 §8.2).
- * Else it could have us flood somebody else, acknowledging what it never saw.
+ * A peer can spoof its source address, and an on-path attacker can resend packets from elsewhere. Without validation,
+ * forged acknowledgements could make this node flood a third party.
  */
 export class PathValidator {
-  /** Several until something came from the peer. */
+  /** The advertised candidates, until the first packet arrives. */
   endpoints: readonly Endpoint[] = []
-  /** The peer has shown that it hears what is sent there. */
+  /** The peer has answered a challenge at this address. */
   proved = false
   readonly #random: Random
   #claim: Claim | undefined
@@ -27,27 +28,27 @@ export class PathValidator {
   }
 
   /**
-   * Something came from there, later than all else: the peer may have moved, or be behind a translator that has. Returns what to
-   * have repeated there, undefined where that is clear or was asked less than `patience` ms ago.
+   * Handles the source of the newest packet, which changes after a move or NAT rebinding. Returns a token to send
+   * there, unless the address is validated or was challenged within `retryAfter` ms.
    */
-  heardFrom(from: Endpoint, now: number, patience: number): number | undefined {
+  heardFrom(from: Endpoint, now: number, retryAfter: number): number | undefined {
     if (this.proved && isSame(this.endpoints[0]!, from)) {
       this.#claim = undefined
       return undefined
     }
     let claim = this.#claim
     if (claim === undefined || !isSame(claim.endpoint, from)) {
-      // 48 bits: nobody guesses them in the life of a link.
+      // 48 random bits cannot be guessed within a link's lifetime.
       const token = Math.floor(this.#random() * 2 ** 16) * 2 ** 32 + Math.floor(this.#random() * 2 ** 32)
       claim = this.#claim = { endpoint: from, token, at: Number.NEGATIVE_INFINITY }
       if (!this.proved) this.endpoints = [from]
     }
-    if (now - claim.at < patience) return undefined
+    if (now - claim.at < retryAfter) return undefined
     claim.at = now
     return claim.token
   }
 
-  /** The peer repeats what was sent somewhere. Returns whether it is there from now on. */
+  /** Handles a response. Returns whether it validated the candidate address. */
   repeated(token: number): boolean {
     const claim = this.#claim
     if (claim === undefined || claim.token !== token) return false

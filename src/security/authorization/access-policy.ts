@@ -6,19 +6,19 @@ import type { DelegateHolder, DelegateOptions } from './delegate.ts'
 import type { RuleOptions } from './rules.ts'
 import { checkRules } from './rules.ts'
 
-/** The rules of a node; docs/security.md says how they read. */
+/** A node's access rules, available as `node.authority`. See docs/security.md. */
 export interface AccessPolicy {
   readonly rules: readonly Rule[]
   /**
-   * Puts others in their place, from the next message on; where they stand in a file, until that changes. `ERR_CONFIG` naming the key:
-   * then the former ones hold.
+   * Replaces the rules, starting with the next message. A later change to the rules file replaces them again. Throws
+   * `ERR_CONFIG` for an invalid rule and keeps the previous rules.
    *
    * @example
    * node.authority.use([{ effect: 'allow', action: 'request', from: 'planner', to: 'ledger' }])
    */
   use(rules: readonly RuleOptions[]): void
   /**
-   * What would be decided here, and why. `from` is a name, which is taken to count, a PeerId or the id of a key.
+   * Explains what this node would decide. `from` is a PeerId, a key id, or an agent name that is assumed to be bound.
    *
    * @example
    * const { allowed, reason, change } = node.authority.explain('planner', 'request', 'ledger')
@@ -29,7 +29,7 @@ export interface AccessPolicy {
     to: string,
     more?: { type?: string; zone?: string }
   ): AuthorityExplanation
-  /** As `delegate` of the agent of that name, whether it is registered now or not. */
+  /** Like `agent.delegate`, but the agent does not have to be registered. */
   delegate(agent: string, holder: DelegateHolder, options: DelegateOptions): string
 }
 

@@ -1,3 +1,5 @@
+/** Applies a node's current access rules, delegations and revocations, and reports denials. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { WatchedFile } from '../../system/watched-file.ts'
@@ -9,7 +11,7 @@ import { DelegationVerifier } from './delegation-verifier.ts'
 import type { AuthorityEvent } from './events.ts'
 import { rulesIn } from './rules.ts'
 
-/** An agent that has proven its key, of that id. */
+/** An agent with a verified key `id`. */
 interface Reader {
   readonly peer: string
   readonly agent: string
@@ -22,45 +24,47 @@ export interface AuthorityComponents {
   readonly counters: Counters
   readonly coalescer: Coalescer
   emit(event: AuthorityEvent): void
-  /** Whether all that the host vouches for was taken back; of none where `hasRevoked` says so. */
+  /** Whether the whole host is revoked. `hasRevoked` is a cheap check for any revocation. */
   isRevoked(peer: string): boolean
   hasRevoked(): boolean
-  /** Where a host says that it stands. */
+  /** The zone that a host declares. */
   zoneOf(peer: string): string | undefined
 }
 
-/** The rules in force on a node, which may change, and what is told of those whom they refuse. */
 export class Authorizer implements Authority {
   readonly #components: AuthorityComponents
   readonly #listeners: (() => void)[] = []
   readonly #delegations: DelegationVerifier
   #policy: Policy
-  /** Some rule speaks of zones. */
+  /** Whether any rule has a zone. */
   #zoned = false
-  #leave: () => void = () => {}
+  #unwatch: () => void = () => {}
 
-  /** `file`: where the rules stand, unless they were given. `ERR_CONFIG` where it has none. */
+  /** `file` is the opened rules file if `given` is a path. Throws `ERR_CONFIG` if its rules are invalid. */
   constructor(given: string | readonly Rule[], file: WatchedFile | undefined, components: AuthorityComponents) {
     this.#components = components
     this.#delegations = new DelegationVerifier(this, components)
     if (file !== undefined) this.#policy = this.#follow(file)
     else if (typeof given !== 'string') this.#policy = this.#policyOf(given)
-    else throw new MeshError('ERR_CONFIG', 'authority: there are no files here', { details: { key: 'authority' } })
+    else
+      throw new MeshError('ERR_CONFIG', 'authority: this platform cannot read files. Pass the rules as a list.', {
+        details: { key: 'authority' }
+      })
   }
 
-  /** Another object once the rules have changed. */
+  /** Replaced on every change, so its identity can validate cached decisions. */
   get policy(): Policy {
     return this.#policy
   }
 
-  /** Nobody is refused anything. */
+  /** True if there are no rules and no revocations. */
   get open(): boolean {
     return this.#policy.open && !this.#components.hasRevoked()
   }
 
   #follow({ path, text, follow }: WatchedFile): Policy {
     const policy = this.#policyOf(rulesIn(text, path))
-    this.#leave = follow((changed) => {
+    this.#unwatch = follow((changed) => {
       try {
         if (typeof changed !== 'string') throw changed
         this.use(rulesIn(changed, path))
@@ -72,7 +76,7 @@ export class Authorizer implements Authority {
   }
 
   stop(): void {
-    this.#leave()
+    this.#unwatch()
   }
 
   use(rules: readonly Rule[]): void {
@@ -81,12 +85,12 @@ export class Authorizer implements Authority {
     for (const listener of this.#listeners) listener()
   }
 
-  /** Something else than the rules has changed on which a decision stood. */
+  /** Invalidates cached decisions after a change outside the rules, such as a revocation. */
   reconsider(): void {
     this.#policy = this.#policyOf(this.#policy.rules)
   }
 
-  /** Without a rule nobody takes back the keys of another host. Whoever tries is told of. */
+  /** Revoking another host's keys needs an explicit `admin` rule, even under an empty policy. Reports denials. */
   mayRevoke(issuer: string, peer: string): boolean {
     const isTrusted = !this.#policy.open && !this.#isRevoked(issuer)
     const from = { peer: issuer, zone: this.zoneOf(issuer) }
@@ -100,12 +104,12 @@ export class Authorizer implements Authority {
     this.#listeners.push(listener)
   }
 
-  /** Asked for each message: where no rule speaks of zones nobody looks one up. */
+  /** Runs per message, so the lookup is skipped unless a rule has a zone. */
   zoneOf(peer: string): string | undefined {
     return this.#zoned ? this.#components.zoneOf(peer) : undefined
   }
 
-  /** Whoever is refused is told of, and counted. */
+  /** Returns the error if the action is denied, and counts and reports it. */
   refusal(action: Action, from: Principal, to: string, type?: string, delegation?: string): MeshError | undefined {
     if (this.open) return undefined
     const { refusal } = this.judge(action, from, to, type, delegation)
@@ -113,10 +117,10 @@ export class Authorizer implements Authority {
     return refusal
   }
 
-  /** The same without a word to anybody. What a rule denies no delegation allows. */
+  /** Decides without reporting. A delegation never overrides a deny rule. */
   judge(action: Action, principal: Principal, to: string, type?: string, delegation?: string): Judgement {
     const from = { ...principal, zone: this.zoneOf(principal.peer) }
-    // What it said may come from others, who do not know yet.
+    // A revoked host's messages can still arrive through peers that have not seen the revocation.
     if (this.#isRevoked(from.peer)) return { refusal: revoked(action, from, to, type), until: Number.POSITIVE_INFINITY }
     const { allowed, rule } = this.#policy.decide(action, from, to, type)
     if (allowed) return ALLOWED
@@ -126,10 +130,7 @@ export class Authorizer implements Authority {
     return { refusal: forbidden({ action, from, to, type, rule, delegation: judged }), until: Number.POSITIVE_INFINITY }
   }
 
-  /**
-   * The same of what this node is asked to do as a whole by whoever runs it: by its own rules, as its agents are. The others have
-   * the same ones, and would refuse it without a word.
-   */
+  /** Checks this node's own host-level action. Peers with the same rules would otherwise drop it silently. */
   refusalOfOwn(action: Action, to: string): MeshError | undefined {
     if (this.open) return undefined
     const from = { peer: this.#components.self, zone: this.zoneOf(this.#components.self) }
@@ -140,14 +141,14 @@ export class Authorizer implements Authority {
     return refusal
   }
 
-  /** The same of what a host does as a whole: see `Policy.decideForHost`. Of this node itself nothing is refused. */
+  /** Checks and reports a peer's host-level action; see `Policy.decideForHost`. The local node always passes. */
   refusalOfHost(action: Action, peer: string, to: string): MeshError | undefined {
     const refusal = this.judgeHost(action, peer, to)
     if (refusal !== undefined) this.tell(refusal)
     return refusal
   }
 
-  /** The same without a word to anybody. */
+  /** Like `refusalOfHost`, without reporting. */
   judgeHost(action: Action, peer: string, to: string): MeshError | undefined {
     if (this.open || peer === this.#components.self) return undefined
     const from = { peer, zone: this.zoneOf(peer) }
@@ -157,8 +158,8 @@ export class Authorizer implements Authority {
   }
 
   /**
-   * Why somebody may not have the keys of what is published to a topic; undefined where he may. Of rumours it is the host that listens,
-   * whose keys are those of an agent that is called as its PeerId.
+   * Checks whether a reader may have a topic's group keys. For rumours the reader is a host, which uses an agent named
+   * after its PeerId.
    */
   judgeReader({ peer, agent, id }: Reader, topic: string): MeshError | undefined {
     if (this.open) return undefined
@@ -166,13 +167,13 @@ export class Authorizer implements Authority {
     return this.judge('subscribe', { peer, agent, key: id }, topic).refusal
   }
 
-  /** Whether an agent's name counts at a host. */
+  /** Whether a peer may host an agent of this name. */
   mayHost(name: string, peer: string): boolean {
     if (this.open || peer === this.#components.self) return true
     return !this.#isRevoked(peer) && this.#policy.decide('host', { peer, zone: this.zoneOf(peer) }, name).allowed
   }
 
-  /** The opposite, for who has just claimed it: that is told. */
+  /** The inverse of `mayHost`, for a new claim. Reports a denial. */
   refuses(name: string, peer: string): boolean {
     return !this.mayHost(name, peer) && this.refusal('host', { peer }, name) !== undefined
   }
@@ -187,7 +188,7 @@ export class Authorizer implements Authority {
     )
   }
 
-  /** Of this node itself its agents need not hear. */
+  /** Revoking this node does not stop its agents from talking to each other. */
   #isRevoked(peer: string): boolean {
     return this.#components.hasRevoked() && peer !== this.#components.self && this.#components.isRevoked(peer)
   }
@@ -198,7 +199,7 @@ export class Authorizer implements Authority {
   }
 }
 
-/** `until`: wall-clock ms for which it holds; `Infinity` unless a delegation allows it. */
+/** `until` is the decision's expiry in epoch ms. It is finite only if a delegation granted access. */
 export interface Judgement {
   readonly refusal: MeshError | undefined
   readonly until: number

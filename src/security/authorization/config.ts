@@ -1,11 +1,13 @@
+/** Schema of the `authority` option. */
+
 import * as v from 'valibot'
 import { ACTIONS } from './core/types.ts'
 
-const NAME = 'must be a text of 1 to 512 characters'
-const PATTERN = `${NAME}, in which * and > stand alone between dots, > at the end`
+const NAME = 'must be a string of 1 to 512 characters'
+const PATTERN = `${NAME}, with * and > only as whole tokens and > only at the end`
 const RULES = 'must be a list of rules, or the path of a file of them'
 
-/** A PeerId may be given as an object. What looks like a wildcard and would match nothing is a slip that could cost a `deny` its effect. */
+/** Also accepts a PeerId object. Malformed wildcards are rejected, because they would silently disable a deny rule. */
 const pattern = v.pipe(
   v.custom<string | { toString(): string }>(
     (input) => typeof input === 'string' || (typeof input === 'object' && input !== null && 'toMultihash' in input),
@@ -31,7 +33,7 @@ const rule = v.strictObject(
 
 export const rules = v.pipe(v.array(rule, RULES), v.readonly())
 
-/** Rules as they are, or the path of the file that has them. */
+/** A list of rules, or the path of a rules file. */
 export const authority = v.lazy((given) =>
   typeof given === 'string' ? v.pipe(v.string(), v.minLength(1, RULES)) : rules
 )

@@ -1,37 +1,40 @@
+/** Issues delegations: signed tokens that lend one agent's permission to another. */
+
 import { readDelegation, writeDelegation } from '../../../protocols/delegation/codec.ts'
 import { MAX_NAME_BYTES } from '../../../protocols/delegation/constants.ts'
 import type { Grant, Holder } from '../../../protocols/delegation/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { invalidOption, isDuration } from '../../messaging/options.ts'
 
-/** Who is given a right. */
+/** The agent that receives the permission. */
 export interface DelegateHolder {
   name: string
-  /** The host of that agent. */
+  /** PeerId of the agent's host. */
   peer: { toString(): string }
 }
 
-/** What an agent lets another do. */
+/** The scope of a delegation. */
 export interface DelegateOptions {
   /** Default `'request'`. */
   action?: Grant['action'] | undefined
-  /** Whom it may reach: an agent's name, or a topic; `*` and `>` as in rules. */
+  /** The agent or topic that the holder may reach. Accepts `*` and `>`, as rules do. */
   to: string
-  /** Of the messages. Default: any. */
+  /** The permitted message type. Default: any. */
   type?: string | undefined
-  /** ms from now for which it holds, at most 2 ** 40; a delegation that is given on ends with that at the latest. Default 3,600,000: an hour, a guess. */
+  /** Validity in ms, at most 2 ** 40. A delegation never outlives its parent. Default 3,600,000 (one hour). */
   ttl?: number | undefined
-  /** What this agent was given itself, to be given on. Default: it is its own right. */
+  /** A delegation that this agent holds and passes on. By default the agent delegates its own permission. */
   delegation?: string | undefined
 }
 
-const TTL = 3_600_000
+const DEFAULT_TTL_MS = 3_600_000
 const ACTIONS = ['request', 'send', 'publish', 'pipeline']
 const KEYS = new Set(['action', 'to', 'type', 'ttl', 'delegation'])
 
 /**
- * `ERR_CONFIG` naming the key; `ERR_MALFORMED` for a `delegation` that is none, or was given on too often; `ERR_FORBIDDEN` for one that
- * another agent was given: the host signs for all of its agents, so it has to look whose it is.
+ * Throws `ERR_CONFIG` for an invalid option, and `ERR_MALFORMED` if the parent delegation is invalid or its chain is
+ * too long. Throws `ERR_FORBIDDEN` if the parent belongs to another agent: the host signs for all of its agents, so
+ * only it can check this.
  */
 export function delegate(
   from: Holder,
@@ -40,19 +43,22 @@ export function delegate(
   now: number,
   sign: (input: Uint8Array) => Uint8Array
 ): string {
-  const { action = 'request', to, type, ttl = TTL, delegation } = options
+  const { action = 'request', to, type, ttl = DEFAULT_TTL_MS, delegation } = options
   for (const key in options) {
-    if (!KEYS.has(key)) throw new MeshError('ERR_CONFIG', `delegate takes no ${key}`, { details: { key } })
+    if (!KEYS.has(key))
+      throw new MeshError('ERR_CONFIG', `delegate() has no option "${key}". Use action, to, type, ttl or delegation.`, {
+        details: { key }
+      })
   }
-  if (!isName(holder?.name)) throw invalidOption('name', 'the name of the agent that is given the right')
+  if (!isName(holder?.name)) throw invalidOption('name', 'the name of the agent that receives the permission')
   if (!isName(holder.peer?.toString())) throw invalidOption('peer', 'the PeerId of the host of that agent')
   if (!ACTIONS.includes(action)) throw invalidOption('action', `one of ${ACTIONS}`)
   if (!isName(to)) throw invalidOption('to', 'the name of an agent, or a topic')
-  if (type !== undefined && !isName(type)) throw invalidOption('type', 'a text that is not empty')
-  if (!isDuration(ttl)) throw invalidOption('ttl', 'a number of ms, not negative')
+  if (type !== undefined && !isName(type)) throw invalidOption('type', 'a non-empty string')
+  if (!isDuration(ttl)) throw invalidOption('ttl', 'a non-negative number of ms')
   const held = delegation === undefined ? undefined : readDelegation(delegation).grants.at(-1)!
   if (held !== undefined && (held.peer !== from.peer || held.agent !== from.agent)) {
-    throw new MeshError('ERR_FORBIDDEN', `${from.agent} cannot give on what ${held.agent} was given`)
+    throw new MeshError('ERR_FORBIDDEN', `${from.agent} cannot pass on a delegation that was issued to ${held.agent}`)
   }
   const until = Math.floor(now + ttl)
   return writeDelegation(

@@ -1,3 +1,5 @@
+/** Verifies the delegations that senders present, without contacting any other node. */
+
 import { type OpenedDelegation, readDelegation } from '../../../protocols/delegation/codec.ts'
 import type { Grant } from '../../../protocols/delegation/messages.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -7,10 +9,9 @@ import { denialReason } from './core/delegation.ts'
 import type { Policy } from './core/policy.ts'
 import type { Action, Principal } from './core/types.ts'
 
-/** Delegations whose signatures were checked: some KB each. A guess. */
-const KEPT = 1_024
-/** ms for which nobody looks at delegations of a host that has shown a forged one: a signature takes 150 µs to check. A guess. */
-const IGNORED = 1_000
+const MAX_CACHED = 1_024
+/** After a forgery, a host's new delegations are rejected for this long, because each signature check costs 150 µs. */
+const FORGERY_PENALTY_MS = 1_000
 
 interface DelegationVerifierComponents {
   readonly clock: Pick<Clock, 'now' | 'monotonic'>
@@ -22,19 +23,18 @@ interface Rules {
   zoneOf(peer: string): string | undefined
 }
 
-/** Checks what senders show: here, and without asking anybody. */
 export class DelegationVerifier {
   readonly #rules: Rules
   readonly #components: DelegationVerifierComponents
-  readonly #genuine = new ExpiringCache<true>(KEPT)
-  readonly #forgers = new ExpiringCache<true>(KEPT)
+  readonly #genuine = new ExpiringCache<true>(MAX_CACHED)
+  readonly #forgers = new ExpiringCache<true>(MAX_CACHED)
 
   constructor(rules: Rules, components: DelegationVerifierComponents) {
     this.#rules = rules
     this.#components = components
   }
 
-  /** Why it does not allow that, or until when it does (wall-clock ms). */
+  /** Returns the reason for rejection, or the delegation's expiry in epoch ms. */
   judge(text: string, action: Action, from: Principal, to: string, type: string | undefined): string | number {
     let delegation: OpenedDelegation
     try {
@@ -47,11 +47,11 @@ export class DelegationVerifier {
     const principal = ({ peer, agent }: Grant | OpenedDelegation['from']): Principal => {
       return { peer, agent, zone: this.#rules.zoneOf(peer) }
     }
-    // Whatever costs next to nothing comes first.
+    // Cheap checks come before signature verification.
     const why = denialReason(this.#rules.policy, delegation, wanted, this.#components.clock.now(), principal)
     if (why !== undefined) return why
     if ([delegation.from, ...delegation.grants].some(({ peer }) => this.#components.isRevoked(peer))) {
-      return 'the host of one who had it is revoked'
+      return 'a host in its chain is revoked'
     }
     if (!this.#isGenuine(text, delegation, from.peer)) return 'it is forged'
     return Math.min(...delegation.grants.map(({ until }) => until))
@@ -63,7 +63,7 @@ export class DelegationVerifier {
     if (this.#forgers.get(peer, now)) return false
     const isGenuine = signed.every(({ signer, input, signature }) => isSignedBy(signer, input, signature))
     if (isGenuine) this.#genuine.set(text, true, Number.POSITIVE_INFINITY)
-    else this.#forgers.set(peer, true, now + IGNORED)
+    else this.#forgers.set(peer, true, now + FORGERY_PENALTY_MS)
     return isGenuine
   }
 }

@@ -1,9 +1,11 @@
+/** Events for denied actions and changed access rules. */
+
 import type { Action, Rule } from './core/types.ts'
 
 export type AuthorityEvent =
   /**
-   * Something was refused: `from` is the agent's name, or that of somebody outside the mesh, as said; `rule` denies it, and is undefined
-   * where none allows it. At most one a second for each of these, the first at once.
+   * An action was denied. `from` is the claimed name of the agent or external caller. `rule` is the denying rule, or
+   * undefined if no rule allows the action. Repeats are coalesced into one event per second.
    */
   | {
       kind: 'forbidden'
@@ -13,13 +15,13 @@ export type AuthorityEvent =
       to: string
       type: string | undefined
       rule: Rule | undefined
-      /** Why the delegation that was shown does not allow it. */
+      /** Why the presented delegation was rejected. */
       delegation?: string | undefined
-      /** No rule denies it: his host is revoked. */
+      /** Set if the cause is that the sender's host is revoked. */
       revoked?: true | undefined
       count: number
     }
-  /** Other rules are in force, so many. */
+  /** New rules took effect. `rules` is their number. */
   | { kind: 'authority-changed'; rules: number }
-  /** The file of the rules has changed and cannot be used: the former ones hold. */
+  /** The changed rules file is unreadable or invalid. The previous rules stay in effect. */
   | { kind: 'authority-unreadable'; file: string; message: string }

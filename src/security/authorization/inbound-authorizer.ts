@@ -1,3 +1,5 @@
+/** Authorizes messages and requests before they reach local agents. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
@@ -9,14 +11,14 @@ import type { Authorizer, Judgement } from './authorizer.ts'
 import type { Policy } from './core/policy.ts'
 import type { Principal } from './core/types.ts'
 
-/** What comes for an agent of this node, however it came. */
+/** An inbound message or request, from any transport. */
 export interface Arriving {
   readonly message: Message
   readonly peer: string
   readonly target: string
 }
 
-/** What was decided of all messages that share their attributes, under the rules of one time. */
+/** A cached decision, with the inputs that it depends on. */
 interface Verdict extends Judgement {
   readonly policy: Policy
   readonly action: 'send' | 'request'
@@ -25,10 +27,7 @@ interface Verdict extends Judgement {
   readonly zone: string | undefined
 }
 
-/**
- * Where messages and requests are let in to the agents of a node. A conversation is one set of attributes, so nearly every
- * message costs one comparison.
- */
+/** Decisions are cached per attribute set, which consecutive messages share, so most messages skip rule evaluation. */
 export class InboundAuthorizer {
   readonly #authority: Authorizer
   readonly #clock: Pick<Clock, 'now'>
@@ -39,7 +38,7 @@ export class InboundAuthorizer {
     this.#clock = clock
   }
 
-  /** `ERR_FORBIDDEN`, which was told already; undefined for what may come in. */
+  /** Reports and returns `ERR_FORBIDDEN` if the message is denied. */
   refusal(action: 'send' | 'request', arriving: Arriving): MeshError | undefined {
     if (this.#authority.open) return undefined
     const { refusal } = this.#verdict(action, arriving)
@@ -78,15 +77,15 @@ export class InboundAuthorizer {
       this.#authority.judge(what, from, to, type, security?.delegation)
     if (pipeline !== undefined) return judge('pipeline', pipeline)
     const judgement = judge(action, target)
-    // Whoever may work an agent as a stage need not be allowed to ask it anything else; who is denied to ask it may do neither.
+    // The `pipeline` permission is enough to use an agent as a stage, unless a rule explicitly denies the request.
     const isStage = routing?.pattern === 'pipeline' && judgement.refusal?.details?.['rule'] === undefined
     return judgement.refusal !== undefined && isStage ? judge('pipeline', target) : judgement
   }
 }
 
 /**
- * Whoever speaks through a node, and is none of its agents, has a name by its word and none of its rights: who came in by a gateway, or had
- * a message sent on. What he calls his own stands behind his name in the source.
+ * Gateway callers and the senders of forwarded messages get the name that the node asserts, but none of the node's
+ * permissions. Their own source follows that name.
  */
 export function principalOf({ source, security }: Pick<Message, 'source' | 'security'>, peer: string): Principal {
   const name = agentOf(source)

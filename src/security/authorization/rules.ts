@@ -1,3 +1,5 @@
+/** Reads and validates access rules from YAML or JSON. */
+
 import type { PeerId } from '@libp2p/interface'
 import * as v from 'valibot'
 import { LineCounter, parseDocument } from 'yaml'
@@ -7,10 +9,10 @@ import { openWatched, type WatchedFile } from '../../system/watched-file.ts'
 import { rules } from './config.ts'
 import type { Rule } from './core/types.ts'
 
-/** Characters of a file of rules. A guess: tens of thousands of them. */
-const MAX = 2 ** 22
+/** Enough for tens of thousands of rules. */
+const MAX_FILE_LENGTH = 2 ** 22
 
-/** The file at `path`. `ERR_CONFIG`: it cannot be read. */
+/** Rejects with `ERR_CONFIG` if the file is unreadable. */
 export function openRules(path: string): Promise<WatchedFile> {
   return openWatched(path).catch((error) => Promise.reject(unreadable(path, error)))
 }
@@ -21,8 +23,8 @@ function unreadable(path: string, cause: NodeJS.ErrnoException): MeshError {
 }
 
 /**
- * The rules that a text of YAML, or JSON, has: a list, or `rules` with the list. A text without any is none: a file that is being
- * written must not open the node. `ERR_CONFIG` naming the file, the line and the key.
+ * Accepts a list, or an object with a `rules` list. An empty file is an error, so that truncating it during a write
+ * does not allow everything. Throws `ERR_CONFIG` naming the file, line and key.
  */
 export function rulesIn(text: string, file: string): readonly Rule[] {
   const lines = new LineCounter()
@@ -30,7 +32,7 @@ export function rulesIn(text: string, file: string): readonly Rule[] {
     const line = at === undefined ? '' : `, line ${lines.linePos(at).line}`
     return new MeshError('ERR_CONFIG', `${file}${line}: ${what}`, { details: { key: 'authority' } })
   }
-  if (text.length > MAX) throw refuse(`longer than ${MAX} characters`)
+  if (text.length > MAX_FILE_LENGTH) throw refuse(`longer than ${MAX_FILE_LENGTH} characters`)
   const document = parseDocument(text, { lineCounter: lines })
   const [error] = document.errors
   if (error !== undefined) throw refuse(error.message.split('\n')[0]!.replace(/ at line \d+.*$/, ''), error.pos[0])
@@ -40,9 +42,9 @@ export function rulesIn(text: string, file: string): readonly Rule[] {
   if (result.success) return result.output
   const [issue] = result.issues
   const path = [...prefix, ...(issue.path ?? []).map(({ key }) => key)]
-  // What is missing has no place: that it is missing from has.
+  // For a missing key, report the line of its parent.
   const node = document.getIn(path, true) ?? document.getIn(path.slice(0, -1), true)
-  const problem = issue.expected === 'never' ? 'is no key of a rule' : issue.message
+  const problem = issue.expected === 'never' ? 'is not a valid rule key' : issue.message
   throw refuse(
     `${keyOf(issue)} ${problem}${rejectedValueSuffix(issue.input)}`.trim(),
     (node as { range?: number[] } | undefined)?.range?.[0]

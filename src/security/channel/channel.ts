@@ -1,3 +1,5 @@
+/** An agent-to-agent secure channel, layered on a channel between their hosts. */
+
 import { writeVarint } from '../../../protocols/envelope/varint.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
@@ -20,47 +22,46 @@ interface Frame {
 export interface SecureChannelComponents {
   readonly clock: Clock
   readonly handshake: ChannelHandshake
-  /** ms within which both ends have to have met. */
+  /** Handshake timeout in ms. */
   readonly timeout: number
 }
 
 /**
- * A channel between two agents over one between their hosts. What is written is one record, which is checked whole before
- * any of it is handed out. Invariant: nothing passes either way before both ends have met, and nothing after the first
- * record that is not as it was written.
+ * Each write becomes one record, which is fully verified before delivery. No data passes before the handshake completes
+ * or after a record fails verification.
  */
 export class SecureChannel implements Channel {
   onBytes: (chunk: Uint8Array) => void = ignore
   onDrain: () => void = ignore
   onClose: (error?: Error) => void = ignore
-  /** Where what is handed out now comes from. */
+  /** The record whose content is being delivered. */
   record: VerifiedRecord | undefined
   session: Session | undefined
-  /** Monotonic ms since when an unfinished record is held; -1: none. */
+  /** Monotonic arrival time of an incomplete record, or -1. */
   unfinishedSince = -1
   readonly #inner: Channel
   readonly #components: SecureChannelComponents
   readonly #reader = new FrameReader(MAX_RECORD + 1, (kind, body) => this.#frame({ kind, body }))
-  readonly #met = Promise.withResolvers<void>()
+  readonly #established = Promise.withResolvers<void>()
   readonly #timer: Timer
-  /** Written before both ends had met. */
+  /** Writes queued until the handshake completes. */
   readonly #unsent: { bytes: Uint8Array; leaves: Uint8Array | undefined }[] = []
-  /** Came while nobody could take it. */
+  /** Frames received while paused or processing the handshake. */
   #unread: Frame[] = []
   #complete: ((answer: Uint8Array) => Promise<Session>) | undefined
   #writer: RecordWriter | undefined
   #records: RecordReader | undefined
-  #meeting = false
+  #handshaking = false
   #paused = false
-  #over = false
+  #closed = false
 
   /** `securitySpec`: where this end opened the channel. */
   constructor(inner: Channel, parts: SecureChannelComponents, securitySpec: ChannelSecuritySpec | undefined) {
     this.#inner = inner
     this.#components = parts
-    this.#met.promise.catch(ignore)
+    this.#established.promise.catch(ignore)
     this.#timer = parts.clock.after(parts.timeout, () =>
-      this.abort(new MeshError('ERR_LIMIT', `${inner.peer} answers no offer of a secure channel`))
+      this.abort(new MeshError('ERR_LIMIT', `The secure channel handshake with ${inner.peer} timed out`))
     )
     inner.onBytes = (chunk) => this.#bytes(chunk)
     inner.onDrain = () => {
@@ -84,7 +85,7 @@ export class SecureChannel implements Channel {
   }
 
   write(bytes: Uint8Array, leaves?: Uint8Array): boolean {
-    if (this.#over) return true
+    if (this.#closed) return true
     if (this.#writer === undefined) {
       this.#unsent.push({ bytes, leaves })
       return false
@@ -103,30 +104,30 @@ export class SecureChannel implements Channel {
   }
 
   async close(): Promise<void> {
-    if (this.#unsent.length > 0) await this.#met.promise.catch(ignore)
+    if (this.#unsent.length > 0) await this.#established.promise.catch(ignore)
     this.#timer.cancel()
     await this.#inner.close()
   }
 
   abort(error: Error): void {
-    if (this.#over) return
+    if (this.#closed) return
     this.#inner.abort(error)
     this.#close(error)
   }
 
   #close(error: Error | undefined): void {
-    if (this.#over) return
-    this.#over = true
+    if (this.#closed) return
+    this.#closed = true
     this.#timer.cancel()
     this.#unsent.length = this.#unread.length = 0
-    this.#met.reject(error)
+    this.#established.reject(error)
     this.onClose(error)
   }
 
   // ---- reading -----------------------------------------------------------------------------------------------------
 
   #bytes(chunk: Uint8Array): void {
-    if (this.#over) return
+    if (this.#closed) return
     try {
       this.#reader.push(chunk)
       if (this.#reader.held === 0) this.unfinishedSince = -1
@@ -138,9 +139,9 @@ export class SecureChannel implements Channel {
   }
 
   #frame(frame: Frame): void {
-    if (this.#over) return
+    if (this.#closed) return
     this.unfinishedSince = -1
-    if (this.#meeting || this.#paused || this.#unread.length > 0) this.#unread.push(frame)
+    if (this.#handshaking || this.#paused || this.#unread.length > 0) this.#unread.push(frame)
     else this.#take(frame)
   }
 
@@ -152,53 +153,53 @@ export class SecureChannel implements Channel {
     } else if (this.session === undefined && kind === Kind.handshake) {
       if (body.length > MAX_HANDSHAKE) throw tooLong()
       const session = this.#complete?.(body) ?? this.#answer(body)
-      this.#meeting = true
+      this.#handshaking = true
       this.#inner.pause()
-      const met = (between: Session): void => {
+      const established = (between: Session): void => {
         this.#begin(between)
         this.#complete = undefined
         this.#read()
       }
-      session.then(met).catch((error) => this.#refuse(error))
+      session.then(established).catch((error) => this.#refuse(error))
     } else {
       throw new MeshError('ERR_PROTOCOL', `unexpected frame of kind ${kind} on a secure channel`)
     }
   }
 
-  /** What came meanwhile, and what comes from now on. */
+  /** Processes queued frames and resumes reading. */
   #read(): void {
-    this.#meeting = false
+    this.#handshaking = false
     try {
-      while (this.#unread.length > 0 && !this.#paused && !this.#over) this.#take(this.#unread.shift()!)
+      while (this.#unread.length > 0 && !this.#paused && !this.#closed) this.#take(this.#unread.shift()!)
     } catch (error) {
       this.abort(error as Error)
     }
-    if (!this.#paused && !this.#over) this.#inner.resume()
+    if (!this.#paused && !this.#closed) this.#inner.resume()
   }
 
-  // ---- meeting -----------------------------------------------------------------------------------------------------
+  // ---- handshake ----
 
   async #answer(body: Uint8Array): Promise<Session> {
     const { answer, session } = await this.#components.handshake.answer(this.#inner, body)
-    if (!this.#over) this.#inner.write(framed(Kind.handshake, [answer]))
+    if (!this.#closed) this.#inner.write(framed(Kind.handshake, [answer]))
     return session
   }
 
   #begin(session: Session): void {
-    if (this.#over) return
+    if (this.#closed) return
     this.#timer.cancel()
     this.session = session
     this.#writer = new RecordWriter(session)
     this.#records = new RecordReader(session)
     let free = true
     for (const { bytes, leaves } of this.#unsent.splice(0)) free = this.write(bytes, leaves)
-    this.#met.resolve()
+    this.#established.resolve()
     if (free) this.onDrain()
   }
 
-  /** Whoever opened the channel hears why nobody answers. */
+  /** A responder sends the reason for a failed handshake before closing. */
   #refuse(error: MeshError): void {
-    if (this.#over) return
+    if (this.#closed) return
     if (this.#complete === undefined && this.session === undefined) {
       const { code, message } = toRemoteShape(error)
       this.#inner.write(framed(Kind.handshake, [encodeRefusal({ code, message })]))
@@ -217,5 +218,5 @@ function framed(kind: number, parts: readonly Uint8Array[]): Uint8Array {
 }
 
 function tooLong(): MeshError {
-  return new MeshError('ERR_LIMIT', `more than ${MAX_HANDSHAKE} bytes before a secure channel is open`)
+  return new MeshError('ERR_LIMIT', `The secure channel handshake exceeds ${MAX_HANDSHAKE} bytes`)
 }

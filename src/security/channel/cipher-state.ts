@@ -22,7 +22,7 @@ const CIPHER = 'aes-256-gcm'
 const TAG = { authTagLength: TAG_BYTES }
 const COUNTER_BYTES = 8
 
-/** One direction of a channel: counts its records, and changes its key before any limit. */
+/** Cipher state for one direction of a secure channel. Counts records, and rekeys every `RECORDS_PER_KEY` records. */
 export class CipherState {
   readonly #session: Session
   readonly #fromOpener: boolean
@@ -32,7 +32,7 @@ export class CipherState {
   #key: KeyObject | undefined
   #iv: Uint8Array = this.#nonce
   #generation = -1
-  /** Records until now. */
+  /** Records processed so far. */
   count = 0
 
   constructor(session: Session, fromOpener: boolean, recordsPerKey: number = RECORDS_PER_KEY) {
@@ -41,7 +41,7 @@ export class CipherState {
     this.#recordsPerKey = recordsPerKey
   }
 
-  /** What the signature of a record is of, beside its messages: where, when and what was said. */
+  /** Binds a record's signature to its channel, direction, number, time and content. */
   context(record: number, time: Uint8Array, content: Uint8Array): Buffer {
     const place = Buffer.alloc(1 + COUNTER_BYTES)
     place[0] = this.#fromOpener ? 1 : 0
@@ -49,7 +49,7 @@ export class CipherState {
     return Buffer.concat([this.#session.transcript, place, time, hash('sha256', content, 'buffer')])
   }
 
-  /** Protects the next record, whose plain text is these parts. */
+  /** Encrypts or authenticates the next record. */
   seal(plain: readonly Uint8Array[]): readonly Uint8Array[] {
     const key = this.#next()
     const { protection } = this.#session
@@ -62,7 +62,7 @@ export class CipherState {
     return isAuthenticatedAlone(protection) ? [...plain, this.#mac(key!, ...plain)] : plain
   }
 
-  /** Takes the next record. Throws `ERR_UNTRUSTED`. */
+  /** Decrypts or checks the next record. Throws `ERR_UNTRUSTED`. */
   open(body: Uint8Array): Uint8Array {
     const key = this.#next()
     const { protection } = this.#session
@@ -114,5 +114,5 @@ function endOf(body: Uint8Array, tail: number): number {
 }
 
 export function tamperedError(): MeshError {
-  return new MeshError('ERR_UNTRUSTED', 'what came over a secure channel is not what its other end sent')
+  return new MeshError('ERR_UNTRUSTED', 'A secure channel record failed verification')
 }

@@ -1,3 +1,5 @@
+/** The one-round-trip handshake of a secure channel: exchanges certificates and agrees on a secret. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeAnswer, decodeOffer, encodeAnswer, encodeOffer } from '../../../protocols/secure-channel/codec.ts'
 import { NONCE_BYTES } from '../../../protocols/secure-channel/constants.ts'
@@ -15,15 +17,14 @@ export interface ChannelHandshakeComponents {
   readonly rng: RandomSource
   readonly keys: () => Keys
   readonly agreements: SharedSecrets
-  /** Whether an agent of that name is here. */
+  /** Whether the agent is registered on this node. */
   readonly hosts: (agent: string) => boolean
-  /** ms by which the clocks of two hosts may differ. */
+  /** Tolerated clock difference in ms. */
   readonly clockSkew: number
 }
 
 const NONE = new Uint8Array(0)
 
-/** How both ends of a channel find out who speaks there and what protects it. One round trip, in which nothing else is held up. */
 export class ChannelHandshake {
   readonly #components: ChannelHandshakeComponents
 
@@ -31,7 +32,7 @@ export class ChannelHandshake {
     this.#components = components
   }
 
-  /** What the end says that opened the channel, and how it goes on once that is answered. */
+  /** Returns the initiator's offer, and a function that completes the handshake from the answer. */
   offer(channel: Channel, { from, to, protection }: ChannelSecuritySpec) {
     const { self, clock, rng, keys, agreements } = this.#components
     const own = keys().own(from)
@@ -49,11 +50,11 @@ export class ChannelHandshake {
       const transcript = transcriptOf(channel.protocol, self, channel.peer, [offer, body])
       return { protection, own, peer, opened: true, transcript, secret }
     }
-    /** A refusal is heard at once: the stream ends behind it. Throws `ERR_LINK_CLOSED`, `ERR_MALFORMED`. */
+    /** Throws a refusal synchronously, before the stream's close can hide it: `ERR_LINK_CLOSED` or `ERR_MALFORMED`. */
     const complete = (body: Uint8Array): Promise<Session> => {
       const answer = decodeAnswer(body)
       if (!('code' in answer)) return meet(answer, body)
-      throw new MeshError('ERR_LINK_CLOSED', `${channel.peer} refuses: ${answer.message}`)
+      throw new MeshError('ERR_LINK_CLOSED', `${channel.peer} refused the secure channel: ${answer.message}`)
     }
     return { offer, complete }
   }
@@ -63,7 +64,7 @@ export class ChannelHandshake {
     const { self, clock, rng, keys, agreements, hosts } = this.#components
     const offer = decodeOffer(body)
     const { agent, protection } = offer
-    // Else whoever names agents would have us make keys for them.
+    // Otherwise a peer could make this node generate keys for arbitrary names.
     if (!hosts(agent)) throw new MeshError('ERR_NO_RESPONDERS', `no agent named ${agent} is here`)
     const peer = await this.#admit(channel.peer, offer)
     const own = keys().own(agent)
@@ -74,7 +75,7 @@ export class ChannelHandshake {
     return { answer, session: { protection, own, peer, opened: false, transcript, secret } }
   }
 
-  /** The certificate has to be of an agent of the host at the other end. */
+  /** The certificate must belong to an agent of the connected host. */
   async #admit(
     host: string,
     { certificate: blob, time }: { certificate: Uint8Array; time: number },
@@ -82,10 +83,11 @@ export class ChannelHandshake {
   ): Promise<KeyCertificate> {
     const { clock, clockSkew, keys } = this.#components
     const apart = Math.abs(clock.now() - time)
-    if (apart > clockSkew) throw untrusted(`the clock of ${host} is ${apart} ms away, more than ${clockSkew}`)
+    if (apart > clockSkew)
+      throw untrusted(`the clock of ${host} differs by ${apart} ms, more than security.clockSkew (${clockSkew} ms)`)
     const certificate = await keys().admit(blob)
     if (certificate.peer !== host || (agent ?? certificate.agent) !== certificate.agent) {
-      throw untrusted(`${host} shows the certificate of another agent`, { peer: host, agent: certificate.agent })
+      throw untrusted(`${host} presented the certificate of another agent`, { peer: host, agent: certificate.agent })
     }
     return certificate
   }

@@ -1,3 +1,5 @@
+/** Encodes, signs and verifies the records of a secure channel. */
+
 import { HASH_BYTES, rootOf, signingInput } from '../../../protocols/proof/index.ts'
 import { MAX_MESSAGES, Protection, TIME_BYTES } from '../../../protocols/secure-channel/constants.ts'
 import { unpooled } from '../../base/unpooled.ts'
@@ -8,44 +10,42 @@ import { VerifiedRecord } from './verified-record.ts'
 
 const NONE = new Uint8Array(0)
 
-/** Makes records of what is written. */
 export class RecordWriter {
   readonly #session: Session
-  readonly #half: CipherState
+  readonly #cipher: CipherState
 
   constructor(session: Session) {
     this.#session = session
-    this.#half = new CipherState(session, session.opened)
+    this.#cipher = new CipherState(session, session.opened)
   }
 
   /** `leaves`: hashes of the messages that end in `content`. `now`: wall-clock ms. */
   write(content: Uint8Array, leaves: Uint8Array = NONE, now: number): readonly Uint8Array[] {
     const time = Buffer.alloc(TIME_BYTES)
     time.writeUIntBE(now, 0, TIME_BYTES)
-    if ((this.#session.protection & Protection.signed) === 0) return this.#half.seal([time, content])
-    const context = this.#half.context(this.#half.count, time, content)
+    if ((this.#session.protection & Protection.signed) === 0) return this.#cipher.seal([time, content])
+    const context = this.#cipher.context(this.#cipher.count, time, content)
     const signature = this.#session.own.sign(signingInput(rootOf(leaves), context))
     const sizes = Buffer.alloc(3)
     sizes.writeUInt16BE(leaves.length / HASH_BYTES)
     sizes[2] = signature.length
-    return this.#half.seal([Buffer.concat([time, sizes, signature, leaves]), content])
+    return this.#cipher.seal([Buffer.concat([time, sizes, signature, leaves]), content])
   }
 }
 
-/** Takes records apart, and lets nothing through that the other end did not write. */
 export class RecordReader {
   readonly #session: Session
-  readonly #half: CipherState
+  readonly #cipher: CipherState
 
   constructor(session: Session) {
     this.#session = session
-    this.#half = new CipherState(session, !session.opened)
+    this.#cipher = new CipherState(session, !session.opened)
   }
 
   /** Throws `ERR_UNTRUSTED`. */
   read(body: Uint8Array): { content: Uint8Array; record: VerifiedRecord } {
-    const number = this.#half.count
-    const opened = this.#half.open(body)
+    const number = this.#cipher.count
+    const opened = this.#cipher.open(body)
     if (opened.length < TIME_BYTES) throw tamperedError()
     const plain = Buffer.from(opened.buffer, opened.byteOffset, opened.length)
     const time = plain.subarray(0, TIME_BYTES)
@@ -63,9 +63,9 @@ export class RecordReader {
     const signature = plain.subarray(head, leavesAt)
     const leaves = plain.subarray(leavesAt, contentAt)
     const content = opened.subarray(contentAt)
-    const context = this.#half.context(number, time, content)
+    const context = this.#cipher.context(number, time, content)
     if (!verifies(session.peer, signingInput(rootOf(leaves), context), signature)) throw tamperedError()
-    // Copies: the rest of the memory goes with the messages.
+    // Copied so that the record does not retain the receive buffer.
     const signed = { context: unpooled(context), signature: unpooled(signature), leaves: unpooled(leaves) }
     return { content, record: new VerifiedRecord(session, number, ms, signed) }
   }

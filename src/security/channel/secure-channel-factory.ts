@@ -1,18 +1,19 @@
+/** Creates the security layer of agent-to-agent links, independently of connection encryption. */
+
 import type { ChannelSecuritySpec, LinkSecurity, LinkSecurityFactory } from '../../links/types.ts'
 import { ChannelHandshake, type ChannelHandshakeComponents } from './handshake.ts'
 import { SecuredLink, type SecuredLinkComponents } from './secured-link.ts'
 import { SharedSecrets } from './shared-secrets.ts'
 
 export interface SecureChannelFactoryComponents extends Omit<ChannelHandshakeComponents, 'agreements'> {
-  /** What an agent of a host calls itself in its messages. */
+  /** The CloudEvents source of an agent on a host. */
   readonly sourceOf: (peer: string, agent: string) => string
-  /** ms within which both ends of a channel have to have met. */
+  /** Handshake timeout in ms. */
   readonly timeout: number
-  /** Bytes that compressed data may have inside. */
+  /** Limit on decompressed payload bytes. */
   readonly mostInflated: number
 }
 
-/** Makes links secure between agents, whatever protects their hosts. */
 export class SecureChannelFactory implements LinkSecurityFactory {
   readonly #components: SecuredLinkComponents
 

@@ -1,3 +1,5 @@
+/** Connects a link to its secure channel, and tracks whether the channel's keys are still valid. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { isForged } from '../../../protocols/envelope/source.ts'
 import { HASH_BYTES } from '../../../protocols/proof/constants.ts'
@@ -12,19 +14,18 @@ import { SigningEncoder, VerifyingDecoder } from './signing-codec.ts'
 export interface SecuredLinkComponents extends SecureChannelComponents {
   readonly clock: Clock
   readonly keys: () => Keys
-  /** ms by which the clocks of two hosts may differ. */
+  /** Tolerated clock difference in ms. */
   readonly clockSkew: number
-  /** What an agent of a host calls itself in its messages. */
+  /** The CloudEvents source of an agent on a host. */
   readonly sourceOf: (peer: string, agent: string) => string
-  /** Bytes that compressed data may have inside. */
+  /** Limit on decompressed payload bytes. */
   readonly mostInflated: number
 }
 
-/** Bytes of a frame's head, time, and code or tag; and of evidence. */
+/** Bytes for the frame header, time and MAC or tag. Signed records add a signature and one hash per message. */
 const UNSIGNED = { batch: 5 + TIME_BYTES + MAC_BYTES, message: 0 }
 const SIGNED = { batch: UNSIGNED.batch + 3 + MAX_SIGNATURE, message: HASH_BYTES }
 
-/** What a link has of the secure channel that it runs over. */
 export class SecuredLink implements LinkSecurity {
   readonly securitySpec: ChannelSecuritySpec | undefined
   readonly encoder: SigningEncoder
@@ -37,7 +38,7 @@ export class SecuredLink implements LinkSecurity {
   constructor(components: SecuredLinkComponents, securitySpec: ChannelSecuritySpec | undefined) {
     this.#components = components
     this.securitySpec = securitySpec
-    // Of replies nobody knows it yet: they are smaller, or streams.
+    // An inbound link does not know its protection yet. Its replies are small or streamed, so the estimate suffices.
     const signed = securitySpec !== undefined && (securitySpec.protection & Protection.signed) !== 0
     this.overhead = signed ? SIGNED : UNSIGNED
     this.encoder = new SigningEncoder(() => (this.#protection & Protection.signed) !== 0)
@@ -48,7 +49,7 @@ export class SecuredLink implements LinkSecurity {
     )
   }
 
-  /** Whoever answers protects what it says as it is asked to. */
+  /** The responder uses the protection that the initiator requested. */
   get #protection(): number {
     return (this.securitySpec ?? this.#channel?.session)?.protection ?? 0
   }
@@ -74,20 +75,20 @@ export class SecuredLink implements LinkSecurity {
     const { id, agent } = own.certificate
     if (!keys.isGood(peer) || keys.ownById(id) === undefined) return 'over'
     if (!opened) return 'good'
-    // Its clock may be behind, and then it would show the same key again.
+    // Allow for skew, since a peer with a slow clock would present the same key again.
     const renewed = this.#components.clock.now() > peer.renewal + this.#components.clockSkew
     return renewed || keys.own(agent).certificate.id !== id ? 'ending' : 'good'
   }
 
-  /** Whoever proved to be one agent speaks as no other, and to no other; what was sent on says so. */
+  /** Source and target must be the channel's two agents. A forwarded message may have another source. */
   #check({ source, routing }: AttributeSet, isSentOn: boolean): void {
     const { peer, own, opened } = this.#channel!.session!
     const isOwn = source === this.#components.sourceOf(peer.peer, peer.agent)
     if (isForged(source, peer.peer) || (!isSentOn && !isOwn)) {
-      throw untrusted(`${peer.agent} of ${peer.peer} speaks as ${source}`, { source })
+      throw untrusted(`${peer.agent} of ${peer.peer} may not use the source ${source}`, { source })
     }
     if (!opened && routing?.target !== undefined && routing.target !== own.certificate.agent) {
-      throw untrusted(`a message to ${routing.target} on a channel with ${own.certificate.agent}`)
+      throw untrusted(`A message for ${routing.target} arrived on a secure channel to ${own.certificate.agent}`)
     }
   }
 }

@@ -1,3 +1,5 @@
+/** Message header codecs for secure links. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { HeaderDecoder } from '../../../protocols/envelope/header-decoder.ts'
 import { HeaderEncoder } from '../../../protocols/envelope/header-encoder.ts'
@@ -6,10 +8,10 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { leafText } from '../../../protocols/proof/leaf.ts'
 import type { VerifiedRecord } from './verified-record.ts'
 
-/** Where messages are signed it hashes each that it writes, for the signature of the batch that it is in. */
+/** On a signed link, hashes each message for its batch's signature. */
 export class SigningEncoder extends HeaderEncoder {
   readonly #signed: () => boolean
-  /** Latin1. */
+  /** Concatenated hashes as Latin-1. */
   #leaves = ''
 
   constructor(signed: () => boolean) {
@@ -23,7 +25,7 @@ export class SigningEncoder extends HeaderEncoder {
     return end
   }
 
-  /** The hashes of what was written since the last call. */
+  /** Returns the hashes of the messages written since the last call. */
   take(): Uint8Array | undefined {
     if (this.#leaves === '') return undefined
     const leaves = Buffer.from(this.#leaves, 'latin1')
@@ -32,11 +34,13 @@ export class SigningEncoder extends HeaderEncoder {
   }
 }
 
-/** Tells each message that it reads by what it was protected, and refuses those that are not of whoever the channel is with. */
+/**
+ * Attaches the verified record to each message, and rejects messages whose source or target does not fit the channel.
+ */
 export class VerifyingDecoder extends HeaderDecoder {
   readonly #record: () => VerifiedRecord | undefined
   readonly #check: (attributes: AttributeSet, isSentOn: boolean) => void
-  /** Of the message before: most have their set in common with it. */
+  /** The last attribute set checked, which consecutive messages usually share. */
   #checked: { readonly attributes: AttributeSet; readonly isSentOn: boolean } | undefined
 
   /** `check` throws for a set that its sender may not use. */

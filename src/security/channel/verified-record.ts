@@ -1,27 +1,28 @@
+/** A verified secure channel record. Supplies the security context and proof of each message in it. */
+
 import type { SecurityContext } from '../../../protocols/envelope/message.ts'
 import type { Proven, WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { branchOf, encodeProof, HASH_BYTES, leafOfMessage, statementOf } from '../../../protocols/proof/index.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import type { Session } from './session.ts'
 
-/** What the signature of a record is of. */
+/** A record's signature and the data that it covers. */
 interface Signed {
   readonly context: Uint8Array
   readonly signature: Uint8Array
   readonly leaves: Buffer
 }
 
-/** What was checked of the messages that came in one record. */
 export class VerifiedRecord implements Proven {
   readonly protection: number
   readonly #session: Session
   readonly #number: number
   readonly #time: number
   readonly #signed: Signed | undefined
-  /** Where the hash stands that was found last: as a rule the next wanted is the same, or the one behind it. */
+  /** Offset of the last hash found. Lookups are usually sequential. */
   #last = 0
 
-  /** `number`: of the record on its channel. */
+  /** `number` is the record's position on its channel. */
   constructor(session: Session, number: number, time: number, signed: Signed | undefined) {
     this.protection = session.protection
     this.#session = session
@@ -37,7 +38,7 @@ export class VerifiedRecord implements Proven {
 
   of(message: WireMessage): SecurityContext {
     const { peer, transcript, protection } = this.#session
-    const find = (): number => this.#placeOf(message)
+    const find = (): number => this.#indexOf(message)
     const prove = (at: number): Uint8Array | undefined => (at < 0 ? undefined : this.#proofOf(message, at))
     let proof: Uint8Array | undefined
     return {
@@ -45,7 +46,7 @@ export class VerifiedRecord implements Proven {
       key: peer.id,
       time: this.#time,
       nonce: `${Buffer.from(transcript).toString('base64url')}.${this.#number}`,
-      // Who signs what proves nothing has not signed it.
+      // A message counts as signed only if its hash is among the signed leaves.
       get signed(): boolean {
         return find() >= 0
       },
@@ -58,11 +59,11 @@ export class VerifiedRecord implements Proven {
   }
 
   proves(message: WireMessage): boolean {
-    return this.#placeOf(message) >= 0
+    return this.#indexOf(message) >= 0
   }
 
-  /** Which of the hashes that were signed is the message's; -1 where it was not signed, or its sender wrote another: then nothing proves it to others. */
-  #placeOf(message: WireMessage): number {
+  /** Index of the message's hash among the signed leaves, or -1. */
+  #indexOf(message: WireMessage): number {
     if (this.#signed === undefined) return -1
     const { leaves } = this.#signed
     const leaf = leafOfMessage(message.outgoing())

@@ -1,3 +1,5 @@
+/** Key agreement between two agents with HPKE (RFC 9180). */
+
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { privateKeyOf } from '../../system/private-key.ts'
 import { publicKeyOf, suite } from './hpke.ts'
@@ -6,24 +8,24 @@ const SECRET_BYTES = 32
 export const SEED_BYTES = 32
 const NO_CONTEXT = new ArrayBuffer(0)
 
-/** A secret that two agents alone know, and what the one who did not make it needs to find it. */
+/** A shared secret, and the encapsulation from which the recipient derives it. */
 export interface Agreement {
   readonly secret: Uint8Array
   readonly enc: Uint8Array
 }
 
 export interface AgreeOptions {
-  /** X25519, 32 bytes, of whoever is to find the secret. */
+  /** The recipient's 32-byte X25519 public key. */
   readonly recipient: Uint8Array
-  /** Proves who made it; left out: nobody in particular. */
+  /** Authenticates the sender. Omit it for base mode. */
   readonly sender?: KeyObject
-  /** What it is for: both say the same. */
+  /** Context that both sides must share. */
   readonly info: Uint8Array
-  /** `SEED_BYTES` that nobody can guess, new each time. */
+  /** `SEED_BYTES` fresh random bytes. */
   readonly seed: Uint8Array
 }
 
-/** Agrees a secret by HPKE (RFC 9180). About 1 ms of the processor. */
+/** The sender's side. Takes about 1 ms of CPU. */
 export async function agree({ recipient, sender, info, seed }: AgreeOptions): Promise<Agreement> {
   const context = await suite.createSenderContext({
     recipientPublicKey: publicKeyOf(recipient),
@@ -34,10 +36,7 @@ export async function agree({ recipient, sender, info, seed }: AgreeOptions): Pr
   return { secret: new Uint8Array(await context.export(NO_CONTEXT, SECRET_BYTES)), enc: new Uint8Array(context.enc) }
 }
 
-/**
- * The same secret, for whoever has the private key `own`. Another one where `enc` was made for somebody else, for something else, or not by
- * `sender`: what is protected by it fails then.
- */
+/** The recipient's side. A wrong key, `info` or `sender` yields a different secret, so later decryption fails. */
 export async function agreed(
   own: KeyObject,
   enc: Uint8Array,

@@ -1,3 +1,5 @@
+/** Cache of remote agents' verified certificates. */
+
 import { GenerationalCache } from '../../base/core/generational-cache.ts'
 import type { Clock } from '../../base/ports.ts'
 import { reopenCertificate } from './certificate.ts'

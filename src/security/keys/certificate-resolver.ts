@@ -1,3 +1,5 @@
+/** Finds and validates the certificates of remote agents: from the cache, from membership, or by asking their host. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../../protocols/keys/constants.ts'
 import { abortable } from '../../base/abortable.ts'
@@ -12,20 +14,19 @@ import type { FindOptions, KeyCertificate } from './types.ts'
 
 export interface CertificateResolverComponents {
   readonly clock: Clock
-  /** ms by which clocks may differ. */
+  /** Tolerated clock difference in ms. */
   readonly clockSkew: number
   readonly membership: Pick<Membership, 'member'>
   readonly isRevoked: (peer: string, key: string) => boolean
-  /** Asks a host: see `KeysExchange.ask`. */
+  /** Fetches a certificate; see `KeysExchange.ask`. */
   readonly ask: (peer: string, agent: string, key: string | undefined) => Promise<Uint8Array | undefined>
-  /** Told where a certificate is the first of its kind, or its times do not fit our clock. */
+  /** Called for a new, early or expired certificate, to compare clocks and revocations with its host. */
   readonly doubtful: (peer: string) => void
   readonly counters: Pick<Counters, 'keysRefused'>
   readonly coalescer: Coalescer
   readonly emit: (event: KeyEvent) => void
 }
 
-/** Keys of agents on other hosts: which are good, and where they are found. */
 export class CertificateResolver {
   readonly #components: CertificateResolverComponents
   readonly #known: CertificateCache
@@ -36,7 +37,7 @@ export class CertificateResolver {
     this.#known = new CertificateCache(components.clock)
   }
 
-  /** Throws `ERR_UNTRUSTED`, which is told. */
+  /** Verifies and caches a certificate. Reports and throws `ERR_UNTRUSTED` if it is invalid. */
   admit(blob: Uint8Array): KeyCertificate {
     try {
       const certificate = openCertificate(blob, (id) => this.#known.get(id))
@@ -45,18 +46,18 @@ export class CertificateResolver {
       if (reason !== 'revoked') this.#components.doubtful(certificate.peer)
       throw refused(certificate, reason)
     } catch (error) {
-      this.#tell(error as MeshError)
+      this.#report(error as MeshError)
       throw error
     }
   }
 
-  /** One that was admitted lately and is good. */
+  /** Returns a cached certificate if it is still valid. */
   get(id: string): KeyCertificate | undefined {
     const certificate = this.#known.get(id)
     return certificate !== undefined && this.isGood(certificate) ? certificate : undefined
   }
 
-  /** Whoever holds one need not care what is remembered here: others could push it out. */
+  /** Independent of the cache, so that eviction cannot invalidate a certificate in use. */
   isGood(certificate: KeyCertificate): boolean {
     return this.#refusal(certificate) === undefined
   }
@@ -67,17 +68,19 @@ export class CertificateResolver {
     return abortable(this.#search(peer, agent, key), signal)
   }
 
-  /** There is a newer one: the next who asks gets that. */
+  /** Makes the next lookup fetch the agent's newer certificate. */
   outdate(peer: string, agent: string): void {
     this.#known.outdate(peer, agent)
   }
 
-  /** A key was revoked; `key` undefined: all of that host. Looks at no others: whoever is revoked chooses how often that is. */
+  /**
+   * Evicts a revoked key, or all of a host's keys. Others are not revalidated, because peers can trigger this at will.
+   */
   forget(peer: string, key: string | undefined): void {
     this.#known.remove(peer, key)
   }
 
-  #tell({ message, details }: MeshError): void {
+  #report({ message, details }: MeshError): void {
     const { counters, coalescer, emit } = this.#components
     counters.keysRefused++
     coalescer.note(`key-refused ${details?.reason} ${details?.peer}`, 0, (count) => {
@@ -85,13 +88,13 @@ export class CertificateResolver {
     })
   }
 
-  /** One that its host uses still. */
+  /** The newest cached certificate, unless it is due for renewal. */
   #newest(peer: string, agent: string): KeyCertificate | undefined {
     const newest = this.#known.newest(peer, agent)
     return newest !== undefined && this.#components.clock.now() < newest.renewal ? this.get(newest.id) : undefined
   }
 
-  /** However many wait for it, it is asked for once. */
+  /** Concurrent lookups share one request. */
   #search(peer: string, agent: string, key: string | undefined): Promise<KeyCertificate> {
     const wanted = `${peer} ${key ?? ''} ${agent}`
     let finding = this.#finding.get(wanted)
@@ -108,17 +111,17 @@ export class CertificateResolver {
     const former = this.#known.newest(peer, agent)
     try {
       const blob = await this.#components.ask(peer, agent, key)
-      if (blob === undefined) throw untrusted(`${peer} vouches for no such key of ${agent}`, { peer, agent, key })
+      if (blob === undefined) throw untrusted(`${peer} has no such key for agent ${agent}`, { peer, agent, key })
       return this.#admitOf(peer, agent, blob)
     } catch (error) {
-      // One that its host would have replaced by now is better than none, as long as it is good.
+      // Fall back to a certificate that is due for renewal but still valid.
       const last = former === undefined || key !== undefined ? undefined : this.get(former.id)
       if (last === undefined) throw error
       return last
     }
   }
 
-  /** What the host has told the mesh, where that is what is wanted. */
+  /** The certificate in the host's membership entry, if it is the one requested. */
   #announced(peer: string, agent: string, key: string | undefined): KeyCertificate | undefined {
     const blob = this.#components.membership.member(peer)?.entries.get(ENTRY_PREFIX + agent)?.value
     if (!(blob instanceof Uint8Array)) return undefined
@@ -134,7 +137,7 @@ export class CertificateResolver {
   #admitOf(peer: string, agent: string, blob: Uint8Array): KeyCertificate {
     const certificate = this.admit(blob)
     if (certificate.peer === peer && certificate.agent === agent) return certificate
-    throw untrusted(`${peer} shows the certificate of another agent as that of ${agent}`, { peer, agent })
+    throw untrusted(`${peer} sent the certificate of another agent for ${agent}`, { peer, agent })
   }
 
   #learn(certificate: KeyCertificate): KeyCertificate {
@@ -157,8 +160,8 @@ export class CertificateResolver {
 type KeyRefusal = 'early' | 'expired' | 'revoked'
 
 const REFUSALS: Readonly<Record<KeyRefusal, string>> = {
-  early: 'has not begun: look at the clocks',
-  expired: 'is over',
+  early: "is not yet valid: check both hosts' clocks",
+  expired: 'has expired',
   revoked: 'was revoked'
 }
 

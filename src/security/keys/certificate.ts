@@ -1,3 +1,5 @@
+/** Parses and verifies agent key certificates, which are signed by the agent's host. */
+
 import { createPublicKey, hash, type KeyObject, verify } from 'node:crypto'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -10,8 +12,8 @@ import type { KeyCertificate } from './types.ts'
 const ID_BYTES = 16
 
 /**
- * A certificate as it came, its host's signature checked unless it is `known`, whatever its time. Throws `ERR_UNTRUSTED`, also
- * for what is none.
+ * Verifies the signature unless the certificate is `known`. Does not check validity times. Throws `ERR_UNTRUSTED` if it
+ * is forged or malformed.
  */
 export function openCertificate(blob: Uint8Array, known: (id: string) => KeyCertificate | undefined): KeyCertificate {
   const { said, signer, input, signature } = read(blob)
@@ -27,7 +29,7 @@ export function reopenCertificate(blob: Uint8Array): KeyCertificate {
   return certificateOf(read(blob).said, blob)
 }
 
-/** One that this node itself has signed, or checked before. */
+/** Builds a certificate from trusted fields, without verification. */
 export function certificateOf(said: Certificate, blob: Uint8Array): KeyCertificate {
   const { peer, agent, algorithm, from, renewal, until } = said
   const agreement = unpooled(said.agreement)
@@ -35,7 +37,7 @@ export function certificateOf(said: Certificate, blob: Uint8Array): KeyCertifica
   return { id: idOf(said), peer, agent, algorithm, verification, agreement, from, renewal, until, blob: unpooled(blob) }
 }
 
-/** Whose it is counts: public keys are there for everybody to vouch for, and nobody is to be taken for another by them. */
+/** The id covers the holder, because any host could certify another agent's public keys. */
 function idOf({ peer, agent, verification, agreement }: Certificate): string {
   const digest = hash('sha256', pack([peer, agent, verification, agreement]), 'buffer')
   return digest.subarray(0, ID_BYTES).toString('base64url')
@@ -65,7 +67,7 @@ function read(blob: Uint8Array) {
   try {
     return readCertificate(blob)
   } catch (cause) {
-    throw untrusted('no certificate of an agent', undefined, cause)
+    throw untrusted('The agent certificate is malformed', undefined, cause)
   }
 }
 
@@ -77,7 +79,7 @@ function publicKeyOf(algorithm: SigningAlgorithm, spki: Uint8Array): KeyObject {
     const curve = key.asymmetricKeyDetails?.namedCurve
     if (key.asymmetricKeyType === KEY_TYPES[algorithm] && (algorithm !== 'p256' || curve === 'prime256v1')) return key
   } catch (cause) {
-    throw untrusted('a certificate with a key that is none', undefined, cause)
+    throw untrusted('The agent certificate has an invalid public key', undefined, cause)
   }
-  throw untrusted(`a certificate whose key is not of ${algorithm}`)
+  throw untrusted(`The agent certificate's key is not of type ${algorithm}`)
 }

@@ -1,3 +1,5 @@
+/** Keeps the keys of closed agents in compact form until they expire. */
+
 import type { KeyPair } from './key-pair.ts'
 import type { StoredKey } from './vault.ts'
 

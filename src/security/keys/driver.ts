@@ -1,3 +1,5 @@
+/** The key service: local agents' keys, remote agents' certificates, and the spread of revocations. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../../protocols/keys/constants.ts'
 import type { Revocation, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
@@ -27,27 +29,23 @@ export interface KeysComponents {
   readonly membership: Membership
   readonly store: () => Store
   readonly options: RotationOptions & { readonly algorithm: SigningAlgorithm; readonly clockSkew: number }
-  /** Whether an agent of that name is here. */
+  /** Whether the agent is registered on this node. */
   readonly hosts: (agent: string) => boolean
   readonly isConnected: (peer: string) => boolean
-  /** Whether one host may revoke keys of another: its own it always may. */
+  /** Whether a host may revoke another host's keys. It may always revoke its own. */
   readonly mayRevoke: (issuer: string, peer: string) => boolean
-  /** Ends the connection with a host that is revoked. */
+  /** Disconnects a revoked host. */
   readonly hangUp: (peer: string) => void
   readonly counters: Pick<Counters, 'keysRefused'>
   readonly coalescer: Coalescer
   readonly emit: (event: KeyEvent) => void
 }
 
-/** ms between comparisons of revocations with somebody drawn by lot, once there are any. A guess: who connects compares at once. */
-const COMPARE_INTERVAL = 30_000
-/**
- * ms that a host stays revoked: the longest that NIST SP 800-57 (part 1, table 1) lets a private key sign, three years. Its identity has no
- * end of its own.
- */
-const HOST_REVOKED = 3 * 365 * 86_400_000
+/** Interval for comparing revocations with a random peer. New connections compare at once. */
+const COMPARE_INTERVAL_MS = 30_000
+/** Host identities never expire, so this is the longest signing key period in NIST SP 800-57 (part 1, table 1). */
+const HOST_REVOCATION_MS = 3 * 365 * 86_400_000
 
-/** Keys of agents: our own, those of the others, and what was revoked of either. */
 export class KeysDriver implements Keys {
   readonly #components: KeysComponents
   readonly #self: string
@@ -55,7 +53,7 @@ export class KeysDriver implements Keys {
   readonly #others: CertificateResolver
   readonly #revocations: RevocationStore
   readonly #exchange: KeysExchange
-  readonly #leave: () => void
+  readonly #unsubscribe: () => void
   #timer: Timer | undefined
   #stopped = false
 
@@ -100,10 +98,10 @@ export class KeysDriver implements Keys {
         if (components.isConnected(peer)) this.#exchange.compare(peer)
       }
     })
-    this.#leave = membership.subscribe((event) => this.#told(event))
+    this.#unsubscribe = membership.subscribe((event) => this.#onMembership(event))
   }
 
-  /** Reads what was kept: before the node is heard of. */
+  /** Loads stored keys and revocations. Call this before joining the mesh. */
   async open(): Promise<void> {
     await this.#revocations.open()
     await this.#own.open()
@@ -112,13 +110,13 @@ export class KeysDriver implements Keys {
 
   stop(): void {
     this.#stopped = true
-    this.#leave()
+    this.#unsubscribe()
     this.#timer?.cancel()
     this.#own.stop()
     this.#exchange.stop()
   }
 
-  /** False where the host is revoked: it is shown the door. */
+  /** Disconnects a revoked host and returns false. */
   connected(peer: string): boolean {
     if (this.#revocations.size === 0) return true
     if (this.#revocations.has(peer)) {
@@ -160,17 +158,17 @@ export class KeysDriver implements Keys {
     const { key } = options
     const own = key === undefined ? this.own(agent) : this.ownById(key)
     if (own?.certificate.agent === agent) return own.certificate
-    throw untrusted(`this node vouches for no such key of ${agent}`, { peer, agent, key })
+    throw untrusted(`This node has no such key for agent ${agent}`, { peer, agent, key })
   }
 
-  // ---- by hand -----------------------------------------------------------------------------------------------------
+  // ---- administration ----
 
-  /** Of our own agents. */
+  /** The valid certificates of local agents. */
   good(): KeyCertificate[] {
     return this.#own.good().map(({ certificate }) => certificate)
   }
 
-  /** What an agent of ours signs with, where it has a key. */
+  /** A local agent's current signing certificate, if it has one. */
   inUse(agent: string): KeyCertificate | undefined {
     return this.#own.inUse(agent)?.certificate
   }
@@ -179,7 +177,7 @@ export class KeysDriver implements Keys {
     return this.#own.rotate(agent).certificate
   }
 
-  /** Whether a host is, with all that it vouches for. */
+  /** Whether a host and all of its keys are revoked. */
   isRevoked(peer: string): boolean {
     return this.#revocations.has(peer)
   }
@@ -197,11 +195,11 @@ export class KeysDriver implements Keys {
     return verifyProof(proof, (peer, key) => this.#revocations.has(peer, key))
   }
 
-  /** By the id of a key, or the PeerId of a host. `ERR_FORBIDDEN`, `ERR_CONFIG`. */
+  /** Revokes a key by id, or a host by PeerId. Rejects with `ERR_FORBIDDEN` or `ERR_CONFIG`. */
   async revoke(keyOrPeer: string): Promise<Revocation> {
     const certificate = this.byId(keyOrPeer)
     if (certificate === undefined && !isHost(keyOrPeer)) {
-      const message = `${keyOrPeer} is neither the id of a key that is good here nor a PeerId`
+      const message = `${keyOrPeer} is neither a PeerId nor the id of a valid key known to this node`
       throw new MeshError('ERR_CONFIG', message, { details: { key: 'key' } })
     }
     const peer = certificate?.peer ?? keyOrPeer
@@ -210,7 +208,7 @@ export class KeysDriver implements Keys {
     }
     const { clock, options } = this.#components
     const at = Math.floor(clock.now())
-    const until = certificate === undefined ? at + HOST_REVOKED : certificate.until + options.clockSkew
+    const until = certificate === undefined ? at + HOST_REVOCATION_MS : certificate.until + options.clockSkew
     const revocation = { issuer: this.#self, peer, key: certificate?.id, at, until }
     this.#spread([await this.#revocations.issue(revocation)])
     return revocation
@@ -219,7 +217,7 @@ export class KeysDriver implements Keys {
   readonly #mayRevoke = (issuer: string, peer: string): boolean =>
     issuer === peer || this.#components.mayRevoke(issuer, peer)
 
-  // ---- what the mesh knows -----------------------------------------------------------------------------------------
+  // ---- dissemination ----
 
   #announce(agent: string, blob: Uint8Array | undefined): void {
     const { membership } = this.#components
@@ -227,7 +225,7 @@ export class KeysDriver implements Keys {
     else membership.set(ENTRY_PREFIX + agent, blob)
   }
 
-  #told(event: MembershipEvent): void {
+  #onMembership(event: MembershipEvent): void {
     if (event.kind !== 'entry' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
     this.#others.outdate(event.member.record.peer, event.entry.key.slice(ENTRY_PREFIX.length))
   }
@@ -251,11 +249,11 @@ export class KeysDriver implements Keys {
     return Array.from(membership.members(), ({ record }) => record.peer).filter(isConnected)
   }
 
-  /** What was lost on its way is found so, whoever lost it. */
+  /** Periodic anti-entropy, which repairs lost revocations. */
   #compareLater(): void {
     if (this.#timer !== undefined || this.#stopped || this.#revocations.size === 0) return
     const { clock, rng } = this.#components
-    this.#timer = clock.after(COMPARE_INTERVAL, () => {
+    this.#timer = clock.after(COMPARE_INTERVAL_MS, () => {
       this.#timer = undefined
       this.#revocations.expire()
       const neighbours = this.#neighbours()

@@ -1,7 +1,9 @@
+/** Events for rejected certificates, revocations and clock skew. */
+
 export type KeyEvent =
   /**
-   * Certificates that this node did not take, summed up once a second; `reason`: 'forged', 'early', 'expired' or 'revoked', none for what is no
-   * certificate.
+   * Certificates were rejected; coalesced per second. `reason` is 'forged', 'early', 'expired' or 'revoked', and is
+   * absent for a malformed certificate.
    */
   | {
       kind: 'key-refused'
@@ -12,7 +14,10 @@ export type KeyEvent =
       agent?: string
       key?: string
     }
-  /** A key of an agent is good no more, or, without `key`, all that the host `peer` vouches for. */
+  /** An agent key was revoked. Without `key`, the whole host `peer` was revoked. */
   | { kind: 'key-revoked'; peer: string; key: string | undefined; issuer: string }
-  /** The peer's clock is off by more than `security.clockSkew`: `offset` ms ahead of ours, at least; behind where negative. */
+  /**
+   * The peer's clock differs by more than `security.clockSkew`. It is at least `offset` ms ahead, or behind if
+   * negative.
+   */
   | { kind: 'clock-skew'; peer: string; offset: number }

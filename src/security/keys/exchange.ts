@@ -1,3 +1,5 @@
+/** Driver of `protocols/keys`: fetches certificates, and compares revocations and clocks with peers. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeKeysMessage, encodeKeysMessage } from '../../../protocols/keys/codec.ts'
 import { KEYS, Kind, MAX_REVOCATIONS } from '../../../protocols/keys/constants.ts'
@@ -9,38 +11,36 @@ import { type ClockReading, clockOffset } from './core/clock-offset.ts'
 export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
-  /** The certificate of an agent that is here, once its keys will outlive the process. */
+  /** Resolves with a local agent's certificate once its keys are stored. */
   readonly certificate: (agent: string, key: string | undefined) => Promise<Uint8Array | undefined>
   readonly revocations: () => { readonly fingerprint: number; readonly blobs: readonly Uint8Array[] }
   readonly revoked: (blobs: readonly Uint8Array[], from: string) => void
-  /** ms that the peer's clock is ahead of ours, at least. */
+  /** Receives a lower bound on the peer's clock offset, in ms. */
   readonly measured: (peer: string, offset: number) => void
 }
 
-interface Asked {
+interface PendingRequest {
   readonly peer: string
   readonly timer: Timer
   resolve(blob: Uint8Array | undefined): void
   reject(error: MeshError): void
 }
 
-/** ms for an answer. The specification's for any request. */
-const TIMEOUT = 5_000
-/** ms between two comparisons with one peer, and two lists for one that says to know others each time. A guess. */
-const INTERVAL = 1_000
-/** Certificates that one peer may ask for at a time; the rest is its own to ask again. A guess. */
-const MAX_ANSWERED = 256
+const TIMEOUT_MS = 5_000
+/** Minimum time between comparisons with one peer, and between full lists sent to it. */
+const MIN_INTERVAL_MS = 1_000
+/** Concurrent certificate requests per peer. Further requests are dropped. */
+const MAX_CONCURRENT_REQUESTS = 256
 
-/** The driver of `protocols/keys`: what hosts ask each other about keys. */
 export class KeysExchange implements LinkHandler {
   readonly protocol = KEYS
   readonly lanes = ['control'] as const
   readonly upkeep = true
   readonly #components: ExchangeComponents
-  readonly #asked = new Map<number, Asked>()
-  /** Our last comparison with each peer: wall-clock ms that it said, and monotonic ms. */
+  readonly #asked = new Map<number, PendingRequest>()
+  /** Wall-clock and monotonic start times of the last comparison with each peer. */
   readonly #compared = new Map<string, { asked: number; since: number }>()
-  /** Monotonic ms when each peer was last sent all that we know. */
+  /** Monotonic time at which each peer was last sent the full list. */
   readonly #listed = new Map<string, number>()
   readonly #answering = new Map<string, number>()
   #ask = 0
@@ -50,22 +50,25 @@ export class KeysExchange implements LinkHandler {
     components.links.register(this)
   }
 
-  /** The certificate of an agent on a host, as that says; undefined where it has no such agent. `ERR_PEER_UNREACHABLE`, `ERR_TIMEOUT`. */
+  /**
+   * Fetches an unverified certificate, or undefined if there is none. Rejects with `ERR_PEER_UNREACHABLE` or
+   * `ERR_TIMEOUT`.
+   */
   ask(peer: string, agent: string, key?: string): Promise<Uint8Array | undefined> {
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array | undefined>()
     const ask = ++this.#ask
     const late = (): void =>
-      this.#fail(ask, new MeshError('ERR_TIMEOUT', `no certificate from ${peer} within ${TIMEOUT} ms`))
-    this.#asked.set(ask, { peer, resolve, reject, timer: this.#components.clock.after(TIMEOUT, late) })
+      this.#fail(ask, new MeshError('ERR_TIMEOUT', `no certificate from ${peer} within ${TIMEOUT_MS} ms`))
+    this.#asked.set(ask, { peer, resolve, reject, timer: this.#components.clock.after(TIMEOUT_MS, late) })
     if (!this.#send(peer, { kind: 'ask', ask, agent, key })) this.#fail(ask, unreachable(peer))
     return promise
   }
 
-  /** Finds out whether the peer knows the same revocations, and what time it has. */
+  /** Compares revocation fingerprints and clocks with a peer. */
   compare(peer: string): void {
     const { clock, revocations } = this.#components
     const since = clock.monotonic()
-    if (since - (this.#compared.get(peer)?.since ?? Number.NEGATIVE_INFINITY) < INTERVAL) return
+    if (since - (this.#compared.get(peer)?.since ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS) return
     const asked = Math.floor(clock.now())
     this.#compared.set(peer, { asked, since })
     this.#send(peer, { kind: 'compare', time: asked, fingerprint: revocations().fingerprint })
@@ -103,7 +106,7 @@ export class KeysExchange implements LinkHandler {
       case 'compare': {
         const { fingerprint } = this.#components.revocations()
         const time = Math.floor(this.#components.clock.now())
-        say(link, { kind: 'compared', asked: message.time, time, fingerprint })
+        trySend(link, { kind: 'compared', asked: message.time, time, fingerprint })
         this.#compareWith(peer, message.fingerprint)
         break
       }
@@ -128,11 +131,11 @@ export class KeysExchange implements LinkHandler {
 
   async #answer(link: Link, { ask, agent, key }: Ask): Promise<void> {
     const answering = this.#answering.get(link.peer) ?? 0
-    if (answering >= MAX_ANSWERED) return
+    if (answering >= MAX_CONCURRENT_REQUESTS) return
     this.#answering.set(link.peer, answering + 1)
     try {
       const blob = await this.#components.certificate(agent, key)
-      say(link, { kind: 'certificate', ask, blob })
+      trySend(link, { kind: 'certificate', ask, blob })
     } finally {
       const left = this.#answering.get(link.peer)! - 1
       if (left === 0) this.#answering.delete(link.peer)
@@ -143,7 +146,7 @@ export class KeysExchange implements LinkHandler {
   #compareWith(peer: string, theirs: number): void {
     const { fingerprint, blobs } = this.#components.revocations()
     const now = this.#components.clock.monotonic()
-    if (theirs === fingerprint || now - (this.#listed.get(peer) ?? Number.NEGATIVE_INFINITY) < INTERVAL) return
+    if (theirs === fingerprint || now - (this.#listed.get(peer) ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS) return
     this.#listed.set(peer, now)
     this.tell(peer, blobs)
   }
@@ -164,7 +167,7 @@ export class KeysExchange implements LinkHandler {
 
   #send(peer: string, message: KeysMessage): boolean {
     try {
-      return say(this.#components.links.to(peer, KEYS, 'control'), message)
+      return trySend(this.#components.links.to(peer, KEYS, 'control'), message)
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
       return false
@@ -175,7 +178,7 @@ export class KeysExchange implements LinkHandler {
     this.#take(ask)?.reject(error)
   }
 
-  #take(ask: number): Asked | undefined {
+  #take(ask: number): PendingRequest | undefined {
     const asked = this.#asked.get(ask)
     this.#asked.delete(ask)
     asked?.timer.cancel()
@@ -183,10 +186,10 @@ export class KeysExchange implements LinkHandler {
   }
 }
 
-/** False where the link cannot take it: what matters is asked for again. */
-function say(link: Link, message: KeysMessage): boolean {
+/** Returns false if the link rejects the frame. Requests and comparisons are repeated later. */
+function trySend(link: Link, message: KeysMessage): boolean {
   try {
-    // A list of revocations may take MiBs.
+    // A revocation list can be several MiB, too large for the urgent queue.
     if (message.kind === 'revocations') link.sendInOrder(Kind.revocations, encodeKeysMessage(message))
     else link.send(Kind[message.kind], encodeKeysMessage(message), false)
     return true

@@ -2,7 +2,7 @@ import { createPublicKey, hkdfSync, type KeyObject, sign, verify } from 'node:cr
 import { peerIdFromString } from '@libp2p/peer-id'
 import { privateKeyOf } from '../../system/private-key.ts'
 
-/** A host's identity as what vouches for its agents' keys: the Ed25519 key of its PeerId, at hand at once. */
+/** The host's Ed25519 identity key, for synchronously signing certificates and deriving secrets. */
 export class HostKey {
   readonly #seed: Uint8Array
   readonly #key: KeyObject
@@ -15,13 +15,12 @@ export class HostKey {
 
   readonly sign = (input: Uint8Array): Uint8Array => sign(null, input, this.#key)
 
-  /** 32 bytes for one purpose, which only this identity can work out (HKDF, RFC 5869). */
+  /** Derives a 32-byte secret for one purpose (HKDF, RFC 5869). */
   secret(purpose: string): Uint8Array {
     return new Uint8Array(hkdfSync('sha256', this.#seed, '', purpose, 32))
   }
 }
 
-/** Whether the host of that PeerId signed it. */
 export function isSignedBy(peer: string, input: Uint8Array, signature: Uint8Array): boolean {
   const raw = rawKeyOf(peer)
   if (raw === undefined) return false
@@ -29,12 +28,12 @@ export function isSignedBy(peer: string, input: Uint8Array, signature: Uint8Arra
   return verify(null, input, createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' }), signature)
 }
 
-/** Whether the text is a PeerId whose host can vouch for keys. */
+/** Whether the string is an Ed25519 PeerId. */
 export function isHost(peer: string): boolean {
   return rawKeyOf(peer) !== undefined
 }
 
-/** The Ed25519 key that the PeerId is made of. */
+/** The public key embedded in a PeerId. */
 function rawKeyOf(peer: string): Uint8Array | undefined {
   try {
     const { publicKey } = peerIdFromString(peer)

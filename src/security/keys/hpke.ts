@@ -1,18 +1,19 @@
+/**
+ * The HPKE cipher suite on node:crypto. It uses a tenth of the CPU of WebCrypto, and avoids the thread pool, which
+ * keeps simulations deterministic.
+ */
+
 import { createHmac, createPublicKey, diffieHellman, hkdfSync, type KeyObject } from 'node:crypto'
 import { Aes128Gcm, CipherSuite, DhkemX25519HkdfSha256, HkdfSha256 } from '@hpke/core'
 
 type Bytes = ArrayBufferLike | ArrayBufferView
 
 const HASH = 'sha256'
-/** RFC 8410: what stands before the 32 bytes of a public key of X25519. */
+/** SPKI prefix of an X25519 public key (RFC 8410). */
 const SPKI = Buffer.from('302a300506032b656e032100', 'hex')
 /** RFC 9180 §4.1: "KEM" and the number of DHKEM(X25519, HKDF-SHA256). */
 const KEM_SUITE = new Uint8Array([...Buffer.from('KEM'), 0x00, 0x20])
 
-/**
- * The library's HPKE over Node's own functions instead of WebCrypto: an agreement takes a tenth of the processor, and none of its steps
- * leaves the event loop, so that a simulation can repeat it.
- */
 class Kdf extends HkdfSha256 {
   override async extract(salt: Bytes, ikm: Bytes): Promise<ArrayBuffer> {
     return bufferOf(createHmac(HASH, viewOf(salt)).update(viewOf(ikm)).digest())
@@ -33,7 +34,7 @@ class Kdf extends HkdfSha256 {
   }
 }
 
-/** Its keys are Node's, which the library hands back as they came. */
+/** Keys are KeyObjects, which the library passes through unchanged. */
 class Kem extends DhkemX25519HkdfSha256 {
   constructor() {
     super()
@@ -63,7 +64,7 @@ function viewOf(bytes: Bytes): Uint8Array {
     : new Uint8Array(bytes)
 }
 
-/** Whoever gets it may wipe it. */
+/** Copies, because the library may zero the result. */
 function bufferOf(bytes: Uint8Array): ArrayBuffer {
   return Uint8Array.from(bytes).buffer
 }

@@ -1,3 +1,5 @@
+/** Derives an agent's signing and agreement keys from a secret, and certifies them with the host key. */
+
 import { createPublicKey, sign } from 'node:crypto'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import { signCertificate } from '../../../protocols/keys/signed.ts'
@@ -10,9 +12,8 @@ import type { OwnKey } from './types.ts'
 /** Bytes of each private key. */
 export const SECRET_BYTES = 32
 
-/** The private keys of an agent, and the certificate that makes them its own. */
 export interface KeyPair extends OwnKey, Validity {
-  /** The signing key, then the one of X25519. */
+  /** The signing key followed by the X25519 key. */
   readonly secret: Uint8Array
 }
 
@@ -22,7 +23,7 @@ interface Holder {
   readonly algorithm: SigningAlgorithm
 }
 
-/** `secret`: 64 bytes that nobody can guess. */
+/** `secret` must be 64 random bytes. */
 export function createPair(host: HostKey, holder: Holder, secret: Uint8Array, term: Validity): KeyPair {
   const { from, renewal, until } = term
   const signing = privateKeyOf(holder.algorithm, secret.subarray(0, SECRET_BYTES))

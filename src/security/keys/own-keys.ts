@@ -1,3 +1,5 @@
+/** The keys of local agents: created on first use, rotated on schedule and kept until they expire. */
+
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import type { Clock, RandomSource, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
@@ -14,19 +16,18 @@ export interface OwnKeysComponents {
   readonly rng: RandomSource
   readonly store: () => Store
   readonly options: RotationOptions & { readonly algorithm: SigningAlgorithm; readonly clockSkew: number }
-  /** Whether the agent is here: the keys of others are not renewed. */
+  /** Whether the agent is registered. Only registered agents' keys are renewed. */
   readonly hosts: (agent: string) => boolean
-  /** Tells the mesh of an agent's newest certificate, or that it has none here. */
+  /** Publishes an agent's newest certificate, or withdraws it. */
   readonly announce: (agent: string, blob: Uint8Array | undefined) => void
 }
 
 interface Held {
   readonly ring: KeyRing<KeyPair>
-  /** What the mesh was told last. */
+  /** The key last announced to the mesh. */
   announced: KeyPair | undefined
 }
 
-/** The keys of this node's agents: made on first use, renewed in time, kept until they are over. */
 export class OwnKeys {
   readonly #components: OwnKeysComponents
   readonly #vault: KeyVault
@@ -43,20 +44,20 @@ export class OwnKeys {
     this.#vault = new KeyVault(components.host, components.rng, components.store)
   }
 
-  /** Reads what a former life of the node has kept. */
+  /** Loads the keys stored by earlier runs. */
   async open(): Promise<void> {
     const now = this.#components.clock.now()
     const over: string[] = []
     for await (const { agent, algorithm, secret, from, use, renewal, until } of this.#vault.kept()) {
       const pair = this.#pair({ agent, algorithm }, secret, { from, use, renewal, until })
-      if (this.#isOver(pair, now)) over.push(pair.certificate.id)
+      if (this.#isExpired(pair, now)) over.push(pair.certificate.id)
       else this.#hold(agent, pair)
     }
     this.#vault.forget(over)
-    this.#tendLater()
+    this.#scheduleMaintenance()
   }
 
-  /** Resolves once every key that was made until now is on disk, or cannot be: then it lives as long as the process. */
+  /** Resolves when all pending writes have settled. A key whose write failed exists only in memory. */
   async stored(): Promise<void> {
     await this.#stored
   }
@@ -80,26 +81,29 @@ export class OwnKeys {
     const closed = this.#dormant.agentOf(id)
     if (closed !== undefined) this.#activate(closed)
     const pair = this.#byId.get(id)
-    return pair === undefined || this.#isOver(pair, this.#components.clock.now()) ? undefined : pair
+    return pair === undefined || this.#isExpired(pair, this.#components.clock.now()) ? undefined : pair
   }
 
   good(): KeyPair[] {
     for (const agent of this.#dormant.agents()) this.#activate(agent)
     const now = this.#components.clock.now()
-    return [...this.#byId.values()].filter((pair) => !this.#isOver(pair, now))
+    return [...this.#byId.values()].filter((pair) => !this.#isExpired(pair, now))
   }
 
   inUse(agent: string): KeyPair | undefined {
     return this.#activate(agent)?.ring.current(this.#components.clock.now())
   }
 
-  /** Makes a successor, which is used as soon as others can know it: the key before it stays good for its time. */
+  /**
+   * Creates a successor that is used once its announcement has had time to spread. The old key stays valid until
+   * expiry.
+   */
   rotate(agent: string): KeyPair {
     const now = this.#components.clock.now()
     return this.#make(agent, now, now + (this.#activate(agent) !== undefined ? leadOf(this.#components.options) : 0))
   }
 
-  /** Drops a key that is good no more; its agent has another at once. */
+  /** Drops a revoked key and replaces it at once. */
   replace(pair: KeyPair): void {
     const { agent } = pair.certificate
     this.#remove(pair)
@@ -131,7 +135,7 @@ export class OwnKeys {
     // The results are discarded, since each would otherwise hold all earlier ones.
     this.#stored = Promise.allSettled([this.#stored, kept]).then(() => {})
     this.#announce(agent, held)
-    this.#tendLater()
+    this.#scheduleMaintenance()
     return pair
   }
 
@@ -171,30 +175,30 @@ export class OwnKeys {
     this.#components.announce(agent, newest?.certificate.blob)
   }
 
-  #isOver({ until }: Validity, now: number): boolean {
+  #isExpired({ until }: Validity, now: number): boolean {
     return now >= until + this.#components.options.clockSkew
   }
 
   // ---- renewal -----------------------------------------------------------------------------------------------------
 
-  #tendLater(): void {
+  #scheduleMaintenance(): void {
     if (this.#timer !== undefined || this.#stopped || (this.#held.size === 0 && this.#dormant.empty)) return
     const { clock, options } = this.#components
     this.#timer = clock.after(leadOf(options) / 2, () => {
       this.#timer = undefined
-      this.#tend()
-      this.#tendLater()
+      this.#maintain()
+      this.#scheduleMaintenance()
     })
   }
 
-  #tend(): void {
+  #maintain(): void {
     const { clock, options, hosts } = this.#components
     const now = clock.now()
-    for (const agent of this.#dormant.agentsWith((key) => hosts(key.agent) || this.#isOver(key, now))) {
+    for (const agent of this.#dormant.agentsWith((key) => hosts(key.agent) || this.#isExpired(key, now))) {
       this.#activate(agent)
     }
     for (const [agent, held] of [...this.#held]) {
-      for (const pair of [...held.ring]) if (this.#isOver(pair, now)) this.#remove(pair)
+      for (const pair of [...held.ring]) if (this.#isExpired(pair, now)) this.#remove(pair)
       if (hosts(agent)) {
         const use = held.ring.successorDue(now, options)
         if (use !== undefined) this.#make(agent, now, use)

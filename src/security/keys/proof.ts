@@ -1,3 +1,5 @@
+/** Offline verification of a signed message's `security.proof`. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { unpack } from '../../../protocols/envelope/messagepack.ts'
@@ -13,51 +15,53 @@ import { CONTEXT } from '../../../protocols/sealed/constants.ts'
 import { CONTEXT_BYTES, CONTEXT_TIME_AT, TIME_BYTES } from '../../../protocols/secure-channel/constants.ts'
 import { openCertificate, untrusted, verifies } from './certificate.ts'
 
-/** What a message's `security.proof` shows to whoever was not there when it came. */
+/** What a proof establishes to a third party. */
 export interface ProvenMessage {
-  /** PeerId of the host that vouches for the agent. */
+  /** PeerId of the host that certified the agent. */
   readonly peer: string
   readonly agent: string
   /** Id of the agent's key. */
   readonly key: string
-  /** Wall-clock ms at which it was signed, by that host's clock. */
+  /** Signing time in epoch ms, by that host's clock. */
   readonly time: number
-  /** As it was signed: without its trace, which hosts on the way change. */
+  /** The signed message. The trace is excluded, because hosts change it in transit. */
   readonly message: Message
 }
 
 const EMPTY = new Uint8Array(0)
 
-/** Asks nobody. Throws `ERR_UNTRUSTED`, `ERR_MALFORMED`. */
+/** Throws `ERR_UNTRUSTED` or `ERR_MALFORMED`. */
 export function verifyProof(blob: Uint8Array, isRevoked: (peer: string, key: string) => boolean): ProvenMessage {
   const proof = decodeProof(blob)
   const certificate = openCertificate(proof.certificate, () => undefined)
   const { id: key, peer, agent, from, until } = certificate
   const input = signedBy(proof)
   if (input === undefined || !verifies(certificate, input, proof.signature)) {
-    throw untrusted(`${agent} of ${peer} has not signed that`, { peer, agent })
+    throw untrusted(`The proof is not signed by ${agent} of ${peer}`, { peer, agent })
   }
   const time = timeIn(proof.context)
-  if (time < from || time >= until) throw untrusted(`the key of ${agent} was not good when it signed`, { peer, agent })
+  if (time < from || time >= until)
+    throw untrusted(`The key of ${agent} was not valid at the time of signing`, { peer, agent })
   if (isRevoked(peer, key)) throw untrusted(`the key of ${agent} is revoked`, { peer, agent })
   const message = read(proof.statement)
-  if (isForged(message.source, peer)) throw untrusted(`${peer} speaks as ${message.source}`, { peer, agent })
+  if (isForged(message.source, peer))
+    throw untrusted(`${peer} may not use the source ${message.source}`, { peer, agent })
   return { peer, agent, key, time, message }
 }
 
-/** A channel's context has a fixed length; that of a message which travels alone says what it is. */
+/** A secure channel's context has a fixed length. A sealed message's context is a tagged MessagePack array. */
 function timeIn(context: Uint8Array): number {
   if (context.length === CONTEXT_BYTES) return Buffer.from(context).readUIntBE(CONTEXT_TIME_AT, TIME_BYTES)
   const said = unpack(context)
   if (Array.isArray(said) && said[0] === CONTEXT && typeof said[3] === 'number') return said[3]
-  throw untrusted('a proof that does not say when it was made')
+  throw untrusted('The proof has no signing time')
 }
 
 function read(statement: Statement): Message {
   try {
     return messageOf(statement)
   } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', 'what was signed is no message', { cause })
+    throw new MeshError('ERR_MALFORMED', 'The signed content is not a valid message', { cause })
   }
 }
 

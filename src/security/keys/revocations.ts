@@ -1,3 +1,5 @@
+/** Verifies revocations and stores them, so that they survive a restart. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Revocation } from '../../../protocols/keys/messages.ts'
 import { readRevocation, signRevocation } from '../../../protocols/keys/signed.ts'
@@ -14,30 +16,28 @@ export interface RevocationStoreComponents {
   readonly store: () => Store
   /** Whether one host may revoke keys of another. */
   readonly mayRevoke: (issuer: string, peer: string) => boolean
-  /** Whether a host is in the mesh, as far as this one knows. */
+  /** Whether the host is in the local membership view. */
   readonly isMember: (peer: string) => boolean
-  /** One that is new here, whoever said it. */
+  /** Called for each new revocation, local or remote. */
   readonly applied: (revocation: Revocation) => void
 }
 
 const PREFIX = 'keys/revoked/'
-const OF_STRANGERS = 'keys/revoked-themselves/'
+const NON_MEMBER_PREFIX = 'keys/revoked-themselves/'
 
 /**
- * New revocations that one peer may tell of: a burst, and as many each second. To check one and keep it takes 0.5 ms, here and on each node that hears of
- * it from us, and its author next to nothing. A guess: what is beyond comes again with the next comparison.
+ * Rate of new revocations per peer. Each costs every node about 0.5 ms. The next comparison brings any excess again.
  */
-const TOLD = { burst: 1_024, perSecond: 4 } as const
+const PEER_RATE = { burst: 1_024, perSecond: 4 } as const
 
-/** What was revoked, as this node has checked it: on disk, so that a restart lets nothing in again. */
 export class RevocationStore {
   readonly #components: RevocationStoreComponents
   readonly #list = new RevocationList()
-  readonly #told: PeerQuota
+  readonly #quota: PeerQuota
 
   constructor(components: RevocationStoreComponents) {
     this.#components = components
-    this.#told = new PeerQuota(TOLD, components.clock.monotonic())
+    this.#quota = new PeerQuota(PEER_RATE, components.clock.monotonic())
   }
 
   get size(): number {
@@ -61,15 +61,15 @@ export class RevocationStore {
   }
 
   async open(): Promise<void> {
-    for (const prefix of [PREFIX, OF_STRANGERS]) {
+    for (const prefix of [PREFIX, NON_MEMBER_PREFIX]) {
       for await (const [, blob] of this.#components.store().entries(prefix)) {
-        this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === OF_STRANGERS }, () => {})
+        this.#list.add({ ...readRevocation(blob).said, blob, isStranger: prefix === NON_MEMBER_PREFIX }, () => {})
       }
     }
     this.expire()
   }
 
-  /** Resolves with what is to be told to others, once it is on disk. */
+  /** Signs and stores a revocation, and resolves with its encoding. */
   async issue(revocation: Revocation): Promise<Uint8Array> {
     const blob = signRevocation(revocation, this.#components.host.sign)
     await this.#add({ ...revocation, blob, isStranger: false })
@@ -77,8 +77,8 @@ export class RevocationStore {
   }
 
   /**
-   * Takes what the peer `from` told and returns what of it was new. Throws `ERR_MALFORMED`, and `ERR_UNTRUSTED` for what its issuer did not
-   * sign: who passes that on did not check it.
+   * Applies a peer's revocations and returns the new ones. Throws `ERR_MALFORMED`, or `ERR_UNTRUSTED` for a forgery,
+   * which the peer should not have forwarded.
    */
   take(blobs: readonly Uint8Array[], from: string): Uint8Array[] {
     const { clock, isMember, mayRevoke } = this.#components
@@ -87,8 +87,9 @@ export class RevocationStore {
       const { said, signer, input, signature } = readRevocation(blob)
       if (said.until <= now || this.#list.knows(said)) return false
       const isStranger = said.issuer === said.peer && !isMember(said.issuer)
-      if ((isStranger && !this.#list.hearsStrangers) || !this.#told.take(from, 1, clock.monotonic())) return false
-      if (!isSignedBy(signer, input, signature)) throw new MeshError('ERR_UNTRUSTED', 'a revocation that is forged')
+      if ((isStranger && !this.#list.hearsStrangers) || !this.#quota.take(from, 1, clock.monotonic())) return false
+      if (!isSignedBy(signer, input, signature))
+        throw new MeshError('ERR_UNTRUSTED', 'The revocation has an invalid signature')
       if (!mayRevoke(said.issuer, said.peer)) return false
       const isNew = this.#add({ ...said, blob, isStranger })
       isNew?.catch(() => {})
@@ -100,7 +101,7 @@ export class RevocationStore {
     this.#write(this.#list.expire(this.#components.clock.now()).map((over) => ({ key: keyOf(over), value: undefined })))
   }
 
-  /** Resolves once it is on disk; undefined where it is not taken. */
+  /** Resolves once it is stored. Returns undefined if the list rejects it. */
   #add(revocation: SignedRevocation): Promise<void> | undefined {
     const changes: Change[] = [{ key: keyOf(revocation), value: revocation.blob }]
     const drop = (dropped: SignedRevocation): void => void changes.unshift({ key: keyOf(dropped), value: undefined })
@@ -115,5 +116,5 @@ export class RevocationStore {
 }
 
 function keyOf({ issuer, peer, key, isStranger }: SignedRevocation): string {
-  return `${isStranger ? OF_STRANGERS : PREFIX}${issuer}/${peer}/${key ?? ''}`
+  return `${isStranger ? NON_MEMBER_PREFIX : PREFIX}${issuer}/${peer}/${key ?? ''}`
 }

@@ -1,24 +1,26 @@
+/** Agent keys, their certificates, and the interface of the key service. */
+
 import type { KeyObject } from 'node:crypto'
 import type { WaitOptions } from '../../base/ports.ts'
 
-/** What others know of an agent's keys: its host vouches for them. */
+/** An agent's public keys, signed by its host. */
 export interface KeyCertificate {
-  /** What the wire calls it: base64url of the first 16 bytes of the SHA-256 of its holder and its public keys. */
+  /** The key id: base64url of the first 16 bytes of the SHA-256 of the holder and its public keys. */
   readonly id: string
   /** PeerId of the host that signed it. */
   readonly peer: string
   readonly agent: string
   readonly algorithm: 'ed25519' | 'p256'
-  /** What its signatures are checked with: see `verifies`. */
+  /** The public signing key; see `verifies`. */
   readonly verification: KeyObject
-  /** X25519, 32 bytes: what is sealed for the agent with HPKE (RFC 9180). */
+  /** The 32-byte X25519 public key for HPKE (RFC 9180). */
   readonly agreement: Uint8Array
-  /** Wall-clock ms from which and until which it is good. */
+  /** The validity period in epoch ms. */
   readonly from: number
   readonly until: number
-  /** Wall-clock ms at which its host takes another into use: whoever seals asks for that from then on. */
+  /** When the host switches to a successor, in epoch ms. Senders then fetch the new certificate. */
   readonly renewal: number
-  /** As it travels, signed by the host. */
+  /** The signed wire encoding. */
   readonly blob: Uint8Array
 }
 
@@ -30,24 +32,26 @@ export interface OwnKey {
 }
 
 export interface FindOptions extends WaitOptions {
-  /** What a message names that was signed before a rotation. */
+  /** A specific key id, such as one from before a rotation. */
   readonly key?: string | undefined
 }
 
 export interface Keys {
-  /** The key that an agent of this node uses now: made on first use. */
+  /** A local agent's current key, created on first use. */
   own(agent: string): OwnKey
-  /** One of ours that is good still, by its certificate's id: what was sealed before a rotation is opened with it. */
+  /** Any still valid local key, for opening data that was encrypted before a rotation. */
   ownById(id: string): OwnKey | undefined
-  /** Takes a certificate that came from anywhere. Rejects with `ERR_UNTRUSTED`: forged, over, not begun, revoked. */
+  /**
+   * Verifies and caches a certificate. Rejects with `ERR_UNTRUSTED` if it is forged, expired, not yet valid or revoked.
+   */
   admit(blob: Uint8Array): Promise<KeyCertificate>
-  /** One that was admitted lately and is good now. */
+  /** A cached certificate, if it is still valid. */
   byId(id: string): KeyCertificate | undefined
-  /** Whether one that was admitted, however long ago, is good now. */
+  /** Whether a previously verified certificate is still valid, cached or not. */
   isGood(certificate: KeyCertificate): boolean
   /**
-   * The newest of an agent on a host, or that of the id `key`, asked of that host where it is not known. Rejects with `ERR_UNTRUSTED`,
-   * `ERR_PEER_UNREACHABLE`, `ERR_TIMEOUT`.
+   * An agent's newest certificate, or the one with id `key`, fetched from its host if necessary. Rejects with
+   * `ERR_UNTRUSTED`, `ERR_PEER_UNREACHABLE` or `ERR_TIMEOUT`.
    */
   of(peer: string, agent: string, options?: FindOptions): Promise<KeyCertificate>
 }

@@ -1,3 +1,5 @@
+/** Stores agents' private keys, encrypted with a secret derived from the host identity. */
+
 import { createCipheriv, createDecipheriv } from 'node:crypto'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
@@ -7,7 +9,7 @@ import type { Store } from '../../storage/types.ts'
 import type { Validity } from './core/key-ring.ts'
 import type { HostKey } from './host-key.ts'
 
-/** What is kept of a pair of keys: the rest follows from it. */
+/** The stored fields. The rest of a key pair is derived from them. */
 export interface StoredKey extends Validity {
   readonly agent: string
   readonly algorithm: SigningAlgorithm
@@ -19,10 +21,7 @@ const CIPHER = 'aes-256-gcm'
 const NONCE_BYTES = 12
 const TAG_BYTES = 16
 
-/**
- * Private keys of agents in the node's store, sealed with a secret of the host's identity: whoever has the store reads them
- * only with the identity's file, and its passphrase where it has one.
- */
+/** Reading the keys requires the identity file, and its passphrase if it has one. */
 export class KeyVault {
   readonly #rng: RandomSource
   readonly #store: () => Store
@@ -34,19 +33,19 @@ export class KeyVault {
     this.#key = host.secret('phoenix agents keys at rest 1')
   }
 
-  /** Resolves once it is on disk. `ERR_STORAGE`. */
+  /** Resolves once the key is on disk. Rejects with `ERR_STORAGE`. */
   keep(id: string, { agent, algorithm, secret, from, use, renewal, until }: StoredKey): Promise<void> {
     const plain = pack([agent, algorithm, secret, from, use, renewal, until])
     return this.#store().write([{ key: PREFIX + id, value: this.#seal(id, plain) }])
   }
 
-  /** It is gone for good once the store has compacted what it held. */
+  /** The ciphertext remains on disk until the store compacts. */
   forget(ids: readonly string[]): void {
     const changes = ids.map((id): Change => ({ key: PREFIX + id, value: undefined }))
     if (changes.length > 0) this.#store().writeLater(changes)
   }
 
-  /** Those that can be read: of another identity's store none can. */
+  /** Skips keys that cannot be decrypted, such as those of another identity. */
   async *kept(): AsyncGenerator<StoredKey> {
     for await (const [key, value] of this.#store().entries(PREFIX)) {
       const plain = this.#open(key.slice(PREFIX.length), value)

@@ -1,12 +1,12 @@
 import { cipher } from '../../network/cipher.ts'
 
-/** ChaCha20-Poly1305 (RFC 8439), by whatever is the fastest here for so many bytes. `covered`, at most 32 bytes, is proven and not hidden. */
+/** ChaCha20-Poly1305 (RFC 8439) for sealed messages. `covered` is associated data of at most 32 bytes. */
 export function encrypt(key: Uint8Array, nonce: Uint8Array, plain: Uint8Array, covered: Uint8Array): Uint8Array {
   const sealed = cipher.chaCha20Poly1305Encrypt(plain, nonce, covered, key)
   return sealed instanceof Uint8Array ? sealed : sealed.subarray()
 }
 
-/** Undefined for what was not sealed so. */
+/** Returns undefined if authentication fails. */
 export function decrypt(
   key: Uint8Array,
   nonce: Uint8Array,

@@ -1,3 +1,5 @@
+/** Driver of `protocols/sealed`: requests and serves group keys and certificates, with retries. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeSealedMessage, encodeSealedMessage } from '../../../protocols/sealed/codec.ts'
 import { Kind, SEALED } from '../../../protocols/sealed/constants.ts'
@@ -23,27 +25,26 @@ export type Answer = Without<KeyAnswer | KeyRefusal | Left | Certificate>
 export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
-  /** Rejects with what the peer is told; with `ERR_LIMIT` where it has to ask again later. */
+  /** A rejection is sent to the peer. `ERR_LIMIT` sends nothing, so that the peer retries. */
   readonly answer: (peer: string, question: Question) => Promise<Answer>
 }
 
-interface Asked {
+interface PendingRequest {
   readonly peer: string
   readonly question: Question
   readonly answered: PromiseWithResolvers<Answer>
 }
 
-/** Questions of one peer that are dealt with at a time; it asks again for the rest. A guess: each may cost an agreement of keys, 2 ms. */
-const MAX_ANSWERED = 64
+/** Concurrent requests per peer, each of which may cost a 2 ms key agreement. The peer retries any excess. */
+const MAX_CONCURRENT_REQUESTS = 64
 
-/** The driver of `protocols/sealed`: asks until it is answered. */
 export class SealedExchange implements LinkHandler {
   readonly protocol = SEALED
   readonly lanes = ['control'] as const
   readonly #components: ExchangeComponents
   readonly #calls = new RetryingCalls()
   readonly #wakeup: Wakeup
-  readonly #asked = new Map<number, Asked>()
+  readonly #asked = new Map<number, PendingRequest>()
   readonly #answering = new Map<string, number>()
   #last = 0
 
@@ -57,7 +58,9 @@ export class SealedExchange implements LinkHandler {
     components.links.register(this)
   }
 
-  /** Rejects with what the peer refuses with, and with `ERR_PEER_UNREACHABLE` where there is no answer for `patience` ms. */
+  /**
+   * Rejects with `ERR_FORBIDDEN` if the peer refuses, or `ERR_PEER_UNREACHABLE` after `patience` ms without an answer.
+   */
   ask(peer: string, question: Question, patience: number): Promise<Answer> {
     const call = ++this.#last
     const answered = Promise.withResolvers<Answer>()
@@ -91,13 +94,13 @@ export class SealedExchange implements LinkHandler {
   async #answer(link: Link, { ask, ...question }: KeyAsk | Leave | Who): Promise<void> {
     const { peer } = link
     const answering = this.#answering.get(peer) ?? 0
-    if (answering >= MAX_ANSWERED) return
+    if (answering >= MAX_CONCURRENT_REQUESTS) return
     this.#answering.set(peer, answering + 1)
     try {
-      say(link, { ...(await this.#components.answer(peer, question as Question)), ask } as SealedMessage)
+      send(link, { ...(await this.#components.answer(peer, question as Question)), ask } as SealedMessage)
     } catch (error) {
       const { code = 'ERR_UNTRUSTED', message } = error as MeshError
-      if (code !== 'ERR_LIMIT') say(link, { kind: 'refusal', ask, code, message })
+      if (code !== 'ERR_LIMIT') send(link, { kind: 'refusal', ask, code, message })
     } finally {
       const left = this.#answering.get(peer)! - 1
       if (left === 0) this.#answering.delete(peer)
@@ -114,21 +117,23 @@ export class SealedExchange implements LinkHandler {
         const { peer, question } = this.#asked.get(effect.call)!
         const message = { ...question, ask: effect.call } as SealedMessage
         try {
-          say(links.to(peer, SEALED, 'control'), message)
+          send(links.to(peer, SEALED, 'control'), message)
         } catch (error) {
-          // It is said again.
+          // The request will be retried.
           if (!(error instanceof MeshError)) throw error
         }
       } else {
         const { peer, answered } = this.#asked.get(effect.call)!
         this.#asked.delete(effect.call)
-        answered.reject(new MeshError('ERR_PEER_UNREACHABLE', `${peer} does not answer`, { details: { peer } }))
+        answered.reject(
+          new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not answer a key request in time`, { details: { peer } })
+        )
       }
     }
     this.#wakeup.arm()
   }
 
-  #end(call: number): Asked | undefined {
+  #end(call: number): PendingRequest | undefined {
     const asked = this.#asked.get(call)
     this.#asked.delete(call)
     this.#handle({ kind: 'answered', call })
@@ -136,6 +141,6 @@ export class SealedExchange implements LinkHandler {
   }
 }
 
-function say(link: Link, message: SealedMessage): void {
+function send(link: Link, message: SealedMessage): void {
   if (!link.closed) link.send(Kind[message.kind], encodeSealedMessage(message), false)
 }

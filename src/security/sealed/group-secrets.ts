@@ -1,3 +1,5 @@
+/** Derives group keys, grants them to authorized readers, and fetches other publishers' keys. */
+
 import { hash, hkdfSync } from 'node:crypto'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -17,76 +19,83 @@ export interface GroupSecretsComponents {
   readonly clock: Pick<Clock, 'now' | 'monotonic'>
   readonly rng: Pick<RandomSource, 'bytes'>
   readonly keys: Pick<Keys, 'own' | 'admit' | 'isGood'>
-  /** 32 bytes that only this host knows, in this life and the next: what all keys of its groups follow from. */
+  /** The 32-byte host secret from which all group keys derive. Stable across restarts. */
   readonly root: Uint8Array
-  /** ms for which one key is used. */
+  /** How long a key is used, in ms. */
   readonly rotateAfter: number
   readonly ask: (peer: string, question: Question) => Promise<Answer>
-  /** Why an agent may not read the topic; undefined where it may. */
+  /** Returns an error if the agent may not read the topic. */
   readonly refusal: (reader: KeyCertificate, topic: string) => MeshError | undefined
-  /** Somebody asked for a key that he may not have. */
+  /** Reports a denied key request. */
   readonly refused: (refusal: MeshError) => void
-  /** Whether an agent of this node reads the topic still. */
+  /** Whether a local agent still subscribes to the topic. */
   readonly reads: (reader: string, topic: string) => boolean
 }
 
-/** Groups, keys and agreements remembered, each. A guess: all can be had again. */
-const KEPT = 4_096
-/** ms between two looks at whether those who were given keys may still read. A guess: a revocation takes as long to spread. */
-const REVIEW = 1_000
+/** Size of each cache. Evicted entries can be derived or fetched again. */
+const MAX_CACHED = 4_096
+/** How often key holders' permissions are checked again. */
+const REVIEW_MS = 1_000
 
 /**
- * Certificates of readers that one host may show: a burst, and as many each second. To check one and agree a secret with it takes 1.4 ms, and its
- * author next to nothing. A guess: hundreds of agents that begin to read at once.
+ * Rate of new reader certificates per host, since each costs about 1.4 ms. The burst lets hundreds of agents start at
+ * once.
  */
-const SHOWN = { burst: 512, perSecond: 16 } as const
+const CERTIFICATE_RATE = { burst: 512, perSecond: 16 } as const
 
 const PURPOSE = 'phoenix sealed 1'
 
-/** Where a reader's keys come from. */
-interface Taken extends Group {
+/** The keys that a local reader holds for one publisher's group. */
+interface HeldKeys extends Group {
   readonly peer: string
   readonly reader: string
-  /** Their names: the newest, as long as they are remembered. */
+  /** Cache keys into `#keys`. */
   readonly names: Set<string>
 }
 
 /**
- * Keys of groups: one for all that an agent publishes to one topic, until somebody who has it reads no more. A key follows from
- * its id, so whoever may read the topic can be given that of anything in its log, in any life of the publisher.
+ * A group is one agent's publications to one topic. Keys are derived from their ids, so a publisher can supply the key
+ * for any message in its log, even after a restart.
  */
 export class GroupSecrets {
   readonly #components: GroupSecretsComponents
   readonly #groups: GroupKeys<KeyCertificate>
   readonly #derived = new Map<string, Uint8Array>()
   /** By the reader's certificate. */
-  readonly #agreements = new PromiseCache<Agreement>(KEPT)
-  /** By what HPKE encapsulates. */
-  readonly #secrets = new PromiseCache<Uint8Array>(KEPT)
-  readonly #keys = new PromiseCache<Uint8Array>(KEPT)
-  /** By publisher, group and reader: a group that has had many keys pushes out no other, whose publisher would not hear that it is read no more. */
-  readonly #taken = new Map<string, Taken>()
-  readonly #shown: PeerQuota
+  readonly #agreements = new PromiseCache<Agreement>(MAX_CACHED)
+  /** By HPKE encapsulation. */
+  readonly #secrets = new PromiseCache<Uint8Array>(MAX_CACHED)
+  readonly #keys = new PromiseCache<Uint8Array>(MAX_CACHED)
+  /**
+   * By publisher, group and reader. One entry per key would let a busy group evict others, whose publishers would then
+   * never get a leave notice.
+   */
+  readonly #taken = new Map<string, HeldKeys>()
+  readonly #quota: PeerQuota
   #reviewed = 0
 
   constructor(components: GroupSecretsComponents) {
     this.#components = components
-    this.#shown = new PeerQuota(SHOWN, components.clock.monotonic())
+    this.#quota = new PeerQuota(CERTIFICATE_RATE, components.clock.monotonic())
     const draw = (): string => Buffer.from(components.rng.bytes(GROUP_ID_BYTES)).toString('latin1')
-    this.#groups = new GroupKeys(draw, { rotateAfter: components.rotateAfter, messages: MAX_SEALED, groups: KEPT })
+    this.#groups = new GroupKeys(draw, {
+      rotateAfter: components.rotateAfter,
+      messages: MAX_SEALED,
+      groups: MAX_CACHED
+    })
   }
 
   // ---- publishing ----
 
-  /** What the next message to the group is sealed with. */
+  /** The key and number for the group's next message. */
   next(group: Group): { id: Uint8Array; number: number; key: Uint8Array } {
     const now = this.#components.clock.now()
-    if (Math.abs(now - this.#reviewed) >= REVIEW) this.review()
+    if (Math.abs(now - this.#reviewed) >= REVIEW_MS) this.review()
     const { id, number } = this.#groups.next(nameOf(group), now)
     return { id: Buffer.from(id, 'latin1'), number, key: this.#derive(group, id) }
   }
 
-  /** Whoever may not read any more gets no further key. */
+  /** Rotates keys whose holders have lost access. */
   review(): void {
     const { clock, keys, refusal } = this.#components
     this.#reviewed = clock.now()
@@ -97,15 +106,18 @@ export class GroupSecrets {
     this.#groups.review((_group, reader) => reader.peer !== peer)
   }
 
-  /** Rejects with `ERR_UNTRUSTED`, `ERR_FORBIDDEN`, and `ERR_LIMIT` where the host has shown too many certificates of late. */
+  /**
+   * Answers a key request. Rejects with `ERR_UNTRUSTED`, `ERR_FORBIDDEN`, or `ERR_LIMIT` if the host exceeds its rate.
+   */
   async give(peer: string, { agent, topic, id, certificate }: Omit<KeyAsk, 'ask'>): Promise<Answer> {
     const { self, rng, clock } = this.#components
     const shown = Buffer.from(certificate).toString('latin1')
-    if (!this.#agreements.has(shown) && !this.#shown.take(peer, 1, clock.monotonic())) {
-      throw new MeshError('ERR_LIMIT', `${peer} shows too many certificates`)
+    if (!this.#agreements.has(shown) && !this.#quota.take(peer, 1, clock.monotonic())) {
+      throw new MeshError('ERR_LIMIT', `${peer} exceeded the rate limit for reader certificates`)
     }
     const reader = await this.#components.keys.admit(certificate)
-    if (reader.peer !== peer) throw new MeshError('ERR_UNTRUSTED', `${peer} asks for an agent of ${reader.peer}`)
+    if (reader.peer !== peer)
+      throw new MeshError('ERR_UNTRUSTED', `${peer} requested a key for an agent of ${reader.peer}`)
     const group = { agent, topic }
     const key = this.#grant(group, id, reader)
     const { enc, secret } = await this.#agreements.get(shown, () =>
@@ -137,7 +149,7 @@ export class GroupSecrets {
     if (key === undefined) {
       const info = pack([group.agent, group.topic])
       key = new Uint8Array(hkdfSync('sha256', this.#components.root, Buffer.from(id, 'latin1'), info, KEY_BYTES))
-      if (this.#derived.size >= KEPT) this.#derived.delete(this.#derived.keys().next().value!)
+      if (this.#derived.size >= MAX_CACHED) this.#derived.delete(this.#derived.keys().next().value!)
       this.#derived.set(name, key)
     }
     return key
@@ -145,15 +157,15 @@ export class GroupSecrets {
 
   // ---- reading ----
 
-  /** For an agent of this node. Rejects with `ERR_FORBIDDEN`, `ERR_UNTRUSTED`, `ERR_PEER_UNREACHABLE`. */
+  /** Fetches a key for a local agent. Rejects with `ERR_FORBIDDEN`, `ERR_UNTRUSTED` or `ERR_PEER_UNREACHABLE`. */
   take(reader: string, peer: string, group: Group, id: Uint8Array): Promise<Uint8Array> {
     const text = Buffer.from(id).toString('latin1')
-    // Another host may say the same id, and knows no more than its own key.
+    // Includes the peer, because another host could reuse the id.
     const name = `${text}${peer} ${reader}`
     return this.#keys.get(name, async () => {
       const key = await this.#fetch(reader, peer, group, id)
       this.#note(name, reader, peer, group)
-      // It may have closed its subscription meanwhile.
+      // The reader may have unsubscribed during the fetch.
       this.less(reader)
       return key
     })
@@ -162,7 +174,7 @@ export class GroupSecrets {
   #note(name: string, reader: string, peer: string, group: Group): void {
     const from = `${peer} ${reader}\n${nameOf(group)}`
     const names = this.#taken.get(from)?.names ?? new Set()
-    // Both forget the oldest first.
+    // Both collections are FIFO, so evicted names are at the front.
     for (const old of names) {
       if (this.#keys.has(old)) break
       names.delete(old)
@@ -170,7 +182,7 @@ export class GroupSecrets {
     names.add(name)
     this.#taken.delete(from)
     this.#taken.set(from, { ...group, peer, reader, names })
-    if (this.#taken.size > KEPT) this.#taken.delete(this.#taken.keys().next().value!)
+    if (this.#taken.size > MAX_CACHED) this.#taken.delete(this.#taken.keys().next().value!)
   }
 
   async #fetch(reader: string, peer: string, group: Group, id: Uint8Array): Promise<Uint8Array> {
@@ -187,7 +199,7 @@ export class GroupSecrets {
     return key
   }
 
-  /** An agent reads less than before: it gives up the keys of what it reads no more, and their publishers use others from now on. */
+  /** Drops the keys of topics that an agent no longer reads, and tells their publishers to rotate. */
   less(reader: string): void {
     const { self, ask, reads } = this.#components
     for (const [from, { agent, topic, peer, names, ...taken }] of this.#taken) {
@@ -195,7 +207,7 @@ export class GroupSecrets {
       this.#taken.delete(from)
       for (const name of names) this.#keys.delete(name)
       if (peer === self) this.left(self, { agent, topic, reader })
-      // Of a host that cannot be told for so long this one is gone, too.
+      // A publisher that is unreachable for that long sees this host as down and rotates anyway.
       else ask(peer, { kind: 'leave', agent, topic, reader }).catch(() => {})
     }
   }

@@ -1,22 +1,23 @@
+/** Limits how long one publisher can delay readers that are waiting for its keys. */
+
 import type { Clock } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
 
-/** ms for which one host may let readers wait for its keys: at once, and of each second after that. Guesses: a request's time-out, and a twentieth. */
-const WAITED = { burst: 5_000, perSecond: 50 } as const
+/** Per host: 5 s at once, then 5% of elapsed time. */
+const WAIT_BUDGET_MS = { burst: 5_000, perSecond: 50 } as const
 
-/** Waits for hosts, but no longer for each than it may hold up what others say. */
 export class KeyWaiter {
   readonly #clock: Clock
   readonly #left: PeerQuota
 
   constructor(clock: Clock) {
     this.#clock = clock
-    this.#left = new PeerQuota(WAITED, clock.monotonic())
+    this.#left = new PeerQuota(WAIT_BUDGET_MS, clock.monotonic())
   }
 
   /**
-   * What `ask` resolves with, or `late` where that takes too long. Whatever needs no answer costs the host nothing. `always`: it is asked
-   * although nobody waits for that host any more, and what needs no answer still comes.
+   * Resolves with the result of `ask`, or of `late` when the host's budget runs out. A result within the same event
+   * loop iteration is free. With `always`, `ask` runs even without budget, so cached keys still work.
    */
   async with<T>(peer: string, ask: () => Promise<T>, late: () => T, always = false): Promise<T> {
     const clock = this.#clock

@@ -1,3 +1,5 @@
+/** Verifies and decrypts messages that a `Sealer` has protected. */
+
 import type { SecurityContext } from '../../../protocols/envelope/message.ts'
 import type { Outgoing } from '../../../protocols/envelope/outgoing.ts'
 import { readData } from '../../../protocols/envelope/read-data.ts'
@@ -21,31 +23,30 @@ export interface OpenerComponents {
   readonly ask: (peer: string, question: Question) => Promise<Answer>
 }
 
-/** Who said a message: an agent, and its host, which the network has proved to have said it. */
+/** The sending agent and its authenticated host. */
 export interface Author {
   readonly peer: string
   readonly agent: string
 }
 
-/** Roots of which the signature was verified: 64 messages each. A guess. */
-const KEPT = 4_096
+/** Cached certificates and verified Merkle roots. Each root covers up to 64 messages. */
+const MAX_CACHED = 4_096
 const EMPTY = new Uint8Array(0)
 
-/** Reads what a `Sealer` has protected. */
 export class Opener {
   readonly #components: OpenerComponents
-  readonly #verified = new PromiseCache<boolean>(KEPT)
-  /** By the host that was asked, and the key's id: what one says of another's is nothing to that. */
-  readonly #certificates = new PromiseCache<KeyCertificate | undefined>(KEPT)
+  readonly #verified = new PromiseCache<boolean>(MAX_CACHED)
+  /** By host and key id, so that one host's answer cannot poison another's entry. */
+  readonly #certificates = new PromiseCache<KeyCertificate | undefined>(MAX_CACHED)
 
   constructor(components: OpenerComponents) {
     this.#components = components
   }
 
   /**
-   * Gives the message the data that it hides, and says in its `security` what is proven of it. `reader`: the agent of this node that is to
-   * have it. Rejects with `ERR_UNTRUSTED`, `ERR_MALFORMED` (it is not what was said), `ERR_FORBIDDEN` (it is not for the reader),
-   * `ERR_PEER_UNREACHABLE` (its author's host has to be asked, and does not answer).
+   * Decrypts the message in place for the local agent `reader`, and records the verified protection in `security`.
+   * Rejects with `ERR_UNTRUSTED` or `ERR_MALFORMED` if it was altered, `ERR_FORBIDDEN` if the reader lacks access, or
+   * `ERR_PEER_UNREACHABLE` if the author's host does not supply its keys.
    */
   async open(message: WireMessage, reader: string, author: Author): Promise<void> {
     const said = statedBy(message)
@@ -69,7 +70,10 @@ export class Opener {
     message.proven = { protection, of }
   }
 
-  /** Undefined where the key is over, or was revoked: what its host keeps for long outlives it, and proves no more than that the host said it. */
+  /**
+   * Returns undefined if the key has expired or was revoked. Logged messages can outlive keys, and then count as
+   * unsigned.
+   */
   async #verify(
     said: Outgoing,
     { key, signature, size, index, branch }: BatchSignature,
@@ -77,10 +81,10 @@ export class Opener {
     { peer, agent }: Author
   ): Promise<KeyCertificate | undefined> {
     const root = rootAbove(leafOfMessage(said), index, size, branch)
-    if (root === undefined) throw untrusted(`${peer} shows a message that is none of those signed`, { peer, agent })
+    if (root === undefined) throw untrusted(`A message from ${peer} has an invalid Merkle proof`, { peer, agent })
     const { keys } = this.#components
     const certificate = keys.byId(key) ?? (await this.#certificates.get(`${peer} ${key}`, () => this.#find(key, peer)))
-    // What was found once may be good no more.
+    // A cached certificate may have become invalid.
     if (certificate === undefined || !keys.isGood(certificate)) return undefined
     if (certificate.peer !== peer || certificate.agent !== agent) {
       throw untrusted(`${agent} of ${peer} signs with the key of another agent`, { peer, agent })
@@ -115,18 +119,19 @@ export class Opener {
     const key = await this.#components.secrets.take(reader, peer, { agent, topic }, id)
     const leaf = leafOfMessage(tag === undefined ? { ...said, code, data: EMPTY } : said)
     const plain = decrypt(key, nonceOf(time, number), tag ?? said.data, leaf)
-    if (plain === undefined) throw untrusted(`a message of ${agent} of ${peer} that it has not sealed`, { peer, agent })
+    if (plain === undefined)
+      throw untrusted(`A sealed message from ${agent} of ${peer} failed authentication`, { peer, agent })
     if (tag === undefined) message.carry(readData(plain, code))
   }
 }
 
-/** What no other message has: its number under a group's key, else its place under a signature. */
+/** A unique value: the group key id and message number, or else the signature and batch index. */
 function nonceIn(signature: BatchSignature | undefined, seal: GroupSeal | undefined): string {
   const [of, number] = seal === undefined ? [signature!.signature, signature!.index] : [seal.id, seal.number]
   return `${Buffer.from(of).toString('base64url')}.${number}`
 }
 
-/** Its number in total order came after it was said. */
+/** Removes the total-order sequence number, which is assigned after signing. */
 function statedBy(message: WireMessage): Outgoing {
   const outgoing = message.outgoing()
   return outgoing.extra?.sequence === undefined

@@ -1,10 +1,10 @@
-/** What was worked out lately, by name: so many at most, the oldest go first. What fails is not remembered. */
+/** Bounded FIFO cache of promises. Rejected promises are evicted. */
 export class PromiseCache<V> {
-  readonly #room: number
+  readonly #capacity: number
   readonly #values = new Map<string, Promise<V>>()
 
-  constructor(room: number) {
-    this.#room = room
+  constructor(capacity: number) {
+    this.#capacity = capacity
   }
 
   get(name: string, find: () => Promise<V>): Promise<V> {
@@ -12,7 +12,7 @@ export class PromiseCache<V> {
     if (value === undefined) {
       value = find()
       value.catch(() => this.#values.delete(name))
-      if (this.#values.size >= this.#room) this.#values.delete(this.#values.keys().next().value!)
+      if (this.#values.size >= this.#capacity) this.#values.delete(this.#values.keys().next().value!)
       this.#values.set(name, value)
     }
     return value

@@ -1,3 +1,5 @@
+/** Signs and encrypts publications and rumours, which other hosts store and forward. */
+
 import { DataCode } from '../../../protocols/envelope/outgoing.ts'
 import { signingInput } from '../../../protocols/proof/codec.ts'
 import { leafOfMessage, leafText } from '../../../protocols/proof/leaf.ts'
@@ -19,8 +21,8 @@ export interface SealerComponents {
   readonly secrets: Pick<GroupSecrets, 'next'>
 }
 
-/** What an agent says in one turn of the event loop. */
-interface Turn {
+/** An agent's messages from one event loop iteration. */
+interface PendingBatch {
   /** Wall-clock ms. */
   readonly time: number
   readonly unsigned: { readonly draft: Draft; readonly seal: GroupSeal | undefined }[]
@@ -29,33 +31,33 @@ interface Turn {
 
 const EMPTY = new Uint8Array(0)
 
-/** Protects messages that travel alone: all that an agent signs in one turn has one signature for each 64. */
+/** Up to 64 messages from one event loop iteration share a signature over their Merkle root. */
 export class Sealer {
   readonly #components: SealerComponents
-  readonly #turns = new Map<string, Turn>()
+  readonly #turns = new Map<string, PendingBatch>()
 
   constructor(components: SealerComponents) {
     this.#components = components
   }
 
-  /** Nothing waits for its signature. */
+  /** True if no message is waiting for a signature. */
   get idle(): boolean {
     return this.#turns.size === 0
   }
 
   /**
-   * Resolves once the draft may leave; undefined where it may now. What an agent says behind something that waits for its
-   * signature waits with it, so that all leaves in the order in which it was said. `protection`: `Protection` in bits.
+   * Applies the `Protection` flags. Resolves when the draft can be sent, or returns undefined if it can be sent now. To
+   * preserve order, unsigned messages wait behind the agent's pending signatures.
    */
   protect(agent: string, topic: string, draft: Draft, protection: number): Promise<void> | undefined {
     const turn = this.#turns.get(agent)
     if (protection === 0) return turn?.left.promise
-    const [isSigned, isHidden] = [(protection & Protection.signed) !== 0, (protection & Protection.encrypted) !== 0]
+    const [isSigned, isEncrypted] = [(protection & Protection.signed) !== 0, (protection & Protection.encrypted) !== 0]
     const time = turn?.time ?? Math.floor(this.#components.clock.now())
-    // Whoever signs has said who it is.
-    const seal = isSigned && !isHidden ? undefined : this.#seal(agent, topic, draft, time, isHidden)
+    // A signature already authenticates the sender.
+    const seal = isSigned && !isEncrypted ? undefined : this.#seal(agent, topic, draft, time, isEncrypted)
     if (!isSigned) {
-      state(draft, { time, signature: undefined, seal })
+      attachProof(draft, { time, signature: undefined, seal })
       return turn?.left.promise
     }
     const { unsigned, left } = turn ?? this.#begin(agent, time)
@@ -63,19 +65,19 @@ export class Sealer {
     return left.promise
   }
 
-  #seal(agent: string, topic: string, draft: Draft, time: number, isHidden: boolean): GroupSeal {
+  #seal(agent: string, topic: string, draft: Draft, time: number, isEncrypted: boolean): GroupSeal {
     const { id, number, key } = this.#components.secrets.next({ agent, topic })
     const { code, data } = draft
-    if (isHidden) draft.data = EMPTY
-    const sealed = encrypt(key, nonceOf(time, number), isHidden ? data : EMPTY, leafOfMessage(draft))
-    if (!isHidden) return { id, number, code, tag: sealed }
+    if (isEncrypted) draft.data = EMPTY
+    const sealed = encrypt(key, nonceOf(time, number), isEncrypted ? data : EMPTY, leafOfMessage(draft))
+    if (!isEncrypted) return { id, number, code, tag: sealed }
     draft.data = sealed
     draft.code = DataCode.bytes
     return { id, number, code, tag: undefined }
   }
 
-  #begin(agent: string, time: number): Turn {
-    const turn: Turn = { time, unsigned: [], left: Promise.withResolvers() }
+  #begin(agent: string, time: number): PendingBatch {
+    const turn: PendingBatch = { time, unsigned: [], left: Promise.withResolvers() }
     this.#turns.set(agent, turn)
     this.#components.clock.endOfTurn(() => {
       this.#turns.delete(agent)
@@ -89,7 +91,7 @@ export class Sealer {
     return turn
   }
 
-  #sign(agent: string, { time, unsigned }: Turn, from: number): void {
+  #sign(agent: string, { time, unsigned }: PendingBatch, from: number): void {
     const batch = unsigned.slice(from, from + MAX_SIGNED)
     const leaves = Buffer.from(batch.map(({ draft }) => leafText(draft)).join(''), 'latin1')
     const levels = levelsOf(leaves)
@@ -97,11 +99,11 @@ export class Sealer {
     const signature = own.sign(signingInput(levels.at(-1)!, contextOf(this.#components.self, agent, time)))
     for (const [index, { draft, seal }] of batch.entries()) {
       const signed = { key: own.certificate.id, signature, size: batch.length, index, branch: branchIn(levels, index) }
-      state(draft, { time, signature: signed, seal })
+      attachProof(draft, { time, signature: signed, seal })
     }
   }
 }
 
-function state(draft: Draft, protection: Protected): void {
+function attachProof(draft: Draft, protection: Protected): void {
   draft.extra = { ...draft.extra, security: { proof: encodeProtection(protection) } }
 }

@@ -1,3 +1,5 @@
+/** Assembles end-to-end protection for publications and rumours: sealer, opener and group key exchange. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
@@ -14,48 +16,48 @@ export interface SealingServiceComponents {
   readonly links: Links
   readonly membership: Membership
   readonly keys: Keys
-  /** 32 bytes that only this host knows, in this life and the next. */
+  /** A 32-byte host secret that is stable across restarts. */
   readonly root: Uint8Array
-  /** ms for which a group has one key. Default an hour: a guess, whoever leaves changes it at once. */
+  /** Group key lifetime in ms. Default one hour. A key also rotates when a reader leaves. */
   readonly rotateAfter?: number | undefined
-  /** Why an agent may not read what is published to a topic here; undefined where it may. */
+  /** Returns an error if the agent may not read the topic. */
   readonly refusal: (reader: KeyCertificate, topic: string) => MeshError | undefined
-  /** Somebody asked for a key that he may not have. */
+  /** Reports a denied key request. */
   readonly refused: (refusal: MeshError) => void
-  /** Whether an agent of this node reads the topic still. */
+  /** Whether a local agent still subscribes to the topic. */
   readonly reads: (reader: string, topic: string) => boolean
 }
 
-const ROTATE_AFTER = 3_600_000
-/** ms for which a host that does not answer is asked for a key: as long as publish-subscribe keeps what is for one that is away. */
-const PATIENCE = 60_000
+const ROTATE_AFTER_MS = 3_600_000
+/** Matches how long pubsub retains messages for an unreachable host. */
+const KEY_TIMEOUT_MS = 60_000
 
-/** All that protects messages which travel alone, past hosts that only pass them on. */
 export class SealingService {
   readonly sealer: Sealer
   readonly opener: Opener
   readonly secrets: GroupSecrets
   readonly #exchange: SealedExchange
   readonly #keys: Keys
-  readonly #leave: () => void
+  readonly #unsubscribe: () => void
 
   constructor(components: SealingServiceComponents) {
-    const { clock, links, membership, keys, rotateAfter = ROTATE_AFTER } = components
+    const { clock, links, membership, keys, rotateAfter = ROTATE_AFTER_MS } = components
     const self = membership.self.peer
     this.#keys = keys
-    const ask = (peer: string, question: Question): Promise<Answer> => this.#exchange.ask(peer, question, PATIENCE)
+    const ask = (peer: string, question: Question): Promise<Answer> =>
+      this.#exchange.ask(peer, question, KEY_TIMEOUT_MS)
     this.#exchange = new SealedExchange({ clock, links, answer: (peer, question) => this.#answer(peer, question) })
     this.secrets = new GroupSecrets({ ...components, self, rotateAfter, ask })
     this.sealer = new Sealer({ self, clock, keys, secrets: this.secrets })
     this.opener = new Opener({ keys, secrets: this.secrets, ask })
-    this.#leave = membership.subscribe((event) => {
+    this.#unsubscribe = membership.subscribe((event) => {
       if (event.kind === 'member-down') this.secrets.gone(event.member.record.peer)
       else if (event.kind === 'member-up') this.#exchange.reachable(event.member.record.peer)
     })
   }
 
   stop(): void {
-    this.#leave()
+    this.#unsubscribe()
     this.#exchange.stop()
   }
 

@@ -1,9 +1,9 @@
 import { matches } from '../../base/core/topic-pattern.ts'
 
-/** Which topics the agents of a node read, as their open subscriptions say. */
+/** Tracks the topic patterns that each local agent subscribes to. */
 export class TopicReaders {
   readonly #patterns = new Map<string, string[]>()
-  /** An agent reads less than before. */
+  /** Called when one of an agent's subscriptions is removed. */
   onLess: (agent: string) => void = () => {}
 
   reads(agent: string, topic: string): boolean {

@@ -16,19 +16,19 @@ export interface UnsealerComponents {
   readonly refused: (peer: string, reason: RefusalReason) => void
 }
 
-/** Where publications and rumours reach the agents of this node: only what is what it says, and protected as the policy demands. */
+/** Verifies and decrypts publications and rumours, and rejects those that lack the required protection. */
 export class Unsealer {
   readonly #components: UnsealerComponents
-  readonly #patience: KeyWaiter
+  readonly #waiter: KeyWaiter
   /** Messages being opened, with their publishers. */
   readonly #opening = new Map<Promise<void>, string>()
 
   constructor(components: UnsealerComponents) {
     this.#components = components
-    this.#patience = new KeyWaiter(components.clock)
+    this.#waiter = new KeyWaiter(components.clock)
   }
 
-  /** Whether it has to be opened, or may have to be refused. */
+  /** Whether the message needs opening or a policy check. */
   concerns(message: Message): boolean {
     return !this.#components.policy.empty || (message instanceof WireMessage && message.said?.proof !== undefined)
   }
@@ -51,7 +51,7 @@ export class Unsealer {
     return opening
   }
 
-  /** Undefined once it is open; else why it is not for the reader. Never rejects. */
+  /** Resolves with undefined on success, or with the reason for refusal. Never rejects. */
   async open(message: WireMessage, reader: string, author: Author): Promise<MeshError | undefined> {
     const { policy, refused } = this.#components
     try {
@@ -71,14 +71,14 @@ export class Unsealer {
   }
 
   /**
-   * The same for whoever reads what others say as well: a host that does not answer holds him up for seconds only. `isKept`: he gets the
-   * message later, and so must not miss what could be opened at once.
+   * Like `open`, but waits only seconds, so that an unresponsive host does not block other publishers. `isKept` marks a
+   * message that would be retried: it is opened with cached keys even if the host's wait budget is spent.
    */
   openSoon(message: WireMessage, reader: string, author: Author, isKept = false): Promise<MeshError | undefined> {
     const { peer } = author
     const late = (): MeshError =>
-      new MeshError('ERR_PEER_UNREACHABLE', `${peer} does not answer`, { details: { peer } })
-    return this.#patience.with(peer, () => this.open(message, reader, author), late, isKept)
+      new MeshError('ERR_PEER_UNREACHABLE', `${peer} did not supply its keys in time`, { details: { peer } })
+    return this.#waiter.with(peer, () => this.open(message, reader, author), late, isKept)
   }
 }
 

@@ -1,46 +1,47 @@
-/**
- * What a node counts of messages that did not go their plain way, from its start on. Fields of one object, because some of
- * them are written for each message.
- */
+/** Counts of dropped, refused and diverted traffic since the node started. Plain fields keep increments cheap. */
 export class Counters {
-  /** At-most-once messages lost here: no room, expired, given up by their handler, or their link closed before they left. */
+  /**
+   * At-most-once messages lost to a full queue, expiry, a handler failure or a link that closed before they were sent.
+   */
   dropped = 0
-  /** Messages and requests told `ERR_QUEUE_FULL` by an agent here. */
+  /** Messages and requests that a local agent rejected with `ERR_QUEUE_FULL`. */
   refused = 0
-  /** Messages that made room for a newer one, by `overflow: 'drop-oldest'`. */
+  /** Messages evicted by `overflow: 'drop-oldest'`. */
   droppedOldest = 0
-  /** Messages that found no room, by `overflow: 'drop-newest'`. */
+  /** Messages discarded by `overflow: 'drop-newest'`. */
   droppedNewest = 0
   /** Messages written to disk, by `overflow: 'spill-to-disk'`. */
   spilled = 0
-  /** Of those, messages that a former life of this node had left there. */
+  /** Spilled messages recovered from an earlier run of this node. */
   reclaimed = 0
-  /** Messages sent on to somebody else, by `overflow: 'redirect'`. */
+  /** Messages forwarded by `overflow: 'redirect'`. */
   redirected = 0
-  /** Messages and requests told `ERR_OVERLOADED`, or dropped, because this node was overloaded. */
+  /** Messages and requests dropped or rejected with `ERR_OVERLOADED` because this node was overloaded. */
   shed = 0
-  /** Messages, requests, publications and whatever else the rules of `authority` have refused here. */
+  /** Operations denied by the `authority` rules. */
   forbidden = 0
-  /** Requests and acknowledged messages that waited because as much was under way to their agents as these answer in time. */
+  /** Requests and acknowledged messages that waited for their target's adaptive concurrency limit. */
   throttled = 0
-  /** Messages sent by datagram that were lost on their way, as far as their receivers' acknowledgements tell. */
+  /** Messages sent by datagram that were detected as lost. */
   datagramsLost = 0
-  /** Messages that came by datagram behind what follows them in causal order: dropped, or handed out where they are acknowledged. */
+  /**
+   * Datagram messages that arrived after a causal successor. They are delivered only if they need an acknowledgement.
+   */
   datagramsLate = 0
-  /** Datagrams that were not taken: nobody's, forged, or copies of what had come. */
+  /** Datagrams rejected as unknown, forged or duplicate. */
   datagramsRefused = 0
-  /** Messages and requests told `ERR_UNTRUSTED`, or dropped, because they lacked the protection that they must have. */
+  /** Messages and requests dropped or rejected with `ERR_UNTRUSTED` because they lacked required protection. */
   unprotected = 0
-  /** Certificates of agents that were not taken: forged, over, revoked, or before their time. */
+  /** Agent certificates rejected as forged, expired, revoked or not yet valid. */
   keysRefused = 0
-  /** Connections that were not let in: of whom is not allowed, and of peers and subnets that have too many. */
+  /** Connections rejected by connection rules or limits. */
   connectionsRefused = 0
-  /** Streams of other nodes that were reset for what came over them. */
+  /** Peers' streams that were reset for a protocol violation. */
   streamsRefused = 0
-  /** Hosts outside the mesh that were not let in over HTTP/2 or Erlang's protocol, or lost a request or their connection by what they did. */
+  /** Gateway clients that were rejected, or lost a request or connection for a violation. */
   outsidersRefused = 0
-  /** Publications that subscriptions here have dropped, whatever their strategy, and rumours that listeners had no room for. */
+  /** Publications and rumours dropped by full local subscriptions and listeners. */
   subscriptionsDropped = 0
-  /** Spans that were not exported: no room, or the exporter would not have them. */
+  /** Spans lost to a full queue or a failed export. */
   spansDropped = 0
 }

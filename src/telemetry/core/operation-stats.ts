@@ -1,32 +1,33 @@
+/** Count, failures and duration of a repeated operation. */
+
 import type { DurationHistogram } from './duration-histogram.ts'
 
-/** What `begin` gives while nobody wants to know how long anything takes. */
+/** Returned by `begin` while timing is off. */
 const UNTIMED = -1
 
-/** Runs while somebody looks at durations: two clocks are too much for each message of which nobody asks. */
+/** Runs only while metrics are being read, which otherwise saves two clock reads per message. */
 export interface Stopwatch {
   readonly running: boolean
   /** Monotonic ms. */
   now(): number
 }
 
-/** Rate, errors and durations of something that is done again and again. */
 export class OperationStats {
   begun = 0
   failed = 0
-  /** Of those that were timed, how many there were and the ms that they took. */
+  /** Number and total duration of the timed operations. */
   timed = 0
   ms = 0
   readonly #stopwatch: Stopwatch
   readonly #durations: DurationHistogram
 
-  /** `durations`: of all that is of this kind, whoever does it. */
+  /** `durations` is shared by all operations of this kind. */
   constructor(stopwatch: Stopwatch, durations: DurationHistogram) {
     this.#stopwatch = stopwatch
     this.#durations = durations
   }
 
-  /** Returns what `end` is to be given. */
+  /** Returns the value to pass to `end`. */
   begin(): number {
     this.begun++
     return this.#stopwatch.running ? this.#stopwatch.now() : UNTIMED

@@ -3,35 +3,34 @@ import type { Random } from '../../base/core/machine.ts'
 const WORD = 2 ** 32
 
 /**
- * Decides where a trace begins whether it is sampled, as OpenTelemetry's TraceIdRatioBased does: by whether the four 32-bit words of
- * its id, each added to the others without carry, are below a bound. What is not sampled needs no id of its own, so the sum is drawn
- * first, and an id that has it is made only for a trace that is. Anybody who samples by the same rule and no less decides the same.
+ * Head sampler compatible with OpenTelemetry's TraceIdRatioBased: a trace is sampled if the XOR of its id's four 32-bit
+ * words is below a bound. The XOR is drawn first, so ids are generated only for sampled traces.
  */
 export class Sampler {
   readonly #bound: number
   readonly #random: Random
   #sum = 0
 
-  /** `ratio`: of traces, from 0 to 1. */
+  /** `ratio` is between 0 and 1. */
   constructor(ratio: number, random: Random) {
     this.#bound = ratio === 1 ? WORD : Math.floor(ratio * (WORD - 1))
     this.#random = random
   }
 
-  /** Whether the trace that begins now is sampled. */
+  /** Decides whether to sample a new trace. */
   samples(): boolean {
     this.#sum = this.#random() * WORD
     return this.#sum < this.#bound
   }
 
-  /** 32 hexadecimal digits: the id of the trace that `samples` has just let in. */
+  /** Generates a 32-digit hex id that is consistent with the last `samples` decision. */
   traceId(): string {
     const words = [this.#word(), this.#word(), this.#word()]
     const last = words.reduce((sum, word) => sum ^ word, Math.floor(this.#sum))
     return [...words, last].map(digitsOf).join('')
   }
 
-  /** 16 of them: the id of a span. */
+  /** Generates a 16-digit hex id. */
   spanId(): string {
     return digitsOf(this.#word()) + digitsOf(this.#word())
   }

@@ -134,7 +134,7 @@ describe('keys of agents', () => {
     const ground = new KeysFixture()
     const a = await ground.start('a', {}, ['worker'], 5 * MINUTE)
     const b = await ground.start('b')
-    await assert.rejects(ground.run(b.services.keys.of(a.peer, 'worker')), /has not begun: look at the clocks/)
+    await assert.rejects(ground.run(b.services.keys.of(a.peer, 'worker')), /is not yet valid: check both hosts' clocks/)
     await ground.advance(1_000)
     const skew = b.events.find((event) => event.kind === 'clock-skew')
     assert.equal(skew?.peer, a.peer)

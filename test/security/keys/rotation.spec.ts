@@ -72,7 +72,7 @@ describe(`rotation under traffic, over ${SEEDS} seeds`, () => {
       await ground.run(Promise.all(all))
       assert.equal(traffic.arrived, all.length)
       assert.ok(traffic.used.size >= rotations, `seed ${seed}: ${traffic.used.size} keys in use`)
-      await assert.rejects(b.services.keys.admit(first.blob), /is over/)
+      await assert.rejects(b.services.keys.admit(first.blob), /has expired/)
       assert.equal(a.services.keys.ownById(first.id), undefined)
     }
   })

@@ -1,9 +1,10 @@
+/** Checks whether a delegation chain permits an action. Signatures are verified separately. */
+
 import type { Delegation, Grant, Holder } from '../../../../protocols/delegation/messages.ts'
 import { matches } from './pattern.ts'
 import type { Policy } from './policy.ts'
 import type { Principal } from './types.ts'
 
-/** Something that is wanted under a delegation. */
 export interface RequestedAccess {
   readonly action: Grant['action']
   readonly holder: Holder
@@ -12,8 +13,8 @@ export interface RequestedAccess {
 }
 
 /**
- * Why a delegation does not allow what is wanted, provided that it was signed as it has to be; undefined where it does. No holder
- * can give on more than he has: each grant in the chain has to allow it. `principal` says what more is known of a host.
+ * Returns the reason for denial, or undefined if permitted. Every grant in the chain must permit the action, so a
+ * holder cannot widen its permission. `principal` adds what is known about a holder's host.
  */
 export function denialReason(
   policy: Policy,
@@ -23,14 +24,14 @@ export function denialReason(
   principal: (holder: Holder) => Principal
 ): string | undefined {
   const last = grants.at(-1)!
-  if (last.peer !== holder.peer || last.agent !== holder.agent) return 'it was given to another'
-  if (grants.some(({ until }) => until <= now)) return 'its time is over'
+  if (last.peer !== holder.peer || last.agent !== holder.agent) return 'it was issued to another agent'
+  if (grants.some(({ until }) => until <= now)) return 'it has expired'
   const allows = (grant: Grant): boolean =>
     grant.action === action &&
     matches(grant.to, to) &&
     (grant.type === undefined || (type !== undefined && matches(grant.type, type)))
-  if (!grants.every(allows)) return 'it does not go so far'
-  if (!policy.decide(action, principal(from), to, type).allowed) return 'who gave it has no such right'
+  if (!grants.every(allows)) return 'it does not cover this action'
+  if (!policy.decide(action, principal(from), to, type).allowed) return 'its issuer lacks this permission'
   const denied = grants.some((one) => policy.decide(action, principal(one), to, type).rule?.effect === 'deny')
-  return denied ? 'a rule denies it to who had it' : undefined
+  return denied ? 'a rule denies this to one of its holders' : undefined
 }

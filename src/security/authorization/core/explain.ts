@@ -1,49 +1,51 @@
+/** Explains an access decision and suggests the rule change that would reverse it. */
+
 import { matches } from './pattern.ts'
 import { isPeerId, Policy } from './policy.ts'
 import type { Action, Principal, Rule } from './types.ts'
 
-/** What would be decided, and why. */
+/** An access decision with its reasons. */
 export interface AuthorityExplanation {
   readonly allowed: boolean
-  /** The rule that decides; undefined where there is none. */
+  /** The deciding rule, if any. */
   readonly rule: Rule | undefined
-  /** All that match. */
+  /** All matching rules. */
   readonly matching: readonly Rule[]
-  /** What binds the name to hosts and keys, or keeps it from them: elsewhere it counts for nothing. */
+  /** The rules that say which hosts and keys may use the name. On other hosts the name grants nothing. */
   readonly hosts: readonly Rule[]
   readonly reason: string
-  /** What would change it. */
+  /** The rule change that would reverse the decision. */
   readonly change: string
 }
 
 export interface AccessQuery {
   readonly action: Action
-  /** A name, taken to count; a PeerId, or the id of a key. */
+  /** A PeerId, a key id, or an agent name that is assumed to be bound to its host. */
   readonly from: string
   readonly to: string
   readonly type?: string | undefined
   readonly zone?: string | undefined
 }
 
-/** What hosts do, and not one of their agents. */
-const AS_A_WHOLE: ReadonlySet<Action> = new Set(['subscribe', 'vote', 'propose', 'read', 'lock', 'admin', 'gossip'])
+/** Actions that are authorized per host instead of per agent. */
+const HOST_ACTIONS: ReadonlySet<Action> = new Set(['subscribe', 'vote', 'propose', 'read', 'lock', 'admin', 'gossip'])
 
-/** On the node whose agents' names count as they are nobody has this PeerId. */
-const HERE = ''
+/** Placeholder PeerId of the local node, whose agent names need no binding. */
+const LOCAL_PEER = ''
 
 export function explainAccess(
   rules: readonly Rule[],
   { action, from, to, type, zone }: AccessQuery
 ): AuthorityExplanation {
   const isHost = isPeerId(from)
-  const principal: Principal = isHost ? { peer: from, zone } : { peer: HERE, agent: from, key: from, zone }
-  const policy = new Policy(rules, HERE)
-  const asWhole = isHost && AS_A_WHOLE.has(action)
-  const { allowed, rule } = asWhole
+  const principal: Principal = isHost ? { peer: from, zone } : { peer: LOCAL_PEER, agent: from, key: from, zone }
+  const policy = new Policy(rules, LOCAL_PEER)
+  const isHostAction = isHost && HOST_ACTIONS.has(action)
+  const { allowed, rule } = isHostAction
     ? policy.decideForHost(action, principal, to)
     : policy.decide(action, principal, to, type)
   const own = policy.matching(action, principal, to, type)
-  // One for a name that is bound to the host.
+  // The deciding rule may apply through a name that is bound to the host.
   const matching = rule === undefined || own.includes(rule) ? own : [...own, rule]
   const hosts = isHost ? [] : rules.filter((one) => isHosting(one) && matches(one.to, from))
   const isElsewhere = isHost || policy.open || hosts.some(({ effect }) => effect === 'allow')
@@ -58,7 +60,7 @@ export function explainAccess(
       : rule === undefined
         ? 'no rule allows it'
         : allowed
-          ? `a rule allows it, and none denies it${isElsewhere ? '' : `; to agents of this node alone, since no host rule binds ${from}`}`
+          ? `a rule allows it, and none denies it${isElsewhere ? '' : `; only for agents of this node, since no host rule binds ${from}`}`
           : 'a rule denies it',
     change: changeOf(allowed, denying, denying < matching.length, { action, from, to, type, zone })
   }
@@ -68,22 +70,18 @@ function changeOf(allowed: boolean, denying: number, isAllowed: boolean, asked: 
   const rule = (effect: Rule['effect']): string => textOf({ effect, ...asked })
   if (allowed) return `to refuse it, add: ${rule('deny')}`
   const less =
-    denying === 0
-      ? ''
-      : denying === 1
-        ? 'take out the rule that denies it'
-        : `take out the ${denying} rules that deny it`
+    denying === 0 ? '' : denying === 1 ? 'remove the rule that denies it' : `remove the ${denying} rules that deny it`
   if (isAllowed) return `to allow it, ${less}`
   return `to allow it, ${less === '' ? '' : `${less}, and `}add: ${rule('allow')}`
 }
 
-/** As it stands in a file. */
+/** Formats a rule as a YAML flow mapping. */
 function textOf(rule: Rule): string {
   const members = Object.entries(rule).filter(([, value]) => value !== undefined)
   return `{ ${members.map(([key, value]) => `${key}: ${isPlain(value) ? value : JSON.stringify(value)}`).join(', ')} }`
 }
 
-/** Text that YAML reads as itself, also between commas. */
+/** Whether the string needs no quotes in a YAML flow mapping. */
 function isPlain(value: string): boolean {
   return /^[A-Za-z][\w./-]*$/.test(value) && !/^(true|false|null|yes|no|on|off)$/i.test(value)
 }

@@ -1,14 +1,13 @@
+/** Wildcard matching for access rules. Works like topic patterns, except that a lone `*` matches everything. */
+
 import { covers } from '../../../base/core/topic-pattern.ts'
 
-/**
- * Whether what a rule says matches a name; where `name` is itself a pattern of topics, all that this matches. As patterns of topics do,
- * but that `*` alone stands for everything.
- */
+/** If `name` is itself a pattern, `pattern` must cover everything that it matches. */
 export function matches(pattern: string, name: string): boolean {
   return pattern === name || pattern === '*' || covers(pattern, name)
 }
 
-/** Whether what a rule says matches anything that `name` does: of a plain name the same as `matches`. */
+/** Whether some name matches both arguments. For a literal name this equals `matches`. */
 export function overlaps(pattern: string, name: string): boolean {
   if (matches(pattern, name)) return true
   if (!isWide(name)) return false

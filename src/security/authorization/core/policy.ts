@@ -1,15 +1,17 @@
+/** Evaluates a set of access rules. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import { ALL, RuleIndex } from './rule-index.ts'
 import type { Action, Authority, Principal, Rule } from './types.ts'
 
 export interface Decision {
   readonly allowed: boolean
-  /** The rule that decides; undefined where none matches, or none exists. */
+  /** The deciding rule. Undefined if no rule matches. */
   readonly rule: Rule | undefined
 }
 
-/** Where in each index the rules stand that hold for a question. */
-interface Question {
+/** Offsets of the matching rule sets in each index. */
+interface Query {
   readonly action: number
   readonly target: number
   readonly type: number
@@ -23,15 +25,15 @@ interface Claim extends Pick<Principal, 'peer' | 'key' | 'zone'> {
   readonly isBound: boolean
 }
 
-/** Hosts of which is remembered what names they may use, and names of which is remembered who used them last. A guess. */
-const KEPT = 1_024
+/** Size limit of each name-binding cache. */
+const MAX_CACHED = 1_024
 
 const OPEN: Decision = { allowed: true, rule: undefined }
-const NOBODY: Decision = { allowed: false, rule: undefined }
+const DEFAULT_DENY: Decision = { allowed: false, rule: undefined }
 
 /**
- * Rules as a whole. Where there is none everything is allowed; else what a rule allows and none denies. It never changes: other rules
- * are another policy, which remembers nothing of this one.
+ * An empty policy allows everything. Otherwise an action needs a rule that allows it and none that denies it. A policy
+ * is immutable: new rules create a new policy with empty caches.
  */
 export class Policy implements Authority {
   readonly rules: readonly Rule[]
@@ -41,20 +43,20 @@ export class Policy implements Authority {
   readonly #targets: RuleIndex
   readonly #types: RuleIndex
   readonly #zones: RuleIndex
-  /** All three by `from`: one index has only what it found last for certain. */
+  /** Three indexes on `from`, because a lookup's result is valid only until the same index is used again. */
   readonly #names: RuleIndex
   readonly #hosts: RuleIndex
   readonly #keys: RuleIndex
-  /** Who used a name last, and whether it counted. */
+  /** The latest claimant of each name, and whether the name is bound to it. */
   readonly #claims = new Map<string, Claim>()
-  /** By host, the names in rules that count where it uses them. */
+  /** The names in the rules that are bound to each host. */
   readonly #bound = new Map<string, readonly string[]>()
 
-  /** `self`: the PeerId whose agents' names count as they are. */
+  /** `self` is the local PeerId, whose agent names need no binding. */
   constructor(rules: readonly Rule[], self: string) {
     this.rules = rules
     this.#self = self
-    // Those that hold for the same question stand together, so that few parts of a set have any.
+    // Sorting clusters rules that match together, so that most blocks of a bit set are empty.
     const sorted = rules.toSorted((a, b) => compare(a.action, b.action) || compare(a.from, b.from))
     this.#decisions = sorted.map((rule) => ({ allowed: rule.effect === 'allow', rule }))
     const by = (member: keyof Rule): RuleIndex => new RuleIndex(sorted.map((rule) => rule[member]))
@@ -76,67 +78,66 @@ export class Policy implements Authority {
     return allowed ? undefined : forbidden({ action, from, to, type, rule })
   }
 
-  /** `to`: of `subscribe` it may be a pattern, which is allowed as a whole or not at all. */
+  /** For `subscribe`, `to` may be a pattern, which is allowed entirely or not at all. */
   decide(action: Action, from: Principal, to: string, type = ''): Decision {
-    return this.open ? OPEN : this.#decide(this.#question(action, from, to, type))
+    return this.open ? OPEN : this.#decide(this.#query(action, from, to, type))
   }
 
-  /** Of what a host does as a whole: it may do it if it may itself, or under any name that is bound to it. */
+  /** Decides a host-level action. Unless denied itself, a host also has the permissions of every name bound to it. */
   decideForHost(action: Action, from: Pick<Principal, 'peer' | 'zone'>, to: string): Decision {
     const own = this.decide(action, from, to)
     if (own.allowed || own.rule !== undefined) return own
     const names = this.#namesOf(from)
-    const question = this.#question(action, from, to, '')
+    const query = this.#query(action, from, to, '')
     for (const name of names) {
-      const decision = this.#decide({ ...question, name: this.#names.of(name) })
+      const decision = this.#decide({ ...query, name: this.#names.of(name) })
       if (decision.allowed) return decision
     }
     return own
   }
 
-  /** Those that hold for somebody who wants this. */
   matching(action: Action, from: Principal, to: string, type = ''): Rule[] {
-    const question = this.#question(action, from, to, type)
-    const holds = (_: Decision, i: number): boolean => (this.#word(1 + (i >> 5), question) & (1 << (i & 31))) !== 0
+    const query = this.#query(action, from, to, type)
+    const holds = (_: Decision, i: number): boolean => (this.#word(1 + (i >> 5), query) & (1 << (i & 31))) !== 0
     return this.#decisions.filter(holds).map(({ rule }) => rule!)
   }
 
-  #question(action: Action, from: Principal, to: string, type: string): Question {
+  #query(action: Action, from: Principal, to: string, type: string): Query {
     const { peer, agent, key, certificate, zone } = from
     const name = certificate ?? agent
-    // Who takes another's PeerId for a name is not that one.
-    const said = name === undefined || isPeerId(name) ? ALL : this.#names.of(name)
+    // An agent that is named like a PeerId does not get that peer's permissions.
+    const claimed = name === undefined || isPeerId(name) ? ALL : this.#names.of(name)
     return {
-      name: said === ALL || this.#isBound(name!, from) ? said : ALL,
+      name: claimed === ALL || this.#isBound(name!, from) ? claimed : ALL,
       host: certificate === undefined ? this.#hosts.of(peer) : ALL,
       key: key === undefined ? ALL : this.#keys.of(key),
       action: this.#actions.of(action),
-      // Of many things at once a rule must allow all, and need only deny one.
+      // For a pattern, an allow rule must cover all of it, while a deny rule only has to overlap.
       target: this.#targets.of(to, this.#denies),
       type: this.#types.of(type),
       zone: this.#zones.of(zone ?? '')
     }
   }
 
-  /** By the first rule that denies, else by the first. */
-  #decide(question: Question): Decision {
+  /** The first matching deny rule wins, then the first matching allow rule. */
+  #decide(query: Query): Decision {
     const { words, part } = this.#actions
     let allowing = -1
-    for (let parts = this.#word(0, question); parts !== 0; parts &= parts - 1) {
+    for (let parts = this.#word(0, query); parts !== 0; parts &= parts - 1) {
       const begin = 1 + part * firstOf(parts)
       for (let word = begin; word < begin + part && word < words; word++) {
-        for (let rules = this.#word(word, question); rules !== 0; rules &= rules - 1) {
+        for (let rules = this.#word(word, query); rules !== 0; rules &= rules - 1) {
           const rule = 32 * (word - 1) + firstOf(rules)
           if (!this.#decisions[rule]!.allowed) return this.#decisions[rule]!
           if (allowing < 0) allowing = rule
         }
       }
     }
-    return this.#decisions[allowing] ?? NOBODY
+    return this.#decisions[allowing] ?? DEFAULT_DENY
   }
 
-  /** That of the set of rules that hold. */
-  #word(i: number, { action, target, type, zone, name, host, key }: Question): number {
+  /** Word `i` of the bit set of matching rules. */
+  #word(i: number, { action, target, type, zone, name, host, key }: Query): number {
     const asked = this.#actions.sets[action + i]! & this.#targets.sets[target + i]!
     const from = this.#names.sets[name + i]! | this.#hosts.sets[host + i]! | this.#keys.sets[key + i]!
     return asked & from & this.#types.sets[type + i]! & this.#zones.sets[zone + i]!
@@ -149,7 +150,7 @@ export class Policy implements Authority {
     const before = this.#claims.get(name)
     if (before?.peer === peer && before.key === key && before.zone === zone) return before.isBound
     const { allowed: isBound } = this.decide('host', { peer, key, zone }, name)
-    if (this.#claims.size >= KEPT) this.#claims.clear()
+    if (this.#claims.size >= MAX_CACHED) this.#claims.clear()
     this.#claims.set(name, { peer, key, zone, isBound })
     return isBound
   }
@@ -162,7 +163,7 @@ export class Policy implements Authority {
       action === 'host' || action === '*' ? [whom, to] : whom
     )
     const names = [...new Set(named)].filter((name) => !isPeerId(name) && this.#isBound(name, from))
-    if (this.#bound.size >= KEPT) this.#bound.clear()
+    if (this.#bound.size >= MAX_CACHED) this.#bound.clear()
     this.#bound.set(host, names)
     return names
   }
@@ -172,16 +173,16 @@ function compare(a: string, b: string): number {
   return a < b ? -1 : Number(a > b)
 }
 
-/** The place of the lowest bit that is set. */
+/** Index of the lowest set bit. */
 function firstOf(bits: number): number {
   return 31 - Math.clz32(bits & -bits)
 }
 
-/** Base58 of a multihash: of an Ed25519 key, of a secp256k1 key, of the digest of a longer one. */
-const SHORTEST = 40
+/** A PeerId is a base58 multihash of an Ed25519 key, a secp256k1 key or a longer key's digest. */
+const MIN_PEER_ID_LENGTH = 40
 
 export function isPeerId(text: string): boolean {
-  return text.length >= SHORTEST && /^(12D3KooW|16Uiu2HA|Qm)[1-9A-HJ-NP-Za-km-z]{38,}$/.test(text)
+  return text.length >= MIN_PEER_ID_LENGTH && /^(12D3KooW|16Uiu2HA|Qm)[1-9A-HJ-NP-Za-km-z]{38,}$/.test(text)
 }
 
 export interface Refusal {
@@ -189,19 +190,19 @@ export interface Refusal {
   readonly from: Principal
   readonly to: string
   readonly type: string | undefined
-  /** What denies it; undefined where nothing allows it. */
+  /** The denying rule. Undefined if the cause is that no rule allows the action. */
   readonly rule: Rule | undefined
-  /** Why the delegation that was shown does not help. */
+  /** Why the presented delegation was rejected. */
   readonly delegation?: string | undefined
-  /** Not by a rule: his host is revoked. */
+  /** Set if the cause is that the sender's host is revoked. */
   readonly revoked?: true | undefined
 }
 
-/** What is refused, in words that tell nobody of the rules; those are in the details, which do not leave this node. */
+/** The message reveals nothing about the rules. They appear only in `details`, which stays on this node. */
 export function forbidden(refusal: Refusal): MeshError {
   const { action, from, to, type, delegation } = refusal
   const who = from.certificate ?? from.agent ?? from.peer
   const what = type === undefined || type === '' ? to : `${to} (${type})`
-  const shown = delegation === undefined ? '' : `, also by what he was given: ${delegation}`
+  const shown = delegation === undefined ? '' : `; the delegation was rejected: ${delegation}`
   return new MeshError('ERR_FORBIDDEN', `${who} may not ${action} ${what}${shown}`, { details: { ...refusal } })
 }

@@ -1,40 +1,42 @@
+/** Bit-vector index that finds the access rules whose pattern in one field matches a name. */
+
 import { hashText } from '../../../base/core/hash.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
 import { isWide, matches, overlaps } from './pattern.ts'
 
-/** Names of which an index remembers the rules, and 32-bit words that it has for that. Guesses: 1 MiB. */
-const KEPT = 8_192
-const WORDS = 2 ** 18
-/** Places for the hashes of names that came once. A guess. */
-const MET = 8_192
+/** Cache limits: names, and 32-bit words (1 MiB). */
+const MAX_NAMES = 8_192
+const MAX_WORDS = 2 ** 18
+/** Size of the hash table that detects repeated names. */
+const SEEN_SLOTS = 8_192
 
-/** Where the rules stand in `sets` that hold for any name. */
+/** Offset in `sets` of the rules that match every name. */
 export const ALL = 0
 
 /**
- * Finds the rules that hold for a name by one of their members. Such a set has a bit for each rule, and before them one word that says in
- * which of 32 parts there is any: the aggregated bit vectors of Baboescu and Varghese (SIGCOMM 2001). So rules are held against several
- * members at once, and a decision costs much the same whatever they are like.
+ * Uses aggregated bit vectors (Baboescu and Varghese, SIGCOMM 2001). A set has one bit per rule, preceded by a summary
+ * word that marks which of 32 blocks are non-empty. Intersecting the sets of several fields takes about the same time
+ * whatever the rules are.
  *
- * Invariant: `sets` has the set of `ALL`, room for one that is not remembered, and a ring, in which a new name takes the place of the oldest.
+ * `sets` holds the `ALL` set, one scratch set for uncached names, and a FIFO ring of cached sets.
  */
 export class RuleIndex {
   sets: Int32Array
-  /** Words of a set, and of each of its parts. */
+  /** Words per set, and words per block. */
   readonly words: number
   readonly part: number
   readonly #patterns: readonly (string | undefined)[]
-  readonly #plain = new Map<string, number[]>()
-  readonly #wide = new PatternTrie<number[]>()
+  readonly #literals = new Map<string, number[]>()
+  readonly #wildcards = new PatternTrie<number[]>()
   readonly #known = new Map<string, number>()
-  #met: Int32Array | undefined
-  /** By their place in the ring. */
+  #seen: Int32Array | undefined
+  /** Cached names by ring slot. */
   readonly #names: string[] = []
   #next: number
-  /** No rule tells one name from another. */
-  #isSilent = true
+  /** Every rule matches every name. */
+  #matchesAll = true
 
-  /** What each rule says; undefined: nothing, so that it holds for all. */
+  /** One pattern per rule. Undefined matches everything. */
   constructor(patterns: readonly (string | undefined)[]) {
     this.#patterns = patterns
     this.words = 1 + Math.ceil(patterns.length / 32)
@@ -44,8 +46,8 @@ export class RuleIndex {
     for (const [rule, pattern] of patterns.entries()) {
       if (pattern === undefined || pattern === '*' || pattern === '>') this.#include(ALL, rule)
       else {
-        this.#isSilent = false
-        const alike = isWide(pattern) ? this.#wide : this.#plain
+        this.#matchesAll = false
+        const alike = isWide(pattern) ? this.#wildcards : this.#literals
         const rules = alike.get(pattern)
         if (rules === undefined) alike.set(pattern, [rule])
         else rules.push(rule)
@@ -54,24 +56,24 @@ export class RuleIndex {
   }
 
   /**
-   * Where in `sets` those stand that match the name, until the next call. `isAny` says of which it is enough that they meet it, where it
-   * is a pattern itself.
+   * Returns the offset in `sets` of the matching rules, valid until the next call. If `name` is a pattern, rules
+   * selected by `isAny` only have to overlap it.
    */
   of(name: string, isAny: (rule: number) => boolean = NONE): number {
-    if (this.#isSilent) return ALL
+    if (this.#matchesAll) return ALL
     const known = this.#known.get(name)
     if (known !== undefined) return known
     if (isWide(name)) {
-      const at = this.#place(name)
+      const at = this.#allocate(name)
       for (const [rule, pattern] of this.#patterns.entries()) {
         if (pattern !== undefined && (isAny(rule) ? overlaps : matches)(pattern, name)) this.#include(at, rule)
       }
       return at
     }
-    const plain = this.#plain.get(name)
-    const wide = this.#wide.size === 0 ? [] : this.#wide.match(name, [])
+    const plain = this.#literals.get(name)
+    const wide = this.#wildcards.size === 0 ? [] : this.#wildcards.match(name, [])
     if (plain === undefined && wide.length === 0) return ALL
-    const at = this.#place(name)
+    const at = this.#allocate(name)
     if (plain !== undefined) for (const rule of plain) this.#include(at, rule)
     for (const rules of wide) for (const rule of rules) this.#include(at, rule)
     return at
@@ -83,35 +85,35 @@ export class RuleIndex {
     this.sets[at + 1 + word]! |= 1 << (rule & 31)
   }
 
-  /** Others choose names: one that comes once pushes out none that comes again, and costs less. */
-  #isMet(name: string): boolean {
+  /** Names are cached on second use, so that peers cannot flush the cache with unique names. */
+  #seenBefore(name: string): boolean {
     const hash = hashText(name) | 0
-    const at = hash & (MET - 1)
-    const met = (this.#met ??= new Int32Array(MET))
-    if (met[at] === hash) return true
-    met[at] = hash
+    const at = hash & (SEEN_SLOTS - 1)
+    const seen = (this.#seen ??= new Int32Array(SEEN_SLOTS))
+    if (seen[at] === hash) return true
+    seen[at] = hash
     return false
   }
 
-  /** Where the rules of a name have room, those in it that hold for all. */
-  #place(name: string): number {
+  /** Allocates a set for `name`, initialised from `ALL`. */
+  #allocate(name: string): number {
     const { words } = this
     if (this.sets.length === words) {
       const all = this.sets
-      this.sets = new Int32Array(words * Math.max(3, Math.min(KEPT, Math.floor(WORDS / words))))
+      this.sets = new Int32Array(words * Math.max(3, Math.min(MAX_NAMES, Math.floor(MAX_WORDS / words))))
       this.sets.set(all)
     }
     let at = words
-    if (this.#isMet(name)) {
+    if (this.#seenBefore(name)) {
       at = this.#next
       this.#next = at + 2 * words > this.sets.length ? 2 * words : at + words
-      // By its key: a Map looks for its oldest among all that were deleted.
+      // Evict by key, because finding a Map's first entry scans its deleted entries.
       const before = this.#names[at / words]
       if (before !== undefined) this.#known.delete(before)
       this.#names[at / words] = name
       this.#known.set(name, at)
     }
-    // For so few words faster than `copyWithin`.
+    // Faster than `copyWithin` for so few words.
     const { sets } = this
     for (let i = 0; i < words; i++) sets[at + i] = sets[i]!
     return at

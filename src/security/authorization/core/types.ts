@@ -1,3 +1,5 @@
+/** Access rules, principals and actions. */
+
 import type { MeshError } from '../../../../protocols/errors.ts'
 
 export const ACTIONS = [
@@ -7,37 +9,40 @@ export const ACTIONS = [
 
 export type Action = (typeof ACTIONS)[number]
 
-/** In `from`, `to` and `type` `*` alone stands for everything; among dot-separated tokens for one, and `>` at the end for one or more. */
+/**
+ * An access rule. In `from`, `to` and `type`, a lone `*` matches everything. Otherwise `*` matches one dot-separated
+ * token and a trailing `>` matches one or more.
+ */
 export interface Rule {
   readonly effect: 'allow' | 'deny'
   readonly action: Action | '*'
-  /** An agent's name, a PeerId, the id of a key, or the name in a certificate or of a token. */
+  /** An agent name, PeerId, key id, certificate name or token name. */
   readonly from: string
   /** An agent's name, a topic, or the name of a group, map or pipeline. */
   readonly to: string
-  /** Of the message; a rule with a type holds for messages only. */
+  /** The message type. A rule with a type applies only to messages. */
   readonly type?: string | undefined
-  /** Where the host of `from` says that it stands. */
+  /** The zone that the sender's host declares. */
   readonly zone?: string | undefined
 }
 
-/** Who wants something, as far as it is proven. */
+/** The identity on whose behalf an action is requested. */
 export interface Principal {
-  /** PeerId of the host: the network vouches for it. Of somebody outside the mesh: of the node whose gateway let it in. */
+  /** The host's authenticated PeerId. For an external caller, the PeerId of the gateway node. */
   readonly peer: string
-  /** The agent's name, as it says. Counts only where a `host` rule binds it to `peer` or `key`; a node's own agents need none. */
+  /** The claimed agent name. For a remote agent it applies only if a `host` rule binds it to `peer` or `key`. */
   readonly agent?: string | undefined
-  /** The key by which the message was signed or authenticated, once checked. */
+  /** Id of the verified key that signed or authenticated the message. */
   readonly key?: string | undefined
   /**
-   * The name in a TLS certificate, or of a token: of somebody outside the mesh, or otherwise no agent of `peer`, who has none of its rights.
-   * Counts as `agent` does.
+   * The name of a sender that is not an agent of `peer`, such as a TLS certificate name or token name. It is bound like
+   * `agent`, but has none of the permissions of `peer`.
    */
   readonly certificate?: string | undefined
   readonly zone?: string | undefined
 }
 
 export interface Authority {
-  /** Undefined: allowed. Else `ERR_FORBIDDEN`, with the rule (or that none allows it) in `details`. */
+  /** Returns undefined if allowed, or `ERR_FORBIDDEN` with any denying rule in `details`. */
   refusal(action: Action, from: Principal, to: string, type?: string): MeshError | undefined
 }

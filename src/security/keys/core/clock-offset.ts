@@ -1,4 +1,6 @@
-/** When an exchange was asked and answered, and what the peer's clock said meanwhile: ms, all but `roundTrip` wall-clock. */
+/** Estimates a peer's clock offset from one round trip, as NTP does (RFC 5905 §8). */
+
+/** Wall-clock times in ms. `roundTrip` is measured on the monotonic clock. */
 export interface ClockReading {
   readonly asked: number
   readonly theirs: number
@@ -6,10 +8,7 @@ export interface ClockReading {
   readonly roundTrip: number
 }
 
-/**
- * ms that the peer's clock is ahead of ours (behind: negative), at least; 0 where the time that the answer was under way could
- * explain it. As NTP has it, RFC 5905 §8, with half a round trip as the bound of the error.
- */
+/** Returns how far the peer's clock is ahead (negative if behind), less the uncertainty of half a round trip. */
 export function clockOffset({ asked, theirs, answered, roundTrip }: ClockReading): number {
   const offset = theirs - (asked + answered) / 2
   const certain = Math.max(0, Math.abs(offset) - roundTrip / 2)

@@ -1,37 +1,38 @@
-/** When a key is good and when it is the one used: wall-clock ms. */
+/** Validity periods and the rotation schedule of one agent's keys. */
+
+/** Times are in epoch ms. */
 export interface Validity {
-  /** From here on others take it. */
+  /** Peers accept the key from this time. */
   readonly from: number
-  /** From here on it is what its owner signs with. */
+  /** The owner starts signing with it. */
   readonly use: number
   /** Its successor takes over. */
   readonly renewal: number
-  /** From here on nobody takes it. */
+  /** The key expires. */
   readonly until: number
 }
 
 export interface RotationOptions {
-  /** ms for which a key is used. */
+  /** How long a key is used, in ms. */
   readonly rotateAfter: number
-  /** ms for which it is good beside its successor. */
+  /** How long it stays valid after its successor takes over, in ms. */
   readonly overlap: number
 }
 
-/** ms that a new key is announced before it is used, where the overlap allows it. A guess: announcements take seconds. */
-const LEAD = 60_000
+const MAX_LEAD_MS = 60_000
 
-/** How long before its use a key is made, so that everybody knows it by then. */
+/** How long before its first use a key is created, so that its announcement can spread. */
 export function leadOf({ overlap }: RotationOptions): number {
-  return Math.min(LEAD, Math.floor(overlap / 2))
+  return Math.min(MAX_LEAD_MS, Math.floor(overlap / 2))
 }
 
-/** The term of a key that is made now, for use from `use` on. */
+/** The validity of a key created at `now` and first used at `use`. */
 export function validityFrom(now: number, use: number, { rotateAfter, overlap }: RotationOptions): Validity {
   const renewal = use + rotateAfter
   return { from: now, use, renewal, until: renewal + overlap }
 }
 
-/** The keys of one agent. Invariant: in the order of their use, the newest last. */
+/** Keys are sorted by time of first use. */
 export class KeyRing<K extends Validity> {
   readonly #keys: K[] = []
 
@@ -57,7 +58,7 @@ export class KeyRing<K extends Validity> {
     if (at >= 0) this.#keys.splice(at, 1)
   }
 
-  /** The one to sign with. One that waits for its time is taken where the former is over, or was revoked. */
+  /** The signing key. A successor is used early if its predecessor has expired or was revoked. */
   current(now: number): K | undefined {
     let next: K | undefined
     for (let i = this.#keys.length - 1; i >= 0; i--) {
@@ -69,7 +70,7 @@ export class KeyRing<K extends Validity> {
     return next
   }
 
-  /** From when on the successor of the newest is to be used, once it is time to make it. */
+  /** If it is time to create a successor, returns when that should start being used. */
   successorDue(now: number, options: RotationOptions): number | undefined {
     const { newest } = this
     if (newest === undefined || now < newest.renewal - leadOf(options)) return undefined

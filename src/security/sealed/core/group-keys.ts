@@ -1,3 +1,5 @@
+/** Decides which group key seals each publication, and when to rotate it. */
+
 /** An agent that was given a key. */
 export interface Reader {
   readonly peer: string
@@ -5,16 +7,15 @@ export interface Reader {
 }
 
 export interface GroupKeyOptions {
-  /** ms for which one key is used. */
+  /** How long a key is used, in ms. */
   readonly rotateAfter: number
-  /** Messages under one key. */
+  /** Maximum messages per key. */
   readonly messages: number
-  /** Groups that are remembered; one that was forgotten begins with another key. */
+  /** Maximum groups tracked. An evicted group starts again with a new key. */
   readonly groups: number
 }
 
 interface Current<R> {
-  /** Named anew for each key. */
   readonly id: string
   /** Wall-clock ms. */
   readonly since: number
@@ -23,19 +24,18 @@ interface Current<R> {
 }
 
 /**
- * Which key an agent seals with what it publishes to a topic. It makes the keys itself (Signal's and Matrix's groups call them
- * sender keys): nobody has to agree with anybody, and each key has one who knows to whom it was given.
+ * Each publisher creates its own key per topic, like the sender keys of Signal and Matrix, so no agreement is needed.
  *
- * Invariant: whoever was given the key that is current reads the topic still, as far as this node has heard. Who leaves takes
- * the key along, so what is published next has another.
+ * As far as this node knows, every holder of the current key still reads the topic. When one leaves, the next
+ * publication uses a new key.
  */
 export class GroupKeys<R extends Reader> {
   readonly #draw: () => string
   readonly #options: GroupKeyOptions
-  /** The one used longest ago first. */
+  /** Least recently used first. */
   readonly #current = new Map<string, Current<R>>()
 
-  /** `draw`: an id that nobody has drawn before. */
+  /** `draw` returns a unique key id. */
   constructor(draw: () => string, options: GroupKeyOptions) {
     this.#draw = draw
     this.#options = options
@@ -46,7 +46,7 @@ export class GroupKeys<R extends Reader> {
     const { rotateAfter, messages, groups } = this.#options
     let current = this.#current.get(group)
     this.#current.delete(group)
-    // A clock that was set back must not make a key last.
+    // The absolute difference stops a backwards clock step from extending a key's life.
     const isOver = current !== undefined && (current.used >= messages || Math.abs(now - current.since) >= rotateAfter)
     if (current === undefined || isOver) current = { id: this.#draw(), since: now, used: 0, readers: new Map() }
     this.#current.set(group, current)
@@ -54,7 +54,9 @@ export class GroupKeys<R extends Reader> {
     return { id: current.id, number: current.used++ }
   }
 
-  /** Before the key leaves. A key that is no longer current gives nobody what comes. */
+  /**
+   * Records a holder. Call this before sending the key. Old keys are not tracked, since they open no future messages.
+   */
   given(group: string, id: string, reader: R): void {
     const current = this.#current.get(group)
     if (current?.id === id) current.readers.set(nameOf(reader), reader)
@@ -64,7 +66,7 @@ export class GroupKeys<R extends Reader> {
     if (this.#current.get(group)?.readers.has(nameOf(reader))) this.#current.delete(group)
   }
 
-  /** Rotates the keys of all who read no more. */
+  /** Rotates every key that has a holder for which `reads` is false. */
   review(reads: (group: string, reader: R) => boolean): void {
     for (const [group, { readers }] of this.#current) {
       if (!readers.values().every((reader) => reads(group, reader))) this.#current.delete(group)

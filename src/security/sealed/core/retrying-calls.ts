@@ -1,10 +1,12 @@
+/** Retry state machine for key requests: exponential backoff, and an immediate retry when a peer returns. */
+
 import type { Machine, Sink } from '../../../base/core/machine.ts'
 
 export type CallInput =
-  /** `patience`: ms after which it is given up. */
+  /** `patience` is the overall timeout in ms. */
   | { kind: 'call'; call: number; peer: string; patience: number }
   | { kind: 'answered'; call: number }
-  /** The peer can be reached, perhaps anew. */
+  /** The peer has become reachable. */
   | { kind: 'reachable'; peer: string }
   | { kind: 'wake' }
 
@@ -17,15 +19,13 @@ interface Call {
   due: number
 }
 
-/** ms until what was not answered is said again, doubled each time up to the longest. Guesses: several round trips, and what a partition may last on. */
-const FIRST = 500
-const LONGEST = 8_000
+const BACKOFF_BASE_MS = 500
+const BACKOFF_MAX_MS = 8_000
 
-/** What is said to others until they answer: each time again after a longer pause, and at once when they come back. */
 export class RetryingCalls implements Machine<CallInput, CallEffect> {
   readonly #calls = new Map<number, Call>()
 
-  /** Monotonic ms when `wake` is to be handed in; Infinity while nobody is asked. One that comes early or for nothing does no harm. */
+  /** Monotonic time of the next `wake`, or Infinity. An early or spurious wake is harmless. */
   get due(): number {
     let at = Number.POSITIVE_INFINITY
     for (const { due, until } of this.#calls.values()) at = Math.min(at, due, until)
@@ -35,24 +35,24 @@ export class RetryingCalls implements Machine<CallInput, CallEffect> {
   handle(input: CallInput, now: number, sink: Sink<CallEffect>): void {
     if (input.kind === 'answered') this.#calls.delete(input.call)
     else if (input.kind === 'call') {
-      const call = { peer: input.peer, until: now + input.patience, pause: FIRST, due: now + FIRST }
+      const call = { peer: input.peer, until: now + input.patience, pause: BACKOFF_BASE_MS, due: now + BACKOFF_BASE_MS }
       this.#calls.set(input.call, call)
       sink.push({ kind: 'say', call: input.call })
     } else if (input.kind === 'reachable') {
-      for (const [name, call] of this.#calls) if (call.peer === input.peer) this.#say(name, call, now, sink)
+      for (const [name, call] of this.#calls) if (call.peer === input.peer) this.#send(name, call, now, sink)
     } else {
       for (const [name, call] of this.#calls) {
         if (call.until <= now) {
           this.#calls.delete(name)
           sink.push({ kind: 'give-up', call: name })
-        } else if (call.due <= now) this.#say(name, call, now, sink)
+        } else if (call.due <= now) this.#send(name, call, now, sink)
       }
     }
   }
 
-  #say(name: number, call: Call, now: number, sink: Sink<CallEffect>): void {
+  #send(name: number, call: Call, now: number, sink: Sink<CallEffect>): void {
     call.due = now + call.pause
-    call.pause = Math.min(2 * call.pause, LONGEST)
+    call.pause = Math.min(2 * call.pause, BACKOFF_MAX_MS)
     sink.push({ kind: 'say', call: name })
   }
 }
