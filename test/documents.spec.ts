@@ -36,6 +36,8 @@ const DOCUMENTS = [
   'SECURITY.md',
   ...PAGES,
   'protocols/README.md',
+  'protocols/minimal-client.md',
+  'protocols/implementation-notes.md',
   ...PROTOCOLS.map((protocol) => `protocols/${protocol}/README.md`)
 ]
 
