@@ -53,7 +53,7 @@ export interface ChannelSecuritySpec {
 
 /** Creates the security layer of agent-to-agent links. */
 export interface LinkSecurityFactory {
-  /** `securitySpec`: of a link that is opened here; whoever answers protects it in the same way. */
+  /** `securitySpec` is given for outbound links. An inbound link adopts the protection that its peer requests. */
   link(securitySpec?: ChannelSecuritySpec): LinkSecurity
 }
 
@@ -102,8 +102,8 @@ export interface LinkHandler {
 export interface Links {
   register(handler: LinkHandler): void
   /**
-   * The outbound link, opened on first use: frames sent meanwhile wait in its bounded queue. Each `transport` that is asked for
-   * has a link of its own beside the one without, and keeps an order of its own; so has each `securitySpec`.
+   * Returns the outbound link, opening it on first use. Frames queue until it is open. Each `transport` and each
+   * `securitySpec` has a separate link with its own order.
    */
   to(
     peer: string,

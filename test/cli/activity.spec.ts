@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { activityBetween } from '../../src/cli/activity.ts'
 import type { Metric } from '../../src/index.ts'
 
-/** One agent of which so much was handled, and that took so long. */
+/** Metrics of one agent with the given message count and handling time. */
 function metrics(handled: number, seconds: number): Metric[] {
   const each = (name: string, ...values: [labels: Record<string, string>, value: number][]): Metric => ({
     name,
@@ -21,8 +21,8 @@ function metrics(handled: number, seconds: number): Metric[] {
   ]
 }
 
-describe('what a node did between two looks', () => {
-  it('is by the second, the busiest agent first', () => {
+describe('activity between two metric snapshots', () => {
+  it('reports rates per second, busiest agent first', () => {
     const { node, agents } = activityBetween(metrics(10, 1), metrics(30, 1.1), 2)
     assert.deepEqual([node.peers, node.sent, node.asked], [3, 10, 0])
     assert.deepEqual(
@@ -38,7 +38,7 @@ describe('what a node did between two looks', () => {
     )
   })
 
-  it('is nothing where an agent was registered anew, never less', () => {
+  it('is zero, not negative, for a re-registered agent', () => {
     const { node, agents } = activityBetween(metrics(30, 2), metrics(10, 1), 1)
     assert.deepEqual([node.sent, agents[0]!.messages, agents[0]!.latency], [0, 0, undefined])
   })

@@ -16,7 +16,7 @@ const MODULES: Record<string, string> = {
 
 describe('a module of agents', () => {
   for (const [name, text] of Object.entries(MODULES)) {
-    it(`has them by name: ${name}`, async () => {
+    it(`registers exports by name: ${name}`, async () => {
       await using folder = await temporaryFolder()
       await writeFile(join(folder.path, name), text)
       await using node = await createNode()
@@ -34,7 +34,7 @@ describe('a module of agents', () => {
     })
   }
 
-  it('refuses what is no agent, naming it', async () => {
+  it('rejects and names an export that is not an agent', async () => {
     await using folder = await temporaryFolder()
     await using node = await createNode()
     for (const [text, message] of [

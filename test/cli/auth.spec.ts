@@ -11,7 +11,7 @@ const RULES = `
 - { effect: deny, action: '*', from: mallory, to: '*' }
 `
 
-describe('phoenix auth, of a file', () => {
+describe('phoenix auth with a rules file', () => {
   it('lists the rules', async () => {
     const { code, stdout } = await auth('--json')
     assert.equal(code, 0)
@@ -41,7 +41,7 @@ describe('phoenix auth, of a file', () => {
     assert.match(change, /^to allow it, remove the rule that denies it, and add: /)
   })
 
-  it('names what is wrong, and where', async () => {
+  it('reports an invalid rule with its location', async () => {
     assert.deepEqual([(await auth('check', 'planner', 'fly', 'ledger')).code], [2])
     for (const [text, problem] of [
       [
@@ -62,7 +62,7 @@ describe('phoenix auth, of a file', () => {
   })
 })
 
-/** With the rules in a file, unless there are others. */
+/** Runs the command on a rules file, with the default rules unless others are given. */
 async function auth(...args: string[]) {
   return of(RULES, ...args)
 }

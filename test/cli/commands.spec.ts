@@ -25,7 +25,7 @@ export default async (node) => {
 }
 `
 
-describe('the command', function () {
+describe('the CLI', function () {
   // One test starts up to twenty processes, each some seconds on a busy machine.
   this.timeout(400_000)
   let folder: string
@@ -73,8 +73,8 @@ describe('the command', function () {
     await rm(folder, { recursive: true, force: true })
   })
 
-  describe('to a running node, through its control socket', () => {
-    it('gives an agent another key, takes one back, and shows both everywhere', async () => {
+  describe('with a running node', () => {
+    it('rotates and revokes agent keys across the mesh', async () => {
       assert.match((await done('keys', 'list', '--data', 'second')).stdout, /^no agent has a key yet/)
       const { id } = (await json('keys', 'rotate', 'planner', '--data', 'first')) as { id: string }
       assert.match(
@@ -93,7 +93,7 @@ describe('the command', function () {
       assert.equal((await failure('keys', 'revoke', 'nothing', '--data', 'first')).error.code, 'ERR_CONFIG')
     })
 
-    it('gossips: what one node spreads another one hears, and both have the same map', async () => {
+    it('spreads rumours and shares maps between nodes', async () => {
       const spread = await done('gossip', 'spread', 'config.changed', '{"limit":40}', '--data', 'first')
       assert.match(spread.stdout, /^spread \S+ to config\.changed\n$/)
       const heard = await done('gossip', 'listen', 'config.*', '--count', '1', '--data', 'second')
@@ -112,13 +112,13 @@ describe('the command', function () {
       assert.equal((await first('dark-mode', 'false', '--watch')).code, 2)
     })
 
-    it('tells what a node counted', async () => {
+    it('prints counters', async () => {
       const counted = (await json('counters', '--data', 'second')) as Record<string, number>
       assert.equal(counted['shed'], 0)
       assert.match((await done('counters', '--data', 'second')).stdout, /^COUNTER +MESSAGES\ndropped +\d/)
     })
 
-    it('shows what a node does, anew each second', async () => {
+    it('shows activity every second', async () => {
       const top = phoenix(['top', '--json', '--count', '2', '--data', 'first'])
       await json('request', 'planner', '1', '--type', 'plan.make', '--data', 'second')
       const { code, stdout } = await top.ended
@@ -134,7 +134,7 @@ describe('the command', function () {
       )
     })
 
-    it('tells of the groups that agree, takes snapshots, hands over', async () => {
+    it('lists consensus groups, takes snapshots and transfers leadership', async () => {
       const [status] = (await json('consensus', '--data', 'first')) as Record<string, unknown>[]
       assert.deepEqual([status?.['group'], status?.['role']], ['config', 'leader'])
       assert.match(
@@ -161,13 +161,13 @@ describe('the command', function () {
       assert.match((await done('peers', '--data', 'second')).stdout, /^PEER .*\n12D3\S+ +first +eu/)
     })
 
-    it('keeps the agent that commands speak through out of sight', async () => {
+    it('hides the internal command agent', async () => {
       await json('send', 'planner', '1', '--data', 'first')
       const [peer] = (await json('peers', '--data', 'second')) as { agents: string[] }[]
       assert.deepEqual(peer?.agents.sort(), ['planner', 'wall-clock', 'watcher'])
     })
 
-    it('tells who watches a node that somebody came', async () => {
+    it("reports a joining peer in the node's output", async () => {
       await first.printed(/joined by second, PeerId 12D3/)
       await second.printed(/joined by first, PeerId 12D3/)
     })
@@ -179,7 +179,7 @@ describe('the command', function () {
       assert.equal((await done('agents', 'nobody', '--data', 'second')).stdout, 'no agent is known\n')
     })
 
-    it('asks, with data as JSON, as text, from a file and from a pipe', async () => {
+    it('sends requests with JSON, text, file and piped data', async () => {
       const ask = async (data: string) =>
         ((await json('request', 'planner', data, '--type', 'plan.make', '--data', 'second')) as { data: unknown }).data
       assert.deepEqual(await ask('{"a":1}'), { plan: { a: 1 } })
@@ -219,7 +219,7 @@ describe('the command', function () {
       assert.equal(all.length, 1)
     })
 
-    it('keeps durable messages, and lists, shows, replays and drops those that were given up', async () => {
+    it('stores durable messages, and lists, shows, replays and drops dead letters', async () => {
       const letters = async (...more: string[]) => {
         const { stdout } = await done('dead-letters', 'list', '--json', '--data', 'second', ...more)
         return stdout.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]))
@@ -272,7 +272,7 @@ describe('the command', function () {
       assert.equal(messages[0].specversion, '1.0')
     })
 
-    it('subscribes durably: what was published before is there, and the next subscription goes on', async () => {
+    it('replays and resumes a durable subscription', async () => {
       for (const total of [1, 2, 3]) {
         await json('publish', 'ledger.eu', `{"total":${total}}`, '--durable', '--data', 'second')
       }
@@ -307,7 +307,7 @@ describe('the command', function () {
       assert.equal((await listener.stop()).code, 0)
     })
 
-    it('explains', async () => {
+    it('explains a route', async () => {
       const explanation = (await json('explain', 'planner', '--data', 'second')) as Record<
         string,
         { chosen: string; reason: string }
@@ -320,7 +320,7 @@ describe('the command', function () {
       assert.match(stdout, /lane +bulk[\s\S]*not taken +datagram +70005 bytes[\s\S]*not taken +quic +switched off/)
     })
 
-    it('explains what it has sent, by the id of the receipt', async () => {
+    it('explains a sent message by id', async () => {
       const { id } = (await json('send', 'planner', 'once', '--data', 'second')) as { id: string }
       const { stdout } = await done('explain', '--sent', id, '--data', 'second')
       assert.match(stdout, new RegExp(`message +delivered +${id}[\\s\\S]*transport +tcp`))
@@ -328,7 +328,7 @@ describe('the command', function () {
       assert.equal((await failure('explain', '--data', 'second')).code, 2)
     })
 
-    it('explains how a publication would go, and how one went', async () => {
+    it('explains planned and past publications', async () => {
       const { stdout } = await done('explain', '--topic', 'orders.new', '{"total":120}', '--data', 'second')
       assert.match(stdout, /route +local +no other host[\s\S]*topic +orders\.new +0 hosts subscribe/)
       const { id } = (await json('publish', 'orders.new', '1', '--data', 'second')) as { id: string }
@@ -337,7 +337,7 @@ describe('the command', function () {
       assert.equal((await failure('explain', '--topic', 'a', '1', '2', '--data', 'second')).code, 2)
     })
 
-    it('carries a failure with its code, from here and from the handler', async () => {
+    it('reports local and handler errors with their codes', async () => {
       assert.equal((await failure('request', 'nobody', '--data', 'second')).error.code, 'ERR_NO_RESPONDERS')
       const failed = await failure('request', 'planner', '--type', 'plan.fail', '--data', 'second')
       assert.deepEqual([failed.code, failed.error.code, failed.error.message], [1, 'ERR_PLAN', 'no such plan'])
@@ -346,13 +346,13 @@ describe('the command', function () {
       assert.match(late.stderr, /^ERR_TIMEOUT: /)
     })
 
-    it('says which option was forgotten', async () => {
+    it('names a missing option', async () => {
       assert.match((await done('request', 'planner', '--data', 'second')).stderr, /^ERR_NO_HANDLER: .*--type/)
       const watch = ['request', 'planner', '--type', 'plan.watch', '--data', 'second']
       assert.match((await done(...watch)).stderr, /^ERR_UNSUPPORTED: .*--stream/)
     })
 
-    it('takes a topic that is none for bad usage', async () => {
+    it('treats an invalid topic as a usage error', async () => {
       for (const command of ['publish', 'subscribe']) {
         const { code, error } = await failure(command, 'a..b', '--data', 'second')
         assert.deepEqual([code, error.code], [2, 'ERR_INVALID_TOPIC'])
@@ -366,7 +366,7 @@ describe('the command', function () {
     })
   })
 
-  describe('that joins for a moment, through --bootstrap', () => {
+  describe('with a temporary node from --bootstrap', () => {
     it('asks an agent', async () => {
       assert.equal((await done('request', 'wall-clock', '--type', 'now', '--bootstrap', address)).stdout, 'noon\n')
     })
@@ -379,14 +379,14 @@ describe('the command', function () {
       assert(peers.some(({ name }) => name === 'first'))
     })
 
-    it('takes a file of addresses, and the variable', async () => {
+    it('accepts an address file and PHOENIX_BOOTSTRAP', async () => {
       await writeFile(join(folder, 'peers.txt'), `# the first\n${address}\n`)
       assert.equal((await done('request', 'watcher', '--type', 'who', '--bootstrap', 'peers.txt')).stdout, 'first\n')
       const { code } = await phoenix(['agents'], { PHOENIX_BOOTSTRAP: address }).ended
       assert.equal(code, 0)
     })
 
-    it('says where nobody answered', async () => {
+    it('names the addresses that did not answer', async () => {
       const { code, error } = await failure('peers', '--bootstrap', '/ip4/127.0.0.1/tcp/1', '--join-timeout', '500')
       assert.deepEqual([code, error.code], [1, 'ERR_BOOTSTRAP'])
       assert.match(error.message, /\/ip4\/127\.0\.0\.1\/tcp\/1/)
@@ -403,7 +403,7 @@ describe('the command', function () {
   })
 
   describe('without a mesh', () => {
-    it('says what to do where no node runs', async () => {
+    it('suggests a fix if no node is running', async () => {
       const { code, error } = await failure('peers', '--data', 'nowhere')
       assert.deepEqual([code, error.code], [1, 'ERR_STOPPED'])
       assert.match(error.message, /phoenix start/)
@@ -449,7 +449,7 @@ describe('the command', function () {
       assert.equal(origins['limits.requestTimeout'].source, 'default')
     })
 
-    it('runs while the default export of its agents does, and ends with that where it throws', async () => {
+    it("runs alongside the agents module's default export, and exits if it throws", async () => {
       const loop = `export default async (node) => {
         const agent = await node.agent('looping')
         for await (const { data } of agent.subscribe('end')) throw new Error(data)
@@ -495,7 +495,7 @@ describe('the command', function () {
       assert.match((await done('keys', 'export', 'public', '--data', 'own')).stdout, /^-----BEGIN PUBLIC KEY-----\n/)
     })
 
-    it('keeps an identity under a passphrase, which the variable gives', async () => {
+    it('encrypts the identity with PHOENIX_PASSPHRASE', async () => {
       const env = { PHOENIX_PASSPHRASE: 'correct horse battery' }
       const made = await phoenix(['keys', 'generate', '--data', 'locked', '--json'], env).ended
       assert.equal(made.code, 0, made.stderr)
@@ -513,7 +513,7 @@ describe('the command', function () {
       assert(results.every(({ value }) => value > 0))
     })
 
-    it('completes every command in a script that bash takes', async function () {
+    it('generates valid bash completion for every command', async function () {
       const { stdout } = await within(['completion', 'bash'])
       const { spawnSync } = await import('node:child_process')
       const probe = `${stdout}\nCOMP_WORDS=(phoenix sub) COMP_CWORD=1; _phoenix; echo "\${COMPREPLY[@]}"; COMP_WORDS=(phoenix send --del) COMP_CWORD=2; _phoenix; echo "\${COMPREPLY[@]}"`

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { operationsOf } from '../../src/cli/operations.ts'
 import { createNode } from '../../src/index.ts'
 
-describe('what commands ask of a node', () => {
-  it('is done though another command, that came first, was interrupted', async () => {
+describe('control operations', () => {
+  it('succeed even if an earlier command was interrupted', async () => {
     await using node = await createNode()
     await node.agent('worker', { handle: { double: ({ data }) => 2 * (data as number) } })
     const { request } = operationsOf(node)

@@ -10,13 +10,13 @@ async function taken(argument: string, json = false): Promise<{ data: unknown; s
   return { data, said: String(stderr.read() ?? '') }
 }
 
-describe('cli: the data of a message', () => {
-  it('is JSON where it parses, else text', async () => {
+describe('CLI payloads', () => {
+  it('parse as JSON and fall back to text', async () => {
     assert.deepEqual(await taken('{"from":"SEA"}'), { data: { from: 'SEA' }, said: '' })
     assert.deepEqual(await taken('[urgent] the disk is full'), { data: '[urgent] the disk is full', said: '' })
   })
 
-  it('says so where it was most likely meant as JSON', async () => {
+  it('warn about text that looks like broken JSON', async () => {
     const { data, said } = await taken('{from:SEA}')
     assert.equal(data, '{from:SEA}')
     assert.match(said, /^sent as text because it is not valid JSON: .*position 1/)

@@ -60,7 +60,7 @@ export class Phoenix {
   }
 }
 
-/** The same command line in this process: for what needs no signals, no pipes and no node. */
+/** Runs a command in process, for tests that need no signals, pipes or node. */
 export async function within(args: string[], env: NodeJS.ProcessEnv = {}): Promise<Ended> {
   const stdout = new PassThrough()
   const stderr = new PassThrough()

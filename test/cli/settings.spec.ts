@@ -6,7 +6,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { type Layer, leaves, resolveLayers } from '../../src/cli/settings/layers.ts'
 import { readSettings } from '../../src/cli/settings/settings.ts'
 
-describe('settings of the command', () => {
+describe('CLI settings', () => {
   let folder: string
   before(async () => {
     folder = await mkdtemp(join(tmpdir(), 'phoenix-settings-'))
@@ -27,7 +27,7 @@ describe('settings of the command', () => {
     return true
   }
 
-  it('lets flags beat variables, which beat the file, which beats the defaults', async () => {
+  it('prefers flags, then variables, then the file, then defaults', async () => {
     const config = await file(
       'name: file\nregion: file\nzone: file\nlimits:\n  messageBytes: 4096\n  mailbox:\n    messages: 7\n'
     )
@@ -44,7 +44,7 @@ describe('settings of the command', () => {
     assert.deepEqual(origin('dataDir'), { value: './data', source: 'default' })
   })
 
-  it('takes names with dots for what they are: peers are called by their addresses', async () => {
+  it('preserves dots in keys such as peer addresses', async () => {
     const [far, shop] = ['https://127.0.0.1:8443', 'shop@127.0.0.1']
     const token = 'sixteen-characters'
     const transports = { http2: { peers: { [far]: { region: 'us', token } } }, erlang: { peers: { [shop]: {} } } }
@@ -78,7 +78,7 @@ describe('settings of the command', () => {
     )
   })
 
-  it('takes from variables also what has no default: a list of who may connect must not be passed over', async () => {
+  it('reads variables for options without a default, such as the allow list', async () => {
     const allow = ['10.0.0.0/8', '2001:db8::/32']
     const env = {
       PHOENIX_SECURITY_CONNECTIONS_ALLOW: allow.join(),
@@ -95,7 +95,7 @@ describe('settings of the command', () => {
     )
   })
 
-  it('shows no secret, whether its name says so or it is a key itself', async () => {
+  it('redacts secrets by option name and by content', async () => {
     const swarm = `/key/swarm/psk/1.0.0/\n/base16/\n${'ab'.repeat(32)}`
     const env = { PHOENIX_PRIVATE_NETWORK: swarm, PHOENIX_PASSPHRASE: 'correct horse' }
     const { config, origins } = await readSettings({ config: await file('') }, env)
@@ -127,7 +127,7 @@ describe('settings of the command', () => {
     assert.equal(config.name, '42')
   })
 
-  it('has a variable for each key that no table of names stands before, of the type that the key has', async () => {
+  it('has a typed variable for every option outside a record', async () => {
     const config = await file('overlay: { type: tree }\n', 'tree.yaml')
     const env = {
       PHOENIX_OVERLAY: 'auto',
@@ -143,7 +143,7 @@ describe('settings of the command', () => {
     assert.equal(read.security.connections.deny.length, 2)
   })
 
-  it('takes JSON for YAML, and the file that PHOENIX_CONFIG names', async () => {
+  it('reads JSON files and PHOENIX_CONFIG', async () => {
     const path = await file('{ "name": "json", "agents": "./agents.ts" }', 'settings.json')
     const { config, agents } = await readSettings({}, { PHOENIX_CONFIG: path })
     assert.deepEqual([config.name, agents], ['json', './agents.ts'])
@@ -167,7 +167,7 @@ describe('settings of the command', () => {
     await assert.rejects(readSettings({ config: agents }, {}), refused('agents', agents, /path of a module/))
   })
 
-  it('says of each wrong setting where it comes from', async () => {
+  it('names the source of each invalid setting', async () => {
     const config = await file('debug: maybe\n', 'maybe.yaml')
     const several = readSettings({ config, listen: ['x'] }, { PHOENIX_NAME: '' })
     await assert.rejects(several, (error: MeshError) => {
@@ -183,7 +183,7 @@ describe('settings of the command', () => {
     assert.equal(origins.has('bootstrapFile'), false)
   })
 
-  it('refuses a file that is missing, broken or no map', async () => {
+  it('rejects a file that is missing, malformed or not a mapping', async () => {
     const missing = join(folder, 'missing.yaml')
     await assert.rejects(readSettings({ config: missing }, {}), refused('config', missing, /cannot be read \(ENOENT\)/))
     const broken = await file('a: [', 'broken.yaml')
@@ -192,7 +192,7 @@ describe('settings of the command', () => {
     await assert.rejects(readSettings({ config: list }, {}), refused('config', list, /must hold keys and values/))
   })
 
-  it('tells of variables that name no setting', async () => {
+  it('reports unknown variables', async () => {
     const { unknown } = await readSettings(
       { config: await file('') },
       { PHOENIX_LITSEN: 'x', PHOENIX_CONFIG: 'y', HOME: '/' }
@@ -200,7 +200,7 @@ describe('settings of the command', () => {
     assert.deepEqual(unknown, ['PHOENIX_LITSEN'])
   })
 
-  it('takes __proto__ for a key like any other', () => {
+  it('treats __proto__ as an ordinary key', () => {
     const layer: Layer = { settings: leaves(JSON.parse('{"__proto__":{"polluted":1}}')), source: () => 'file' }
     assert.throws(() => resolveLayers([layer]), /__proto__/)
     assert.equal(({} as { polluted?: number }).polluted, undefined)

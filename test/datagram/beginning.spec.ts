@@ -5,8 +5,8 @@ import type { Link } from '../../src/links/types.ts'
 import type { Draft } from '../../src/messaging/message-builder.ts'
 import { systemRng as rng } from '../../src/system/random.ts'
 
-describe('runtime/datagram: with a peer that closes its link', () => {
-  it('are begun again after a second, not with each message', async () => {
+describe('datagrams to a peer that closes its link', () => {
+  it('are renegotiated at most once a second', async () => {
     let now = 0
     const links: Link[] = []
     const to = (peer: string): Link => {

@@ -9,13 +9,13 @@ const REALTIME: RequestOptions = { type: 'echo', latency: 'realtime' }
 interface Pair extends AsyncDisposable {
   mesh: Mesh
   asker: Agent
-  /** What came, in its order. */
+  /** Received messages, in order. */
   heard: number[]
   /** How often each request was handled. */
   handled: Map<number, number>
 }
 
-/** An agent on each of two hosts, between which datagrams pass already. */
+/** Two hosts with an agent each and an open datagram path. */
 async function pair(options: Partial<MeshOptions> = {}): Promise<Pair> {
   const mesh = await createMesh({ nodes: 2, datagrams: true, ...options })
   const heard: number[] = []
@@ -35,13 +35,13 @@ async function pair(options: Partial<MeshOptions> = {}): Promise<Pair> {
   return { mesh, asker, heard, handled, [Symbol.asyncDispose]: () => mesh.stop() }
 }
 
-/** Datagrams that crossed since the line of that number. */
+/** Datagrams sent since the given trace line. */
 function crossed(mesh: Mesh, from = 0): number {
   return mesh.trace.lines.slice(from).filter((line) => line.includes(' datagram udp ')).length
 }
 
-describe('runtime/datagram: between two hosts', () => {
-  it('brings requests, replies and messages, and nothing of them over a stream', async () => {
+describe('datagrams between two hosts', () => {
+  it('carry requests, replies and messages without a stream', async () => {
     await using it = await pair()
     const from = it.mesh.trace.lines.length
     for (let i = 0; i < 20; i++) {
@@ -58,7 +58,7 @@ describe('runtime/datagram: between two hosts', () => {
     assert.deepEqual(streams, [])
   })
 
-  it('handles each request once and answers all, though datagrams are lost, doubled and overtaken', async () => {
+  it('handle and answer each request once despite loss, duplication and reordering', async () => {
     for (let seed = 1; seed <= 12; seed++) {
       await using it = await pair({ seed, latency: [1, 10], loss: 0.1, duplication: 0.1 })
       const asked = Array.from({ length: 150 }, (_, i) => i)
@@ -77,7 +77,7 @@ describe('runtime/datagram: between two hosts', () => {
     }
   })
 
-  it('acknowledges each message once, though datagrams are lost, doubled and overtaken', async () => {
+  it('acknowledge each message once despite loss, duplication and reordering', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       await using it = await pair({ seed, latency: [1, 10], loss: 0.1, duplication: 0.1 })
       const sends = Array.from({ length: 100 }, (_, i) => it.asker.send('worker', i, { latency: 'realtime' }))
@@ -90,7 +90,7 @@ describe('runtime/datagram: between two hosts', () => {
     }
   })
 
-  it('keeps messages in causal order by dropping what comes late, and counts that and what was lost', async () => {
+  it('keep causal order by dropping late messages, and count late and lost ones', async () => {
     for (let seed = 1; seed <= 8; seed++) {
       await using it = await pair({ seed, latency: [1, 10], loss: 0.05 })
       const options = { delivery: 'at-most-once', latency: 'realtime', ordering: 'causal' } as const
@@ -114,7 +114,7 @@ describe('runtime/datagram: between two hosts', () => {
     }
   })
 
-  it('brings all messages that asked for no order, however much their ways differ', async () => {
+  it('deliver all unordered messages despite jitter', async () => {
     await using it = await pair({ latency: [1, 30] })
     for (let i = 0; i < 300; i++) {
       await it.asker.send('worker', i, { delivery: 'at-most-once', latency: 'realtime' })
@@ -124,7 +124,7 @@ describe('runtime/datagram: between two hosts', () => {
     assert.equal(it.heard.length, 300)
   })
 
-  it('sends over the stream what is in causal order and follows something that is on its way there', async () => {
+  it('use the stream if a causal dependency is still in flight on it', async () => {
     await using it = await pair()
     const first = it.asker.send('worker', 1, { ordering: 'causal' })
     const second = await it.asker.send('worker', 2, {
@@ -150,12 +150,12 @@ describe('runtime/datagram: between two hosts', () => {
     assert.deepEqual(it.heard, [1, 2, 3, 4])
   })
 
-  it('brings over the stream what does not fit, either way', async () => {
+  it('use the stream for oversized requests and replies', async () => {
     await using it = await pair()
     await it.asker.request('worker', 0, REALTIME)
     await it.mesh.advance(100)
     const from = it.mesh.trace.lines.length
-    // Of bytes that no compression makes fit.
+    // Incompressible bytes.
     const random = seeded(1)
     const large = Buffer.from(Array.from({ length: 2_000 }, () => random() * 256)).toString('latin1')
     assert.equal((await it.asker.request('worker', large, REALTIME)).data, large)
@@ -164,7 +164,7 @@ describe('runtime/datagram: between two hosts', () => {
     assert.ok(crossed(it.mesh, from) > 0)
   })
 
-  it('announces no set of attributes that the receiver has no place for', async () => {
+  it('define no more attribute sets than the receiver can hold', async () => {
     await using it = await pair()
     await it.mesh.nodes[1]!.agent('any', { handle: { '*': () => 0 } })
     const ask = (type: string, length: number) =>
@@ -176,7 +176,7 @@ describe('runtime/datagram: between two hosts', () => {
     assert.equal(crossed(it.mesh, from), 0)
   })
 
-  it('tells a long queue from a dead receiver', async () => {
+  it('distinguish a long queue from a dead receiver', async () => {
     await using it = await pair()
     let handled = 0
     const receive = async (): Promise<void> => {
@@ -190,7 +190,7 @@ describe('runtime/datagram: between two hosts', () => {
     assert.deepEqual([new Set(ends), handled], [new Set(['datagram 1']), 8])
   })
 
-  it('tells the handler that nobody waits any longer', async () => {
+  it('propagate cancellation to the handler', async () => {
     await using it = await pair()
     let aborted = 0
     const wait = (_: Message, { signal }: { signal: AbortSignal }): Promise<void> =>
@@ -203,14 +203,14 @@ describe('runtime/datagram: between two hosts', () => {
     assert.equal(aborted, 1)
   })
 
-  it('brings errors back as streams do', async () => {
+  it('return errors as streams do', async () => {
     await using it = await pair()
     await assert.rejects(it.asker.request('worker', 1, { type: 'unknown', latency: 'realtime' }), {
       code: 'ERR_NO_HANDLER'
     })
   })
 
-  it('ends what waits when the peer dies', async () => {
+  it('fail pending calls when the peer dies', async () => {
     await using it = await pair()
     const asking = it.asker.request('worker', 1, { type: 'hang', latency: 'realtime', timeout: 60_000 })
     const refused = assert.rejects(asking, { code: 'ERR_LINK_CLOSED' })
@@ -219,7 +219,7 @@ describe('runtime/datagram: between two hosts', () => {
     await refused
   })
 
-  it('plays the same again from the same seed, keys included', async () => {
+  it('are deterministic for a seed, including keys', async () => {
     const play = async (): Promise<string> => {
       await using it = await pair({ seed: 9, loss: 0.05 })
       for (let i = 0; i < 10; i++) await it.asker.request('worker', i, REALTIME)

@@ -20,8 +20,8 @@ async function talking(): Promise<{ it: InterceptedPair; asker: Agent; handled: 
   return { it, asker, handled }
 }
 
-describe('runtime/datagram: with somebody in between', () => {
-  it('takes nothing that was forged, cut, changed or sent before, counts it, and goes on', async () => {
+describe('datagrams with an on-path attacker', () => {
+  it('reject and count forged, truncated, altered and replayed packets', async () => {
     const { it, asker, handled } = await talking()
     const random = seeded(3)
     const seen: Uint8Array[] = []
@@ -46,7 +46,7 @@ describe('runtime/datagram: with somebody in between', () => {
     await it.stop()
   })
 
-  it('goes over the stream once datagrams vanish, with what was under way, and comes back when they pass again', async () => {
+  it('move in-flight traffic to the stream during an outage, and recover', async () => {
     const { it, asker, handled } = await talking()
     let passed = 0
     const count = (bytes: Uint8Array, pass: (bytes: Uint8Array) => void): void => {
@@ -85,7 +85,7 @@ describe('runtime/datagram: with somebody in between', () => {
     await it.stop()
   })
 
-  it('notices that datagrams vanish also while it speaks all the time', async () => {
+  it('detect an outage while sending continuously', async () => {
     const { it, asker } = await talking()
     const heard: number[] = []
     await it.run(it.nodes[1]!.agent('listener', { receive: ({ data }) => void heard.push(data as number) }))
@@ -105,7 +105,7 @@ describe('runtime/datagram: with somebody in between', () => {
     await it.stop()
   })
 
-  it('handles a request once where only the answers vanish', async () => {
+  it('handle a request once if only replies are lost', async () => {
     const { it, asker, handled } = await talking()
     it.meddle = (bytes, pass, to) => {
       if (to.address === 'b') pass(bytes)
@@ -115,7 +115,7 @@ describe('runtime/datagram: with somebody in between', () => {
     await it.stop()
   })
 
-  it('floods nobody where datagrams seem to come from, who does not answer there', async () => {
+  it('do not flood a spoofed source address', async () => {
     const { it, asker } = await talking()
     const victim = { address: 'victim', port: 9 }
     const [flooded, received]: [number[], number[]] = [[], []]
@@ -140,7 +140,7 @@ describe('runtime/datagram: with somebody in between', () => {
     await it.stop()
   })
 
-  it('takes new keys every hour, and loses nothing by it', async () => {
+  it('rekey every hour without loss', async () => {
     const { it, asker, handled } = await talking()
     const sessions = new Set<string>()
     it.meddle = (bytes, pass) => {
@@ -157,7 +157,7 @@ describe('runtime/datagram: with somebody in between', () => {
     await it.stop()
   }).timeout(60_000)
 
-  it('finds out that a path has become narrower, and sends over the stream what is too large for it', async () => {
+  it('detect a reduced MTU and send larger messages over the stream', async () => {
     const { it, asker } = await talking()
     const sizes: number[] = []
     it.meddle = (bytes, pass) => {
@@ -166,7 +166,7 @@ describe('runtime/datagram: with somebody in between', () => {
     }
     const random = seeded(5)
     let types = 0
-    // Each type has a set of attributes that is spelled out beside the data, which nothing makes shorter.
+    // Each type adds an attribute definition to the incompressible data.
     const ask = async (length: number): Promise<void> => {
       const data = Uint8Array.from({ length }, () => random() * 256)
       const options = { ...REALTIME, type: `any-${types++}` }

@@ -6,12 +6,12 @@ import { World } from '../../src/testing/world.ts'
 
 type To = Parameters<DatagramSocket['send']>[1]
 
-/** What becomes of a datagram on its way: `pass` sends one. */
+/** Intercepts a datagram. Call `pass` to deliver one. */
 export type Interceptor = (bytes: Uint8Array, pass: (bytes: Uint8Array) => void, to: To) => void
 
 const pass: Interceptor = (bytes, pass) => pass(bytes)
 
-/** Two nodes in a world of their own, and somebody between them who has a hand on each datagram, but on no stream. */
+/** Two simulated nodes whose datagrams, but not streams, can be intercepted. */
 export class InterceptedPair {
   readonly world = new World()
   readonly nodes: Node[] = []

@@ -10,7 +10,7 @@ import { CountingClock } from '../base/counting-clock.ts'
 
 const PEER = { address: 'peer', port: 1 }
 
-/** An open path, and what leaves by it: datagrams as they are, by their numbers. */
+/** An open path that records its outgoing packets by number. */
 function path() {
   const clockwork = new CountingClock()
   const sent: Uint8Array[] = []
@@ -25,7 +25,7 @@ function path() {
   it.keys = { session: 1, age: 1, outbound: { seal }, inbound: {} } as unknown as Keys
   const probe = Uint8Array.of(0, Content.probe)
   it.arrive(0, probe, PEER)
-  // Behind the acknowledgement of the probe.
+  // Follows the probe's acknowledgement.
   const cursor = new Cursor().open(sent[0]!)
   if (cursor.byte() === 1) readAcknowledgement(cursor)
   assert.equal(cursor.byte(), Content.challenge)
@@ -44,8 +44,8 @@ function path() {
   return { it, clockwork, sent, lost, probe, acknowledge, pass }
 }
 
-describe('runtime/datagram/path', () => {
-  it('loses sight of nothing where so much comes that acknowledgements alone use up the numbers', () => {
+describe('DatagramPath', () => {
+  it('keeps tracking content when ack-only packets use up the number window', () => {
     const { it, clockwork, sent, lost, probe, acknowledge, pass } = path()
     it.send(contentsOf(Content.cancel, encodeNumber(1)))
     const first = sent.length - 1
@@ -59,14 +59,14 @@ describe('runtime/datagram/path', () => {
     assert.deepEqual(lost, [])
   })
 
-  it('goes on looking for its size after it was closed in the middle of that', () => {
+  it('resumes MTU discovery after closing during a probe', () => {
     const { it, sent, acknowledge, pass } = path()
     const large = (): number => sent.filter(({ length }) => length > 1_200).length
     it.send(contentsOf(Content.cancel, encodeNumber(1)))
     pass(5_000)
     assert.equal(it.open, false)
     assert.equal(large(), 1)
-    // It finds out whether it is open again, and it is.
+    // A successful probe reopens the path.
     assert.equal(it.takes(1), false)
     acknowledge(sent.length - 1)
     assert.ok(it.open)

@@ -5,8 +5,8 @@ import type { Association } from '../../src/datagram/association.ts'
 import { Sessions } from '../../src/datagram/sessions.ts'
 import { systemRng } from '../../src/system/random.ts'
 
-describe('runtime/datagram: sessions', () => {
-  it('leave nothing behind of an association that is over, no timer of an hour either', () => {
+describe('datagram sessions', () => {
+  it('release all state and timers when an association ends', () => {
     const timers = new Set<object>()
     const clock = {
       monotonic: () => 0,
@@ -26,7 +26,7 @@ describe('runtime/datagram: sessions', () => {
     assert.equal(ours.get(offer.session), undefined)
   })
 
-  it('of who offers again and again, and sends nothing, are two at most', () => {
+  it('are limited to two for a peer that keeps offering keys without using them', () => {
     let now = 0
     const clock = { monotonic: () => now } as unknown as Clock
     const [ours, theirs] = [new Sessions(clock, systemRng), new Sessions(clock, systemRng)]

@@ -9,7 +9,7 @@ import { World } from '../../src/testing/world.ts'
 
 const SHOP = 'shop@127.0.0.1'
 
-/** A host outside that has one agent, `till`, and announces it; what comes for others it does not have. */
+/** A foreign host that announces the agent `till` and refuses other targets. */
 class Shop implements Gateway {
   inside!: GatewayComponents
   readonly taken: unknown[] = []
@@ -66,7 +66,7 @@ interface Ground {
 }
 
 describe('a gateway', () => {
-  it('lets agents reach what is outside, by name, or by host where it was not announced', async () => {
+  it('reaches foreign agents by name, or by host if they are not announced', async () => {
     await withShop(async ({ shop, caller, node, go }) => {
       const receipt = await go(caller.send('till', 1))
       assert.deepEqual([receipt.status, receipt.transport, receipt.peer], ['delivered', 'erlang', SHOP])
@@ -85,14 +85,14 @@ describe('a gateway', () => {
     })
   })
 
-  it('ends exactly-once delivery at the border, and says so', async () => {
+  it('refuses exactly-once delivery', async () => {
     await withShop(async ({ shop, caller, go }) => {
       await assert.rejects(go(caller.send('till', 1, { delivery: 'exactly-once' })), { code: 'ERR_UNSUPPORTED' })
       assert.deepEqual(shop.taken, [])
     })
   })
 
-  it('gives a key to a host outside only where nobody inside has the name', async () => {
+  it('routes a key to a foreign host only if no mesh agent has the name', async () => {
     await withShop(async ({ shop, caller, node, go }) => {
       const keys = Array.from({ length: 8 }, (_, i) => `k${i}`)
       for (const key of keys) await go(caller.send('till', key, { key }))
@@ -104,7 +104,7 @@ describe('a gateway', () => {
     })
   })
 
-  it('lets those outside speak as agents that nobody finds', async () => {
+  it('lets external callers send through unlisted proxy agents', async () => {
     await withShop(async ({ shop, node, go }) => {
       const senders: unknown[] = []
       await go(
@@ -122,7 +122,7 @@ describe('a gateway', () => {
     })
   })
 
-  it('takes its host out of every choice when that is gone', async () => {
+  it('stops routing to a host that is down', async () => {
     await withShop(async ({ shop, caller, node, go }) => {
       shop.inside.hosts.down(SHOP)
       await assert.rejects(go(caller.send('till', 1)), { code: 'ERR_NO_RESPONDERS' })

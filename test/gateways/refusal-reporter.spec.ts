@@ -4,10 +4,10 @@ import { RefusalReporter } from '../../src/gateways/refusal-reporter.ts'
 import type { NodeEventBody } from '../../src/node/events.ts'
 import { systemClock } from '../../src/system/clock.ts'
 
-describe('who is refused at a gateway', () => {
-  it('is counted and told of, and makes no flood of events', () => {
+describe('RefusalReporter', () => {
+  it('counts every refusal and coalesces the events', () => {
     const events: NodeEventBody[] = []
-    // No second passes.
+    // The clock does not advance.
     const clock = { ...systemClock, after: () => ({ cancel: () => {} }) }
     let counted = 0
     const inside = { clock, emit: (event: NodeEventBody) => void events.push(event), refused: () => void counted++ }

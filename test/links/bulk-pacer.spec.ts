@@ -5,7 +5,7 @@ import { linkHosts, SIGN, text, WORD } from './fixtures.ts'
 const MESSAGE = 100_000
 const MESSAGES = 40
 
-describe('bulk beside control', () => {
+describe('the bulk lane', () => {
   async function ground() {
     const { time, a, b } = await linkHosts(2, { queueBytes: 8 * 2 ** 20, window: { frames: 1024, bytes: 2 ** 23 } })
     const bulk = a.to(b, 'bulk')
@@ -20,7 +20,7 @@ describe('bulk beside control', () => {
     return { time, control, fill, arrived }
   }
 
-  it('leaves in portions while the control lane is in use, and at once when it is not', async () => {
+  it('is paced only while the control lane is active', async () => {
     const { time, control, fill, arrived } = await ground()
     fill()
     await time.advance(60)

@@ -18,7 +18,7 @@ describe('credit between two ends', () => {
           let kept: number[] = []
           for (const { frames, bytes } of batches) {
             if (!sender.open) {
-              // All that came is consumed: then there is room again.
+              // Consuming everything must restore credit.
               for (const size of kept) {
                 const credit = receiver.consume(size)
                 if (credit !== undefined) sender.raise(credit)
@@ -39,7 +39,7 @@ describe('credit between two ends', () => {
     )
   })
 
-  it('gives nothing for what was never received', () => {
+  it('grants no credit for frames that were never received', () => {
     const receiver = new ReceiveCredit({ frames: 1024, bytes: 262_144 }, 1 << 16)
     for (let i = 0; i < 10_000; i++) assert.equal(receiver.consume(1_000), undefined)
     assert.equal(receiver.outstanding, 0)
@@ -47,7 +47,7 @@ describe('credit between two ends', () => {
 })
 
 describe('a receiver that consumes nothing', () => {
-  it('stops its sender at the window, says so, and lets it go on', async () => {
+  it('blocks its sender at the window, reports it, and resumes later', async () => {
     const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
@@ -90,7 +90,7 @@ describe('a receiver that consumes nothing', () => {
     assert.ok(refused > 0)
   })
 
-  it('stops one lane alone', async () => {
+  it('blocks only its own lane', async () => {
     const { time, a, b } = await linkHosts(2)
     b.consuming = false
     for (let i = 0; i < 5_000; i++) a.to(b, 'normal').send(WORD, text('x'), true)

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { Kind } from '../../protocols/framing/constants.ts'
 import { framed, hello, linkHosts, PROTOCOL, rogue, text, WORD } from './fixtures.ts'
 
-describe('an echo', () => {
-  it('tells how long the way there and back takes, whatever waits for credit', async () => {
+describe('a link ping', () => {
+  it('measures the round trip even while frames wait for credit', async () => {
     const { time, a, b } = await linkHosts(2, { window: { frames: 1024, bytes: 262_144 } }, { latency: [7, 7] })
     const link = a.to(b)
     link.send(WORD, text('first'), true)
@@ -13,7 +13,7 @@ describe('an echo', () => {
     assert.ok((await time.run(link.echo(), 60_000)) < 20)
   })
 
-  it('asked for behind what was sent is answered once that has come', async () => {
+  it('can follow queued frames and confirm their arrival', async () => {
     const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     for (let i = 0; i < 100; i++) link.send(WORD, text(String(i)), true)
@@ -21,7 +21,7 @@ describe('an echo', () => {
     assert.equal(b.received.length, 100)
   })
 
-  it('fails with its link, and costs whoever answers one that nobody asked for the stream', async () => {
+  it('fails with its link, and an unsolicited reply resets the stream', async () => {
     const { world, time, a, b } = await linkHosts(2)
     const echo = a.to(b).echo()
     a.to(b).abort(new Error('gone'))
@@ -32,7 +32,7 @@ describe('an echo', () => {
     assert.deepEqual(b.refusals(), { ERR_PROTOCOL: 1 })
   })
 
-  it('that is never answered costs the peer its stream in the end', async () => {
+  it('eventually resets the stream if it is never answered', async () => {
     const { world, time, a } = await linkHosts(2)
     const { network } = await world.place('mute')
     await network.host.start()
@@ -52,8 +52,8 @@ describe('an echo', () => {
   })
 })
 
-describe('a link whose peer has a better way now', () => {
-  it('is followed by another, and nothing that goes over that overtakes what went over the first', async () => {
+describe('a link that moves to a better connection', () => {
+  it('is not overtaken by its successor', async () => {
     const transports = ['tcp', 'quic'] as const
     for (let seed = 1; seed <= 20; seed++) {
       const { time, a, b } = await linkHosts(2, {}, { seed, transports, latency: [1, 50], loss: 0.1 })

@@ -9,7 +9,7 @@ import type { Lane, Link, LinkHandler } from '../../src/links/types.ts'
 import { type HostLocation, World, type WorldOptions } from '../../src/testing/world.ts'
 
 export const PROTOCOL = '/test/links/1.0.0'
-/** The one kind of this protocol that must cost credit, and one that must not. */
+/** The test protocol's counted and uncounted frame kinds. */
 export const WORD = 0x10
 export const SIGN = 0x11
 
@@ -30,7 +30,7 @@ export interface Received {
   bytes: number
 }
 
-/** One node's links, and what came over them. */
+/** One node's link table and the frames it received. */
 export class LinkHost implements LinkHandler {
   readonly protocol = PROTOCOL
   readonly lanes: readonly Lane[] = ['control', 'normal', 'bulk']
@@ -40,7 +40,7 @@ export class LinkHost implements LinkHandler {
   readonly events: LinkEvent[] = []
   readonly table: LinkTable
   readonly place: HostLocation
-  /** False: what comes is kept unconsumed. */
+  /** If false, received frames keep their credit. */
   consuming = true
   keptOpen = false
   patient = false
@@ -81,7 +81,7 @@ export class LinkHost implements LinkHandler {
     return this.keptOpen
   }
 
-  /** Gives back the credit of all that was kept. */
+  /** Returns the credit of all held frames. */
   consumeKept(): void {
     this.consuming = true
     for (const { link, kind, bytes } of this.received) if (kind === WORD) link.consumed(bytes)
@@ -98,7 +98,7 @@ export class LinkHost implements LinkHandler {
 
 export const text = (value: string): Uint8Array => Buffer.from(value)
 
-/** Stations a, b, … that can dial each other. */
+/** Hosts a, b, … that can dial each other. */
 export async function linkHosts(count: number, limits: Partial<LinkTableOptions['limits']> = {}, world?: WorldOptions) {
   const w = new World({ latency: [1, 1], fragmentation: 0, ...world })
   const all: LinkHost[] = []
@@ -116,7 +116,7 @@ export async function linkHosts(count: number, limits: Partial<LinkTableOptions[
 
 const HELLO: Hello = { version: 1, frames: 1024, bytes: 262_144, maxFrame: 1 << 20, formats: ['messagepack'] }
 
-/** Frames as bytes, one behind the other. */
+/** Encodes and concatenates frames. */
 export function framed(...frames: [kind: number, body: Uint8Array][]): Uint8Array {
   const writer = new FrameWriter(1 << 16)
   for (const [kind, body] of frames) {
@@ -132,7 +132,7 @@ export const hello = (over: Partial<Hello> = {}): [number, Uint8Array] => [
   encodeHello({ ...HELLO, ...over })
 ]
 
-/** A peer that speaks whatever it likes to `to`. */
+/** A peer that writes raw bytes to `to`. */
 export interface Rogue {
   channel: Channel
   frames: { kind: number; body: Uint8Array }[]

@@ -3,7 +3,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import { linkHosts, PROTOCOL, SIGN, text, WORD } from './fixtures.ts'
 
 describe('opening and closing links', () => {
-  it('closes what is idle, and opens it again when it is needed', async () => {
+  it('closes an idle link and reopens it on demand', async () => {
     const { time, a, b } = await linkHosts(2, { idleTimeout: 5_000 })
     const first = a.to(b)
     first.send(WORD, text('one'), true)
@@ -22,7 +22,7 @@ describe('opening and closing links', () => {
     assert.deepEqual(b.texts, ['one', 'two'])
   })
 
-  it('keeps an idle link over which something is expected', async () => {
+  it('keeps an idle link open while a reply is outstanding', async () => {
     const { time, a, b } = await linkHosts(2, { idleTimeout: 5_000 })
     a.keptOpen = true
     const link = a.to(b)
@@ -31,7 +31,7 @@ describe('opening and closing links', () => {
     assert.equal(link.closed, false)
   })
 
-  it('waits longer and longer for a peer that cannot be reached, with jitter, and reaches it at last', async () => {
+  it('backs off with jitter until an unreachable peer returns', async () => {
     const { world, time, a, b } = await linkHosts(2, {}, { timeout: 100 })
     world.cut('a', 'b')
     const delays: number[] = []
@@ -53,7 +53,7 @@ describe('opening and closing links', () => {
     assert.deepEqual(b.texts, ['at last'])
   })
 
-  it('tries a patient one for as long as a handshake may take, and sends what has waited', async () => {
+  it('retries a patient link until the handshake timeout and sends its queue', async () => {
     const { world, time, a, b } = await linkHosts(2, {}, { timeout: 100 })
     a.patient = true
     world.cut('a', 'b')
@@ -90,7 +90,7 @@ describe('opening and closing links', () => {
     assert.ok(longest <= 202, `${longest}`)
   })
 
-  it('waits no longer for a peer that it hears is reachable', async () => {
+  it('ends the backoff when the peer becomes reachable', async () => {
     const { world, time, a, b } = await linkHosts(2, {}, { timeout: 100 })
     world.cut('a', 'b')
     const lanes = ['normal', 'bulk'] as const
@@ -109,7 +109,7 @@ describe('opening and closing links', () => {
     assert.ok(waiting.every(({ closed }) => !closed))
   })
 
-  it('gives up a stream that does not open, within the handshake’s time', async () => {
+  it('times out a stream that does not open', async () => {
     const { time, a, b } = await linkHosts(2, { handshakeTimeout: 1_000 })
     const { host } = a.place.network
     host.open = (_peer, _protocol, options) =>
@@ -122,7 +122,7 @@ describe('opening and closing links', () => {
     assert.equal(link.unsent, 1)
   })
 
-  it('gives up a peer that takes the stream and says nothing', async () => {
+  it('times out a peer that sends no hello', async () => {
     const { world, time, a } = await linkHosts(1, { handshakeTimeout: 2_000 })
     const { host } = (await world.place('mute')).network
     await host.start()
@@ -139,7 +139,7 @@ describe('opening and closing links', () => {
     assert.equal((a.closed_[0]!.error as { code?: string }).code, 'ERR_LIMIT')
   })
 
-  it('tells both ends when the connection goes, and starts anew', async () => {
+  it('notifies both ends of a lost connection, and reconnects', async () => {
     const { world, time, a, b } = await linkHosts(2, {}, { timeout: 1_000 })
     const link = a.to(b)
     link.send(WORD, text('one'), true)
@@ -155,7 +155,7 @@ describe('opening and closing links', () => {
     assert.deepEqual(b.texts, ['one', 'two'])
   })
 
-  it('opens nothing once it is stopped, and takes nothing', async () => {
+  it('neither opens nor accepts links after stop', async () => {
     const { time, a, b } = await linkHosts(2)
     a.to(b).send(WORD, text('one'), true)
     await time.advance(50)
@@ -167,7 +167,7 @@ describe('opening and closing links', () => {
     assert.deepEqual([...a.table.all()], [])
   })
 
-  it('has no link for a protocol that nobody registered', async () => {
+  it('rejects an unregistered protocol', async () => {
     const { a, b } = await linkHosts(2)
     assert.throws(() => a.table.to(b.peer, '/unknown/1.0.0', 'normal'), { code: 'ERR_UNSUPPORTED' })
   })

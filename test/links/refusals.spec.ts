@@ -4,7 +4,7 @@ import { COUNTED, Kind } from '../../protocols/framing/constants.ts'
 import { encodeCredit } from '../../protocols/framing/messages.ts'
 import { framed, hello, linkHosts, type Rogue, rogue, SIGN, text, WORD } from './fixtures.ts'
 
-/** What a peer that writes these bytes finds. */
+/** The outcome for a peer that writes these bytes. */
 async function offend(bytes: readonly Uint8Array[], wait = 100) {
   const ground = await linkHosts(2)
   const { world, time, a, b } = ground
@@ -16,7 +16,7 @@ async function offend(bytes: readonly Uint8Array[], wait = 100) {
 
 const LONG_FRAME = Uint8Array.of(0xff, 0xff, 0xff, 0x7f, WORD)
 
-describe('what a peer does wrong', () => {
+describe('link protocol violations', () => {
   const offences: Record<string, { bytes: Uint8Array[]; code: string }> = {
     'a message before the hello': { bytes: [framed([WORD | COUNTED, text('x')])], code: 'ERR_PROTOCOL' },
     'credit before the hello': { bytes: [framed([Kind.credit, Uint8Array.of(1, 1)])], code: 'ERR_PROTOCOL' },
@@ -32,7 +32,7 @@ describe('what a peer does wrong', () => {
     'a length that does not end': { bytes: [framed(hello()), new Uint8Array(8).fill(0xff)], code: 'ERR_MALFORMED' }
   }
   for (const [name, { bytes, code }] of Object.entries(offences)) {
-    it(`${name} costs it the stream, is counted (${code}), and nothing else`, async () => {
+    it(`${name} resets only that stream and is counted as ${code}`, async () => {
       const { time, a, b, peer } = await offend(bytes)
       assert.equal(peer.ended, 'ERR_LINK_CLOSED')
       assert.deepEqual(b.refusals(), { [code]: 1 })
@@ -47,7 +47,7 @@ describe('what a peer does wrong', () => {
     })
   }
 
-  it('sending beyond its credit costs it the stream once the window and a batch are full', async () => {
+  it('exceeding the credit by more than a batch resets the stream', async () => {
     const { time, b, a, world } = await linkHosts(2)
     b.consuming = false
     const peer = await rogue(world, a.place, b)
@@ -59,7 +59,7 @@ describe('what a peer does wrong', () => {
     assert.equal(b.received.length, 2_048)
   })
 
-  it('what its protocol calls garbage costs it the stream too', async () => {
+  it('a frame that the protocol rejects resets the stream', async () => {
     const { world, time, a, b } = await linkHosts(2)
     b.frame = () => {
       throw new RangeError('a mistake of ours')
@@ -70,7 +70,7 @@ describe('what a peer does wrong', () => {
     assert.equal(peer.ended, 'ERR_LINK_CLOSED')
   })
 
-  it('more streams than it may have are reset, and the others stay', async () => {
+  it('streams over the limit are reset and the others stay open', async () => {
     const { world, time, a, b } = await linkHosts(2)
     const peers: Rogue[] = []
     for (let i = 0; i < 6; i++) peers.push(await rogue(world, a.place, b))
@@ -85,7 +85,7 @@ describe('what a peer does wrong', () => {
     assert.equal((await rogue(world, a.place, b)).ended, undefined)
   })
 
-  it('a hello that does not come costs it the stream after the handshake’s time, even byte by byte', async () => {
+  it('a missing or trickled hello times out', async () => {
     const { world, time, a, b } = await linkHosts(2)
     const [silent, slow] = [await rogue(world, a.place, b), await rogue(world, a.place, b, 'bulk')]
     const bytes = framed(hello())
@@ -98,7 +98,7 @@ describe('what a peer does wrong', () => {
     assert.deepEqual(b.refusals(), { ERR_LIMIT: 2 })
   })
 
-  it('a frame that stays unfinished costs it the stream after the read deadline', async () => {
+  it('an incomplete frame times out', async () => {
     const { time, b, peer } = await offend([framed(hello()), Uint8Array.of(0x80, 0x01, WORD | COUNTED)])
     await time.advance(29_000)
     assert.equal(peer.ended, undefined)
@@ -107,7 +107,7 @@ describe('what a peer does wrong', () => {
     assert.deepEqual(b.refusals(), { ERR_LIMIT: 1 })
   })
 
-  it('what came while the node itself stood still is read before anybody is late', async () => {
+  it('data that arrived during a local stall is read before deadlines are checked', async () => {
     const frame = framed([WORD | COUNTED, text('0123456789')])
     const { time, b, peer } = await offend([framed(hello()), frame.subarray(0, 5)])
     await time.advance(1_000)
@@ -121,7 +121,7 @@ describe('what a peer does wrong', () => {
     assert.deepEqual(b.texts, ['0123456789'])
   })
 
-  it('replies that it does not read cost it the stream after the read deadline, those that it reads slowly do not', async () => {
+  it('unread replies time out, but slowly read replies do not', async () => {
     const { world, time, a, b } = await linkHosts(2)
     const credits = (frames: number): Uint8Array => framed([Kind.credit, encodeCredit({ frames, bytes: 1 << 30 })])
     const [deaf, slow] = [await rogue(world, a.place, b), await rogue(world, a.place, b, 'bulk')]
@@ -136,7 +136,7 @@ describe('what a peer does wrong', () => {
     assert.deepEqual(b.refusals(), { ERR_LIMIT: 1 })
   })
 
-  it('a busy stream whose chunks end inside frames is no unfinished frame', async () => {
+  it('a busy stream whose chunks end mid-frame does not time out', async () => {
     const { time, b, peer } = await offend([framed(hello())])
     const frame = framed([WORD | COUNTED, text('0123456789')])
     peer.channel.write(frame.subarray(0, 5))
@@ -148,7 +148,7 @@ describe('what a peer does wrong', () => {
     assert.equal(b.received.length, 80)
   })
 
-  it('whatever it writes resets its stream at most, and leaves the node whole', async () => {
+  it('arbitrary input at most resets the stream', async () => {
     const piece = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc.constant(framed(hello())),

@@ -4,12 +4,12 @@ import { linkHosts, SIGN, text, WORD } from './fixtures.ts'
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Data segments that crossed from a since line `since`. */
+/** Data segments that host a sent since trace line `since`. */
 const written = (lines: readonly string[], since: number): number =>
   lines.slice(since).filter((line) => / a\S* .*\bdata\b/.test(line)).length
 
 describe('sending over links', () => {
-  it('keeps what is sent before the stream is open, and its order', async () => {
+  it('queues frames in order until the stream opens', async () => {
     const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     for (const word of ['one', 'two', 'three']) assert.equal(link.send(WORD, text(word), true), true)
@@ -40,7 +40,7 @@ describe('sending over links', () => {
     assert.ok(written(world.trace.lines, before) <= 3)
   })
 
-  it('batches what follows within a turn, and sends it at its end', async () => {
+  it('batches later frames until the end of the event loop iteration', async () => {
     const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     link.send(WORD, text('open'), true)
@@ -54,7 +54,7 @@ describe('sending over links', () => {
     assert.equal(link.queued, 0)
   })
 
-  it('carries 16 MiB in one message, and the other lanes past it', async () => {
+  it('carries a 16 MiB message without blocking other lanes', async () => {
     const { time, a, b } = await linkHosts(2, {}, { bandwidth: 10_000_000 })
     const bulk = a.to(b, 'bulk')
     bulk.send(WORD, new Uint8Array(16 * 2 ** 20), true)
@@ -70,7 +70,7 @@ describe('sending over links', () => {
     assert.throws(() => bulk.send(WORD, new Uint8Array(17 * 2 ** 20), true), { code: 'ERR_MESSAGE_TOO_LARGE' })
   })
 
-  it('sends an acknowledgement that came in the midst of a large frame right behind it', async () => {
+  it('sends an ack queued during a large frame right after that frame', async () => {
     const { time, a, b } = await linkHosts(2, { queueBytes: 1 << 24 })
     const link = a.to(b)
     link.send(WORD, text('open'), true)
@@ -82,7 +82,7 @@ describe('sending over links', () => {
     assert.deepEqual(b.texts, ['open', '', 'ack'])
   })
 
-  it('lets frames that cost nothing pass what waits for credit', async () => {
+  it('lets uncounted frames overtake frames that wait for credit', async () => {
     const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
@@ -100,7 +100,7 @@ describe('sending over links', () => {
     assert.equal(b.texts.at(-1), 'in its place')
   })
 
-  it('gathers what comes while nothing can leave, one message a turn, into few batches', async () => {
+  it('merges messages into few batches while stalled', async () => {
     const { world, time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
@@ -123,7 +123,7 @@ describe('sending over links', () => {
     assert.ok(written(world.trace.lines, before) <= 5, `${written(world.trace.lines, before)} writes`)
   })
 
-  it('refuses what passes its queue, but always takes one more while it is writable', async () => {
+  it('rejects frames over the queue limit, but accepts any frame while writable', async () => {
     const { time, a, b } = await linkHosts(2, { queueBytes: 100_000 })
     b.consuming = false
     const link = a.to(b)
@@ -144,7 +144,7 @@ describe('sending over links', () => {
     assert.throws(() => link.send(WORD, text('x'), true), { code: 'ERR_QUEUE_FULL' })
   })
 
-  it('takes what is sent in turn by whoever waits for room, however small its queue', async () => {
+  it('accepts all frames from a sender that awaits drain, even with a small queue', async () => {
     const { time, a, b } = await linkHosts(2, { queueBytes: 1_000 })
     b.consuming = false
     const link = a.to(b)
@@ -159,7 +159,7 @@ describe('sending over links', () => {
     await time.run(sending, 10_000)
   })
 
-  it('gives the memory of a large frame back when it has left', async () => {
+  it("releases a large frame's memory after sending", async () => {
     const { time, a, b } = await linkHosts(2)
     const link = a.to(b)
     const body = Buffer.alloc(300_000, 'x')
@@ -176,7 +176,7 @@ describe('sending over links', () => {
     )
   })
 
-  it('never throws for a frame that ends something: a peer that reads nothing loses the stream instead', async () => {
+  it('resets the stream instead of throwing when uncounted frames pile up', async () => {
     const { time, a, b } = await linkHosts(2, { queueBytes: 10_000 })
     b.consuming = false
     const link = a.to(b)
@@ -214,7 +214,7 @@ describe('sending over links', () => {
     )
   })
 
-  it('says what it could not send', async () => {
+  it('reports unsent frames', async () => {
     const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)
@@ -225,7 +225,7 @@ describe('sending over links', () => {
     assert.ok(link.unsent > 0)
   })
 
-  it('rejects those who wait when it closes', async () => {
+  it('rejects waiting senders on close', async () => {
     const { time, a, b } = await linkHosts(2)
     b.consuming = false
     const link = a.to(b)

@@ -4,7 +4,7 @@ import { TrafficCounters } from '../../src/links/traffic.ts'
 describe('the traffic of links', () => {
   const link = { carrier: 'tcp', lane: 'normal', carried: 10, received: 1 } as const
 
-  it('is that of all which are open and all which were, by what carried it and by lane', () => {
+  it('totals open and closed links by transport and lane', () => {
     const traffic = new TrafficCounters()
     traffic.closed(link)
     traffic.closed({ ...link, carrier: 'quic' })
@@ -15,7 +15,7 @@ describe('the traffic of links', () => {
       { transport: 'tcp', lane: 'bulk', sent: 10, received: 1 }
     ]
     assert.deepEqual([...traffic.with(open)], expected)
-    // Whoever looks changes nothing.
+    // Reading the totals does not change them.
     assert.deepEqual([...traffic.with(open)], expected)
   })
 })

@@ -7,7 +7,7 @@ const over = (from: LinkHost, to: LinkHost, transport?: 'tcp' | 'quic' | 'relay'
   from.table.to(to.peer, PROTOCOL, 'normal', transport)
 
 describe('links and the transports under them', () => {
-  it('are one for each transport asked for, beside the one without', async () => {
+  it('are separate for each requested transport and the default', async () => {
     const { time, a, b } = await linkHosts(2, {}, { transports: ['tcp', 'quic'] })
     const links = [over(a, b), over(a, b, 'quic'), over(a, b, 'tcp')]
     assert.equal(new Set(links).size, 3)
@@ -21,21 +21,21 @@ describe('links and the transports under them', () => {
     )
   })
 
-  it('fail alone where their transport cannot be had', async () => {
+  it('fail independently if their transport is unavailable', async () => {
     const { time, a, b } = await linkHosts(2, {}, { transports: ['tcp'] })
     over(a, b, 'quic').send(WORD, text('lost'), true)
     over(a, b).send(WORD, text('there'), true)
     await time.advance(200)
     assert.deepEqual(b.texts, ['there'])
     assert.equal((a.closed_[0]!.error as { code?: string }).code, 'ERR_PEER_UNREACHABLE')
-    // Nor does it keep others waiting that are opened later.
+    // The failure does not delay links opened later.
     a.table.moved(b.peer)
     over(a, b).send(WORD, text('again'), true)
     await time.advance(200)
     assert.deepEqual(b.texts, ['there', 'again'])
   })
 
-  it('go over to a better connection behind what is under way, of which nothing is lost', async () => {
+  it('move to a better connection without losing in-flight frames', async () => {
     const { time, a, b } = await linkHosts(2)
     const former = over(a, b)
     for (let i = 0; i < 50; i++) former.send(WORD, text(String(i)), true)
@@ -57,7 +57,7 @@ describe('links and the transports under them', () => {
     assert.deepEqual([former.closed, next.closed, a.closed_[0]?.error], [true, false, undefined])
   })
 
-  it('keep the connection in use while answers are expected over a link that another takes the place of', async () => {
+  it('keep the connection in use while a replaced link awaits replies', async () => {
     const { time, a, b } = await linkHosts(2)
     over(a, b).send(WORD, text('question'), true)
     await time.advance(100)
@@ -66,7 +66,7 @@ describe('links and the transports under them', () => {
     assert.equal(a.table.usedAt(b.peer), Number.POSITIVE_INFINITY)
   })
 
-  it('keep the order of what is said over them, however often and whenever another takes their place', async () => {
+  it('preserve order across any number of replacements', async () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = seeded(seed)
       const transports = ['relay', 'tcp', 'quic'] as const
@@ -92,7 +92,7 @@ describe('links and the transports under them', () => {
     }
   })
 
-  it('wait as long as it takes for a receiver that is slow, and not for a way that is silent', async () => {
+  it('wait for a slow receiver but not for a silent path', async () => {
     const { world, time, a, b } = await linkHosts(2, {}, { transports: ['tcp', 'quic'] })
     const numbers = Array.from({ length: 3_000 }, (_, i) => String(i))
     b.consuming = false

@@ -9,7 +9,7 @@ import { GossipBroadcast, gossip } from '../../src/network/broadcast.ts'
 import { defaultHostLimits } from '../../src/network/limits.ts'
 import { LOOPBACK, Loopback, until } from './loopback.ts'
 
-/** A host that connects with nobody by itself. */
+/** A host that does not dial on its own. */
 function gossiping() {
   return createLibp2p({
     addresses: { listen: LOOPBACK },
@@ -24,7 +24,7 @@ describe('broadcast over gossipsub', () => {
   const loopback = new Loopback()
   after(() => loopback.stop())
 
-  it('reaches each of five that joined, once for each message, and nobody who left', async () => {
+  it('delivers each message once to five subscribers, and not to those that left', async () => {
     const nodes = await loopback.startMany(5)
     const got = nodes.map(() => [] as string[])
     nodes.forEach(({ broadcast }, index) => {
@@ -35,7 +35,7 @@ describe('broadcast over gossipsub', () => {
       if (index < 4) broadcast.join('news')
       broadcast.join('other')
     })
-    // All hang on the first node, which forwards.
+    // All nodes connect to the first, which forwards.
     const [hub, first] = nodes
     await until(
       () => hub!.broadcast.subscribers('news').length === 3 && hub!.broadcast.subscribers('other').length === 4
@@ -56,7 +56,7 @@ describe('broadcast over gossipsub', () => {
     assert.equal(got[3]!.length, sent.length)
   })
 
-  it('counts the connections that a message has come over', async () => {
+  it('counts hops', async () => {
     const line = await Promise.all(Array.from({ length: 3 }, () => gossiping()))
     const broadcasts = line.map(
       (libp2p) =>
@@ -87,7 +87,7 @@ describe('broadcast over gossipsub', () => {
     await Promise.all(line.map((libp2p) => libp2p.stop()))
   })
 
-  it('takes no message that is too large, or empty', async () => {
+  it('rejects empty and oversized messages', async () => {
     const node = await loopback.start()
     for (const size of [0, 2 ** 20 + 1]) {
       await assert.rejects(node.broadcast.publish('news', new Uint8Array(size)), { code: 'ERR_MESSAGE_TOO_LARGE' })

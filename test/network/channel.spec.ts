@@ -34,8 +34,8 @@ describe('a channel over libp2p', () => {
     await near.channel.close()
   })
 
-  it('keeps what came before the owner set its callbacks, the end included', async () => {
-    // The end may come before, while or after the protocol is agreed: many turns, so that each happens.
+  it('keeps data and a close that arrive before the callbacks are set', async () => {
+    // Repeat so that the close arrives before, during and after protocol negotiation.
     for (let turn = 0; turn < 20; turn++) {
       const id = protocol()
       b.host.handle(id, (channel) => {
@@ -53,14 +53,14 @@ describe('a channel over libp2p', () => {
     }
   })
 
-  it('stalls the sender while the reader pauses, holds no more than its bound, and goes on', async () => {
+  it('applies backpressure with bounded memory while the reader is paused', async () => {
     const [near, far] = await connect(a, b, protocol())
     far.channel.pause()
     let written = 0
     while (near.channel.write(new Uint8Array(32 * 1024))) written += 32 * 1024
     written += 32 * 1024
     await new Promise((resolve) => setTimeout(resolve, 300))
-    // Each side's socket and the stream's window are all that can be under way: the window is the bound.
+    // In-flight data is limited to the socket buffers and the stream window.
     for (let turns = 0; turns < 200 && near.drains > 0; turns++) {
       near.drains = 0
       while (near.channel.write(new Uint8Array(32 * 1024))) written += 32 * 1024
@@ -76,7 +76,7 @@ describe('a channel over libp2p', () => {
     await near.channel.close()
   })
 
-  it('loses nothing to many pauses', async () => {
+  it('loses no data across many pauses', async () => {
     const [near, far] = await connect(a, b, protocol())
     const total = 3_000_000
     let sum = 0
@@ -109,7 +109,7 @@ describe('a channel over libp2p', () => {
     await near.channel.close()
   })
 
-  it('tells both ends once and without an error that it was closed in good order', async () => {
+  it('reports a graceful close once at each end', async () => {
     const [near, far] = await connect(a, b, protocol())
     near.channel.write(new Uint8Array(10))
     await near.channel.close()
@@ -119,7 +119,7 @@ describe('a channel over libp2p', () => {
     assert.deepEqual([near.closes, far.closes, far.bytes], [[undefined], [undefined], 10])
   })
 
-  it('hands out everything that was read before a paused end is told that the peer has closed', async () => {
+  it('delivers all data to a paused reader before reporting the close', async () => {
     const [near, far] = await connect(a, b, protocol())
     far.channel.pause()
     near.channel.write(new Uint8Array(100_000))
@@ -132,7 +132,7 @@ describe('a channel over libp2p', () => {
     assert.deepEqual([far.closes, far.bytes], [[undefined], 100_000])
   })
 
-  it('gives the peer of an abort an error, and the one that aborts its own', async () => {
+  it('reports an abort as an error at both ends', async () => {
     const [near, far] = await connect(a, b, protocol())
     const mine = new MeshError('ERR_PROTOCOL', 'nonsense')
     near.channel.abort(mine)
@@ -141,7 +141,7 @@ describe('a channel over libp2p', () => {
     assert.equal((far.closes[0] as MeshError).code, 'ERR_LINK_CLOSED')
   })
 
-  it('is lost with an error when the connection goes', async () => {
+  it('fails when the connection is lost', async () => {
     const [near, far] = await connect(a, b, protocol())
     for (const connection of b.libp2p.getConnections(a.peerId)) connection.abort(new Error('cable cut'))
     await until(() => near.closes.length > 0 && far.closes.length > 0)
@@ -152,7 +152,7 @@ describe('a channel over libp2p', () => {
     assert.equal(near.channel.write(new Uint8Array(1)), true, 'a write after the end is no error of its own')
   })
 
-  it('is lost with an error too when the connection went while the protocol was agreed, its last bytes handed out', async () => {
+  it('delivers its last bytes and fails if the connection was lost during negotiation', async () => {
     const id = protocol()
     await b.libp2p.handle(id, (stream) => void stream.send(Uint8Array.of(1, 2, 3)))
     const connection = await a.libp2p.dial(b.libp2p.getMultiaddrs())

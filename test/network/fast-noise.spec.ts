@@ -25,9 +25,9 @@ function cut(bytes: Uint8Array, lengths: number[]): Uint8Array[] {
   return [...pieces, bytes.subarray(at)]
 }
 
-describe('libp2p: Noise at less cost', () => {
+describe('fastNoise', () => {
   for (const size of [0, 1, 150, 495, 511, 512, 1_200, 16_384, 16_385, 65_519]) {
-    it(`seals ${size} bytes as Noise does, and opens what Noise sealed`, () => {
+    it(`interoperates with the default cipher for ${size} bytes`, () => {
       const plain = randomBytes(size)
       for (const ad of associated) {
         const list = new Uint8ArrayList(...cut(plain, [12, 1])) as unknown as Uint8Array
@@ -45,7 +45,7 @@ describe('libp2p: Noise at less cost', () => {
     })
   }
 
-  it('cuts messages out of whatever chunks they come in, and lets go of the chunks', () => {
+  it('parses messages from any chunking and releases the chunks', () => {
     const message = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc.integer({ min: 8_000, max: 30_000 }).map((size): Uint8Array => randomBytes(size))
@@ -74,7 +74,7 @@ describe('libp2p: Noise at less cost', () => {
     )
   })
 
-  it('reads the connections of the Noise that is installed', async () => {
+  it("recognises the installed Noise version's connections", async () => {
     const { prototype } = NoiseReader
     const { decode } = prototype
     let chunks = 0
@@ -97,7 +97,7 @@ describe('libp2p: Noise at less cost', () => {
     }
   })
 
-  it('takes over what came behind the handshake and is no whole message', () => {
+  it('takes over a partial message that followed the handshake', () => {
     const wire = Uint8Array.from([0, 3, 1, 2, 3])
     const connection = {
       decoder: { decode: () => [], buffer: new Uint8ArrayList(wire.subarray(0, 3)) } as {
@@ -114,7 +114,7 @@ describe('libp2p: Noise at less cost', () => {
     )
   })
 
-  it('leaves connections of other makes alone', () => {
+  it('leaves other connection types unchanged', () => {
     assert.equal(fastReader({} as MessageStream), false)
   })
 })

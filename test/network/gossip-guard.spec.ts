@@ -5,8 +5,8 @@ import { weightOf } from '../../src/network/gossip-guard.ts'
 const control = { ihave: [], iwant: [], graft: [], prune: [], idontwant: [] }
 const weigh = (rpc: Partial<RPC>): number => weightOf(RPC.encode({ subscriptions: [], messages: [], ...rpc }))
 
-describe('the weight of an RPC of gossipsub', () => {
-  it('is by messages, however long they are, and by the length of the rest', () => {
+describe('the weight of a gossipsub RPC', () => {
+  it('counts messages by number and control data by size', () => {
     const message = { topic: 'ticks', data: new Uint8Array(100_000) }
     const messageIDs = Array.from({ length: 5_000 }, () => new Uint8Array(16))
     assert.equal(weigh({}), 1)
@@ -18,9 +18,9 @@ describe('the weight of an RPC of gossipsub', () => {
     )
   })
 
-  it('is that of its length where it cannot be read', () => {
+  it('depends on its size if it is malformed', () => {
     assert.equal(weightOf(new Uint8Array(2_560).fill(0xff)), 11)
-    // A message that is longer than all of it hides nothing.
+    // An oversized length prefix must not lower the weight.
     assert(weightOf(Uint8Array.of(0x12, 0xff, 0xff, 0x7f, 0, 0)) >= 1)
   })
 })

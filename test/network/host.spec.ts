@@ -49,7 +49,7 @@ describe('a host over libp2p', () => {
     })
   }
 
-  it('dials an address, tells of the connection and of its end', async () => {
+  it('dials an address and reports the connect and disconnect', async () => {
     const events: string[] = []
     b.host.onConnect = (peer) => events.push(`+${peer}`)
     b.host.onDisconnect = (peer) => events.push(`-${peer}`)
@@ -62,7 +62,7 @@ describe('a host over libp2p', () => {
     assert.equal(b.host.transportTo(a.host.peer), undefined)
   })
 
-  it('dials by PeerId what it learned, once for many that ask', async () => {
+  it('dials a learned PeerId once for concurrent callers', async () => {
     const c = await loopback.start()
     b.host.learn(c.host.peer, ['nonsense', ...c.host.addresses()])
     c.host.handle('/many', (channel) => void record(channel))
@@ -71,7 +71,7 @@ describe('a host over libp2p', () => {
     for (const channel of channels) channel.abort(new Error('done'))
   })
 
-  it('maps what cannot be reached or is not spoken to codes of its own', async () => {
+  it('maps unreachable peers and unsupported protocols to error codes', async () => {
     await b.host.dial(a.host.addresses()[0]!)
     await assert.rejects(b.host.open(a.host.peer, '/unknown'), { code: 'ERR_UNSUPPORTED' })
     const { peer } = await loadIdentity()
@@ -85,10 +85,10 @@ describe('a host over libp2p', () => {
     assert.equal(b.host.transportTo('nobody'), undefined)
   })
 
-  it('reaches by an address whom somebody else looks for without one, and so does that one', async () => {
+  it('lets a dial by address complete a concurrent lookup of the same peer', async () => {
     const [c, d] = [await loopback.start(), await loopback.start()]
     d.host.handle('/sought', (channel) => void record(channel))
-    // c knows nobody: what it looks for there is nobody to ask.
+    // c has no peers, so its lookup cannot succeed.
     const opening = c.host.open(d.host.peer, '/sought')
     assert.equal(await c.host.dial(d.host.addresses()[0]!), d.host.peer)
     const channel = await opening
@@ -96,7 +96,7 @@ describe('a host over libp2p', () => {
     await assert.rejects(b.host.open((await loadIdentity()).peer, '/sought'), { code: 'ERR_PEER_UNREACHABLE' })
   })
 
-  it('stops waiting when the caller does, while the dial goes on for others', async () => {
+  it("aborts one caller's wait without cancelling a shared dial", async () => {
     const silent = createServer(() => {}).listen(0, '127.0.0.1')
     await new Promise((resolve) => silent.once('listening', resolve))
     const { peer } = await loadIdentity()
@@ -117,7 +117,7 @@ describe('a host over libp2p', () => {
     assert.throws(() => a.host.handle('/once', () => {}), { code: 'ERR_ALREADY_REGISTERED' })
   })
 
-  it('survives a handler that throws: it costs the stream', async () => {
+  it('resets the stream if its handler throws', async () => {
     a.host.handle('/throws', () => {
       throw new Error('handler')
     })
@@ -128,7 +128,7 @@ describe('a host over libp2p', () => {
     assert.equal(b.host.isConnected(a.host.peer), true)
   })
 
-  it('signs what others verify with its PeerId alone', async () => {
+  it('makes signatures that verify against its PeerId', async () => {
     const bytes = new TextEncoder().encode('said')
     const signature = await a.host.sign(bytes)
     assert.equal(await b.host.verify(a.host.peer, bytes, signature), true)
@@ -138,7 +138,7 @@ describe('a host over libp2p', () => {
     assert.equal(await b.host.verify('nobody', bytes, signature), false)
   })
 
-  it('stops twice, with channels open, and tells their owners', async () => {
+  it('can be stopped twice and closes open channels', async () => {
     const c = await loopback.start()
     const [near] = await connect(a, c, '/stopping')
     await Promise.all([c.host.stop(), c.host.stop()])

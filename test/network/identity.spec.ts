@@ -25,7 +25,7 @@ describe('the identity', () => {
     assert.notEqual((await loadIdentity()).peer, (await loadIdentity()).peer)
   })
 
-  it('is made once, kept for the owner alone, and found again', async () => {
+  it('is created once with owner-only access, and reloaded', async () => {
     const nested = join(dir, 'deep', 'data')
     const first = await loadIdentity(nested)
     assert.equal((await stat(join(nested, IDENTITY_FILE))).mode & 0o777, 0o600)
@@ -33,7 +33,7 @@ describe('the identity', () => {
     assert.equal((await loadIdentity(nested)).peer, first.peer)
   })
 
-  it('is one for processes that start at once', async () => {
+  it('is the same for processes that start concurrently', async () => {
     const all = await Promise.all(Array.from({ length: 8 }, () => loadIdentity(dir)))
     assert.equal(new Set(all.map(({ peer }) => peer)).size, 1)
     assert.deepEqual(await readdir(dir), [IDENTITY_FILE])
@@ -45,7 +45,7 @@ describe('the identity', () => {
     assert.equal((await stat(file())).size, 0, 'and leaves it as it is')
   })
 
-  it('refuses a corrupt one, cut short or of nonsense', async () => {
+  it('refuses a truncated or corrupt file', async () => {
     const key = privateKeyToProtobuf(await generateKeyPair('Ed25519'))
     for (const bytes of [key.subarray(0, 30), Buffer.from('nonsense'), Buffer.alloc(5_000, 1)]) {
       await writeFile(file(), bytes, { mode: 0o600 })
@@ -68,7 +68,7 @@ describe('the identity', () => {
     await assert.rejects(loadIdentity(dir), refused(/not Ed25519/))
   })
 
-  it('refuses a key that others can read, and says how to mend it', async () => {
+  it('refuses a key that others can read, and suggests the fix', async () => {
     await loadIdentity(dir)
     await chmod(file(), 0o640)
     await assert.rejects(loadIdentity(dir), refused(/has mode 640.*chmod 600 /))
@@ -94,7 +94,7 @@ describe('the identity', () => {
       assert.deepEqual(new Uint8Array(key.subarray(-32)), privateKey.publicKey.raw)
     })
 
-    it('takes over a key that is not encrypted yet', async () => {
+    it('encrypts an existing plain key', async () => {
       const { peer, privateKey } = await loadIdentity(dir)
       assert.equal((await loadIdentity(dir, passphrase)).peer, peer)
       const kept = await readFile(file())
@@ -103,7 +103,7 @@ describe('the identity', () => {
       assert.equal((await loadIdentity(dir, passphrase)).peer, peer)
     })
 
-    it('refuses another one, none, and a damaged file', async () => {
+    it('refuses a wrong or missing passphrase, and a damaged file', async () => {
       await loadIdentity(dir, passphrase)
       await assert.rejects(loadIdentity(dir, 'another passphrase'), refused(/cannot be decrypted: the passphrase/))
       await assert.rejects(loadIdentity(dir), refused(/is encrypted; give its passphrase .*PHOENIX_PASSPHRASE/))
@@ -113,7 +113,7 @@ describe('the identity', () => {
       await assert.rejects(loadIdentity(dir, passphrase), refused(/cannot be decrypted|is corrupt/))
     })
 
-    it('refuses a key in the place of another', async () => {
+    it('refuses a key that does not match the recorded PeerId', async () => {
       await loadIdentity(dir, passphrase)
       const { peer } = await loadIdentity()
       const kept = await readFile(file(), 'latin1')
@@ -122,12 +122,12 @@ describe('the identity', () => {
     })
   })
 
-  it('refuses what cannot be read as a file', async () => {
+  it('refuses an unreadable file', async () => {
     await mkdir(file())
     await assert.rejects(loadIdentity(dir), refused(/cannot be read \(EISDIR\)/))
   })
 
-  it('refuses a data folder that is none', async () => {
+  it('refuses a dataDir that is not a folder', async () => {
     const blocked = join(dir, 'blocked')
     await writeFile(blocked, 'a file')
     await assert.rejects(loadIdentity(blocked), { code: 'ERR_IDENTITY' })

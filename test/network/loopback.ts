@@ -6,7 +6,7 @@ import { until as wait } from '../kit/until.ts'
 
 export const LOOPBACK = ['/ip4/127.0.0.1/tcp/0']
 
-/** ms that a handshake and a query may take on a busy machine. */
+/** Time in ms for a handshake and a query on a busy machine. */
 const PATIENT = { dialTimeout: 60_000, addressDialTimeout: 30_000, queryTimeout: 60_000 }
 
 /** Real nodes on loopback, all stopped by `stop()`. */
@@ -46,12 +46,12 @@ export class Loopback {
   }
 }
 
-/** Polls until it holds, because what gossip and tables do has no event to wait for. */
+/** Polls a condition, because gossipsub and the DHT have no suitable events. */
 export function until(holds: () => boolean | Promise<boolean>): Promise<void> {
   return wait(String(holds), holds)
 }
 
-/** What a channel told its owner. */
+/** Records a channel's callbacks. */
 export interface Record {
   channel: Channel
   bytes: number

@@ -9,7 +9,7 @@ describe('the addresses of a host', () => {
   const loopback = new Loopback()
   afterEach(() => loopback.stop())
 
-  it('name a relay by where it listens, not by the port that it dialled from', async () => {
+  it("use a relay's listen address and not its source port", async () => {
     const [relay, host] = [await loopback.start(), await loopback.start(LOOPBACK, {}, { nat: true })]
     // Its reservation is made over this connection.
     await relay.host.dial(host.host.addresses()[0]!)
@@ -24,7 +24,7 @@ describe('the addresses of a host', () => {
     assert.deepEqual(host.multiaddrs().map(String), host.host.addresses())
   })
 
-  it('are all that it listens on: a public one needs nobody to dial it back', () => {
+  it('include public listen addresses without a dial-back', () => {
     const confirmed: string[] = []
     const events = new TypedEventEmitter<Libp2pEvents>()
     const addressManager = { confirmObservedAddr: (address: unknown) => confirmed.push(String(address)) }

@@ -12,7 +12,7 @@ describe('QUIC under the host', () => {
     loopback.start(['/ip4/127.0.0.1/udp/0/quic-v1'], limits, { tcp: false, quic: true })
   afterEach(() => loopback.stop())
 
-  it('opens and closes a stream for each request, as often as one likes', async () => {
+  it('can open and close a stream per request repeatedly', async () => {
     const [a, b] = [await start(), await start()]
     b.host.handle('/echo', (channel) => {
       channel.onBytes = (bytes) => {
@@ -32,7 +32,7 @@ describe('QUIC under the host', () => {
     await until(() => connection!.streams.every(({ protocol }) => protocol !== '/echo'))
   })
 
-  it('is what a peer is reached by only where TCP is not, in whatever order its addresses are dialled', async () => {
+  it('is used only if TCP is unavailable, regardless of dial order', async () => {
     const listen = ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/udp/0/quic-v1']
     const both = () => loopback.start(listen, {}, { quic: true })
     const b = await both()
@@ -50,18 +50,18 @@ describe('QUIC under the host', () => {
     }
   })
 
-  it('gives up an address in its time where nobody answers, not when QUIC would', async () => {
+  it('abandons a silent address at the dial timeout', async () => {
     const silent = createSocket('udp4').bind(0, '127.0.0.1')
     await once(silent, 'listening')
     const a = await start({ dialTimeout: 2_000, addressDialTimeout: 500 })
     const { peer } = await loadIdentity()
     a.host.learn(peer, [`/ip4/127.0.0.1/udp/${silent.address().port}/quic-v1`])
-    // QUIC's own answer comes after 30 s, when this test has long failed.
+    // QUIC's own 30 s timeout would fail this test.
     await assert.rejects(a.host.open(peer, '/x', { transport: 'quic' }), { code: 'ERR_PEER_UNREACHABLE' })
     silent.close()
   })
 
-  it('carries writes of any size whole, and stops while some wait for a paused reader', async () => {
+  it('carries writes of any size and applies backpressure', async () => {
     const [a, b] = [await start(), await start()]
     const [near, far] = await connect(a, b, '/bulk')
     const sent = [1, 2 ** 18 - 1, 2 ** 18, 2 ** 18 + 1, 2 ** 20, 7].map((size, i) => new Uint8Array(size).fill(i + 1))

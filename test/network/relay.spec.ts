@@ -34,13 +34,13 @@ describe('a relay', () => {
     const [connection] = a.libp2p.getConnections(b.peerId)
     assert.equal(connection!.limits, undefined, 'no limit of data or time')
     assert.match(connection!.encryption ?? '', /noise/, 'encrypted end to end')
-    // More than libp2p's default limit of 128 KiB for strangers.
+    // More than libp2p's default relay limit of 128 KiB.
     for (let i = 0; i < 16; i++) seen.channel.write(new Uint8Array(64 * 1024))
     await until(() => seen.bytes === 2 ** 20)
     await seen.channel.close()
   })
 
-  it('keeps places for those that it is for, and for nobody where it is no relay', async () => {
+  it('grants reservations only to listed peers, and none if disabled', async () => {
     const [wanted, other] = await Promise.all([loadIdentity(), loadIdentity()])
     const relay = await loopback.start(LOOPBACK, {}, { relay: { ...defaultRelay, peers: [wanted.peer] } })
     const none = await loopback.start(LOOPBACK, {}, { relay: { ...defaultRelay, server: false } })
@@ -51,11 +51,11 @@ describe('a relay', () => {
       for (const { host } of [none, relay]) await node.host.dial(host.addresses()[0]!)
     }
     await until(() => isRelayed(a!, relay))
-    // By then the other one has been answered as well, which asked first.
+    // The other peer asked first, so it has its answer too.
     assert.deepEqual([b!.host.addresses(), isRelayed(a!, none)], [[], false])
   })
 
-  it('cuts a connection that carries more than it is to', async () => {
+  it('closes a connection that exceeds its data limit', async () => {
     const relay = await loopback.start(LOOPBACK, {}, { relay: { ...defaultRelay, connectionBytes: 200_000 } })
     const [a, b] = [await loopback.start([]), await loopback.start([])]
     for (const node of [b, a]) await node.host.dial(relay.host.addresses()[0]!)
@@ -68,7 +68,7 @@ describe('a relay', () => {
     assert.ok(seen.closes[0] instanceof Error)
   })
 
-  it('is second to a direct connection', async () => {
+  it('is not used if there is a direct connection', async () => {
     const relay = await loopback.start()
     const [a, b] = [await loopback.start(), await loopback.start()]
     for (const node of [a, b]) await node.host.dial(relay.host.addresses()[0]!)
@@ -77,7 +77,7 @@ describe('a relay', () => {
     assert.equal(a.host.transportTo(b.host.peer), 'tcp')
   })
 
-  it('is reserved again when it has been away', async () => {
+  it('is reserved again after it returns', async () => {
     const identity = await loadIdentity()
     const start = async (listen: readonly string[]) => {
       const network = await createLibp2pNetwork({ identity, listen })

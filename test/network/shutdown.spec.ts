@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 
-/** Two nodes meet and stop; how many timers keep the program alive a moment later. */
+/** Connects and stops two nodes, then counts the timers that keep the process alive. */
 const PROGRAM = `
   import { Loopback } from ${JSON.stringify(new URL('./loopback.ts', import.meta.url).href)}
   const loopback = new Loopback()
@@ -14,7 +14,7 @@ const PROGRAM = `
 `
 
 describe('a host that has stopped', () => {
-  it('keeps no program alive', async () => {
+  it('does not keep the process alive', async () => {
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', PROGRAM])
     assert.equal(stdout.trim(), '0')
   })

@@ -5,8 +5,8 @@ import { loadIdentity } from '../../src/network/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/network/network.ts'
 import { batchWindowUpdates } from '../../src/network/window-updates.ts'
 
-/** Both lean on what libp2p does not promise, so an upgrade that takes it away must be noticed here. */
-describe('libp2p: what a lone small message costs', () => {
+/** Write coalescing and window batching use libp2p internals. These tests detect an upgrade that breaks them. */
+describe('the cost of a single small message', () => {
   const networks: Libp2pNetwork[] = []
 
   async function network(): Promise<Libp2pNetwork> {
@@ -44,7 +44,7 @@ describe('libp2p: what a lone small message costs', () => {
     }
     await one()
     await opened.promise
-    // identify and the first window have been exchanged when nothing was written for a while
+    // Wait for identify and the first window update to finish.
     let writes = 0
     const prototype = Socket.prototype as unknown as { _writeGeneric(...parameters: unknown[]): unknown }
     const original = prototype._writeGeneric
@@ -72,7 +72,7 @@ describe('libp2p: what a lone small message costs', () => {
     [24, 3_000_000],
     [200, 4 * 2 ** 20]
   ] as const) {
-    it(`has ${window} bytes under way where a round trip takes ${roundTrip ?? 'nobody knows how many'} ms`, () => {
+    it(`uses a window of ${window} bytes for an RTT of ${roundTrip ?? 'unknown'} ms`, () => {
       const stream = yamuxLike()
       assert.ok(batchWindowUpdates(stream as unknown as Stream, () => roundTrip))
       stream.recvWindowCapacity = 100
@@ -84,7 +84,7 @@ describe('libp2p: what a lone small message costs', () => {
     })
   }
 
-  it('goes by the least round trip: later ones contain our own queue', () => {
+  it('uses the minimum RTT, since higher samples include queueing', () => {
     const stream = yamuxLike()
     const told = [24, 40, 3]
     batchWindowUpdates(stream as unknown as Stream, () => told.shift())
@@ -103,7 +103,7 @@ describe('libp2p: what a lone small message costs', () => {
   })
 })
 
-/** The receiving half of a Yamux stream as thriftyWindow sees it. */
+/** The Yamux receive state that batchWindowUpdates uses. */
 function yamuxLike() {
   return {
     state: 3,

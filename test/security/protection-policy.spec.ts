@@ -8,8 +8,8 @@ const policy = [
   { to: 'orders.>', authenticate: true }
 ]
 
-describe('a policy of protection', () => {
-  it('is kept by whatever its node says: pipelines, real-time messages, publications', async () => {
+describe('a protection policy', () => {
+  it('applies to pipelines, real-time messages and publications', async () => {
     await using mesh = await createMesh({
       nodes: [{ security: { policy } }, { security: { policy } }],
       seed: 4,

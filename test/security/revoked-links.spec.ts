@@ -3,7 +3,7 @@ import type { Node } from '../../src/index.ts'
 import { createMesh } from '../../src/testing/index.ts'
 
 describe('links between agents whose key is revoked', () => {
-  it('end without blame for the host at the other end, and others take their place', async () => {
+  it('are replaced without counting a violation against the peer', async () => {
     await using mesh = await createMesh({ nodes: [{}, {}], seed: 6 })
     const [shop, office] = mesh.nodes as [Node, Node]
     await office.agent('bank', { handle: { pay: async ({ security }) => security!.key } })

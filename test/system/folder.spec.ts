@@ -4,8 +4,8 @@ import { join } from 'node:path'
 import { makeFolder } from '../../src/system/folder.ts'
 import { temporaryFolder } from '../kit/folder.ts'
 
-describe('a folder', () => {
-  it('is made with those above it, for this user alone; what is there already stays', async () => {
+describe('makeFolder', () => {
+  it('creates missing parents as owner-only and leaves existing folders unchanged', async () => {
     await using folder = await temporaryFolder()
     const path = join(folder.path, 'a', 'b')
     assert.deepEqual(await makeFolder(path), [join(folder.path, 'a'), path])
@@ -13,7 +13,7 @@ describe('a folder', () => {
     assert.deepEqual(await makeFolder(path), [])
   })
 
-  it('that cannot be is refused, also where the one above it says that it is not there', async () => {
+  it('fails if the folder cannot be created, even under a parent that reports ENOENT', async () => {
     await using folder = await temporaryFolder()
     await writeFile(join(folder.path, 'file'), '')
     await assert.rejects(makeFolder(join(folder.path, 'file', 'a')), { code: 'ENOTDIR' })

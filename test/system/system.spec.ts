@@ -28,7 +28,7 @@ describe('the system clock', () => {
     assert.equal(fired, false)
   })
 
-  it('ends the turn after its promises', async () => {
+  it('runs endOfTurn callbacks after microtasks', async () => {
     const order: string[] = []
     await new Promise<void>((resolve) => {
       systemClock.endOfTurn(() => {
@@ -48,7 +48,7 @@ describe('the system clock', () => {
   })
 })
 
-describe('the system dice', () => {
+describe('the system random source', () => {
   it('draws uniformly in [0, 1)', () => {
     const buckets = Array<number>(10).fill(0)
     for (let i = 0; i < 20_000; i++) {

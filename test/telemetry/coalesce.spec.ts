@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { Coalescer } from '../../src/telemetry/coalesce.ts'
 import { World } from '../../src/testing/world.ts'
 
-describe('a flood of drops', () => {
-  it('is told of at once and then once a second, and of a bounded number of kinds', async () => {
+describe('Coalescer', () => {
+  it('reports at once and then once a second, for a bounded number of keys', async () => {
     const world = new World()
     const { clock } = await world.place('a')
     const coalescer = new Coalescer(clock)

@@ -25,8 +25,8 @@ function queueTo(take: SpanExporter['export']) {
   return Object.assign(it, { queue, end })
 }
 
-describe('the queue of spans', () => {
-  it('exports a batch once it is full, and what waits alone after five seconds', async () => {
+describe('SpanQueue', () => {
+  it('exports a full batch at once and a partial one after five seconds', async () => {
     const it = queueTo((_, done) => done({ code: 0 }))
     it.end(3)
     await it.time.advance(4_999)
@@ -40,7 +40,7 @@ describe('the queue of spans', () => {
     assert.deepEqual([it.batches, it.dropped], [[3, 512, 88], 0])
   })
 
-  it('has room for so many, and counts the others, while an exporter says nothing', async () => {
+  it('drops and counts spans over its limit while the exporter hangs', async () => {
     const it = queueTo(() => {})
     it.end(512)
     await it.time.advance(1)
@@ -50,7 +50,7 @@ describe('the queue of spans', () => {
     assert.equal(it.dropped, 52 + 512)
   })
 
-  it('counts what an exporter refuses, or throws at', async () => {
+  it('counts spans whose export fails or throws', async () => {
     const refused = queueTo((_, done) => done({ code: 1 }))
     const broken = queueTo(() => {
       throw new Error('no')
@@ -62,7 +62,7 @@ describe('the queue of spans', () => {
     }
   })
 
-  it('exports the rest at its end, for a second at most', async () => {
+  it('flushes on shutdown for at most one second', async () => {
     const good = queueTo((_, done) => done({ code: 0 }))
     good.end(600)
     await good.time.run(good.queue.shutdown(), 1)

@@ -55,7 +55,7 @@ export class SecureChannel implements Channel {
   #paused = false
   #closed = false
 
-  /** `securitySpec`: where this end opened the channel. */
+  /** `securitySpec` is set on the initiating side. */
   constructor(inner: Channel, parts: SecureChannelComponents, securitySpec: ChannelSecuritySpec | undefined) {
     this.#inner = inner
     this.#components = parts

@@ -34,7 +34,7 @@ export class SecuredLink implements LinkSecurity {
   readonly #components: SecuredLinkComponents
   #channel: SecureChannel | undefined
 
-  /** `securitySpec`: of a link that this end opens. */
+  /** `securitySpec` is set for outbound links. */
   constructor(components: SecuredLinkComponents, securitySpec: ChannelSecuritySpec | undefined) {
     this.#components = components
     this.securitySpec = securitySpec

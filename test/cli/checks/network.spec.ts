@@ -8,8 +8,8 @@ import { temporaryFolder } from '../../kit/folder.ts'
 
 const signal = new AbortController().signal
 
-describe('what the doctor says of the network', () => {
-  it('tells UDP ports that are taken from those that are free', async () => {
+describe('doctor: network checks', () => {
+  it('distinguishes used and free UDP ports', async () => {
     const taken = createSocket('udp4').bind(0, '127.0.0.1')
     await once(taken, 'listening')
     const { port } = taken.address()
@@ -23,7 +23,7 @@ describe('what the doctor says of the network', () => {
     assert.match(found[0]!.remedy, /ss -lunp/)
   })
 
-  it('tells whether peers could dial the node that runs, where they have tried', async () => {
+  it('reports the reachability of the running node, if known', async () => {
     await using folder = await temporaryFolder()
     const config = resolveConfig({ dataDir: folder.path })
     const toldOf = async (known: unknown) => {

@@ -7,8 +7,8 @@ import { temporaryFolder } from '../../kit/folder.ts'
 
 const signal = new AbortController().signal
 
-describe('what the doctor says of shared secrets', () => {
-  it('warns of TLS keys and a cookie that every user can read, and of nothing else', async () => {
+describe('doctor: secret files', () => {
+  it('warns only about world-readable TLS keys and cookies', async () => {
     await using folder = await temporaryFolder()
     const file = async (name: string, mode: number): Promise<string> => {
       const path = join(folder.path, name)

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { AckTracker } from '../../../src/datagram/core/ack-tracker.ts'
 
-describe('core/datagram/reception', () => {
-  it('answers within 5 ms, at once what was overtaken, and nothing to who does not ask', () => {
+describe('AckTracker', () => {
+  it('acknowledges only ack-eliciting packets, within 5 ms or at once if reordered', () => {
     const reception = new AckTracker()
     reception.came(0, false, 0)
     assert.equal(reception.due, Number.POSITIVE_INFINITY)
@@ -16,7 +16,7 @@ describe('core/datagram/reception', () => {
     assert.equal(reception.due, Number.POSITIVE_INFINITY)
   })
 
-  it('answers before one answer that is lost could leave a datagram untold', () => {
+  it('acknowledges often enough to survive one lost ack', () => {
     const reception = new AckTracker()
     for (let number = 0; number < 32; number++) reception.came(number, true, 1)
     assert.equal(reception.due, 6)

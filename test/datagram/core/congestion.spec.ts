@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { CongestionController } from '../../../src/datagram/core/congestion.ts'
 
-describe('core/datagram/congestion', () => {
-  it('doubles in a round trip until something is lost, then halves once for all that was under way (RFC 9002 §7.3)', () => {
+describe('CongestionController', () => {
+  it('doubles per round trip until a loss, then halves once per flight (RFC 9002 §7.3)', () => {
     const congestion = new CongestionController()
     const first = congestion.window
     for (let i = 0; i < 10; i++) congestion.arrived(first / 10, i, first, 0, 10)
@@ -15,7 +15,7 @@ describe('core/datagram/congestion', () => {
     assert.equal(congestion.window, first + 1_200, 'from there on by one datagram in a round trip')
   })
 
-  it('does not grow on what is not used, and never closes', () => {
+  it('does not grow an underused window or shrink to zero', () => {
     const congestion = new CongestionController()
     const first = congestion.window
     congestion.arrived(1_000, 1, 1_000, 0, 2)
@@ -24,7 +24,7 @@ describe('core/datagram/congestion', () => {
     assert.equal(congestion.window, 2_400)
   })
 
-  it('gives way to a queue before anything is lost', () => {
+  it('backs off on queueing delay before any loss', () => {
     const congestion = new CongestionController()
     const first = congestion.window
     congestion.arrived(first, 1, first, 99, 2)

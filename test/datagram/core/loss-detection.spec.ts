@@ -16,8 +16,8 @@ function detection() {
 
 const ack = (largest: number, recent = 0, earlier = 0): Acknowledgement => ({ largest, delay: 0, recent, earlier })
 
-describe('core/datagram/loss-detection', () => {
-  it('holds to be lost what a later one has overtaken by an eighth of a round trip, and nothing else (RFC 9002 §6.1.2)', () => {
+describe('LossDetection', () => {
+  it('declares only packets overtaken by 1/8 RTT lost (RFC 9002 §6.1.2)', () => {
     const { loss, arrived, lost } = detection()
     for (let number = 0; number < 50; number++) {
       loss.sent(number, 100, 'steady', 0)
@@ -33,7 +33,7 @@ describe('core/datagram/loss-detection', () => {
     assert.equal(loss.bytes, 100)
   })
 
-  it('asks for something to be sent again when nothing is heard, each time after twice as long', () => {
+  it('doubles the probe timeout while the peer is silent', () => {
     const { loss, lost } = detection()
     loss.sent(0, 100, 'a', 0)
     loss.acknowledged(ack(0), 10)
@@ -56,7 +56,7 @@ describe('core/datagram/loss-detection', () => {
     assert.equal(loss.timeouts, 0)
   })
 
-  it('takes no acknowledgement of what was never sent, nor twice', () => {
+  it('ignores duplicate acks and acks of unsent packets', () => {
     const { loss, arrived, lost } = detection()
     assert.equal(loss.acknowledged(ack(7, 0xffff_ffff, 0xffff_ffff), 1), false)
     loss.sent(0, 100, 'a', 1)
@@ -70,7 +70,7 @@ describe('core/datagram/loss-detection', () => {
     assert.deepEqual(lost, [], 'who claims to have had more than was sent does not make us hold it to be lost')
   })
 
-  it('tells of each datagram once, whatever becomes of it and of its acknowledgement', () => {
+  it('reports exactly one outcome per packet', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = seeded(seed)
       const { loss, arrived, lost } = detection()

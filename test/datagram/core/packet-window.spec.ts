@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { PacketWindow, WINDOW_SIZE } from '../../../src/datagram/core/packet-window.ts'
 
-describe('core/datagram/seen-numbers', () => {
-  it('is a set that forgets what is far behind the highest, over any run of numbers', () => {
+describe('PacketWindow', () => {
+  it('behaves as a sliding set for any sequence of numbers', () => {
     const step = fc.oneof(fc.integer({ min: -80, max: 80 }), fc.integer({ min: -3_000, max: 3_000 }))
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), fc.constantFrom(0, 2 ** 31 - 50, 2 ** 40), (steps, start) => {
@@ -24,7 +24,7 @@ describe('core/datagram/seen-numbers', () => {
     )
   })
 
-  it('tells which of the 32 numbers before one have come', () => {
+  it('returns a bitmap of the 32 preceding numbers', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.nat({ max: 200 }), { minLength: 1 }), (numbers) => {
         const seen = new PacketWindow()

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { PathHealth } from '../../../src/datagram/core/path-health.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
-describe('core/datagram/standing', () => {
-  it('closes after three time-outs, and is tried again ever later, up to five minutes', () => {
+describe('PathHealth', () => {
+  it('closes after three timeouts and backs off up to five minutes', () => {
     const standing = new PathHealth(() => 1)
     assert.equal(standing.tries(0), true)
     assert.equal(standing.tries(0), false, 'once')
@@ -29,7 +29,7 @@ describe('core/datagram/standing', () => {
     assert.equal(standing.tries(81_000), true)
   })
 
-  it('bears a tenth of losses for a million datagrams, and half of them not for a hundred', () => {
+  it('tolerates 10% loss for a million packets, and fails within 100 at 50%', () => {
     const random = seeded(7)
     const standing = new PathHealth(random)
     standing.proved(0)

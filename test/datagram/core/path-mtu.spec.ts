@@ -13,7 +13,7 @@ function search(mtu: PathMtu, passes: number, now: number): number[] {
   return tried
 }
 
-describe('core/datagram/path-mtu', () => {
+describe('PathMtu', () => {
   it('finds the largest size that passes, and tries none twice (RFC 8899 §5.3)', () => {
     for (const [passes, found] of [
       [1_472, 1_472],
@@ -28,7 +28,7 @@ describe('core/datagram/path-mtu', () => {
     }
   })
 
-  it('tries nothing that its own host would cut', () => {
+  it('never probes above the local MTU', () => {
     const mtu = new PathMtu(1_440)
     assert.deepEqual(search(mtu, 1_472, 0), [1_392])
     assert.equal(mtu.size, 1_392)
@@ -42,7 +42,7 @@ describe('core/datagram/path-mtu', () => {
     assert.equal(mtu.size, 1_472)
   })
 
-  it('goes back to what every path takes once large ones vanish (RFC 8899 §4.3)', () => {
+  it('returns to the base size when large packets are lost (RFC 8899 §4.3)', () => {
     const mtu = new PathMtu(1_472)
     search(mtu, 1_472, 0)
     for (const size of [1_300, 1_400]) mtu.lost(size)

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { PathValidator } from '../../../src/datagram/core/path-validator.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
-describe('core/datagram: where a peer is', () => {
+describe('PathValidator', () => {
   const told = [1, 2].map((port) => ({ address: '192.0.2.1', port }))
   const [home, away] = told as [(typeof told)[0], (typeof told)[0]]
 
-  it('is where it repeats what was sent there, and nowhere else', () => {
+  it('accepts only an address that answers its challenge', () => {
     const where = new PathValidator(seeded(1))
     where.endpoints = told
     const token = where.heardFrom(home, 0, 100)!
@@ -23,7 +23,7 @@ describe('core/datagram: where a peer is', () => {
     assert.deepEqual(where.endpoints, [away])
   })
 
-  it('is asked for again after a while, until it is clear', () => {
+  it('repeats the challenge until it is answered', () => {
     const where = new PathValidator(seeded(2))
     const token = where.heardFrom(home, 0, 100)
     assert.equal(where.heardFrom(home, 99, 100), undefined)

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { RttEstimator } from '../../../src/datagram/core/rtt-estimator.ts'
 
-describe('core/datagram/round-trip', () => {
-  it('knows the least of late, so that a way which has become longer is no queue for ever', () => {
+describe('RttEstimator', () => {
+  it('expires the minimum, so that a longer route is not mistaken for queueing', () => {
     const roundTrip = new RttEstimator()
     let now = 1_000_000
     const answers = (ms: number, seconds: number): void => {

@@ -9,7 +9,7 @@ import { temporaryFolder } from '../../kit/folder.ts'
 const configured = (erlang: object) => resolveConfig({ transports: { erlang } } as NodeOptions).transports.erlang
 
 describe('the configuration for Erlang nodes', () => {
-  it('has a default for all of it', () => {
+  it('has a default for every option', () => {
     assert.deepEqual(configured({}), { name: 'phoenix@127.0.0.1', tickTime: 60_000, peers: {} })
   })
 

@@ -13,7 +13,7 @@ import { until } from '../../kit/until.ts'
 
 const peer = { node: 'shop@127.0.0.1', flags: OURS, creation: 1 }
 
-/** A connection whose other end is ours to write to. */
+/** A connection whose remote end the test controls. */
 function connected(clock: Clock = systemClock) {
   const [socket, far] = duplexPair()
   const mail: unknown[] = []
@@ -47,7 +47,7 @@ const control = encodeTerm(
 ).subarray(1)
 
 describe('a connection to an Erlang node', () => {
-  it('takes messages, whole and in fragments', async () => {
+  it('receives whole and fragmented messages', async () => {
     const { connection, far, mail, ends } = connected()
     const payload = encodeTerm('x'.repeat(600)).subarray(1)
     far.write(frame(HEADER, control, payload))
@@ -63,7 +63,7 @@ describe('a connection to an Erlang node', () => {
     assert.deepEqual(ends, [undefined])
   })
 
-  it('ends, and nothing else does, whatever it is sent', async () => {
+  it('at worst closes on arbitrary input', async () => {
     const valid = Buffer.concat([HEADER, control, encodeTerm(new Tuple([new Atom('a'), 1.5, ['b']])).subarray(1)])
     const damaged = fc.tuple(fc.nat(valid.length - 1), fc.nat(255)).map(([at, byte]) => {
       const bytes = Buffer.from(valid)
@@ -87,7 +87,7 @@ describe('a connection to an Erlang node', () => {
     )
   })
 
-  it('says something now and then, and ends where nothing is heard', async () => {
+  it('sends ticks and closes if the peer is silent', async () => {
     let time = 0
     let due = (): void => {}
     const after = (_: number, fn: () => void) => {
@@ -113,7 +113,7 @@ describe('a connection to an Erlang node', () => {
     assert.deepEqual(codes, ['ERR_PEER_UNREACHABLE'])
   })
 
-  it('does not listen to a peer that takes no answers, and leaves it in the end', async () => {
+  it('pauses and then disconnects a peer that does not read replies', async () => {
     let time = 0
     let due = (): void => {}
     const after = (_: number, fn: () => void) => {
@@ -149,7 +149,7 @@ describe('a connection to an Erlang node', () => {
     assert.equal((ends[0] as { code?: string }).code, 'ERR_PEER_UNREACHABLE')
   })
 
-  it('ends in good order, but waits for no peer that reads no more', async () => {
+  it('closes gracefully without waiting for a stalled peer', async () => {
     const { connection, far, socket } = connected()
     far.pause()
     for (let i = 0; i < 8; i++) {
@@ -163,7 +163,7 @@ describe('a connection to an Erlang node', () => {
     await until('the socket to be let go', () => socket.destroyed)
   })
 
-  it('ends where a frame is larger than any message', async () => {
+  it('closes on an oversized frame', async () => {
     const { far, ends } = connected()
     far.write(Buffer.from('7fffffff', 'hex'))
     await until('its end', () => ends.length > 0)

@@ -17,10 +17,10 @@ import { until } from '../../kit/until.ts'
 
 const SHOP = { node: 'shop@127.0.0.1', flags: OURS, creation: 1 }
 const CLERK = new Pid(SHOP.node, 7, 0, 1)
-/** Of a call that the clerk makes. */
+/** The reply tag of the test's call. */
 const TAG = new Reference(SHOP.node, 1, [1, 2, 3])
 
-/** A neighbour, and the other end of its connection: what it says there. */
+/** An ErlangPeer whose output is recorded. */
 function met(ask: (said: Said) => unknown = () => 'ok') {
   const ends: (Error | undefined)[] = []
   const told: Said[] = []
@@ -79,8 +79,8 @@ function call(said: Term): Uint8Array {
   return encodeTerm(new Tuple([new Atom('$gen_call'), new Tuple([CLERK, TAG]), said])).subarray(1)
 }
 
-describe('an Erlang node next to this one', () => {
-  it('hears of every failure, also where its text is no Unicode and its code no atom', async () => {
+describe('ErlangPeer', () => {
+  it('encodes errors with malformed Unicode or a code that is not a valid atom', async () => {
     const { far, answers } = met(() => {
       throw Object.assign(new Error('half a \ud83d'), { code: 'E'.repeat(300) })
     })
@@ -89,7 +89,7 @@ describe('an Erlang node next to this one', () => {
     assert.deepEqual(answers, [['error', ['E'.repeat(255), 'half a \ufffd']]])
   })
 
-  it('is not asked for names that no process has', () => {
+  it('does not send to invalid process names', () => {
     const { neighbour, ends } = met()
     const codes: unknown[] = []
     for (const target of ['x'.repeat(300), 'half a \ud83d', '<till@127.0.0.1.1.0.1>']) {

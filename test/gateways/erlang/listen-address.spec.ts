@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { interfaceFor } from '../../../src/gateways/erlang/listen-address.ts'
 
-describe('where an Erlang node’s namesake listens', () => {
-  it('is loopback where its name says so, whatever is said of TLS', async () => {
+describe('the Erlang listen address', () => {
+  it('is loopback for a loopback name, regardless of TLS', async () => {
     for (const tls of [undefined, false, {}] as const) {
       assert.equal(await interfaceFor('a@127.0.0.1', tls), '127.0.0.1')
       assert.equal(await interfaceFor('a@::1', tls), '::1')
@@ -10,7 +10,7 @@ describe('where an Erlang node’s namesake listens', () => {
     }
   })
 
-  it('is everywhere only with TLS, or with the word that there is none', async () => {
+  it('is all interfaces only if tls is set or explicitly false', async () => {
     assert.equal(await interfaceFor('a@192.0.2.1', {}), undefined)
     assert.equal(await interfaceFor('a@192.0.2.1', false), undefined)
     for (const name of ['a@192.0.2.1', 'a@0.0.0.0', 'a@nowhere.invalid']) {

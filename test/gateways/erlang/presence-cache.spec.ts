@@ -4,8 +4,8 @@ import { PresenceCache } from '../../../src/gateways/erlang/presence-cache.ts'
 import { systemClock as clock } from '../../../src/system/clock.ts'
 import { until } from '../../kit/until.ts'
 
-describe('which names the mesh has', () => {
-  it('is told of all that go at once, however many', async () => {
+describe('PresenceCache', () => {
+  it('reports every name when many agents leave at once', async () => {
     const names = new Set(Array.from({ length: 2_000 }, (_, i) => `agent-${i}`))
     const hub = new EventHub<{ at: number; kind: 'agent-down'; name: string; instance: string; peer: string }>()
     const gone: string[] = []

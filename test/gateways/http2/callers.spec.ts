@@ -4,7 +4,7 @@ import { Authenticator, certifiedName } from '../../../src/gateways/http2/authen
 const NOBODY = { authorized: false, getPeerX509Certificate: () => undefined }
 
 describe('callers over HTTP/2', () => {
-  it('are called by their token, and never by another’s certificate', () => {
+  it('are identified by token in preference to a certificate', () => {
     const callers = new Authenticator({
       tokens: { shop: 'the-token-of-the-shop', till: 'the-token-of-the-till' },
       anonymous: undefined
@@ -16,13 +16,13 @@ describe('callers over HTTP/2', () => {
     }
   })
 
-  it('are called by the most telling name of their certificate', () => {
+  it('are identified by the preferred alternative name in their certificate', () => {
     assert.equal(certifiedName('DNS:a.example, IP Address:127.0.0.1'), 'a.example')
     assert.equal(certifiedName('DNS:a.example, URI:spiffe://example/a'), 'spiffe://example/a')
     assert.equal(certifiedName(undefined), undefined)
   })
 
-  it('have no name that could be read as two', () => {
+  it('cannot use an ambiguous name', () => {
     assert.equal(certifiedName('DNS:"a.example, DNS:admin"'), undefined)
   })
 })

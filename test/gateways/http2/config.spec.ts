@@ -8,7 +8,7 @@ const LOCAL = { listen: '127.0.0.1:8443', ...OWN }
 const resolve = (http2: Http2Options) => resolveConfig({ transports: { http2 } }).transports.http2
 
 describe('configuration of HTTP/2', () => {
-  it('has the specification’s defaults', () => {
+  it('has the documented defaults', () => {
     const { connections, streams, timeout, mutual, tokens, peers, listen } = resolve(LOCAL)!
     assert.deepEqual(
       { connections, streams, timeout, mutual, tokens, peers },
@@ -25,7 +25,7 @@ describe('configuration of HTTP/2', () => {
     assert.deepEqual(resolve({ ...LOCAL, listen: '[::1]:0' })!.listen, { host: '::1', port: 0 })
   })
 
-  it('serves others than this machine only where it knows who they are', () => {
+  it('requires authentication to listen beyond loopback', () => {
     for (const listen of ['0.0.0.0:8443', '[::]:8443', '192.0.2.1:8443', 'example.com:8443']) {
       assert.throws(() => resolve({ ...LOCAL, listen }), {
         code: 'ERR_CONFIG',

@@ -8,8 +8,8 @@ import { systemRng } from '../../../src/system/random.ts'
 import { TlsCertificates } from '../../../src/system/tls/certificates.ts'
 import { authority, LOOPBACK } from '../../kit/certificates.ts'
 
-/** A peer behind a wire that can go dead without a word, while new connections work. */
-describe('a peer that is asked over HTTP/2', () => {
+/** A peer behind a proxy that can silence existing connections while accepting new ones. */
+describe('Http2Peer', () => {
   let server: Http2SecureServer
   let wire: Server
   let peer: Http2Peer
@@ -48,7 +48,7 @@ describe('a peer that is asked over HTTP/2', () => {
     peer.ask({ headers: { ':path': path }, body: '', timeout: Number.POSITIVE_INFINITY, ...more })
   const answer = async () => Buffer.from(await (await ask('/')).body(100)).toString()
 
-  it('hears nothing of what was cancelled before there was a connection', async () => {
+  it('does not send a request that was cancelled while connecting', async () => {
     let cancel = (): void => {}
     const cancelled = ask('/cancelled', { cancellable: (fn: () => void) => (cancel = fn) })
     cancel()
@@ -57,7 +57,7 @@ describe('a peer that is asked over HTTP/2', () => {
     assert.deepEqual(asked, ['/'])
   })
 
-  it('is not taken for done where the connection breaks in the middle', async () => {
+  it('does not treat a truncated response as complete', async () => {
     const stream = (await ask('/stream', { transfer: true })).chunks()[Symbol.asyncIterator]()
     assert.equal((await stream.next()).done, false)
     const rest = assert.rejects(stream.next(), { code: 'ERR_LINK_CLOSED' })
@@ -65,7 +65,7 @@ describe('a peer that is asked over HTTP/2', () => {
     await rest
   })
 
-  it('loses the connections on which it is silent, and is reached by new ones', async () => {
+  it('replaces silent connections', async () => {
     const stream = (await ask('/stream', { transfer: true })).chunks()[Symbol.asyncIterator]()
     await stream.next()
     const rest = assert.rejects(stream.next(), { code: 'ERR_LINK_CLOSED' })
@@ -77,7 +77,7 @@ describe('a peer that is asked over HTTP/2', () => {
     assert.ok((await peer.ping())! > 0)
   })
 
-  it('loses them also where each has as much under way as it takes', async () => {
+  it('replaces silent connections that are at their stream limit', async () => {
     const streams = await Promise.all(Array.from({ length: 15 }, () => ask('/stream', { transfer: true })))
     const ends = streams.map((stream) => assert.rejects(stream.body(100), { code: 'ERR_LINK_CLOSED' }))
     for (const socket of sockets) socket.unpipe().pause()
@@ -86,7 +86,7 @@ describe('a peer that is asked over HTTP/2', () => {
     assert.ok((await round)! > 0, 'over a new one')
   })
 
-  it('keeps nothing of a round trip that is over: a connection may last for months', async () => {
+  it('leaks no listeners across pings', async () => {
     const warnings: Error[] = []
     const note = (warning: Error) => void warnings.push(warning)
     process.on('warning', note)

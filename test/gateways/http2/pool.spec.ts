@@ -19,7 +19,7 @@ class Fake {
 interface Ground {
   pool: SessionPool
   opened: Fake[]
-  /** Fires what waits for time to pass. */
+  /** Fires the pending timers. */
   late(): void
   failure: Error | undefined
 }
@@ -51,8 +51,8 @@ function ground(size = 2, overflow = 1): Ground {
   return made
 }
 
-describe('the connections to a peer', () => {
-  it('are one, until that is full', async () => {
+describe('SessionPool', () => {
+  it('uses one connection until it is full', async () => {
     const { pool, opened } = ground()
     const three = await Promise.all([1, 2, 3].map(() => pool.checkout(false)))
     assert.equal(new Set(three).size, 1)
@@ -60,7 +60,7 @@ describe('the connections to a peer', () => {
     assert.equal(opened.length, 2)
   })
 
-  it('keep what is small away from what is large, while there may be another', async () => {
+  it('separates small requests from transfers while it can grow', async () => {
     const { pool, opened } = ground(2, 0)
     const large = await pool.checkout(true)
     const small = await pool.checkout(false)
@@ -70,7 +70,7 @@ describe('the connections to a peer', () => {
     assert.equal(opened.length, 2)
   })
 
-  it('come and go beyond the size of the pool', async () => {
+  it('closes idle overflow connections', async () => {
     const { pool, opened } = ground(1, 1)
     for (let i = 0; i < 3; i++) await pool.checkout(false)
     const fourth = await pool.checkout(false)
@@ -83,7 +83,7 @@ describe('the connections to a peer', () => {
     )
   })
 
-  it('let requests wait for room, in their order and not for ever', async () => {
+  it('queues requests in order, with a timeout', async () => {
     const { pool, late } = ground(1, 0)
     const [first] = await Promise.all([1, 2, 3].map(() => pool.checkout(false)))
     const order: number[] = []
@@ -97,7 +97,7 @@ describe('the connections to a peer', () => {
     await third
   })
 
-  it('must do where no other can be had', async () => {
+  it('shares existing connections if it cannot open another', async () => {
     const made = ground()
     made.failure = Object.assign(new Error('nobody there'), { code: 'ERR_PEER_UNREACHABLE' })
     await assert.rejects(Promise.resolve(made.pool.checkout(false)), { code: 'ERR_PEER_UNREACHABLE' })
@@ -107,7 +107,7 @@ describe('the connections to a peer', () => {
     assert.equal(await made.pool.checkout(false), only)
   })
 
-  it('refuse whoever waits when the node stops', async () => {
+  it('rejects waiting requests when the node stops', async () => {
     const { pool } = ground(1, 0)
     for (let i = 0; i < 3; i++) await pool.checkout(false)
     const waiting = assert.rejects(Promise.resolve(pool.checkout(false)), { code: 'ERR_STOPPED' })

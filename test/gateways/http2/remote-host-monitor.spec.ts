@@ -4,7 +4,7 @@ import { RemoteHostMonitor, type RemoteHostMonitorComponents } from '../../../sr
 import { CountingClock } from '../../base/counting-clock.ts'
 
 describe('agents behind an HTTP/2 peer', () => {
-  it('stay known while the peer is busy, and go with it', async () => {
+  it('stay announced while the peer is busy, and are withdrawn when it is down', async () => {
     const clockwork = new CountingClock()
     const known = new Set<string>()
     let trouble: MeshError | undefined

@@ -4,7 +4,7 @@ import type { Http2Peer } from '../../../src/gateways/http2/client/peer.ts'
 import { RemoteHost } from '../../../src/gateways/http2/remote-host.ts'
 import { systemClock as clock } from '../../../src/system/clock.ts'
 
-/** What a caller hears where the peer answers so. */
+/** The caller's result for a given response. */
 function failure(type: string, text: string): Promise<MeshError> {
   const response = { status: 200, headers: { 'content-type': type }, body: async () => Buffer.from(text) }
   const peer = { ask: async () => response } as unknown as Http2Peer
@@ -23,7 +23,7 @@ function failure(type: string, text: string): Promise<MeshError> {
 }
 
 describe('a host behind HTTP/2', () => {
-  it('is told from a proxy that answers in its place', async () => {
+  it('is distinguished from a proxy that answers for it', async () => {
     for (const [type, text] of [
       ['text/html', '<h1>Log in</h1>'],
       ['application/cloudevents-batch+json', '[]']

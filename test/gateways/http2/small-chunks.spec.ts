@@ -9,12 +9,12 @@ import { until } from '../../kit/until.ts'
 
 const CRUMBS = 40_000
 
-/** One byte, and the memory that was read with it. */
+/** A one-byte view of a larger read buffer. */
 function crumb(): Buffer {
   return Buffer.allocUnsafeSlow(4_096).fill('1').subarray(0, 1)
 }
 
-/** Resolves once nothing but a mebibyte is left of all that `fill` made. */
+/** Resolves once at most 1 MiB of the memory that `fill` allocated is retained. */
 async function leavesLittle(fill: () => void): Promise<void> {
   setFlagsFromString('--expose-gc')
   const collect: () => void = runInNewContext('gc')
@@ -27,9 +27,9 @@ async function leavesLittle(fill: () => void): Promise<void> {
   })
 }
 
-/** A frame of HTTP/2 may have one byte: a client could make a node hold a thousand times what it sends. */
-describe('a body that comes byte by byte', () => {
-  it('takes no more memory than another, as a whole', async () => {
+/** One-byte HTTP/2 frames could make a node retain a thousand times the bytes sent. */
+describe('a body sent byte by byte', () => {
+  it('uses no extra memory when buffered whole', async () => {
     const stream = new Readable({ read() {} })
     const host: HttpExchangeHost = { next: 0, hold: () => true, release: () => {}, ended: () => {} }
     const exchange = new HttpExchange(stream as unknown as ServerHttp2Stream, {}, undefined!, host)
@@ -41,7 +41,7 @@ describe('a body that comes byte by byte', () => {
     assert.equal(Buffer.from(await body).toString(), '1'.repeat(CRUMBS))
   })
 
-  it('takes no more memory than another, as a line', async () => {
+  it('uses no extra memory when read as a line', async () => {
     const reader = readerFor('application/x-ndjson', 2 ** 20)
     await leavesLittle(() => {
       for (let i = 0; i < CRUMBS; i++) reader.push(crumb())

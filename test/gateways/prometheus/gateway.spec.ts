@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import type { GatewayComponents } from '../../../src/gateways/gateway.ts'
 import { MetricsGateway } from '../../../src/gateways/prometheus/gateway.ts'
 
-describe('whoever asks for metrics without end', () => {
-  it('gets the last answer again for nine times as long as it took', async () => {
+describe('MetricsGateway', () => {
+  it('caches a response for nine times its render time', async () => {
     let now = 0
     let read = 0
     const inside = {

@@ -7,10 +7,10 @@ import { until } from '../../kit/until.ts'
 
 const ASK = 'GET /page HTTP/1.1\r\nhost: x\r\n\r\n'
 
-describe('the server of one page', () => {
+describe('PageServer', () => {
   let server: PageServer
   const open: Socket[] = []
-  /** The other ends of those. */
+  /** The server's ends of those sockets. */
   let accepted: Socket[] = []
 
   async function serve(body: string, patience: number): Promise<() => Socket> {
@@ -36,17 +36,17 @@ describe('the server of one page', () => {
     await server.stop()
   })
 
-  it('ends whoever says nothing, does not finish what it says, or does not take what it asked for', async () => {
+  it('disconnects clients that are silent, send a partial request or do not read', async () => {
     // More than the buffers of both ends hold.
     const dial = await serve('x'.repeat(32 * 2 ** 20), 300)
     const said = ['', ASK.slice(0, 20), ASK]
-    // Nobody reads here.
+    // The client never reads.
     for (const text of said) dial().write(text)
     await until('all were let in', () => accepted.length === said.length)
     await until('all were given up', () => accepted.every(({ closed }) => closed))
   })
 
-  it('gives one answer for a connection, however many are asked for', async () => {
+  it('serves one request per connection', async () => {
     const dial = await serve('page', 10_000)
     const socket = dial()
     socket.write(ASK.repeat(100))

@@ -11,7 +11,7 @@ const SITE = (lan: number) => [
 ]
 
 describe('admission of connections', () => {
-  it('has a bound for handshakes under way, for what is open, and for the pace', () => {
+  it('limits concurrent handshakes, open connections and the connection rate', () => {
     const admission = new ConnectionAdmission(LIMITS, 0)
     const enter = (now: number): string | undefined => {
       const surplus = admission.exceededLimit(HOME, now)
@@ -33,18 +33,18 @@ describe('admission of connections', () => {
     assert.equal(enter(10_000), undefined)
   })
 
-  it('has a subnet wait for what its peers have cost, and no longer than ten seconds', () => {
+  it("delays a subnet for its peers' penalties, by at most ten seconds", () => {
     const admission = new ConnectionAdmission(LIMITS, 0)
     for (let i = 0; i < 100; i++) admission.charge(HOME, 1_000, 0)
     assert.match(admission.exceededLimit(HOME, 10_000)!, /^too many new connections a second/)
     assert.equal(admission.exceededLimit(HOME, 10_500), undefined)
-    // One network of eight costs its site an eighth.
+    // A /64 is charged to its /48 at one eighth.
     admission.charge(SITE(0), 4, 0)
     assert.notEqual(admission.exceededLimit(SITE(0), 0), undefined)
     assert.equal(admission.exceededLimit(SITE(1), 0), undefined)
   })
 
-  it('gives eight networks of one site as much as each may have, and no more to the ninth', () => {
+  it('gives a /48 the limits of eight /64 networks', () => {
     const admission = new ConnectionAdmission(LIMITS, 0)
     for (let lan = 0; lan < 8; lan++) {
       for (let i = 0; i < 4; i++) {
@@ -57,7 +57,7 @@ describe('admission of connections', () => {
     assert.equal(admission.exceededLimit(HOME, 0), undefined)
   })
 
-  it('forgets whoever has left, whatever came in between', () => {
+  it('releases all state after any sequence of connections', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(3), { maxLength: 60 }), (lans) => {
         const admission = new ConnectionAdmission({ ...LIMITS, perSecond: 1_000_000 }, 0)
@@ -80,8 +80,8 @@ describe('admission of connections', () => {
   })
 })
 
-describe('the conduct of peers', () => {
-  it('shuts out who earns refusal after refusal, for a while, and nobody else', () => {
+describe('MisbehaviourTracker', () => {
+  it('temporarily bans only a peer with repeated violations', () => {
     const conduct = new MisbehaviourTracker({ refusals: 3, shutOut: 1_000 }, 0)
     for (let i = 0; i < 3; i++) assert.equal(conduct.refused('a', undefined, 0), false)
     assert.equal(conduct.refusals('a', 0), 3)
@@ -94,7 +94,7 @@ describe('the conduct of peers', () => {
     assert.equal(conduct.refusals('b', 0), 0)
   })
 
-  it('bears with a crowd from one address as with four peers, and then with nobody there who earns another', () => {
+  it('gives one address the budget of four peers, then bans on any violation', () => {
     const conduct = new MisbehaviourTracker({ refusals: 3, shutOut: 1_000 }, 0)
     for (let i = 0; i < 12; i++) assert.equal(conduct.refused(`sybil-${i}`, '192.0.2.7', 0), false)
     assert.equal(conduct.refused('sybil-12', '192.0.2.7', 0), true)
@@ -102,7 +102,7 @@ describe('the conduct of peers', () => {
     assert.equal(conduct.isBanned('sybil-0', 0), false, 'who does nothing more is left in peace')
   })
 
-  it('forgets a refusal now and then', () => {
+  it('forgets violations over time', () => {
     const conduct = new MisbehaviourTracker({ refusals: 100, shutOut: 1_000 }, 0)
     for (let now = 0; now < 500_000; now += 1_000) assert.equal(conduct.refused('a', undefined, now), false)
   })

@@ -5,15 +5,15 @@ import { RebroadcastLimiter } from '../../../src/network/core/rebroadcast-limite
 
 const { own, shared, perMessage, behind } = GOSSIP_LIMITS
 
-describe('what a peer may say where each repeats what one has published', () => {
-  it('has a bound while nothing is heard: a burst, then so much a second', () => {
+describe('RebroadcastLimiter', () => {
+  it('applies a burst and a base rate while there are no broadcasts', () => {
     const says = new RebroadcastLimiter(GOSSIP_LIMITS, 0).listen('stranger', undefined)
     let said = 0
     for (let now = 0; now <= 10_000; now++) for (let i = 0; i < 100; i++) if (says(1, now)) said++
     assert.equal(said, own.burst + 10 * own.perSecond)
   })
 
-  it('gives new identities of one address no more than all of them may have, nor anything to who begins anew', () => {
+  it('grants no extra budget for new identities or reopened streams', () => {
     const repetition = new RebroadcastLimiter(GOSSIP_LIMITS, 0)
     let said = 0
     for (let peer = 0; peer < 100; peer++) {
@@ -25,7 +25,7 @@ describe('what a peer may say where each repeats what one has published', () => 
     assert.equal(said, shared.burst)
   })
 
-  it('never runs out for a neighbour that says each thing once, however busy the channel and however far behind it is', () => {
+  it('never limits a peer that forwards each message once, at any load or lag', () => {
     const second = fc.record({ messages: fc.nat(1_000), joined: fc.nat(64), stands: fc.boolean() })
     fc.assert(
       fc.property(fc.array(second, { maxLength: 60 }), (seconds) => {
@@ -36,11 +36,11 @@ describe('what a peer may say where each repeats what one has published', () => 
           const now = 1_000 * (at + 1)
           for (let i = 0; i < messages; i++) repetition.heard()
           waiting += messages
-          // Two heartbeats' words with announcements of three seconds, and a word for each channel joined once in the six seconds that leaving takes.
+          // RPCs for two heartbeats with 3 s of announcements, plus one per channel join within the 6 s leave delay.
           const upkeep = 2 + Math.ceil((3 * messages * 18) / 256) + (at % 6 === 0 ? 2 * joined : 0)
           for (let i = 0; i < upkeep; i++) assert(says(1, now))
           if (stands && perMessage * (waiting + 1_000) < behind) continue
-          // The message, and before it that it has it.
+          // The message and its earlier announcement.
           for (; waiting > 0; waiting--) assert(says(1, now) && says(2, now))
         }
       })

@@ -10,7 +10,7 @@ import type { ReceivedDialBacks } from '../../../src/network/nat/dial-back.ts'
 import { DIAL_REQUEST, Dialled, NatStream, Response, responseFields } from '../../../src/network/nat/messages.ts'
 import { Loopback, until } from '../loopback.ts'
 
-/** A connection with a peer that says to have dialled whatever it was asked about, or that it could not, once `ready` resolves. */
+/** A connection to a fake AutoNAT server that reports success or failure once `ready` resolves. */
 async function witness(dialled: number = Dialled.ok, ready = async () => {}): Promise<Connection> {
   const { peerId: remotePeer } = await loadIdentity()
   const newStream = async () => {
@@ -25,7 +25,7 @@ async function witness(dialled: number = Dialled.ok, ready = async () => {}): Pr
   return { remotePeer, direct: true, status: 'open', newStream } as unknown as Connection
 }
 
-describe('a host that asks whether it can be dialled', () => {
+describe('AutoNat', () => {
   const loopback = new Loopback()
   let events: EventTarget
   let autoNat: AutoNat
@@ -40,7 +40,7 @@ describe('a host that asks whether it can be dialled', () => {
     await loopback.stop()
   })
 
-  it('tells others where it can, whatever else was seen of it, and only as long as it is there', async () => {
+  it('advertises a confirmed address until it stops working, despite other observations', async () => {
     const { libp2p, host } = await loopback.start()
     const { addressManager } = (libp2p as unknown as { components: NatComponents }).components
     const seen = addressManager as unknown as { addObservedAddr(address: unknown): void }
@@ -67,7 +67,7 @@ describe('a host that asks whether it can be dialled', () => {
     assert.ok(told('/ip4/127.0.0.1/tcp/'))
   })
 
-  it('asks again without doubting meanwhile what it was told', async () => {
+  it('keeps its verdict while probing again', async () => {
     const { addressManager } = ((await loopback.start()).libp2p as unknown as { components: NatComponents }).components
     const transportManager = { getAddrs: () => [multiaddr('/ip4/192.168.1.5/tcp/4001')] }
     const components = { events, addressManager, transportManager } as unknown as NatComponents

@@ -47,7 +47,7 @@ describe('making relayed connections direct', () => {
   afterEach(() => punching.stop())
   after(() => stopping.abort())
 
-  /** Asks for all that one message may ask for; resolves with the end that was asked at. */
+  /** Sends a request with the maximum number of addresses, and resolves with the responder's stream. */
   async function ask(connection: Connection): Promise<Stream> {
     const [near, far] = await streamPair()
     void handler(far, connection)
@@ -61,20 +61,20 @@ describe('making relayed connections direct', () => {
     return far
   }
 
-  it('dials for one question of a peer at a time', async () => {
+  it('handles one request per peer at a time', async () => {
     await ask(relayed)
     await until(() => dialled.length > 0)
     assert.equal((await ask(relayed)).status, 'aborted')
     assert.equal(dialled.length, MAX_ADDRESSES)
   })
 
-  it('dials nowhere for who is connected directly', async () => {
+  it('does not dial for a directly connected peer', async () => {
     const direct = { ...relayed, remoteAddr: multiaddr('/ip4/55.1.0.2/tcp/4001') } as Connection
     assert.equal((await ask(direct)).status, 'aborted')
     assert.deepEqual(dialled, [])
   })
 
-  it('dials a bounded number of the addresses that a peer says to have', async () => {
+  it("dials a bounded number of a peer's addresses", async () => {
     const detail = { connection: relayed, protocols: [DCUTR] }
     events.dispatchEvent(new CustomEvent('peer:identify', { detail }))
     await until(() => dialled.length > 0)

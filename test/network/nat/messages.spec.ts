@@ -15,7 +15,7 @@ import { decodeFields, encodeFields } from '../../../src/network/nat/protobuf.ts
 
 const address = multiaddr('/ip4/55.0.0.1/tcp/4001')
 
-describe('messages about address translation', () => {
+describe('NAT traversal messages', () => {
   it('are written as libp2p specifies them', () => {
     const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
     // type = 300; no address.
@@ -25,7 +25,7 @@ describe('messages about address translation', () => {
     assert.equal(hex(encodeFields(responseFields({ status: 200, index: 1, dialled: 100 }))), '120708c80110011864')
   })
 
-  it('come back as they were', () => {
+  it('survive a round trip', () => {
     const there = (fields: Parameters<typeof encodeFields>[0]) => decodeFields(encodeFields(fields))
     const punch = readPunch(there(punchFields(Punch.connect, [address, address])))
     assert.deepEqual([punch.type, punch.addresses.map(String)], [Punch.connect, [`${address}`, `${address}`]])
@@ -37,19 +37,19 @@ describe('messages about address translation', () => {
     assert.equal(nonceOf(there([[1, 7n]]), 1), 7n)
   })
 
-  it('leave out what is no address, take eight at most, and go past fields that they do not know', () => {
+  it('skip invalid addresses and unknown fields, and keep at most eight addresses', () => {
     const many = [[9, 1], [2, Uint8Array.of(255)], ...Array(20).fill([2, address.bytes]), [1, Punch.connect]]
     const { type, addresses } = readPunch(decodeFields(encodeFields(many as never)))
     assert.deepEqual([type, addresses.length], [Punch.connect, 8])
   })
 
-  it('have fields with the numbers that Protocol Buffers have, and no higher ones', () => {
+  it('reject out-of-range field numbers', () => {
     const highest = [[2 ** 29 - 1, 7]] as const
     assert.deepEqual(decodeFields(encodeFields(highest)), highest)
     assert.throws(() => decodeFields(encodeFields([[2 ** 29, 7]])), { code: 'ERR_MALFORMED' })
   })
 
-  it('are ERR_MALFORMED or fields, whatever the bytes', () => {
+  it('decode or throw ERR_MALFORMED for any input', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         try {

@@ -6,7 +6,7 @@ import { Pinhole } from '../../../src/network/nat/pinhole.ts'
 
 const address = multiaddr('/ip4/127.0.0.1/udp/9/quic-v1')
 
-/** A guest at a door, and how often the port behind it was given up. */
+/** A pinhole with a connected peer, and a count of port releases. */
 async function visit(status: 'open' | 'closed') {
   const { peerId: remotePeer } = await loadIdentity()
   let given = 0
@@ -24,15 +24,15 @@ async function visit(status: 'open' | 'closed') {
   return { guest, given: () => given }
 }
 
-describe('a door for one peer', () => {
-  it('keeps its port as long as the guest is there', async () => {
+describe('Pinhole', () => {
+  it('keeps its port while the peer is connected', async () => {
     const { guest, given } = await visit('open')
     assert.equal(given(), 0)
     guest.dispatchEvent(new Event('close'))
     assert.equal(given(), 1)
   })
 
-  it('gives it up where the guest has gone already', async () => {
+  it('releases its port if the peer has already disconnected', async () => {
     const { given } = await visit('closed')
     assert.equal(given(), 1)
   })

@@ -4,7 +4,7 @@ import { createMesh, type Mesh } from '../../../src/testing/index.ts'
 
 const FORBIDDEN = { code: 'ERR_FORBIDDEN' }
 
-/** A ledger that `planner`, of the second node, may ask and tell anything; the others know what the rules say of them: nothing. */
+/** A ledger that only `planner` on the second node may send to and request from. */
 async function ground() {
   const mesh = await createMesh({ nodes: 4, seed: 11 })
   const [server, first, second, third] = mesh.nodes as [Node, Node, Node, Node]
@@ -22,7 +22,7 @@ async function ground() {
 }
 
 describe('authority: delegations', () => {
-  it('let another do some of what an agent may, and nobody else', async () => {
+  it("grant part of an agent's permissions to the holder only", async () => {
     const { mesh, planner, helper, other, holders, ask, second } = await ground()
     await using _: Mesh = mesh
     const delegation = planner.delegate(holders.helper, { to: 'ledger', type: 'read' })
@@ -34,7 +34,7 @@ describe('authority: delegations', () => {
     await assert.rejects(ask(await second.agent('neighbour'), 'read', delegation), FORBIDDEN)
   })
 
-  it('are given on for less, and never for more', async () => {
+  it('can be narrowed but not widened when passed on', async () => {
     const { mesh, planner, helper, other, holders, ask, second } = await ground()
     await using _: Mesh = mesh
     const both = planner.delegate(holders.helper, { to: 'ledger' })
@@ -45,7 +45,7 @@ describe('authority: delegations', () => {
     await assert.rejects(ask(other, 'write', less), FORBIDDEN)
     assert.equal(await ask(other, 'read', more), 'read')
     await assert.rejects(ask(other, 'write', more), FORBIDDEN)
-    // What one was never given cannot be given on, not even by a neighbour, nor can one who has no right give one.
+    // An agent can neither pass on another local agent's delegation nor delegate a permission that it lacks.
     const neighbour = await second.agent('neighbour')
     for (const thief of [other, neighbour]) {
       assert.throws(() => thief.delegate(holders.other, { to: 'ledger', delegation: read }), FORBIDDEN)
@@ -53,7 +53,7 @@ describe('authority: delegations', () => {
     await assert.rejects(ask(other, 'read', helper.delegate(holders.other, { to: 'ledger' })), FORBIDDEN)
   })
 
-  it('end with their time, with the right of who gave them, and where a rule denies it', async () => {
+  it("end on expiry, with the issuer's permission, or by a deny rule", async () => {
     const { mesh, server, planner, helper, holders, ask } = await ground()
     await using _: Mesh = mesh
     const short = planner.delegate(holders.helper, { to: 'ledger', ttl: 1_000 })
@@ -71,7 +71,7 @@ describe('authority: delegations', () => {
     assert.equal(await ask(helper, 'read', long), 'read')
   })
 
-  it('allow to publish', async () => {
+  it('can permit publishing', async () => {
     const { mesh, server, planner, helper, holders } = await ground()
     await using _: Mesh = mesh
     server.authority.use([
@@ -89,7 +89,7 @@ describe('authority: delegations', () => {
     })
   })
 
-  it('names what is wrong with one that cannot be written', async () => {
+  it('report invalid options', async () => {
     const { mesh, planner, helper, holders } = await ground()
     await using _: Mesh = mesh
     const refused = { code: 'ERR_CONFIG', details: { key: 'ttl' } }

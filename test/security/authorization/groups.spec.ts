@@ -9,7 +9,7 @@ const allow = (action: 'vote' | 'propose' | 'read' | 'lock' | 'gossip' | 'admin'
 const idOf = (node: Node): string => node.peerId.toString()
 
 describe('authority: groups, rumours and maps', () => {
-  it('takes from a host what it may ask of a group, and nothing else', async () => {
+  it('accepts only the group calls that a host is allowed', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 6 })
     const [voter, client] = mesh.nodes as [Node, Node]
     const options = { voters: [idOf(voter)], machine: keyValue() }
@@ -36,7 +36,7 @@ describe('authority: groups, rumours and maps', () => {
     assert.deepEqual(await all(), [NO, NO, 'done', NO])
     voter.authority.use([allow('propose', idOf(client), 'config'), allow('admin', idOf(client), 'config')])
     assert.deepEqual(await all(), [NO, 'done', NO, 'done'])
-    // Its own program as well, though it leads: what is allowed must not depend on that.
+    // Local calls are checked too, so that permissions do not depend on leadership.
     await assert.rejects(own.read('limit'), { code: 'ERR_FORBIDDEN' })
     assert.throws(() => own.watch(), { code: 'ERR_FORBIDDEN' })
     for (const refused of [own.propose('limit', 3), own.lock('a'), own.compareAndSet('limit', 2, 3), own.snapshot()])
@@ -58,7 +58,7 @@ describe('authority: groups, rumours and maps', () => {
     await take()
   })
 
-  it('tells nobody what happens after he was forbidden to read', async () => {
+  it('stops a watch once its read permission is removed', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 9 })
     const [voter, client] = mesh.nodes as [Node, Node]
     const options = { voters: [idOf(voter)], machine: keyValue() }
@@ -76,7 +76,7 @@ describe('authority: groups, rumours and maps', () => {
     assert.deepEqual(heard, [1])
   })
 
-  it('has no voter that may not vote', async () => {
+  it('excludes voters without the vote permission', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 7 })
     const nodes = mesh.nodes as [Node, Node, Node]
     const voters = nodes.map(idOf)
@@ -90,7 +90,7 @@ describe('authority: groups, rumours and maps', () => {
     assert.notEqual(roles[2], 'leader')
   })
 
-  it('says ERR_FORBIDDEN to its own program as well, whose rumours and maps nobody would take', async () => {
+  it('rejects forbidden local rumours and maps with ERR_FORBIDDEN', async () => {
     await using mesh = await createMesh({ nodes: 1, seed: 8 })
     const [node] = mesh.nodes as [Node]
     await node.agent('planner')
@@ -102,7 +102,7 @@ describe('authority: groups, rumours and maps', () => {
     assert.equal(node.counters().forbidden, 2)
   })
 
-  it('hears the rumours of those who may gossip, and shares maps with them alone', async () => {
+  it('exchanges rumours and maps only with hosts that may gossip', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 8 })
     const [reader, friend, stranger] = mesh.nodes as [Node, Node, Node]
     for (const node of [reader, friend])

@@ -3,7 +3,7 @@ import type { MeshError, Node } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
 
 describe('authority: agents', () => {
-  it('lets in whom a rule allows, by names that count', async () => {
+  it('admits allowed senders whose names are bound', async () => {
     await using mesh = await createMesh({ nodes: [{}, {}, {}], seed: 1 })
     const [server, client, other] = mesh.nodes
     const peer = client!.peerId.toString()
@@ -34,7 +34,7 @@ describe('authority: agents', () => {
     )
   })
 
-  it('says why nobody is found where a host claims the name', async () => {
+  it('explains a missing agent whose host may not use the name', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 2 })
     const [bank, shop] = mesh.nodes as [Node, Node]
     await bank.agent('ledger')
@@ -43,7 +43,7 @@ describe('authority: agents', () => {
     await assert.rejects(asked, { code: 'ERR_NO_RESPONDERS', message: /1 node\(s\) announce it.* no host rule/ })
   })
 
-  it('hears nothing of a host that is revoked, whoever passes it on', async () => {
+  it("rejects a revoked host's messages even when forwarded", async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 3 })
     const [operator, friend, thief] = mesh.nodes as [Node, Node, Node]
     const peer = thief.peerId.toString()
@@ -71,7 +71,7 @@ describe('authority: agents', () => {
     assert.ok(operator.counters().forbidden > 0)
   })
 
-  it('takes back no keys for a host in a zone from which nobody may', async () => {
+  it('rejects revocations from a denied zone', async () => {
     await using mesh = await createMesh({ nodes: [{}, { zone: 'eu-b' }, {}], seed: 4 })
     const [node, issuer, other] = mesh.nodes as [Node, Node, Node]
     const allow = { effect: 'allow', action: 'admin', from: issuer.peerId, to: '*' } as const

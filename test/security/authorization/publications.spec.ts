@@ -14,7 +14,7 @@ describe('authority: publications', () => {
     ['read from logs', { from: 'start' }]
   ]
   for (const [kind, options] of kinds) {
-    it(`hears of a topic who may publish it, and nobody else: ${kind}`, async () => {
+    it(`accepts publications only from allowed publishers: ${kind}`, async () => {
       await using mesh = await createMesh({ nodes: 3, seed: 3 })
       const [reader, friend, stranger] = mesh.nodes as [Node, Node, Node]
       reader.authority.use([
@@ -27,7 +27,7 @@ describe('authority: publications', () => {
       const reading = (async () => {
         for await (const { data } of subscription) heard.push(data)
       })()
-      // Who reads logs is known to nobody before it has read.
+      // Publishers learn of a log reader only on its first read.
       const proof = options.from === undefined ? { waitFor: { subscribers: 1 }, timeout: 2_000 } : {}
       const publish = async (node: Node, name: string) =>
         (await node.agent(name)).publish('orders.new', `${name} at ${node.name}`, proof)
@@ -42,7 +42,7 @@ describe('authority: publications', () => {
       await reading
     })
 
-    it(`sends nobody what he may not subscribe to: ${kind}`, async () => {
+    it(`sends nothing to forbidden subscribers: ${kind}`, async () => {
       await using mesh = await createMesh({ nodes: 3, seed: 4 })
       const [publisher, friend, stranger] = mesh.nodes as [Node, Node, Node]
       const rules = [allow('subscribe', 'audit', 'orders.>'), allow('publish', 'shop', 'orders.>')]
@@ -67,7 +67,7 @@ describe('authority: publications', () => {
     })
   }
 
-  it('gives the key of what is encrypted to agents who may subscribe, not to others of their host', async () => {
+  it('grants group keys per agent, not per host', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 6 })
     const [publisher, other] = mesh.nodes as [Node, Node]
     const rules = [allow('subscribe', 'audit', 'orders.>'), allow('publish', 'shop', 'orders.>')]
@@ -87,7 +87,7 @@ describe('authority: publications', () => {
     assert.equal(publisher.counters().forbidden, 1)
   })
 
-  it('ends a subscription of the node itself once other rules forbid it', async () => {
+  it('ends a local subscription when new rules forbid it', async () => {
     await using mesh = await createMesh({ nodes: 1, seed: 6 })
     const [node] = mesh.nodes as [Node]
     const [shop, audit] = [await node.agent('shop'), await node.agent('audit')]
@@ -109,7 +109,7 @@ describe('authority: publications', () => {
     }
   })
 
-  it('knows whose key has signed a publication, and believes nobody who only says so', async () => {
+  it('authorizes by signing key only after verifying the signature', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 7 })
     const [reader, publisher] = mesh.nodes as [Node, Node]
     const [planner, other] = [await publisher.agent('planner'), await publisher.agent('other')]
@@ -140,7 +140,7 @@ describe('authority: publications', () => {
     await reading
   })
 
-  it('tells agents of the node itself at once', async () => {
+  it('rejects local agents immediately', async () => {
     await using mesh = await createMesh({ nodes: 1, seed: 5 })
     const [node] = mesh.nodes as [Node]
     node.authority.use([allow('publish', 'shop', 'orders.>')])

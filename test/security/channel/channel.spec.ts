@@ -19,7 +19,7 @@ describe('a secure channel', () => {
   for (const [name, protection] of Object.entries(MODES)) {
     const guard = securitySpec(protection, 'planner', 'worker')
 
-    it(`carries what is said both ways: ${name}`, async () => {
+    it(`carries data both ways: ${name}`, async () => {
       const [near, far] = wire(a, b)
       const seen: Buffer[] = []
       near.tap = (bytes) => {
@@ -39,7 +39,7 @@ describe('a secure channel', () => {
       assert.ok(yours.closed && yours.error === undefined)
     })
 
-    it(`ends at the first byte that is not as it was written, and hands out nothing of it: ${name}`, async () => {
+    it(`closes on an altered record without delivering it: ${name}`, async () => {
       await fc.assert(
         fc.asyncProperty(fc.nat(), fc.integer({ min: 1, max: 255 }), fc.nat(3), async (place, change, victim) => {
           const [near, far] = wire(a, b)
@@ -51,7 +51,7 @@ describe('a secure channel', () => {
           const [mine, yours] = [end(a, near, guard), end(b, far)]
           const words = ['one.', 'two.', 'three.']
           for (const word of words) mine.channel.write(Buffer.from(word))
-          // A length that became longer waits for bytes that never come: the table of links has a deadline for that.
+          // An increased length stalls the read. The link table's deadline handles that case.
           await until('what was said', () => yours.closed || mine.closed || yours.channel.unfinishedSince >= 0)
           assert.equal(yours.text, words.slice(0, Math.max(0, victim - 1)).join(''))
           near.abort(new Error('over'))

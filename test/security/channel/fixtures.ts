@@ -16,7 +16,7 @@ import { systemRng } from '../../../src/system/random.ts'
 
 const WEEK = 604_800_000
 
-/** Keys of one host, without a mesh that tells of them. */
+/** One host's keys, without a mesh. */
 export class PlainKeys implements Keys {
   readonly peer: string
   readonly #host: HostKey
@@ -45,7 +45,7 @@ export class PlainKeys implements Keys {
     return pair
   }
 
-  /** The next use makes another; the former is good still. */
+  /** The next use creates a new key. The old one stays valid. */
   rotate(agent: string): void {
     this.#own.delete(agent)
   }
@@ -54,7 +54,7 @@ export class PlainKeys implements Keys {
     return this.#own.values().find(({ certificate }) => certificate.id === id)
   }
 
-  /** As it is where others show more certificates than a node remembers. */
+  /** Simulates eviction from the certificate cache. */
   forget(): void {
     this.#known.clear()
   }
@@ -82,7 +82,7 @@ export class PlainKeys implements Keys {
   }
 }
 
-/** One end of a wire between two hosts. What passes may be altered by whoever holds the wire. */
+/** One end of an in-memory channel whose bytes the test can alter. */
 export class WireEnd implements Channel {
   readonly peer: string
   readonly protocol = '/test/1.0.0/normal/secure/1'
@@ -90,7 +90,7 @@ export class WireEnd implements Channel {
   onBytes: (chunk: Uint8Array) => void = () => {}
   onDrain: () => void = () => {}
   onClose: (error?: Error) => void = () => {}
-  /** What is written here goes through it. */
+  /** Applied to every write. */
   tap: (bytes: Uint8Array) => Uint8Array[] = (bytes) => [bytes]
   far!: WireEnd
   error: Error | undefined
@@ -172,7 +172,7 @@ export function wire(a: Host, b: Host): [WireEnd, WireEnd] {
   return [near, far]
 }
 
-/** A secure channel's end, with what came over it. */
+/** One end of a secure channel, with the data it received. */
 export function end(of: Host, inner: Channel, securitySpec?: ChannelSecuritySpec) {
   const channel = new SecureChannel(
     inner,

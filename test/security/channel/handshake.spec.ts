@@ -10,7 +10,7 @@ const codeOf = (error: Error | undefined): string | undefined => (error as MeshE
 for (const [name, protection] of Object.entries({ authenticated: 1, signed: 3, encrypted: 5 })) {
   const guard = securitySpec(protection, 'planner', 'worker')
 
-  describe(`what was said on a secure channel, ${name},`, () => {
+  describe(`recorded secure channel traffic (${name})`, () => {
     let a: Host
     let b: Host
     /** All that went from a to b. */
@@ -29,7 +29,7 @@ for (const [name, protection] of Object.entries({ authenticated: 1, signed: 3, e
       await until('the word', () => yours.text === 'pay 5')
     })
 
-    /** Somebody who has the wire, but no key, says it again. */
+    /** Replays the bytes without knowing any key. */
     async function replay(to: Host, as: Host) {
       const mouth = new WireEnd(to.keys.peer, 'outbound')
       const ear = new WireEnd(as.keys.peer, 'inbound')
@@ -42,19 +42,19 @@ for (const [name, protection] of Object.entries({ authenticated: 1, signed: 3, e
       return codeOf(heard.error)
     }
 
-    it('is worth nothing when it is said again', async () => {
+    it('is rejected when replayed', async () => {
       assert.equal(await replay(b, a), 'ERR_UNTRUSTED')
     })
 
-    it('is worth nothing at another host, nor from one', async () => {
+    it('is rejected when sent to or from another host', async () => {
       assert.equal(await replay(await host(), a), 'ERR_UNTRUSTED')
       assert.equal(await replay(b, await host()), 'ERR_UNTRUSTED')
     })
 
-    it('is worth nothing when it comes back to whoever said it', async () => {
+    it('is rejected when reflected to its sender', async () => {
       assert.equal(await replay(a, a), 'ERR_UNTRUSTED')
       const [near] = wire(a, b)
-      // Each frame of a comes back as if b had said it.
+      // Reflect each of a's frames as if b had sent it.
       near.tap = (bytes) => {
         near.receive(bytes)
         return []
@@ -68,7 +68,7 @@ for (const [name, protection] of Object.entries({ authenticated: 1, signed: 3, e
 }
 
 describe('the handshake of a secure channel', () => {
-  it('tells whoever asks for an agent that is not there, and makes no key for it', async () => {
+  it('refuses an unknown agent without creating a key', async () => {
     const [a, b] = [await host(), await host(['worker'])]
     const [near, far] = wire(a, b)
     const [mine, yours] = [end(a, near, securitySpec(1, 'planner', 'nobody')), end(b, far)]
@@ -78,7 +78,7 @@ describe('the handshake of a secure channel', () => {
     assert.match(mine.error!.message, /no agent named nobody/)
   })
 
-  it('ends a peer that says more than a handshake before it', async () => {
+  it('closes on an oversized handshake', async () => {
     const [a, b] = [await host(), await host()]
     const [near, far] = wire(a, b)
     const yours = end(b, far)
@@ -87,7 +87,7 @@ describe('the handshake of a secure channel', () => {
     assert.equal(codeOf(yours.error), 'ERR_LIMIT')
   })
 
-  it('changes keys on the way, at both ends at once', async () => {
+  it('rekeys both ends in step', async () => {
     const [a, b] = [await host(), await host()]
     const [near, far] = wire(a, b)
     const [mine, yours] = [end(a, near, securitySpec(5, 'planner', 'worker')), end(b, far)]

@@ -6,7 +6,7 @@ import { until } from '../../kit/until.ts'
 import { type Host, host, wire } from './fixtures.ts'
 
 describe('a link between agents', () => {
-  it('stays open while its keys are good, however many others are shown meanwhile', async () => {
+  it('stays open if its valid certificates are evicted from the cache', async () => {
     const [planner, worker] = [await host(), await host()]
     const link = ({ keys, handshake }: Host, to?: string): SecuredLink => {
       const parts = { clock: systemClock, handshake, timeout: 5_000, keys: () => keys, clockSkew: 60_000 }

@@ -7,7 +7,7 @@ import {
 } from '../../../src/base/core/protection.ts'
 import { ProtectionPolicy } from '../../../src/security/core/policy.ts'
 
-describe('the policy of protection', () => {
+describe('ProtectionPolicy', () => {
   const policy = new ProtectionPolicy([
     { type: 'order.*', sign: true },
     { type: 'order.>', to: 'bank', encrypt: true },
@@ -23,12 +23,12 @@ describe('the policy of protection', () => {
     assert.equal(demanded('note', 'bank'), 'none')
   })
 
-  it('says the same the second time, and of more pairs than it keeps', () => {
+  it('gives the same result when cached and after eviction', () => {
     for (let i = 0; i < 5_000; i++) assert.equal(demanded(`order.${i}`, 'shop'), 'signed, authenticated')
     assert.equal(demanded('order.1', 'shop'), 'signed, authenticated')
   })
 
-  it('takes a signature or a seal for proof of who it is', () => {
+  it('treats signing and encryption as authentication', () => {
     for (const options of [{ sign: true }, { encrypt: true }, { authenticate: true }, {}]) {
       assert.equal(declaredProtection(marksOf(protectionOf(options))), protectionOf(options))
     }

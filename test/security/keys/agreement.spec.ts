@@ -8,7 +8,7 @@ const hex = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'hex'
 const keyOf = (byte: number) => privateKeyOf('x25519', new Uint8Array(32).fill(byte))
 const publicOf = (byte: number): Uint8Array => Uint8Array.from(rawOf(createPublicKey(keyOf(byte))))
 
-describe('the agreement of a secret (RFC 9180)', () => {
+describe('HPKE key agreement (RFC 9180)', () => {
   for (const [mode, vector] of Object.entries({
     'A.1.1, mode Base': {
       own: '4612c550263fc8ad58375df3f557aac531d26850903e55a9f23f21d8534e8ac8',
@@ -36,7 +36,7 @@ describe('the agreement of a secret (RFC 9180)', () => {
     })
   }
 
-  it('is of two agents, for one purpose, and no third gets it', async () => {
+  it('binds the secret to both agents and the purpose', async () => {
     const info = hex('00')
     const made = { recipient: publicOf(2), info, seed: new Uint8Array(32).fill(9) }
     const { secret, enc } = await agree({ ...made, sender: keyOf(1) })

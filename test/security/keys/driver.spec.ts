@@ -3,11 +3,11 @@ import { verifies } from '../../../src/security/keys/certificate.ts'
 import { KeysFixture } from './fixtures.ts'
 
 const MINUTE = 60_000
-/** Short, because a mesh has much to do in a week. */
+/** Short periods, because simulating a week is slow. */
 const rotation = { rotateAfter: 2 * MINUTE, overlap: MINUTE, clockSkew: 1_000 }
 
 describe('keys of agents', () => {
-  it('are made on first use, vouched for by their host, and found by others', async () => {
+  it('are created on first use, certified by their host and found by peers', async () => {
     for (const algorithm of ['ed25519', 'p256'] as const) {
       const ground = new KeysFixture()
       const a = await ground.start('a', { algorithm }, ['worker'])
@@ -25,14 +25,14 @@ describe('keys of agents', () => {
     }
   })
 
-  it('are not made for agents that are not there', async () => {
+  it('are not created for unregistered agents', async () => {
     const ground = new KeysFixture()
     const a = await ground.start('a')
     const b = await ground.start('b')
     await assert.rejects(ground.run(b.services.keys.of(a.peer, 'nobody')), { code: 'ERR_UNTRUSTED' })
   })
 
-  it('outlive a crash, on disk and sealed', async () => {
+  it('are stored encrypted and survive a crash', async () => {
     const ground = new KeysFixture({ disks: {} })
     const b = await ground.start('b')
     const a = await ground.start('a', {}, ['worker'])
@@ -42,7 +42,7 @@ describe('keys of agents', () => {
     assert.equal(again.services.keys.own('worker').certificate.id, id)
   })
 
-  it('are renewed in time, beside the former one, which ends', async () => {
+  it('are renewed before the old key expires', async () => {
     const ground = new KeysFixture()
     const a = await ground.start('a', rotation, ['worker'])
     const b = await ground.start('b', rotation)
@@ -61,7 +61,7 @@ describe('keys of agents', () => {
     await assert.rejects(b.services.keys.admit(first.certificate.blob), { code: 'ERR_UNTRUSTED' })
   })
 
-  it('of a message are found by their id, after a rotation too', async () => {
+  it('are found by id after a rotation', async () => {
     const ground = new KeysFixture()
     const a = await ground.start('a', rotation, ['worker'])
     const b = await ground.start('b', rotation)
@@ -74,7 +74,7 @@ describe('keys of agents', () => {
     await assert.rejects(ground.run(b.services.keys.of(a.peer, 'worker', { key: other })), { code: 'ERR_UNTRUSTED' })
   })
 
-  it('that are revoked are refused by everybody, who was away and who starts again too', async () => {
+  it('stay revoked on all nodes, including disconnected and restarted ones', async () => {
     const ground = new KeysFixture({ disks: {} })
     const a = await ground.start('a', {}, ['worker'])
     const b = await ground.start('b')
@@ -89,7 +89,7 @@ describe('keys of agents', () => {
     assert.notEqual(next.id, id)
     ground.crash('a')
     ground.crash('b')
-    // Only b has heard of it among those that live, and only from its disk.
+    // Of the running nodes only b knows the revocation, from its disk.
     const again = await ground.start('b')
     const late = await ground.start('c')
     await ground.advance(5_000)
@@ -100,7 +100,7 @@ describe('keys of agents', () => {
     assert.notEqual(late.services, c.services)
   })
 
-  it('are good, or revoked, whether or not a node remembers them', async () => {
+  it('are valid or revoked independently of the cache', async () => {
     const ground = new KeysFixture()
     const a = await ground.start('a', {}, ['worker'])
     const b = await ground.start('b')
@@ -112,7 +112,7 @@ describe('keys of agents', () => {
     assert.ok(!b.services.keys.isGood(certificate))
   })
 
-  it('of a host that is revoked are all refused; nobody else may say it', async () => {
+  it('are all rejected once their host is revoked, which other hosts may not do', async () => {
     const ground = new KeysFixture()
     const a = await ground.start('a', {}, ['worker'])
     const b = await ground.start('b')
@@ -130,7 +130,7 @@ describe('keys of agents', () => {
     assert.deepEqual([...b.services.membership.members()], [], 'nobody keeps a connection with it')
   })
 
-  it('of a host whose clock is far off are refused, and its operator’s neighbours learn why', async () => {
+  it("are rejected and reported if their host's clock is far off", async () => {
     const ground = new KeysFixture()
     const a = await ground.start('a', {}, ['worker'], 5 * MINUTE)
     const b = await ground.start('b')
@@ -141,7 +141,7 @@ describe('keys of agents', () => {
     assert.ok(Math.abs(skew.offset - 5 * MINUTE) < 1_000)
   })
 
-  it('cost a host nothing whose agents use none', async () => {
+  it('cost nothing while unused', async () => {
     const ground = new KeysFixture()
     await ground.start('a', {}, ['worker'])
     const b = await ground.start('b', {}, ['worker'])

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { KeysExchange } from '../../../src/security/keys/exchange.ts'
 import { linkHosts } from '../../links/fixtures.ts'
 
-describe('what hosts ask each other about keys', () => {
-  it('brings a list of revocations whole, as long as there can be one', async () => {
+describe('KeysExchange', () => {
+  it('transfers a revocation list of the maximum size', async () => {
     const { a, b, time } = await linkHosts(2, { queueBytes: 8 * 2 ** 20 })
     const heard: number[] = []
     const [told] = [a, b].map(({ table, place }) => {

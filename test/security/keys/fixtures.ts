@@ -10,7 +10,7 @@ export interface Resident {
   readonly peer: string
 }
 
-/** Nodes in a world in memory, by their insides: keys have no door of their own for agents. */
+/** Simulated nodes with access to the internal key service. */
 export class KeysFixture {
   readonly world: World
   readonly #addresses = new Map<string, string>()
@@ -19,7 +19,7 @@ export class KeysFixture {
     this.world = new World(options)
   }
 
-  /** Starts a node, or the next life of one; it has joined those that live. `ahead`: ms that its wall clock is. */
+  /** Starts or restarts a node and joins it to the others. `ahead` is its wall-clock offset in ms. */
   async start(label: string, security: object = {}, agents: readonly string[] = [], ahead = 0): Promise<Resident> {
     const { address, clock: straight, ...place } = await this.world.place(label)
     const clock = { ...straight, now: () => straight.now() + ahead }

@@ -8,8 +8,8 @@ import { RevocationStore } from '../../../src/security/keys/revocations.ts'
 import type { Store } from '../../../src/storage/types.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
-describe('revocations that peers tell of', () => {
-  it('are taken at a pace, so that nobody has a whole mesh check his own without end', async () => {
+describe('revocations from peers', () => {
+  it('are rate-limited, so that one peer cannot keep the mesh verifying', async () => {
     const key = await generateKeyPair('Ed25519')
     const [host, peer] = [new HostKey(key.raw.subarray(0, 32)), peerIdFromPrivateKey(key).toString()]
     const time = new VirtualTime()

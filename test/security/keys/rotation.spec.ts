@@ -13,7 +13,7 @@ interface Bounds {
   clockSkew: number
 }
 
-/** What is signed here and checked there, and what is sealed there and opened here, each a while later. */
+/** Signed and encrypted messages in opposite directions, each checked after a delay. */
 class Traffic {
   readonly #ground: KeysFixture
   readonly #agent: Resident
@@ -50,7 +50,7 @@ class Traffic {
 }
 
 describe(`rotation under traffic, over ${SEEDS} seeds`, () => {
-  it('loses no message that takes less than the overlap, with clocks that differ, and takes no key after its end', async () => {
+  it('loses no message delayed by less than the overlap despite clock skew, and rejects expired keys', async () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const { random } = seededRng(`rotation ${seed}`)
       const between = (least: number, most: number): number => Math.floor(least + random() * (most - least))

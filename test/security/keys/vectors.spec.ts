@@ -38,7 +38,7 @@ function pairOf(algorithm: 'ed25519' | 'p256', signing: string, agreement = sign
   return createPair(new HostKey(hex(signing)), { peer: 'host', agent: 'agent', algorithm }, secret, term)
 }
 
-describe('test vectors of what signs and seals', () => {
+describe('cryptographic test vectors', () => {
   it('Ed25519: RFC 8032, for agents and their hosts', () => {
     for (const { secret, publicKey, message, signature } of RFC_8032) {
       const { certificate, sign } = pairOf('ed25519', secret)

@@ -3,8 +3,8 @@ import type { Link, Links } from '../../../src/links/types.ts'
 import { SealedExchange } from '../../../src/security/sealed/exchange.ts'
 import { CountingClock } from '../../base/counting-clock.ts'
 
-describe('questions about keys', () => {
-  it('have one timer, though those that wait longer are repeated ever later', async () => {
+describe('key requests', () => {
+  it('share one timer while backing off separately', async () => {
     const clockwork = new CountingClock()
     let said = 0
     const links = { register: () => {}, to: () => ({ send: () => said++ }) as unknown as Link } as unknown as Links

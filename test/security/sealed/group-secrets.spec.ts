@@ -8,7 +8,7 @@ import { PlainKeys } from '../channel/fixtures.ts'
 
 const group = { agent: 'planner', topic: 'orders.new' }
 
-/** Hosts that ask each other without a network; returns what opens another. */
+/** Returns a factory of hosts that call each other directly. */
 function hosts() {
   const all = new Map<string, GroupSecrets>()
   return async (reads: (reader: string, topic: string) => boolean = () => true) => {
@@ -36,8 +36,8 @@ function hosts() {
   }
 }
 
-describe('keys of groups', () => {
-  it('are each publisher’s own, also where another one names its keys alike', async () => {
+describe('group keys', () => {
+  it('are separate per publisher even if ids collide', async () => {
     const open = hosts()
     const [reader, thief, honest] = [await open(), await open(), await open()]
     const { id, key } = honest.secrets.next(group)
@@ -47,7 +47,7 @@ describe('keys of groups', () => {
     assert.deepEqual(await take(honest.self), key)
   })
 
-  it('are others once a reader leaves, however many keys it was given since', async () => {
+  it('rotate when a reader leaves, however many keys it has fetched', async () => {
     const open = hosts()
     const left = new Set<string>()
     const [publisher, reader] = [await open(), await open((_, topic) => !left.has(topic))]
@@ -62,7 +62,7 @@ describe('keys of groups', () => {
     assert.notDeepEqual(publisher.secrets.next(group).id, id)
   })
 
-  it('cost a publisher no more than so many certificates of one host', async () => {
+  it('are rate-limited by reader certificates per host', async () => {
     const open = hosts()
     const [publisher, reader, other] = [await open(), await open(), await open()]
     const { id } = publisher.secrets.next(group)

@@ -5,12 +5,12 @@ import { numbers } from '../../kit/numbers.ts'
 
 const SECRETLY = { encrypt: true, durable: true } as const
 
-describe('a publisher that does not answer for its keys', () => {
+describe('a publisher that does not supply its keys', () => {
   for (const [how, options] of [
     ['acknowledged', { delivery: 'at-least-once' }],
     ['durable', { durable: true, name: 'books' }]
   ] as const) {
-    it(`holds up nobody else in a subscription that is ${how}; what it said follows in order once it answers`, async () => {
+    it(`does not block a subscription that is ${how}, and its messages follow in order later`, async () => {
       await withMesh({ nodes: 3, disks: true }, async (mesh) => {
         const [silent, lively, reader] = mesh.nodes as [Node, Node, Node]
         const events = eventsOf(mesh, 2)

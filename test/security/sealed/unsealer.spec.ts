@@ -3,8 +3,8 @@ import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { Unsealer } from '../../../src/security/sealed/unsealer.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
-describe('what has to be opened', () => {
-  it('holds up what others say for seconds only, however much its host says and does not answer for', async () => {
+describe('Unsealer', () => {
+  it('waits only seconds in total for an unresponsive publisher', async () => {
     const time = new VirtualTime()
     const opener = {
       open: (_message: WireMessage, _reader: string, { peer }: { peer: string }) =>
@@ -21,7 +21,7 @@ describe('what has to be opened', () => {
     assert.ok(time.now < 6_000, `${time.now} ms`)
   })
 
-  it('is opened at once where nothing has to be answered for it, however long its host was silent before', async () => {
+  it('opens messages with cached keys even after the wait budget is spent', async () => {
     const time = new VirtualTime()
     let silent = true
     const opener = { open: () => (silent ? new Promise<void>(() => {}) : Promise.resolve()) }

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { claim } from '../../../src/system/control/claim.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 
-/** A socket that the operating system does not let it make: whoever may do everything cannot be refused otherwise. */
+/** A server whose listen fails. File permissions cannot produce these errors for root. */
 function refused(code: string): Server {
   const server = new EventEmitter()
   const listen = (): void => void setImmediate(() => server.emit('error', Object.assign(new Error(code), { code })))
@@ -22,8 +22,8 @@ async function deadSocket(path: string): Promise<void> {
   await once(server, 'close')
 }
 
-describe('the claim on a data folder', () => {
-  it('is one claim, however many come at once for what a killed process has left', async () => {
+describe('the data folder lock', () => {
+  it('has one winner when many race for a stale socket', async () => {
     await using folder = await temporaryFolder()
     for (let round = 0; round < 20; round++) {
       const path = join(folder.path, `${round}.sock`)
@@ -40,7 +40,7 @@ describe('the claim on a data folder', () => {
     }
   })
 
-  it('is taken over also where one was killed while it took it over', async () => {
+  it('recovers if a process was killed during a takeover', async () => {
     await using folder = await temporaryFolder()
     for (const name of ['claim.sock', 'claim.socl', 'claim.socm']) await deadSocket(join(folder.path, name))
     const server = createServer()
@@ -56,7 +56,7 @@ describe('the claim on a data folder', () => {
     EIO: /let this user/
   }
   for (const [reason, remedy] of Object.entries(remedies)) {
-    it(`says which key, which folder and what to do, where that cannot be written (${reason})`, async () => {
+    it(`names the option, folder and fix if the folder is not writable (${reason})`, async () => {
       await using folder = await temporaryFolder()
       const details = { key: 'dataDir', path: folder.path, reason }
       await assert.rejects(claim(refused(reason), join(folder.path, 'claim.sock')), (error: Error) => {

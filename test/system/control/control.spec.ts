@@ -32,7 +32,7 @@ describe('control socket', () => {
     return { server, client, [Symbol.asyncDispose]: close }
   }
 
-  it('answers calls, many at once, each its own', async () => {
+  it('matches concurrent calls to their results', async () => {
     await using both = await connected({ double: async (n) => (n as number) * 2, nothing: () => undefined })
     const answers = await Promise.all([1, 2, 3].map((n) => both.client.call('double', n)))
     assert.deepEqual(answers, [2, 4, 6])
@@ -50,7 +50,7 @@ describe('control socket', () => {
     assert.equal(expected, 5_000)
   })
 
-  it('stops producing while nobody reads', async () => {
+  it('applies backpressure while the client is not reading', async () => {
     let produced = 0
     await using both = await connected({
       flood: async function* (_, signal) {
@@ -87,7 +87,7 @@ describe('control socket', () => {
     await assert.rejects(both.client.call('toString', null), withCode('ERR_UNSUPPORTED'))
   })
 
-  it('says so where a result is no JSON', async () => {
+  it('reports a result that is not JSON', async () => {
     await using both = await connected({ big: () => 1n })
     await assert.rejects(both.client.call('big', null), withCode('ERR_HANDLER'))
   })
@@ -123,7 +123,7 @@ describe('control socket', () => {
     assert.deepEqual(aborted, ['left', 'aborted', 'gone'])
   })
 
-  it('fails what is under way when the node goes', async () => {
+  it('fails calls in flight when the node stops', async () => {
     const both = await connected({ wait: (_, signal) => once(signal, 'abort') })
     const call = assert.rejects(both.client.call('wait', null), withCode('ERR_LINK_CLOSED'))
     await new Promise(setImmediate)
@@ -163,19 +163,19 @@ describe('control socket', () => {
     assert.equal(await both.client.call('ping', null), 'pong')
   })
 
-  it('never takes away what is no socket', async () => {
+  it('never removes a file that is not a socket', async () => {
     await writeFile(controlPath(folder), 'precious')
     await assert.rejects(serveControl(folder, {}), withCode('ERR_CONFIG'))
     assert.equal((await stat(controlPath(folder))).size, 8)
   })
 
-  it('says what to do where the path is too long for a socket', async () => {
+  it('suggests a fix if the socket path is too long', async () => {
     const deep = join(folder, 'x'.repeat(120))
     assert.throws(() => controlPath(deep), /the limit is 103: choose a data folder with a shorter path/)
     await assert.rejects(serveControl(deep, {}), withCode('ERR_CONFIG'))
   })
 
-  describe('against garbage', () => {
+  describe('with invalid input', () => {
     async function exchange(socket: Socket, bytes: string | Uint8Array): Promise<string> {
       const answers: Buffer[] = []
       socket.on('data', (chunk: Buffer) => answers.push(chunk)).on('error', () => {})
@@ -197,7 +197,7 @@ describe('control socket', () => {
       })
     }
 
-    it('refuses a line without end, at bounded memory', async () => {
+    it('rejects an endless line with bounded memory', async () => {
       const reader = new LineReader(1_000, () => {})
       reader.push(new Uint8Array(900))
       assert.throws(() => reader.push(new Uint8Array(200)), withCode('ERR_LIMIT'))
@@ -207,7 +207,7 @@ describe('control socket', () => {
       assert.equal(await both.client.call('ping', null), 'pong')
     })
 
-    it('a client survives a node that talks nonsense', async () => {
+    it('a client survives malformed responses', async () => {
       const server = createServer((socket) => socket.resume().end('nonsense\n'))
       await new Promise<void>((resolve) => server.listen(controlPath(folder), resolve))
       const client = (await connectControl(folder))!
@@ -218,7 +218,7 @@ describe('control socket', () => {
     })
   })
 
-  it('reads the same lines however the bytes are cut', () => {
+  it('parses the same lines from any chunking', () => {
     fc.assert(
       fc.property(fc.array(fc.jsonValue()), fc.integer({ min: 1, max: 20 }), (values, cut) => {
         const seen: unknown[] = []

@@ -11,7 +11,7 @@ import { temporaryFolder } from '../../kit/folder.ts'
 describe('the owner of a control socket', () => {
   const refusal = { code: 'ERR_CONFIG' }
 
-  it('is this user, or root, and nobody else', async () => {
+  it('must be this user or root', async () => {
     await using folder = await temporaryFolder()
     const { uid } = await stat(folder.path)
     await checkOwner(folder.path, uid)
@@ -21,7 +21,7 @@ describe('the owner of a control socket', () => {
     await checkOwner('/nowhere/at/all', another)
   })
 
-  it('shares its folder with nobody', async () => {
+  it('must not use a world-writable folder', async () => {
     await using folder = await temporaryFolder()
     const open = join(folder.path, 'open')
     await mkdir(open)
@@ -37,7 +37,7 @@ describe('the owner of a control socket', () => {
     server.close()
   })
 
-  it('has it to himself where a worker thread made it', async () => {
+  it('has exclusive access even if a worker thread created the socket', async () => {
     await using folder = await temporaryFolder()
     const path = join(folder.path, 'control.sock')
     const claiming = new URL('../../../src/system/control/claim.ts', import.meta.url).href

@@ -8,7 +8,7 @@ import { temporaryFolder } from '../../kit/folder.ts'
 
 const run = promisify(execFile)
 
-describe('a certificate authority of one’s own', () => {
+describe('CertificateAuthority', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let authority: CertificateAuthority
 
@@ -24,7 +24,7 @@ describe('a certificate authority of one’s own', () => {
   const verify = (file: string) =>
     openssl('verify', '-x509_strict', '-crl_check', '-CRLfile', at(AUTHORITY.crl), '-CAfile', at(AUTHORITY.cert), file)
 
-  it('issues certificates that OpenSSL believes, for hosts, addresses and URIs', async () => {
+  it('issues certificates that OpenSSL accepts for hosts, addresses and URIs', async () => {
     const { cert, key } = await authority.issue('gateway', ['localhost', '127.0.0.1', 'spiffe://example/gateway'], 9)
     assert.match(await verify(cert), /OK/)
     const text = await openssl('x509', '-in', cert, '-noout', '-text')
@@ -38,7 +38,7 @@ describe('a certificate authority of one’s own', () => {
     await assert.rejects(openssl('x509', '-in', cert, '-noout', '-checkend', String(10 * 86_400)))
   })
 
-  it('lets nobody else read its keys, and leaves nothing half written', async () => {
+  it('keeps keys private and leaves no temporary files', async () => {
     await authority.issue('gateway', ['localhost'], 9)
     for (const name of await readdir(folder.path)) {
       assert.match(name, /\.(crt|crl|key)$/)
@@ -60,13 +60,13 @@ describe('a certificate authority of one’s own', () => {
     assert.match(list, /CRL Number: *\n *\w+\n/)
   })
 
-  it('issues nothing that outlives it', async () => {
+  it("caps a certificate's validity at its own", async () => {
     const { cert } = await authority.issue('eternal', ['localhost'], 3_000)
     const ends = (file: string) => openssl('x509', '-in', file, '-noout', '-enddate')
     assert.equal(await ends(cert), await ends(at(AUTHORITY.cert)))
   })
 
-  it('says what it cannot do', async () => {
+  it('reports invalid operations', async () => {
     await assert.rejects(CertificateAuthority.create(folder.path, 'again', 1), { code: 'ERR_IDENTITY' })
     await assert.rejects(CertificateAuthority.open(at('nowhere')), { code: 'ERR_IDENTITY' })
     for (const file of ['ca', '../up', '', '.hidden']) {

@@ -10,14 +10,14 @@ import { until } from '../../kit/until.ts'
 
 const DAY = 86_400_000
 
-describe('certificates of a surface', () => {
+describe('TLS certificates', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   let authority: CertificateAuthority
   let files: Required<Credentials>
   let certificates: TlsCertificates
   let events: CertificateEvent[]
   let ahead = 0
-  // Its seconds are short.
+  // A clock with shortened timers.
   const clock = {
     ...systemClock,
     now: () => Date.now() + ahead,
@@ -42,7 +42,7 @@ describe('certificates of a surface', () => {
     await folder[Symbol.asyncDispose]()
   })
 
-  it('are others as soon as their files are', async () => {
+  it('are reloaded when their files change', async () => {
     const former = certificates.secure
     const changes: unknown[] = []
     certificates.onChange = (secure) => changes.push(secure)
@@ -63,7 +63,7 @@ describe('certificates of a surface', () => {
     ['has half a list', 'crl', () => writeFile(files.crl!, '-----BEGIN X509 CRL-----\nMIIB\n-----END X509 CRL-----')]
   ]
   for (const [what, name, harm] of broken) {
-    it(`stay as they were where ${name} ${what}, and a start says so`, async () => {
+    it(`are kept if ${name} ${what}, which also fails a start`, async () => {
       const former = certificates.secure
       await harm()
       await told('certificate-refused')
@@ -73,14 +73,14 @@ describe('certificates of a surface', () => {
     })
   }
 
-  it('are used again once the files are mended', async () => {
+  it('are reloaded once the files are repaired', async () => {
     await writeFile(files.key!, 'nothing')
     await told('certificate-refused')
     await authority.issue('own', ['localhost'], 90)
     await told('certificate-reloaded')
   })
 
-  it('tell before they end, certificates and lists alike', async () => {
+  it('warn before a certificate or revocation list expires', async () => {
     assert.deepEqual(events, [])
     ahead = 61 * DAY
     await told('certificate-expiring')
@@ -92,7 +92,7 @@ describe('certificates of a surface', () => {
     await until('both', () => events.some(({ key }) => key === 'tls.crl'))
   })
 
-  it('need no files', async () => {
+  it('can be given as PEM strings', async () => {
     const none = opened({ cert: undefined, key: undefined, ca: undefined, crl: undefined })
     await none.start()
     assert.equal(none.secure.cert, undefined)

@@ -7,7 +7,7 @@ import { RevocationLists } from '../../../src/system/tls/revocations.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 
 describe('lists of revoked certificates', () => {
-  it('have what its own authority took back, and whatever cannot be read', async () => {
+  it("match their own authority's revocations and unparseable certificates", async () => {
     await using folder = await temporaryFolder()
     const read = (file: string): Promise<string> => readFile(file, 'utf8')
     const lists: string[] = []

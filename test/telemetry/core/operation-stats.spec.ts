@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { BUCKETS, DurationHistogram } from '../../../src/telemetry/core/duration-histogram.ts'
 import { OperationStats } from '../../../src/telemetry/core/operation-stats.ts'
 
-describe('a tally', () => {
-  it('counts always, and takes the time while its stopwatch runs', () => {
+describe('OperationStats', () => {
+  it('always counts, and times only while the stopwatch runs', () => {
     let now = 0
     const stopwatch = { running: false, now: () => now }
     const durations = new DurationHistogram()
@@ -18,7 +18,7 @@ describe('a tally', () => {
     assert.deepEqual([durations.count, durations.sum], [1, 3])
   })
 
-  it('times what began at 0', () => {
+  it('times an operation that started at 0', () => {
     const durations = new DurationHistogram()
     const tally = new OperationStats({ running: true, now: () => 0 }, durations)
     tally.end(tally.begin())
@@ -26,8 +26,8 @@ describe('a tally', () => {
   })
 })
 
-describe('durations', () => {
-  it('fall into the first bucket that reaches so far, and into the last where none does', () => {
+describe('DurationHistogram', () => {
+  it('uses the first bucket that fits, or the overflow bucket', () => {
     const durations = new DurationHistogram()
     for (const ms of [0, ...BUCKETS, 1e9]) durations.note(ms)
     assert.deepEqual(durations.buckets, [2, ...BUCKETS.slice(1).map(() => 1), 1])

@@ -8,7 +8,7 @@ const BEGUN = 20_000
 
 describe('the sampler', () => {
   for (const ratio of [0, 0.01, 0.5, 1]) {
-    it(`lets in ${ratio} of all traces, by ids that OpenTelemetry's samplers let in as well`, () => {
+    it(`samples ${ratio} of traces, with ids that OpenTelemetry also samples`, () => {
       const sampler = new Sampler(ratio, seededRng('sampler').random)
       const other = new TraceIdRatioBasedSampler(ratio)
       const ids = new Set<string>()

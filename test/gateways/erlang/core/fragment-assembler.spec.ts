@@ -4,7 +4,7 @@ import { FragmentAssembler } from '../../../../src/gateways/erlang/core/fragment
 const part = (...bytes: number[]) => Uint8Array.from(bytes)
 
 describe('fragments of Erlang messages', () => {
-  it('are put together sequence by sequence, however they are mixed', () => {
+  it('are reassembled from interleaved sequences', () => {
     const fragments = new FragmentAssembler<string>(100)
     fragments.begin(1n, 3n, 'first', part(1))
     fragments.begin(2n, 2n, 'second', part(9))
@@ -12,11 +12,11 @@ describe('fragments of Erlang messages', () => {
     assert.deepEqual(fragments.add(2n, 1n, part(8))?.parts, [part(9), part(8)])
     const whole = fragments.add(1n, 1n, part(3))
     assert.deepEqual([whole?.head, whole?.parts], ['first', [part(1), part(2), part(3)]])
-    // its number may be used again
+    // The sequence id can be reused.
     fragments.begin(1n, 2n, 'third', part(1))
   })
 
-  it('end the connection where they are out of place, or too many', () => {
+  it('are rejected if out of order or over the limit', () => {
     const breach = { code: 'ERR_PROTOCOL' }
     const fragments = new FragmentAssembler<string>(10)
     assert.throws(() => fragments.add(1n, 1n, part(1)), breach)
@@ -29,7 +29,7 @@ describe('fragments of Erlang messages', () => {
     assert.throws(() => many.begin(256n, 2n, '', part(1)), breach)
   })
 
-  it('take no room any longer once they are whole', () => {
+  it('release their capacity once complete', () => {
     const fragments = new FragmentAssembler<string>(10)
     for (let i = 0; i < 100; i++) {
       fragments.begin(1n, 2n, '', new Uint8Array(5))

@@ -24,7 +24,7 @@ function side({ node, cookie = 'secret', flags = OURS, acquaintance = STRANGERS,
   })
 }
 
-/** Lets both talk until nobody says anything; returns what was said, in order. */
+/** Runs both sides to completion and returns the messages in order. */
 function talk(a: Handshake, b: Handshake): string[] {
   const said: string[] = []
   const told = (messages: readonly HandshakeMessage[]) => {
@@ -48,7 +48,7 @@ describe('the handshake of Erlang nodes', () => {
     assert.deepEqual([a.peer?.node, b.peer?.node], ['b@y', 'a@x'])
   })
 
-  it('ends where either has another cookie', () => {
+  it('fails if the cookies differ', () => {
     for (const [a, b] of [[dialling({ cookie: 'x' }), side({ node: 'b@y' })]] as const) {
       assert.throws(() => talk(a, b), { code: 'ERR_UNTRUSTED' })
       assert.deepEqual([a.peer, b.peer], [undefined, undefined])
@@ -63,12 +63,12 @@ describe('the handshake of Erlang nodes', () => {
     assert.throws(() => a.handle(forged), { code: 'ERR_UNTRUSTED' })
   })
 
-  it('takes the place of a connection that broke without a word', () => {
+  it('replaces a connection that failed silently', () => {
     const b = side({ node: 'b@y', acquaintance: { connected: true, dialling: false } })
     assert.deepEqual(talk(dialling(), b), ['name', 'alive', 'true', 'challenge', 'reply', 'acknowledgement'])
   })
 
-  it('keeps one of two connections that are made at once: the one that the greater name dialled', () => {
+  it('resolves a simultaneous connect in favour of the greater name', () => {
     const both = { connected: false, dialling: true }
     const lesser = side({ node: 'a@x', acquaintance: both })
     assert.equal(talk(side({ node: 'b@y', dialled: 'a@x' }), lesser)[1], 'ok_simultaneous')
@@ -76,7 +76,7 @@ describe('the handshake of Erlang nodes', () => {
     assert.throws(() => talk(dialling(), greater), { details: { status: 'nok' } })
   })
 
-  it('refuses who answers under another name, is too old, or speaks out of turn', () => {
+  it('rejects a wrong name, an old version and out-of-order messages', () => {
     assert.throws(() => talk(dialling(), side({ node: 'c@y' })), { code: 'ERR_PROTOCOL' })
     const old = OURS & ~Flag.handshake23
     assert.throws(() => talk(dialling({ flags: old }), side({ node: 'b@y' })), { details: { status: 'not_allowed' } })

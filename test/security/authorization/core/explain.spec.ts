@@ -5,20 +5,20 @@ import type { Rule } from '../../../../src/security/authorization/core/types.ts'
 const HOST = `12D3KooW${'H'.repeat(44)}`
 const OTHER = `12D3KooW${'G'.repeat(44)}`
 
-describe('core/authority: explain', () => {
+describe('explainAccess', () => {
   const rules: Rule[] = [
     { effect: 'allow', action: 'host', from: HOST, to: 'planner' },
     { effect: 'allow', action: 'vote', from: 'planner', to: 'control-plane' },
     { effect: 'allow', action: 'request', from: 'planner', to: 'ledger' }
   ]
 
-  it('says of a host what it may do as a whole: also under a name that is bound to it', () => {
+  it('includes bound names for a host-level action', () => {
     const vote = explainAccess(rules, { action: 'vote', from: HOST, to: 'control-plane' })
     assert.deepEqual([vote.allowed, vote.rule, vote.matching], [true, rules[1], [rules[1]]])
     assert.equal(explainAccess(rules, { action: 'vote', from: OTHER, to: 'control-plane' }).allowed, false)
   })
 
-  it('says of a host no more than it may itself, where an agent has to ask', () => {
+  it('ignores bound names for an agent-level action', () => {
     assert.equal(explainAccess(rules, { action: 'request', from: HOST, to: 'ledger' }).allowed, false)
     assert.equal(explainAccess(rules, { action: 'request', from: 'planner', to: 'ledger' }).allowed, true)
   })

@@ -7,8 +7,8 @@ const tokens = fc.array(fc.constantFrom('a', 'ab', '*', '>', ''), { minLength: 1
 const pattern = tokens.map((list) => list.filter((token, i) => token !== '>' || i === list.length - 1).join('.'))
 const names = ['a', 'ab', 'a.a', 'a.ab', 'ab.a', 'ab.ab', 'a.a.a', 'ab.a.ab', 'a.ab.a.a']
 
-describe('core/authority: patterns', () => {
-  it('match as those of topics do, but for * alone', () => {
+describe('rule patterns', () => {
+  it('match like topic patterns, except for a lone *', () => {
     fc.assert(
       fc.property(pattern, pattern, (one, other) => {
         assert.equal(matches(one, other), one === '*' || one === other || covers(one, other))
@@ -17,7 +17,7 @@ describe('core/authority: patterns', () => {
     )
   })
 
-  it('meet where any name matches both', () => {
+  it('overlap if some name matches both', () => {
     fc.assert(
       fc.property(pattern, pattern, (one, other) => {
         const shared = names.some((name) => matches(one, name) && covers(other, name))

@@ -18,8 +18,8 @@ function judged(rules: Rule[], ...asked: [action: Action, from: Principal, to: s
   return asked.map((one) => policy.refusal(...one) === undefined)
 }
 
-describe('core/authority: policy', () => {
-  it('allows everything without a rule, and with one only what that allows', () => {
+describe('Policy', () => {
+  it('allows everything without rules, and otherwise denies by default', () => {
     const planner = { peer: SELF, agent: 'planner' }
     assert.deepEqual(judged([], ['request', planner, 'worker']), [true])
     const rules = [allow('request', 'planner', 'worker')]
@@ -29,7 +29,7 @@ describe('core/authority: policy', () => {
     )
   })
 
-  it('takes an agent’s word for its name only where a host rule binds that', () => {
+  it('trusts an agent name only if a host rule binds it', () => {
     const rules = [
       allow('request', 'planner', 'worker'),
       allow('host', HOST, 'planner'),
@@ -47,7 +47,7 @@ describe('core/authority: policy', () => {
     )
   })
 
-  it('takes nobody for a host whose PeerId he uses as a name, and nobody outside for the node that let him in', () => {
+  it("grants a host's permissions neither to agents named after it nor to its gateway callers", () => {
     const rules = [allow('host', '*', '*'), allow('request', HOST, 'worker'), allow('request', 'billing', 'worker')]
     assert.deepEqual(
       judged(
@@ -75,7 +75,7 @@ describe('core/authority: policy', () => {
     ])
   })
 
-  it('lets a host do as a whole what one of the names may that are bound to it', () => {
+  it('gives a host the host-level permissions of its bound names', () => {
     const rules = [
       ...[allow('subscribe', 'audit.*', 'orders.>'), allow('host', HOST, 'audit.eu')],
       ...[allow('vote', OTHER, 'config'), deny('vote', HOST, '*')]
@@ -86,7 +86,7 @@ describe('core/authority: policy', () => {
     assert.deepEqual([may('vote', HOST, 'config'), may('vote', OTHER, 'config')], [false, true])
   })
 
-  it('names the rule in the details, and nothing of it in the message', () => {
+  it('reveals the rule in the details but not in the message', () => {
     const rule = deny('*', 'mallory', '*')
     const error = new Policy([allow('*', '*', '*'), rule], SELF).refusal(
       'send',
@@ -98,14 +98,14 @@ describe('core/authority: policy', () => {
     assert.equal(error.details?.['rule'], rule)
   })
 
-  it('decides as whoever reads the rules one by one', () => {
+  it('agrees with a linear scan of the rules', () => {
     fc.assert(
       fc.property(
         fc.array(rules, { maxLength: 12 }),
         fc.array(questions, { minLength: 1, maxLength: 20 }),
         (given, asked) => {
           const policy = new Policy(given, SELF)
-          // Twice: the second time from memory.
+          // The second call uses the cache.
           for (const [action, from, to, type] of [...asked, ...asked]) {
             assert.equal(policy.decide(action, from, to, type).allowed, reads(given, action, from, to, type))
           }
@@ -138,7 +138,7 @@ const rules: fc.Arbitrary<Rule> = fc.record({
 })
 const questions = fc.tuple(action, fc.record({ peer, agent: maybe, key, certificate: maybe, zone }), name, name)
 
-/** The contract, read word by word. */
+/** Reference implementation. */
 function reads(rules: readonly Rule[], action: Action, from: Principal, to: string, type: string): boolean {
   if (rules.length === 0) return true
   const matching = rules.filter((rule) => {
@@ -167,8 +167,8 @@ function isLike(pattern: string, name: string): boolean {
   return new RegExp(`^${parts.join('\\.')}$`, 's').test(name)
 }
 
-describe('core/authority: actions', () => {
-  it('has those of the API', () => {
+describe('actions', () => {
+  it('match the public API', () => {
     assert.equal(ACTIONS.join(), 'request,send,publish,subscribe,host,vote,propose,read,lock,gossip,pipeline,admin')
   })
 })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { clockOffset } from '../../../../src/security/keys/core/clock-offset.ts'
 
-describe('how far a clock is off', () => {
-  it('is what the way of the answer cannot explain', () => {
+describe('clockOffset', () => {
+  it('excludes the uncertainty of the round trip', () => {
     const reading = { asked: 1_000, answered: 1_100, roundTrip: 100 }
     assert.equal(clockOffset({ ...reading, theirs: 1_050 }), 0)
     assert.equal(clockOffset({ ...reading, theirs: 1_100 }), 0)

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { KeyRing, type Validity, validityFrom } from '../../../../src/security/keys/core/key-ring.ts'
 
-describe('the ring of an agent’s keys', () => {
-  it('has one in use at any time, each announced before its use, the former good for the overlap', () => {
+describe('KeyRing', () => {
+  it('always has a current key, announces successors early and overlaps them', () => {
     const given = fc.record({
       rotateAfter: fc.integer({ min: 1_000, max: 1_000_000 }),
       overlap: fc.integer({ min: 1_000, max: 1_000_000 }),
@@ -30,7 +30,7 @@ describe('the ring of an agent’s keys', () => {
     fc.assert(property, { numRuns: 300 })
   })
 
-  it('falls back on the next one where the one in use is taken away', () => {
+  it('uses the successor if the current key is removed', () => {
     const options = { rotateAfter: 1_000, overlap: 1_000 }
     const ring = new KeyRing<Validity>()
     const [first, second] = [validityFrom(0, 0, options), validityFrom(900, 1_000, options)]

@@ -9,8 +9,8 @@ const revocation = (issuer: string, key: string | undefined, until = 1_000, at =
 
 const never = () => assert.fail('nothing has to make room')
 
-describe('what is revoked', () => {
-  it('is the same in whatever order it was heard', () => {
+describe('RevocationList', () => {
+  it('converges in any order', () => {
     const one = fc.tuple(fc.constantFrom('a', 'b'), fc.constantFrom('k', 'l', undefined), fc.nat(5), fc.nat(5))
     fc.assert(
       fc.property(fc.array(one, { maxLength: 20 }), fc.infiniteStream(fc.nat()), (said, order) => {
@@ -26,7 +26,7 @@ describe('what is revoked', () => {
     )
   })
 
-  it('is a key, or a host with all of its keys, until that is over', () => {
+  it('revokes a key or a whole host until expiry', () => {
     const list = new RevocationList()
     list.add(revocation('a', 'k', 10), never)
     list.add(revocation('b', undefined, 20), never)
@@ -40,7 +40,7 @@ describe('what is revoked', () => {
     assert.deepEqual([list.size, list.fingerprint], [0, 0])
   })
 
-  it('is bounded for each issuer: nobody crowds out the words of another', () => {
+  it("limits each issuer, so that none evicts another's entries", () => {
     const list = new RevocationList()
     const dropped: SignedRevocation[] = []
     list.add(revocation('honest', 'k'), never)
@@ -51,7 +51,7 @@ describe('what is revoked', () => {
     assert.ok(list.has('honest', 'k'))
   })
 
-  it('is not forgotten for what strangers say, however many they are', () => {
+  it("does not evict entries for non-members' self-revocations", () => {
     const list = new RevocationList()
     const dropped: string[] = []
     const add = (issuer: string, isStranger: boolean, key?: string) =>
