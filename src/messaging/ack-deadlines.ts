@@ -9,12 +9,12 @@ import type { StreamLink } from '../links/link.ts'
 import { HOLD, type LinkState, START_REPORTS } from './link-state.ts'
 
 /** How often unacknowledged messages are checked. */
-const SWEEP = 500
+const SWEEP_MS = 500
 /** A sweep this late means that this process stalled and could not read heartbeats. */
-const LATE = 500
+const STALL_MS = 500
 /** Heartbeats per attempt timeout, and their minimum interval. */
-const SIGNS = 3
-const SHORTEST_HOLD = 50
+const HOLDS_PER_TIMEOUT = 3
+const MIN_HOLD_MS = 50
 
 /**
  * Heartbeats distinguish a long queue from a dead receiver. See `protocols/point-to-point/README.md`.
@@ -57,21 +57,21 @@ export class AckDeadlines {
   /** Call after sending a tracked message. */
   awaited(): void {
     if (this.#sweeper !== undefined) return
-    this.#sweepAt = this.#clock.monotonic() + SWEEP
-    this.#sweeper = this.#clock.after(SWEEP, () => this.#sweep())
+    this.#sweepAt = this.#clock.monotonic() + SWEEP_MS
+    this.#sweeper = this.#clock.after(SWEEP_MS, () => this.#sweep())
   }
 
   /** Records a heartbeat that covers all messages up to `upTo`. */
-  heard(conversation: LinkState, upTo: number): void {
-    conversation.heldUpTo = upTo
-    conversation.heldAt = this.#clock.monotonic()
+  heard(state: LinkState, upTo: number): void {
+    state.heldUpTo = upTo
+    state.heldAt = this.#clock.monotonic()
   }
 
   /** Fails the attempts that have had no heartbeat within their timeout. */
   #sweep(): void {
     this.#sweeper = undefined
     const now = this.#clock.monotonic()
-    if (now - this.#sweepAt > LATE) this.#excuse(now - this.#sweepAt, now)
+    if (now - this.#sweepAt > STALL_MS) this.#extendDeadlines(now - this.#sweepAt, now)
     for (const link of this.#links) {
       const { sent, heldUpTo, heldAt } = link.state as LinkState
       if (sent.size === 0) continue
@@ -87,24 +87,24 @@ export class AckDeadlines {
   }
 
   /** Extends all deadlines by the length of a local stall, because pending I/O has yet to run. */
-  #excuse(ms: number, now: number): void {
+  #extendDeadlines(ms: number, now: number): void {
     for (const link of this.#links) {
-      const conversation = link.state as LinkState
-      conversation.heldAt = Math.min(now, conversation.heldAt + ms)
-      for (const [, sent] of conversation.sent) sent.at = Math.min(now, sent.at + ms)
+      const state = link.state as LinkState
+      state.heldAt = Math.min(now, state.heldAt + ms)
+      for (const [, sent] of state.sent) sent.at = Math.min(now, sent.at + ms)
     }
   }
 
   /** Call after receiving a tracked message. `timeout` is its attempt timeout in ms. */
-  holds(conversation: LinkState, timeout: number | undefined): void {
-    if (timeout !== undefined && timeout < SIGNS * conversation.rhythm) this.#hasten(conversation, timeout)
-    if (this.#holder === undefined) this.#holdWithin(conversation.rhythm)
+  holds(state: LinkState, timeout: number | undefined): void {
+    if (timeout !== undefined && timeout < HOLDS_PER_TIMEOUT * state.rhythm) this.#shortenInterval(state, timeout)
+    if (this.#holder === undefined) this.#holdWithin(state.rhythm)
   }
 
   /** Shortens the heartbeat interval for a short timeout. */
-  #hasten(conversation: LinkState, timeout: number): void {
-    conversation.rhythm = Math.max(SHORTEST_HOLD, timeout / SIGNS)
-    if (this.#holdAt > this.#clock.monotonic() + conversation.rhythm) this.#holdWithin(conversation.rhythm)
+  #shortenInterval(state: LinkState, timeout: number): void {
+    state.rhythm = Math.max(MIN_HOLD_MS, timeout / HOLDS_PER_TIMEOUT)
+    if (this.#holdAt > this.#clock.monotonic() + state.rhythm) this.#holdWithin(state.rhythm)
   }
 
   #holdWithin(ms: number): void {
@@ -118,13 +118,13 @@ export class AckDeadlines {
     this.#holder = undefined
     let rhythm = Number.POSITIVE_INFINITY
     for (const link of this.#links) {
-      const conversation = link.state as LinkState
-      conversation.startReports = START_REPORTS
-      if (conversation.open === 0) conversation.cancelled = undefined
-      if (conversation.open === 0) conversation.rhythm = HOLD
-      if (conversation.open === 0 || link.closed) continue
-      link.send(Kind.hold, encodeNumber(conversation.received - 1), false)
-      rhythm = Math.min(rhythm, conversation.rhythm)
+      const state = link.state as LinkState
+      state.startReports = START_REPORTS
+      if (state.open === 0) state.cancelled = undefined
+      if (state.open === 0) state.rhythm = HOLD
+      if (state.open === 0 || link.closed) continue
+      link.send(Kind.hold, encodeNumber(state.received - 1), false)
+      rhythm = Math.min(rhythm, state.rhythm)
     }
     if (rhythm < Number.POSITIVE_INFINITY) this.#holdWithin(rhythm)
   }

@@ -4,11 +4,11 @@ import { attemptAll } from '../base/attempt-all.ts'
 import type { Clock } from '../base/ports.ts'
 
 /** Yield to the event loop after this long, which bounds the delay of timers and I/O. */
-const TURN = 20
+const YIELD_AFTER_MS = 20
 /** Also yield after this many rounds, for virtual clocks. A limit of 4,096 halved the throughput. */
-const ROUNDS = 16_384
+const YIELD_AFTER_ROUNDS = 16_384
 /** Tasks between clock readings. */
-const LOOK = 64
+const CLOCK_CHECK_TASKS = 64
 
 /**
  * Delivery is asynchronous and FIFO. One microtask runs all queued tasks. The bus periodically yields to the event
@@ -29,14 +29,14 @@ export class LocalBus {
 
   post(task: () => void): void {
     if (this.#tasks.push(task) > 1) return
-    if (++this.#rounds >= ROUNDS || this.#late()) this.#yield()
+    if (++this.#rounds >= YIELD_AFTER_ROUNDS || this.#late()) this.#yield()
     else queueMicrotask(this.#run)
   }
 
   #late(): boolean {
-    if (this.#ran < LOOK) return false
+    if (this.#ran < CLOCK_CHECK_TASKS) return false
     this.#ran = 0
-    return this.#clock.monotonic() - this.#since >= TURN
+    return this.#clock.monotonic() - this.#since >= YIELD_AFTER_MS
   }
 
   #yield(): void {

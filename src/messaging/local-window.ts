@@ -5,14 +5,14 @@ import { MeshError } from '../../protocols/errors.ts'
  * mailbox. Senders that await are slowed from a quarter of the limit, and others get an error at the limit.
  */
 export class LocalWindow {
-  readonly #most: number
+  readonly #limit: number
   readonly #highWater: number
   #size = 0
   #drained: PromiseWithResolvers<void> | undefined
 
-  constructor(most: number) {
-    this.#most = most
-    this.#highWater = Math.max(1, most >> 2)
+  constructor(limit: number) {
+    this.#limit = limit
+    this.#highWater = Math.max(1, limit >> 2)
   }
 
   get size(): number {
@@ -21,7 +21,7 @@ export class LocalWindow {
 
   /** Counts a message, and returns false if its sender should wait. Throws `ERR_QUEUE_FULL`. */
   enter(): boolean {
-    if (this.#size >= this.#most) {
+    if (this.#size >= this.#limit) {
       throw new MeshError(
         'ERR_QUEUE_FULL',
         `${this.#size} messages between local agents are already queued. Await send() to apply backpressure.`

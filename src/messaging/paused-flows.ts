@@ -30,7 +30,7 @@ export class PausedFlows {
   }
 
   resume(peer: string, flow: string, holder: Holder): void {
-    if (this.#release(peer, flow, holder)) this.#call(flow)
+    if (this.#release(peer, flow, holder)) this.#wake(flow)
   }
 
   /** Returns true if this was the flow's last holder. */
@@ -45,11 +45,11 @@ export class PausedFlows {
 
   /** Wakes the agent's waiting sends, because a new instance may have capacity. */
   joined(agent: string): void {
-    for (const flow of this.#waiting.keys()) if (flow.startsWith(flowOf(agent, ''))) this.#call(flow)
+    for (const flow of this.#waiting.keys()) if (flow.startsWith(flowOf(agent, ''))) this.#wake(flow)
   }
 
   /** Runs synchronously, so that new sends cannot overtake waiting ones. */
-  #call(flow: string): void {
+  #wake(flow: string): void {
     const waiting = this.#waiting.get(flow)
     this.#waiting.delete(flow)
     if (waiting !== undefined) attemptAll(waiting, (resume) => resume())
@@ -59,12 +59,12 @@ export class PausedFlows {
   forget(peer: string, holder: Holder): void {
     const flows = [...(this.#paused.get(peer)?.keys() ?? [])].filter((flow) => this.#release(peer, flow, holder))
     // Let the link's in-flight messages fail first.
-    for (const flow of flows) queueMicrotask(() => this.#call(flow))
+    for (const flow of flows) queueMicrotask(() => this.#wake(flow))
   }
 
   forgetAll(): void {
     this.#paused.clear()
-    for (const flow of [...this.#waiting.keys()]) this.#call(flow)
+    for (const flow of [...this.#waiting.keys()]) this.#wake(flow)
   }
 
   /** Returns a test for peers that have paused the flow, or undefined if nothing is paused. */

@@ -58,14 +58,14 @@ export class PointToPoint implements LinkHandler {
   readonly #options: PointToPointOptions
   readonly #onward: Forwarding
   readonly #onwardNumbered: Forwarding
-  readonly #life: AckDeadlines
+  readonly #deadlines: AckDeadlines
   /** Pending `ready` calls. */
   readonly #awaited = new Map<StreamLink, PromiseWithResolvers<void>>()
   readonly #cursor = new Cursor()
 
   constructor(options: PointToPointOptions) {
     this.#options = options
-    this.#life = new AckDeadlines(options.clock)
+    this.#deadlines = new AckDeadlines(options.clock)
     const { deliver, recognise, late } = options
     this.#onward = { deliver, late }
     this.#onwardNumbered = { deliver: recognise, late }
@@ -80,31 +80,31 @@ export class PointToPoint implements LinkHandler {
 
   /** Sends with acknowledgement. Unless this throws, exactly one outcome callback of `entry` is called. */
   track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked): boolean {
-    const conversation = this.#conversation(link)
-    if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
+    const state = this.#stateOf(link)
+    if (entry.suspect) this.#tell(link, Kind.suspect, state.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT
     let at = link.begin(Kind.tracked | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
     const writable = link.end(link.encoder.write(link.buffer, at, message), true)
-    this.#follow(link, conversation, entry)
+    this.#follow(link, state, entry)
     return writable
   }
 
   /** Like `track`, with a sequence number for duplicate detection. */
   trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: ProducerSequence, entry: Tracked): void {
-    const conversation = this.#conversation(link)
-    if (entry.suspect) this.#tell(link, Kind.suspect, conversation.sent.next)
+    const state = this.#stateOf(link)
+    if (entry.suspect) this.#tell(link, Kind.suspect, state.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT + MAX_PLACE_BYTES
     let at = link.begin(Kind.numbered | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
     at = writeProducerSequence(link.buffer, at, place)
     link.end(link.encoder.write(link.buffer, at, message), true)
-    this.#follow(link, conversation, entry)
+    this.#follow(link, state, entry)
   }
 
   /** Tells the receiver, on this node or another, that `entry` is now `cancelled`. */
   cancel(peer: string, entry: Tracked): void {
-    for (const link of this.#life.links) {
+    for (const link of this.#deadlines.links) {
       if (link.peer !== peer) continue
       for (const [sequence, sent] of (link.state as LinkState).sent) {
         if (sent.entry !== entry) continue
@@ -123,11 +123,11 @@ export class PointToPoint implements LinkHandler {
     if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 
-  #follow(link: StreamLink, conversation: LinkState, entry: Tracked): void {
+  #follow(link: StreamLink, state: LinkState, entry: Tracked): void {
     // The write may have closed the link, and the entry would then never be settled.
     if (link.closed) throw new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`)
-    conversation.sent.push({ entry, at: this.#options.turn.monotonic })
-    this.#life.awaited()
+    state.sent.push({ entry, at: this.#options.turn.monotonic })
+    this.#deadlines.awaited()
   }
 
   /** Resolves when the peer's hello has arrived. Rejects with `ERR_LINK_CLOSED`. */
@@ -140,7 +140,7 @@ export class PointToPoint implements LinkHandler {
   }
 
   stop(): void {
-    this.#life.stop()
+    this.#deadlines.stop()
   }
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
@@ -165,23 +165,23 @@ export class PointToPoint implements LinkHandler {
         break
       case Kind.nak: {
         const { sequence, error, delay } = decodeNak(body)
-        this.#conversation(link).sent.settle(sequence)?.entry.failed(new RemoteError(error), delay)
+        this.#stateOf(link).sent.settle(sequence)?.entry.failed(new RemoteError(error), delay)
         break
       }
       case Kind.hold:
-        this.#life.heard(this.#conversation(link), decodeNumber(body))
+        this.#deadlines.heard(this.#stateOf(link), decodeNumber(body))
         break
       case Kind.started:
       case Kind.stopped:
-        void this.#conversation(link)
+        void this.#stateOf(link)
           .sent.get(decodeNumber(body))
           ?.entry.progress?.(kind === Kind.started)
         break
       case Kind.suspect:
-        this.#conversation(link).suspect = decodeNumber(body)
+        this.#stateOf(link).suspect = decodeNumber(body)
         break
       case Kind.cancel:
-        this.#cancelled(this.#conversation(link), decodeNumber(body))
+        this.#cancelled(this.#stateOf(link), decodeNumber(body))
         break
       case Kind.pause:
         this.paused.pause(link.peer, decodeFlow(body), link)
@@ -205,28 +205,28 @@ export class PointToPoint implements LinkHandler {
       .get(link)
       ?.reject(new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed`, { cause: error }))
     this.#awaited.delete(link)
-    this.#life.delete(link)
+    this.#deadlines.delete(link)
     this.paused.forget(link.peer, link)
     if (link.order !== undefined) this.#options.order.severed(link.peer)
-    const conversation = link.state as LinkState | undefined
+    const state = link.state as LinkState | undefined
     // Tracked messages are retried, so they do not count as lost.
-    const lost = link.unsent - (conversation?.sent.size ?? 0)
+    const lost = link.unsent - (state?.sent.size ?? 0)
     if (lost > 0) this.#options.dropped(link.peer, lost, error)
-    if (conversation === undefined) return
+    if (state === undefined) return
     const cause = new MeshError('ERR_LINK_CLOSED', `the link to ${link.peer} closed before an acknowledgement`, {
       cause: error
     })
-    conversation.markUnstarted()
-    for (const [sequence, { entry }] of [...conversation.sent]) {
-      conversation.sent.settle(sequence)
+    state.markUnstarted()
+    for (const [sequence, { entry }] of [...state.sent]) {
+      state.sent.settle(sequence)
       entry.failed(cause, undefined)
     }
-    if (conversation.open > 0) this.#options.orphaned(cause)
+    if (state.open > 0) this.#options.orphaned(cause)
   }
 
   busy(link: Link): boolean {
-    const conversation = (link as StreamLink).state as LinkState | undefined
-    return conversation !== undefined && (conversation.sent.size > 0 || conversation.open > 0)
+    const state = (link as StreamLink).state as LinkState | undefined
+    return state !== undefined && (state.sent.size > 0 || state.open > 0)
   }
 
   #untracked(link: StreamLink, body: Uint8Array): void {
@@ -236,13 +236,13 @@ export class PointToPoint implements LinkHandler {
   }
 
   #tracked(link: StreamLink, body: Uint8Array): void {
-    const conversation = this.#conversation(link)
+    const state = this.#stateOf(link)
     const cursor = this.#cursor.open(body)
     const attempt = cursor.varint()
     const message: WireMessage = link.decoder.read(body, cursor.position)
     void message.data
-    const sequence = this.#opened(conversation, message)
-    const inbound = new RemoteInbound(link, conversation, message, sequence, attempt, body.length)
+    const sequence = this.#opened(state, message)
+    const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length)
     this.#arrived(link, inbound, this.#onward)
   }
 
@@ -257,27 +257,27 @@ export class PointToPoint implements LinkHandler {
   }
 
   #numbered(link: StreamLink, body: Uint8Array): void {
-    const conversation = this.#conversation(link)
+    const state = this.#stateOf(link)
     const cursor = this.#cursor.open(body)
     const attempt = cursor.varint()
     const place = readProducerSequence(cursor)
     const message: WireMessage = link.decoder.read(body, cursor.position)
     void message.data
-    const sequence = this.#opened(conversation, message)
-    const inbound = new RemoteInbound(link, conversation, message, sequence, attempt, body.length, place)
+    const sequence = this.#opened(state, message)
+    const inbound = new RemoteInbound(link, state, message, sequence, attempt, body.length, place)
     this.#arrived(link, inbound, this.#onwardNumbered)
   }
 
-  #opened(conversation: LinkState, message: WireMessage): number {
-    conversation.open++
-    this.#life.holds(conversation, message.attributes.guarantee?.timeout)
-    return conversation.received++
+  #opened(state: LinkState, message: WireMessage): number {
+    state.open++
+    this.#deadlines.holds(state, message.attributes.guarantee?.timeout)
+    return state.received++
   }
 
-  #cancelled(conversation: LinkState, sequence: number): void {
-    if (sequence >= conversation.received) throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
-    if (conversation.open === 0) return
-    const cancelled = (conversation.cancelled ??= new Set())
+  #cancelled(state: LinkState, sequence: number): void {
+    if (sequence >= state.received) throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
+    if (state.open === 0) return
+    const cancelled = (state.cancelled ??= new Set())
     // Cancellations that crossed their acks stay in the set, so it needs a bound.
     if (cancelled.size >= MAX_CANCELLED) cancelled.delete(cancelled.values().next().value!)
     cancelled.add(sequence)
@@ -285,14 +285,14 @@ export class PointToPoint implements LinkHandler {
   }
 
   #acknowledged(link: StreamLink, body: Uint8Array, how: (sent: Sent) => void): void {
-    const { sent } = this.#conversation(link)
+    const { sent } = this.#stateOf(link)
     decodeAck(body, sent.next, (first, last) => sent.settleAll(first, last, how))
   }
 
-  #conversation(link: StreamLink): LinkState {
+  #stateOf(link: StreamLink): LinkState {
     if (link.state === undefined) {
       link.state = new LinkState(link, this.#options.turn)
-      this.#life.add(link)
+      this.#deadlines.add(link)
     }
     return link.state as LinkState
   }

@@ -35,7 +35,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   onward: Forwarding | undefined
   readonly #link: StreamLink
   /** Undefined for an unacknowledged message. */
-  readonly #conversation: LinkState | undefined
+  readonly #linkState: LinkState | undefined
   readonly #sequence: number
   #holdsCredit = true
   #settled = false
@@ -43,7 +43,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
 
   constructor(
     link: StreamLink,
-    conversation: LinkState | undefined,
+    linkState: LinkState | undefined,
     message: WireMessage,
     sequence: number,
     attempt: number,
@@ -51,13 +51,13 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     place?: ProducerSequence
   ) {
     this.#link = link
-    this.#conversation = conversation
+    this.#linkState = linkState
     this.message = message
     this.#sequence = sequence
     this.attempt = attempt
     this.bytes = bytes
     this.place = place
-    this.suspect = conversation?.suspect === sequence
+    this.suspect = linkState?.suspect === sequence
   }
 
   get target(): string {
@@ -70,7 +70,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
     return this.#link.peer
   }
   get timeout(): number | undefined {
-    return this.#conversation === undefined ? undefined : this.message.attributes.guarantee?.timeout
+    return this.#linkState === undefined ? undefined : this.message.attributes.guarantee?.timeout
   }
 
   get bounded(): boolean {
@@ -82,11 +82,11 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   }
 
   get orphaned(): boolean {
-    return this.#conversation !== undefined && this.#link.closed
+    return this.#linkState !== undefined && this.#link.closed
   }
 
   get lease(): Lease | undefined {
-    return this.#conversation === undefined ? undefined : this
+    return this.#linkState === undefined ? undefined : this
   }
 
   get returnable(): boolean {
@@ -94,18 +94,18 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
   }
 
   get cancelled(): boolean {
-    return this.#conversation!.cancelled?.has(this.#sequence) === true
+    return this.#linkState!.cancelled?.has(this.#sequence) === true
   }
 
   /** The report is written before the handler runs, because the handler may end the process at once. */
   start(): Promise<unknown> | undefined {
-    const conversation = this.#conversation!
-    if ((this.attempt === 1 && conversation.startReports <= 0) || !this.returnable) return undefined
-    conversation.startReports--
+    const linkState = this.#linkState!
+    if ((this.attempt === 1 && linkState.startReports <= 0) || !this.returnable) return undefined
+    linkState.startReports--
     this.#reported = true
     const link = this.#link
     link.send(Kind.started, encodeNumber(this.#sequence), false)
-    conversation.acks.flush()
+    linkState.acks.flush()
     link.flush()
     // QUIC writes from another thread, so only a round trip shows that the report has left.
     return link.carrier === 'quic' && this.attempt > 1 && this.place !== undefined
@@ -125,7 +125,7 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
 
   late(): void {
     // A tracked message is delivered even if late, because its sender waits for the outcome.
-    if (this.#conversation !== undefined) this.onward!.deliver(this)
+    if (this.#linkState !== undefined) this.onward!.deliver(this)
     else {
       this.release()
       this.onward!.late(this.peer)
@@ -149,25 +149,25 @@ export class RemoteInbound implements Inbound, OrderedMessage, Lease {
 
   done(): void {
     if (this.#holdsCredit) this.release()
-    if (this.#conversation === undefined || this.#settled) return
+    if (this.#linkState === undefined || this.#settled) return
     this.#settled = true
-    this.#conversation.open--
-    this.#conversation.acks.add(this.#sequence)
+    this.#linkState.open--
+    this.#linkState.acks.add(this.#sequence)
   }
 
   again(): void {
     this.release()
-    if (this.#conversation === undefined || this.#settled) return
+    if (this.#linkState === undefined || this.#settled) return
     this.#settled = true
-    this.#conversation.open--
-    this.#conversation.repeats.add(this.#sequence)
+    this.#linkState.open--
+    this.#linkState.repeats.add(this.#sequence)
   }
 
   refuse(error: unknown, delay?: number, thrown = false): void {
     this.release()
-    if (this.#conversation === undefined || this.#settled) return
+    if (this.#linkState === undefined || this.#settled) return
     this.#settled = true
-    this.#conversation.open--
+    this.#linkState.open--
     if (this.#link.closed) return
     const shape = { ...toRemoteShape(error), thrown }
     this.#link.send(Kind.nak, encodeNak({ sequence: this.#sequence, error: shape, delay }), false)

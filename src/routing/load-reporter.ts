@@ -4,10 +4,10 @@ import type { Clock, Timer } from '../base/ports.ts'
 import type { Membership } from '../membership/types.ts'
 
 /** The minimum sampling interval, and the smallest change that is published. Routing needs only the long-term load. */
-const INTERVAL = 2_000
+const MIN_INTERVAL_MS = 2_000
 const STEP = 0.1
 /** The interval grows with the mesh, so all nodes together publish at most about ten reports a second. */
-const EACH = 100
+const INTERVAL_PER_MEMBER_MS = 100
 
 /** Load ranges from 0 (idle) to 1 (saturated). */
 export class LoadReporter {
@@ -15,7 +15,7 @@ export class LoadReporter {
   readonly #clock: Clock
   readonly #busy: () => number
   readonly #random: () => number
-  #told = 0
+  #published = 0
   #timer: Timer | undefined
 
   constructor(membership: Membership, clock: Clock, busy: () => number, random: () => number) {
@@ -29,12 +29,12 @@ export class LoadReporter {
     const since = this.#clock.monotonic()
     const before = this.#busy()
     const members = [...this.#membership.members()].length
-    const interval = Math.max(INTERVAL, EACH * members) * (0.75 + 0.5 * this.#random())
+    const interval = Math.max(MIN_INTERVAL_MS, INTERVAL_PER_MEMBER_MS * members) * (0.75 + 0.5 * this.#random())
     this.#timer = this.#clock.after(interval, () => {
       const share = (this.#busy() - before) / (this.#clock.monotonic() - since)
       const load = Math.round(Math.min(1, share) * 100) / 100
-      if (Math.abs(load - this.#told) >= STEP) {
-        this.#told = load
+      if (Math.abs(load - this.#published) >= STEP) {
+        this.#published = load
         this.#membership.set('load', load)
       }
       this.start()

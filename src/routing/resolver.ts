@@ -32,12 +32,12 @@ export interface ResolverComponents {
 /** The placeholder instance of a node found through the directory. That node picks the real one. */
 export const SOMEBODY = '*'
 /** How long a directory result is used. */
-const BELIEVED = 30_000
+const ROUTE_TTL_MS = 30_000
 /** How long a stale directory result is ignored, about the time of a restart. */
-const REFUSED = 2_000
+const NEGATIVE_TTL_MS = 2_000
 const MAX_REFUSED = 4_096
 /** Nodes taken from one lookup, in case one is gone. */
-const ENOUGH = 3
+const MAX_RESULTS = 3
 
 /**
  * With a complete view, an unknown name does not exist. If membership spreads indirectly, the resolver waits for an
@@ -45,9 +45,9 @@ const ENOUGH = 3
  */
 export class Resolver {
   readonly #components: ResolverComponents
-  readonly #asking = new Map<string, Promise<void>>()
+  readonly #lookups = new Map<string, Promise<void>>()
   /** Temporary routes that have not expired. */
-  readonly #supposed = new Set<{ name: string; peer: string }>()
+  readonly #temporaryRoutes = new Set<{ name: string; peer: string }>()
   readonly #refused = new ExpiringCache<true>(MAX_REFUSED)
 
   constructor(components: ResolverComponents) {
@@ -63,7 +63,7 @@ export class Resolver {
     // Callers wait in FIFO order. A keyed call waits for its owner only.
     if (type !== undefined && router.throttled(name, type, clock.monotonic(), constraints)) {
       this.#components.throttled()
-      return this.#room(name, type, constraints, bounds)
+      return this.#awaitSlot(name, type, constraints, bounds)
     }
     return bounded(this.#found(name, constraints), clock, bounds)
   }
@@ -93,56 +93,56 @@ export class Resolver {
       constraints.instance === undefined &&
       foreign.at(constraints.peer) !== undefined
     ) {
-      return this.#suppose(name, constraints.peer)
+      return this.#addExternalRoute(name, constraints.peer)
     }
     const members = router.group(name)?.members() ?? []
     const known = [...members].some((member) => fits(member, constraints))
-    const otherwise = known ? mayNotBeCalled(name) : noAgentError(name, this.#components.unbelieved(name))
+    const otherwise = known ? circuitOpenError(name) : noAgentError(name, this.#components.unbelieved(name))
     // A lookup cannot help: the directory lists no instances, and a key stays with a failing owner.
     const settled = constraints?.instance !== undefined || (known && constraints?.key !== undefined)
     if (settled || !membership.partial || (known && !membership.crowded)) return Promise.reject(otherwise)
     const key = `${constraints?.peer ?? ''}/${name}`
-    let asking = this.#asking.get(key)
+    let asking = this.#lookups.get(key)
     if (asking === undefined) {
       const found = membership.crowded
-        ? this.#ask(name, constraints?.peer, otherwise)
-        : this.#hear(name, constraints?.peer, otherwise)
-      asking = found.finally(() => this.#asking.delete(key))
-      this.#asking.set(key, asking)
+        ? this.#lookUp(name, constraints?.peer, otherwise)
+        : this.#awaitAnnouncement(name, constraints?.peer, otherwise)
+      asking = found.finally(() => this.#lookups.delete(key))
+      this.#lookups.set(key, asking)
     }
     return asking
   }
 
   /** An external host need not announce its agents. Assume that it has this one, and let it answer. */
-  #suppose(name: string, peer: string): Promise<void> {
+  #addExternalRoute(name: string, peer: string): Promise<void> {
     const { router, claims } = this.#components
     if (!claims.mayHost(name, peer)) return Promise.reject(noAgentError(name, 1))
-    if (router.group(name)?.targets.has(peer)) return Promise.reject(mayNotBeCalled(name))
+    if (router.group(name)?.targets.has(peer)) return Promise.reject(circuitOpenError(name))
     router.add(name, peer, SOMEBODY, undefined, false)
-    this.#believe(name, peer)
+    this.#expireLater(name, peer)
     return Promise.resolve()
   }
 
   /** Schedules the expiry of a temporary route. */
-  #believe(name: string, peer: string): void {
+  #expireLater(name: string, peer: string): void {
     const { router, clock } = this.#components
     const supposed = { name, peer }
-    this.#supposed.add(supposed)
-    clock.after(BELIEVED, () => {
-      if (this.#supposed.delete(supposed)) router.remove(name, peer, SOMEBODY)
+    this.#temporaryRoutes.add(supposed)
+    clock.after(ROUTE_TTL_MS, () => {
+      if (this.#temporaryRoutes.delete(supposed)) router.remove(name, peer, SOMEBODY)
     })
   }
 
   /** Rechecks temporary routes after the access rules have changed. */
   review(): void {
     const { router, claims } = this.#components
-    for (const supposed of this.#supposed) {
+    for (const supposed of this.#temporaryRoutes) {
       const { name, peer } = supposed
-      if (!claims.mayHost(name, peer) && this.#supposed.delete(supposed)) router.remove(name, peer, SOMEBODY)
+      if (!claims.mayHost(name, peer) && this.#temporaryRoutes.delete(supposed)) router.remove(name, peer, SOMEBODY)
     }
   }
 
-  #room(
+  #awaitSlot(
     name: string,
     type: string,
     constraints: RouteConstraints | undefined,
@@ -172,12 +172,12 @@ export class Resolver {
     const { router, directory, clock } = this.#components
     const { agent, place } = target
     router.remove(agent, place.peer, SOMEBODY)
-    this.#refused.set(`${place.peer}/${agent}`, true, clock.monotonic() + REFUSED)
+    this.#refused.set(`${place.peer}/${agent}`, true, clock.monotonic() + NEGATIVE_TTL_MS)
     directory.forget(agent, place.peer)
   }
 
   /** Waits for the name to appear in the membership view. */
-  #hear(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
+  #awaitAnnouncement(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
     const { clock, membership, router, resolveTimeout } = this.#components
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const timer = clock.after(resolveTimeout, () => reject(otherwise))
@@ -192,12 +192,12 @@ export class Resolver {
   }
 
   /** Resolves at the directory's first result, and collects a few more in the background. */
-  #ask(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
+  #lookUp(name: string, wanted: string | undefined, otherwise: MeshError): Promise<void> {
     const { clock, resolveTimeout } = this.#components
     const found = Promise.withResolvers<void>()
     const deadline = new AbortController()
     const timer = clock.after(resolveTimeout, () => deadline.abort(otherwise))
-    void this.#look(name, wanted, deadline.signal, found.resolve)
+    void this.#queryDirectory(name, wanted, deadline.signal, found.resolve)
       .catch(() => {})
       .finally(() => {
         timer.cancel()
@@ -206,14 +206,19 @@ export class Resolver {
     return found.promise
   }
 
-  async #look(name: string, wanted: string | undefined, signal: AbortSignal, found: () => void): Promise<void> {
+  async #queryDirectory(
+    name: string,
+    wanted: string | undefined,
+    signal: AbortSignal,
+    found: () => void
+  ): Promise<void> {
     const { host, directory } = this.#components
     let count = 0
     for await (const { peer, addresses } of directory.find(name, { signal })) {
       if (peer === host.peer || (wanted !== undefined && peer !== wanted) || !this.#takes(name, peer)) continue
       host.learn(peer, addresses)
       found()
-      if (++count >= ENOUGH) return
+      if (++count >= MAX_RESULTS) return
     }
   }
 
@@ -226,12 +231,12 @@ export class Resolver {
     const target = router.group(name)?.targets.get(peer)
     if (target !== undefined) return target.circuit?.admits(now) !== false
     router.add(name, peer, SOMEBODY)
-    this.#believe(name, peer)
+    this.#expireLater(name, peer)
     return true
   }
 }
 
-function mayNotBeCalled(name: string): MeshError {
+function circuitOpenError(name: string): MeshError {
   return new MeshError(
     'ERR_CIRCUIT_OPEN',
     `The circuit breaker is open for every matching instance of agent "${name}". Retry later.`,

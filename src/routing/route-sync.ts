@@ -25,13 +25,13 @@ export interface Claims {
   refuses(name: string, peer: string): boolean
 }
 
-const BELIEVED: Claims = { mayHost: () => true, refuses: () => false }
+const ALLOW_ALL: Claims = { mayHost: () => true, refuses: () => false }
 
 const PREFIX = 'agent/'
 /** Maximum names whose last node is remembered. */
-const MAX_HOMES = 10_000
+const MAX_LAST_PEERS = 10_000
 /** How often round-trip times are copied to the router. */
-const REFRESH = 1_000
+const REFRESH_MS = 1_000
 
 /** The key under which a node announces an instance of an agent. */
 export function agentKey(name: string, instance: string): string {
@@ -45,7 +45,7 @@ export class RouteSync {
   readonly #emit: (event: AgentChange | PeerEvent) => void
   readonly #claims: Claims
   /** The last node of each name that has no instance, for `agent-moved` events. */
-  readonly #homes = new Map<string, string>()
+  readonly #lastPeers = new Map<string, string>()
   #timer: Timer | undefined
 
   constructor(
@@ -53,7 +53,7 @@ export class RouteSync {
     router: Router,
     clock: Clock,
     emit: (event: AgentChange | PeerEvent) => void,
-    claims: Claims = BELIEVED
+    claims: Claims = ALLOW_ALL
   ) {
     this.#claims = claims
     this.#membership = membership
@@ -168,24 +168,24 @@ export class RouteSync {
 
   #up(name: string, instance: string, peer: string): void {
     this.#emit({ kind: 'agent-up', name, instance, peer })
-    const from = this.#homes.get(name)
+    const from = this.#lastPeers.get(name)
     if (from === undefined) return
-    this.#homes.delete(name)
+    this.#lastPeers.delete(name)
     if (from !== peer) this.#emit({ kind: 'agent-moved', name, instance, peer, from })
   }
 
   #down(name: string, instance: string, peer: string): void {
     this.#emit({ kind: 'agent-down', name, instance, peer })
     if (this.#router.has(name)) return
-    if (this.#homes.size >= MAX_HOMES) this.#homes.delete(this.#homes.keys().next().value!)
-    this.#homes.set(name, peer)
+    if (this.#lastPeers.size >= MAX_LAST_PEERS) this.#lastPeers.delete(this.#lastPeers.keys().next().value!)
+    this.#lastPeers.set(name, peer)
   }
 
   #refresh(): void {
     for (const { record } of this.#membership.members()) {
       this.#router.place(record).rtt = this.#membership.rtt(record.peer)
     }
-    this.#timer = this.#clock.after(REFRESH, () => this.#refresh())
+    this.#timer = this.#clock.after(REFRESH_MS, () => this.#refresh())
   }
 }
 

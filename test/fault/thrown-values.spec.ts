@@ -50,7 +50,7 @@ describe('a thrown value keeps its code and message', () => {
         await assert.rejects(caller.send(name, 1, { type: 'plain', delivery: 'at-least-once', maxRetries: 0 }), isCause)
         await assert.rejects(caller.send(name, 1, { type: 'once', delivery: 'exactly-once', maxRetries: 0 }), isCause)
         const reasons: unknown[] = []
-        for await (const { reason } of node.deadLetters.list()) reasons.push(reason.split('the last: ')[1])
+        for await (const { reason } of node.deadLetters.list()) reasons.push(reason.split('Last error: ')[1])
         assert.deepEqual(reasons, Array(2).fill(code === 'ERR_HANDLER' ? message : `${code}: ${message}`))
         const pipeline = await node.pipeline(name, { stages: [{ name: 'only', agent: name, onError: 'stop' }] })
         await assert.rejects(pipeline.send(1), isCause)

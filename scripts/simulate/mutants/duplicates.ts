@@ -59,7 +59,7 @@ export const duplicates: readonly Mutant[] = [
     promise,
     scenario,
     file: 'src/delivery/core/dedup-window.ts',
-    find: 'if (this.#underWay.size > 0 && this.#underWay.get(number) !== undefined) return',
+    find: 'if (this.#inProgress.size > 0 && this.#inProgress.get(number) !== undefined) return',
     replace: 'if (number < 0) return'
   },
   {

@@ -1,4 +1,4 @@
-/** One key's next value. */
+/** One put or delete in an atomic write to a key-value store. */
 export interface Change {
   readonly key: string
   /** Undefined deletes the key. */

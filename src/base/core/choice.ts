@@ -1,4 +1,4 @@
-/** One decision and the reason for it. */
+/** One decision reported by `node.explain()`, with its reason. */
 export interface Choice<T> {
   readonly chosen: T
   readonly reason: string

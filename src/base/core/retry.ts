@@ -28,5 +28,5 @@ export function retryDelay(strategy: RetryStrategy, attempts: number, random: Ra
   }
 }
 
-/** ms that a handler may ask for at most. */
+/** The longest retry delay that a handler may request, in ms. */
 export const MAX_RETRY_AFTER = 86_400_000

@@ -43,7 +43,7 @@ export class DedupWindow<T extends DedupEntry> {
   #floor: number
   readonly #done: RangeSet
   readonly #entropy: number
-  #underWay: IdTable<T>
+  #inProgress: IdTable<T>
 
   /** `entropy` keys the hash table. `bounds` holds the handled ranges. */
   constructor(entropy: number, epoch = 0, floor = 1, bounds: number[] = []) {
@@ -52,7 +52,7 @@ export class DedupWindow<T extends DedupEntry> {
     this.#floor = floor
     this.#done = new RangeSet(bounds)
     this.#done.dropBelow(floor)
-    this.#underWay = new IdTable(entropy)
+    this.#inProgress = new IdTable(entropy)
   }
 
   get epoch(): number {
@@ -70,30 +70,30 @@ export class DedupWindow<T extends DedupEntry> {
 
   /** Deliveries in progress in the current epoch. */
   get open(): number {
-    return this.#underWay.size
+    return this.#inProgress.size
   }
 
   /** Classifies an arriving message, and adopts its epoch and floor if they are newer. */
   begin({ epoch, number, floor }: DedupStatus): Verdict {
     if (epoch < this.#epoch) return 'fenced'
-    if (epoch > this.#epoch) this.#replace(epoch)
+    if (epoch > this.#epoch) this.#startEpoch(epoch)
     if (floor > this.#floor) {
       this.#floor = floor
       this.#done.dropBelow(floor)
     }
-    if (this.#underWay.size > 0 && this.#underWay.get(number) !== undefined) return 'under-way'
+    if (this.#inProgress.size > 0 && this.#inProgress.get(number) !== undefined) return 'under-way'
     if (number < this.#floor || this.#done.has(number)) return 'done'
     return this.#done.count >= MAX_RANGES && number !== this.#floor ? 'full' : 'new'
   }
 
   /** The copy that is being handled, if any. */
   underWay(number: number): T | undefined {
-    return this.#underWay.get(number)
+    return this.#inProgress.get(number)
   }
 
   /** Call after `begin` returned `new`. */
   start(delivery: T): void {
-    this.#underWay.add(delivery)
+    this.#inProgress.add(delivery)
   }
 
   /** Call when the delivery's record is submitted to the store. */
@@ -108,14 +108,14 @@ export class DedupWindow<T extends DedupEntry> {
 
   /** Call once the delivery is recorded or rejected. */
   end(delivery: T): void {
-    if (delivery.epoch === this.#epoch) this.#underWay.delete(delivery.number)
+    if (delivery.epoch === this.#epoch) this.#inProgress.delete(delivery.number)
   }
 
   /** A new epoch has unrelated numbers, for example because the sender lost its store. */
-  #replace(epoch: number): void {
+  #startEpoch(epoch: number): void {
     this.#epoch = epoch
     this.#floor = 1
     this.#done.clear()
-    this.#underWay = new IdTable(this.#entropy)
+    this.#inProgress = new IdTable(this.#entropy)
   }
 }

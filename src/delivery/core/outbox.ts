@@ -126,7 +126,7 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
     parcel.failure = error
     this.#due.remove(parcel)
     if (input.spared === true) parcel.spared++
-    const delay = asked(input.delay) ?? retryDelay(parcel.policy.strategy, parcel.attempts, this.#random)
+    const delay = requestedDelay(input.delay) ?? retryDelay(parcel.policy.strategy, parcel.attempts, this.#random)
     if (this.#closed !== undefined) {
       this.#giveUp(parcel, undefined, this.#closed.error, sink)
     } else if (input.final === true) {
@@ -169,6 +169,6 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
 }
 
 /** Clamps a delay requested by a handler or peer. Returns undefined if it is missing or invalid. */
-function asked(delay: number | undefined): number | undefined {
+function requestedDelay(delay: number | undefined): number | undefined {
   return delay !== undefined && delay >= 0 ? Math.min(delay, MAX_RETRY_AFTER) : undefined
 }

@@ -1,6 +1,6 @@
 /** A compact index from the fingerprints of message ids to the stored pages that hold them. */
 
-const MIN = 1_024
+const INITIAL_CAPACITY = 1_024
 /** Marks a free slot. Fingerprints are stored plus one. */
 const FREE = 0
 
@@ -11,8 +11,8 @@ const FREE = 0
  * Uses open addressing with linear probing, at most half full. Expired entries are removed when the table is rebuilt.
  */
 export class PageIndex {
-  #fingerprints = new Float64Array(MIN)
-  #pages = new Uint32Array(MIN)
+  #fingerprints = new Float64Array(INITIAL_CAPACITY)
+  #pages = new Uint32Array(INITIAL_CAPACITY)
   #used = 0
   #first = 0
 
@@ -23,7 +23,7 @@ export class PageIndex {
 
   /** `fingerprint` is an integer below 2^48 with uniform low bits. */
   add(fingerprint: number, page: number): void {
-    if (2 * ++this.#used > this.#pages.length) this.#renew()
+    if (2 * ++this.#used > this.#pages.length) this.#rebuild()
     this.#put(fingerprint + 1, page)
   }
 
@@ -51,12 +51,12 @@ export class PageIndex {
   }
 
   /** Rebuilds the table with space for twice the live entries. */
-  #renew(): void {
+  #rebuild(): void {
     const fingerprints = this.#fingerprints
     const pages = this.#pages
     let live = 1
     for (let at = 0; at < pages.length; at++) if (fingerprints[at] !== FREE && pages[at]! >= this.#first) live++
-    let length = MIN
+    let length = INITIAL_CAPACITY
     while (length < 4 * live) length *= 2
     this.#fingerprints = new Float64Array(length)
     this.#pages = new Uint32Array(length)

@@ -45,7 +45,7 @@ export class SendScheduler<T extends ScheduledSend> {
   readonly #destinations = new Map<string, Destination<T>>()
   readonly #byAgent = new Map<string, Set<Destination<T>>>()
   readonly #parked = new DeadlineHeap<Destination<T>>()
-  readonly #turns = new RemovableQueue<Destination<T>>()
+  readonly #roundRobin = new RemovableQueue<Destination<T>>()
   #messages = 0
   #bytes = 0
 
@@ -69,10 +69,10 @@ export class SendScheduler<T extends ScheduledSend> {
 
   /** Admits and returns the next message, if any. */
   next(): T | undefined {
-    for (let turns = this.#turns.length; turns > 0; turns--) {
+    for (let turns = this.#roundRobin.length; turns > 0; turns--) {
       const free = this.#limits.messages - this.#messages
       if (free <= 0 || this.#bytes >= this.#limits.bytes) return undefined
-      const destination = this.#turns.shift()!
+      const destination = this.#roundRobin.shift()!
       destination.inTurn = false
       if (!destination.sendable) continue
       if (destination.admitted < free) {
@@ -154,7 +154,7 @@ export class SendScheduler<T extends ScheduledSend> {
   #queue(destination: Destination<T>): void {
     if (destination.inTurn || !destination.sendable) return
     destination.inTurn = true
-    this.#turns.push(destination)
+    this.#roundRobin.push(destination)
   }
 
   #unpark(destination: Destination<T>): void {

@@ -88,7 +88,7 @@ export class SequenceAllocator {
     claim.slot = -1
     if (claim !== this.#taken[this.#first]) this.#holes++
     else this.#advance()
-    if (this.#first > SLACK || this.#holes > SLACK + this.size) this.#shorten()
+    if (this.#first > SLACK || this.#holes > SLACK + this.size) this.#compact()
   }
 
   /** Whether the number's reservation is on disk, so that it may be sent. */
@@ -127,7 +127,7 @@ export class SequenceAllocator {
   }
 
   /** Compacts the array, because a dead letter can stay open while millions of later claims settle. */
-  #shorten(): void {
+  #compact(): void {
     this.#taken = this.#taken.filter((claim) => claim !== undefined && claim.slot >= 0)
     this.#first = 0
     this.#holes = 0

@@ -9,7 +9,7 @@ import { type DedupEntry, DedupWindow } from '../core/dedup-window.ts'
 /** The format version of both parts. */
 const FORMAT = 1
 /** Beyond this many ranges, the older half moves to the old part. Twice what 256 messages in flight can produce. */
-const MAX_YOUNG = 256
+const MAX_YOUNG_RANGES = 256
 
 /**
  * The record has two parts, so that the cost of a write does not grow with the number of gaps. Every write replaces the
@@ -25,14 +25,14 @@ export class DeliveryRecord {
   /** The key of the young part. */
   readonly key: string
   readonly #store: Store
-  readonly #mostYoung: number
+  readonly #maxYoung: number
   #split = 1
   #epoch = 0
   /** The old part on disk may differ from memory. */
   #stale = false
 
-  constructor(peer: string, store: Store, mostYoung = MAX_YOUNG) {
-    this.#mostYoung = mostYoung
+  constructor(peer: string, store: Store, maxYoung = MAX_YOUNG_RANGES) {
+    this.#maxYoung = maxYoung
     this.key = `inbox/${peer}`
     this.#store = store
   }
@@ -58,8 +58,8 @@ export class DeliveryRecord {
     let split = epoch !== this.#epoch || floor >= this.#split ? 1 : this.#split
     let at = bounds.length
     while (at > 0 && bounds[at - 2]! >= split) at -= 2
-    if (bounds.length - at > 2 * this.#mostYoung) {
-      at = bounds.length - 2 * Math.ceil(this.#mostYoung / 2)
+    if (bounds.length - at > 2 * this.#maxYoung) {
+      at = bounds.length - 2 * Math.ceil(this.#maxYoung / 2)
       split = bounds[at]!
     }
     const stale = this.#stale || split !== this.#split || (split > 1 && done.some(({ number }) => number < split))

@@ -55,7 +55,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
   #retryTimer: Timer | undefined
   readonly #store: () => Store
   readonly #turn: Pick<FlushScheduler, 'schedule' | 'number'>
-  readonly #mostProducers: number
+  readonly #maxProducers: number
   readonly #producers = new Map<string, Producer>()
   #gathering: Producer[] = []
   #flushedIn = -1
@@ -78,7 +78,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     this.entropy = entropy
     this.deliver = deliver
     this.#turn = turn
-    this.#mostProducers = mostProducers
+    this.#maxProducers = mostProducers
   }
 
   get store(): Store {
@@ -95,7 +95,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     const { peer } = inbound
     let producer = this.#producers.get(peer)
     if (producer === undefined) {
-      if (this.#producers.size >= this.#mostProducers) this.#evict()
+      if (this.#producers.size >= this.#maxProducers) this.#evict()
       producer = new Producer(peer, this)
       this.#producers.set(peer, producer)
     }

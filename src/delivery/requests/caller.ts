@@ -29,7 +29,7 @@ import { requestTimedOut } from './timeouts.ts'
 /** Maximum attempts per request, not counting rejections for capacity. */
 const MAX_ATTEMPTS = 4
 /** A stream reports everything through its reader, so these callbacks are unused. */
-const NOBODY: Requester = { replied: () => {}, failed: () => {} }
+const NO_CALLBACKS: Requester = { replied: () => {}, failed: () => {} }
 
 const RESERVATION: Omit<OutgoingRequest, 'template' | 'data'> = {
   options: {
@@ -71,12 +71,12 @@ export class Caller {
   }
 
   request(template: Template, data: unknown, options: CallOptions): Promise<WireMessage> {
-    const question = this.#question(template, data, options, false)
-    const member = this.#choose(question)
-    return member === undefined ? this.#askWhoever(question, undefined) : this.#ask(member, question)
+    const request = this.#createRequest(template, data, options, false)
+    const member = this.#choose(request)
+    return member === undefined ? this.#resolveAndAsk(request, undefined) : this.#ask(member, request)
   }
 
-  #question(template: Template, data: unknown, options: CallOptions, stream: boolean): OutgoingRequest {
+  #createRequest(template: Template, data: unknown, options: CallOptions, stream: boolean): OutgoingRequest {
     const { timeout } = options
     const { clock, pools, asked } = this.#components
     const since = clock.monotonic()
@@ -103,8 +103,10 @@ export class Caller {
   /** Sends a reservation for `JobPools`. It bypasses routing, throttles and circuits. */
   reserve(peer: string, template: Template, data: unknown): OpenCall {
     const { self, serve } = this.#components
-    const question: OutgoingRequest = { ...RESERVATION, template, data }
-    return peer === self ? this.#local.send(peer, serve, question, NOBODY) : this.#remote.send(peer, question, NOBODY)
+    const request: OutgoingRequest = { ...RESERVATION, template, data }
+    return peer === self
+      ? this.#local.send(peer, serve, request, NO_CALLBACKS)
+      : this.#remote.send(peer, request, NO_CALLBACKS)
   }
 
   #mustWait({ template, options, data }: OutgoingRequest): boolean {
@@ -133,55 +135,55 @@ export class Caller {
   }
 
   /** Chooses a member without waiting. A choice counts as a probe of a half-open circuit. */
-  #choose(question: OutgoingRequest): Member | undefined {
-    const { template, options } = question
+  #choose(request: OutgoingRequest): Member | undefined {
+    const { template, options } = request
     const { name, attributes } = template
     const { signal, constraints } = options
-    if (this.#stopped || signal?.aborted === true || this.#mustWait(question)) return undefined
+    if (this.#stopped || signal?.aborted === true || this.#mustWait(request)) return undefined
     return this.#components.router.choose(name, attributes.type, this.#components.links.turn.monotonic, constraints)
   }
 
-  async #askWhoever(question: OutgoingRequest, avoid: Member | undefined): Promise<WireMessage> {
-    const kept = this.#kept(question)
-    const member = await this.#find(question, avoid)
+  async #resolveAndAsk(request: OutgoingRequest, avoid: Member | undefined): Promise<WireMessage> {
+    const kept = this.#withCopiedData(request)
+    const member = await this.#find(request, avoid)
     return this.#ask(member, kept)
   }
 
   /** Copies the data, because the caller may modify it during the wait. */
-  #kept(question: OutgoingRequest): OutgoingRequest {
-    const { data } = question
+  #withCopiedData(request: OutgoingRequest): OutgoingRequest {
+    const { data } = request
     try {
-      return streamOf(data) === undefined ? { ...question, data: this.#components.messageBuilder.copy(data) } : question
+      return streamOf(data) === undefined ? { ...request, data: this.#components.messageBuilder.copy(data) } : request
     } catch (error) {
-      throw this.#failed(question, error)
+      throw this.#failed(request, error)
     }
   }
 
   /** The fast path, which allocates only the promise that it returns. */
-  #ask(member: Member, question: OutgoingRequest): Promise<WireMessage> {
-    const { type } = question.template.attributes
-    const { signal } = question.options
+  #ask(member: Member, request: OutgoingRequest): Promise<WireMessage> {
+    const { type } = request.template.attributes
+    const { signal } = request.options
     const began = this.#components.links.turn.monotonic
     return new Promise((resolve, reject) => {
       const abort = signal && ((): void => call.cancel(aborted(signal)))
       const ended = (error: unknown): void => {
         if (abort !== undefined) signal!.removeEventListener('abort', abort)
-        this.#ended(question, member, type, error, began)
+        this.#ended(request, member, type, error, began)
       }
       const asker: Requester = {
         replied: (reply) => {
           ended(undefined)
-          this.#concluded(question)
+          this.#concluded(request)
           resolve(reply)
         },
         failed: (error) => {
           ended(error)
-          const again = this.#again(question, call, member, error)
-          if (again !== undefined) resolve(this.#askWhoever(again, member))
-          else reject(this.#failed(question, error, call))
+          const again = this.#nextAttempt(request, call, member, error)
+          if (again !== undefined) resolve(this.#resolveAndAsk(again, member))
+          else reject(this.#failed(request, error, call))
         }
       }
-      const call = this.#send(member, question, asker)
+      const call = this.#send(member, request, asker)
       if (signal?.aborted) abort!()
       else signal?.addEventListener('abort', abort!, { once: true })
     })
@@ -193,18 +195,18 @@ export class Caller {
   }
 
   async *#stream(template: Template, data: unknown, options: CallOptions): AsyncGenerator<WireMessage, void> {
-    let question = this.#question(template, data, options, true)
-    let member = this.#choose(question)
+    let request = this.#createRequest(template, data, options, true)
+    let member = this.#choose(request)
     if (member === undefined) {
-      question = this.#kept(question)
-      member = await this.#find(question, undefined)
+      request = this.#withCopiedData(request)
+      member = await this.#find(request, undefined)
     }
     while (true) {
-      const call = this.#send(member, question, NOBODY)
-      const again = yield* this.#read(member, call, question)
+      const call = this.#send(member, request, NO_CALLBACKS)
+      const again = yield* this.#read(member, call, request)
       if (again === undefined) return
-      question = again
-      member = await this.#find(question, member)
+      request = again
+      member = await this.#find(request, member)
     }
   }
 
@@ -212,20 +214,20 @@ export class Caller {
   async *#read(
     member: Member,
     call: OpenCall,
-    question: OutgoingRequest
+    request: OutgoingRequest
   ): AsyncGenerator<WireMessage, OutgoingRequest | undefined> {
-    const { signal } = question.options
+    const { signal } = request.options
     const abort = (): void => call.cancel(aborted(signal!))
     if (signal?.aborted) abort()
     else signal?.addEventListener('abort', abort, { once: true })
     const parts = call.reader!
     const began = this.#components.links.turn.monotonic
     // Cleared at the first reply, which frees the concurrency slot.
-    let type: string | undefined = question.template.attributes.type
+    let type: string | undefined = request.template.attributes.type
     let failure: unknown
     try {
       const first = await parts.next()
-      this.#components.asked.end(question.began)
+      this.#components.asked.end(request.began)
       if (first.done === true) return undefined
       this.#components.router.answered(member, type, this.#components.links.turn.monotonic)
       type = undefined
@@ -240,26 +242,26 @@ export class Caller {
       return undefined
     } catch (error) {
       failure = error
-      const again = type === undefined ? undefined : this.#again(question, call, member, error)
+      const again = type === undefined ? undefined : this.#nextAttempt(request, call, member, error)
       if (again !== undefined) return again
-      if (type !== undefined) throw this.#failed(question, error, call)
+      if (type !== undefined) throw this.#failed(request, error, call)
       // The duration was recorded at the first reply.
       this.#components.asked.failed++
-      throw this.#explained(question, error, true)
+      throw this.#explained(request, error, true)
     } finally {
       signal?.removeEventListener('abort', abort)
-      this.#ended(question, member, type, failure, began)
+      this.#ended(request, member, type, failure, began)
     }
   }
 
   /** Waits for an available member. */
-  async #find(question: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
+  async #find(request: OutgoingRequest, avoid: Member | undefined): Promise<Member> {
     try {
-      const waits = !this.#stopped && (question.returned === true || this.#mustWait(question))
-      const offered = waits ? await this.#awaitWorker(question) : undefined
-      return offered ?? (await this.#resolve(question, avoid))
+      const waits = !this.#stopped && (request.returned === true || this.#mustWait(request))
+      const offered = waits ? await this.#awaitWorker(request) : undefined
+      return offered ?? (await this.#resolve(request, avoid))
     } catch (error) {
-      throw this.#failed(question, error)
+      throw this.#failed(request, error)
     }
   }
 
@@ -287,8 +289,8 @@ export class Caller {
     return member
   }
 
-  #send(member: Member, question: OutgoingRequest, asker: Requester): OpenCall {
-    const { template } = question
+  #send(member: Member, request: OutgoingRequest, asker: Requester): OpenCall {
+    const { template } = request
     const { type } = template.attributes
     const { peer } = member.target.place
     this.#components.router.began(member, type)
@@ -296,12 +298,12 @@ export class Caller {
       const serve = this.#served(member)
       if (serve !== undefined) {
         if (peer !== this.#components.self) checkWithin(template, peer)
-        return this.#local.send(peer, serve, question, asker)
+        return this.#local.send(peer, serve, request, asker)
       }
-      return this.#remote.send(peer, question, asker)
+      return this.#remote.send(peer, request, asker)
     } catch (error) {
-      this.#ended(question, member, type, error)
-      throw this.#failed(question, error)
+      this.#ended(request, member, type, error)
+      throw this.#failed(request, error)
     }
   }
 
@@ -313,36 +315,36 @@ export class Caller {
   }
 
   /** Returns the request to retry, or undefined if a retry is useless or could run it twice. */
-  #again(question: OutgoingRequest, call: OpenCall, member: Member, error: unknown): OutgoingRequest | undefined {
-    const { template, options, refusals = new RefusedHosts() } = question
-    if (wasReturned(error) && streamOf(question.data) === undefined)
-      return { ...question, data: call.data, returned: true }
+  #nextAttempt(request: OutgoingRequest, call: OpenCall, member: Member, error: unknown): OutgoingRequest | undefined {
+    const { template, options, refusals = new RefusedHosts() } = request
+    if (wasReturned(error) && streamOf(request.data) === undefined)
+      return { ...request, data: call.data, returned: true }
     this.#components.tracer?.failed(options.overrides?.parent, member.target.place.peer, error)
     // A streamed request body cannot be replayed.
-    if (streamOf(question.data) !== undefined || wasThrown(error)) return undefined
+    if (streamOf(request.data) !== undefined || wasThrown(error)) return undefined
     const { data } = call
     const { code } = error as MeshError
     if (outcomeOf(code) === 'refused') {
       const now = this.#components.links.turn.monotonic
       const elsewhere = refusals.add(member, template.attributes.type, now, options.constraints)
-      return elsewhere ? { ...question, data, refusals } : undefined
+      return elsewhere ? { ...request, data, refusals } : undefined
     }
     const unheard = code === 'ERR_LINK_CLOSED' || code === 'ERR_PEER_UNREACHABLE'
     const harmless = code === 'ERR_NO_RESPONDERS' || (unheard && (options.idempotent || !call.transmitted))
-    if (!harmless || question.attempt >= MAX_ATTEMPTS) return undefined
-    const attempt = question.attempt + 1
-    return { ...question, data, attempt, options: { ...options, overrides: attempted(options.overrides, attempt) } }
+    if (!harmless || request.attempt >= MAX_ATTEMPTS) return undefined
+    const attempt = request.attempt + 1
+    return { ...request, data, attempt, options: { ...options, overrides: attempted(options.overrides, attempt) } }
   }
 
   /** Records the final failure and returns the error for the caller. */
-  #failed(question: OutgoingRequest, error: unknown, call?: OpenCall): unknown {
+  #failed(request: OutgoingRequest, error: unknown, call?: OpenCall): unknown {
     this.#components.asked.failed++
-    this.#concluded(question)
-    return this.#explained(question, error, call?.transmitted ? call.started : false)
+    this.#concluded(request)
+    return this.#explained(request, error, call?.transmitted ? call.started : false)
   }
 
   /** Adds to a timeout or a lost link whether the handler had started. */
-  #explained(question: OutgoingRequest, error: unknown, started: boolean | undefined): unknown {
+  #explained(request: OutgoingRequest, error: unknown, started: boolean | undefined): unknown {
     if (!(error instanceof MeshError) || !isSilence(error)) return error
     if (error.code === 'ERR_LINK_CLOSED') {
       return new MeshError('ERR_LINK_CLOSED', error.message, {
@@ -350,8 +352,8 @@ export class Caller {
         details: { ...error.details, started }
       })
     }
-    const expired = this.#components.clock.monotonic() + TIMER_SLACK_MS >= (question.deadline ?? Infinity)
-    return expired ? requestTimedOut(question, started) : error
+    const expired = this.#components.clock.monotonic() + TIMER_SLACK_MS >= (request.deadline ?? Infinity)
+    return expired ? requestTimedOut(request, started) : error
   }
 
   /** `type` is undefined if a stream has already freed its slot. */

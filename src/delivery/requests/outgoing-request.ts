@@ -70,7 +70,7 @@ export interface OutgoingRequest {
   readonly stream: boolean
   /** Counts from 1, excluding rejections for capacity. */
   readonly attempt: number
-  /** What its `OperationStats` is to be given at its end. */
+  /** The start token for the request metrics. */
   readonly began: number
   /** The nodes that rejected it for capacity. */
   readonly refusals?: RefusedHosts | undefined

@@ -31,8 +31,8 @@ export type DeadLetterSink = (lost: Undelivered, code: string, error: unknown) =
 /** Keeps each message in memory and retries it until it is acknowledged or becomes a dead letter. */
 export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
   readonly #components: SendingComponents
-  readonly #carrier: AttemptSender
-  readonly #bury: DeadLetterSink
+  readonly #sender: AttemptSender
+  readonly #deadLetter: DeadLetterSink
   readonly #outbox: Outbox<PendingSend>
   readonly #open = new OpenSends<PendingSend>()
   readonly #sink = { push: (effect: OutboxEffect<PendingSend>) => this.#perform(effect) }
@@ -42,8 +42,8 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
 
   constructor(components: SendingComponents, random: () => number, bury: DeadLetterSink) {
     this.#components = components
-    this.#carrier = new AttemptSender(components)
-    this.#bury = bury
+    this.#sender = new AttemptSender(components)
+    this.#deadLetter = bury
     this.#outbox = new Outbox(random)
     const { clock } = components
     const tick = (now: number) => this.#outbox.handle({ kind: 'tick' }, now, this.#sink)
@@ -81,7 +81,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     const expires = overrides?.ttl === undefined ? Number.POSITIVE_INFINITY : links.turn.monotonic + overrides.ttl
     const pendingSend = new PendingSend(this, template, draft, overrides?.constraints, expires)
     this.#open.add(pendingSend)
-    this.#carrier.enter(pendingSend)
+    this.#sender.enter(pendingSend)
     this.#outbox.handle({ kind: 'send', parcel: pendingSend }, links.turn.monotonic, this.#sink)
     return bounded(pendingSend.receipt, clock, overrides)
   }
@@ -110,7 +110,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
         break
       case 'given-up':
         this.#open.delete(parcel)
-        this.#carrier.forget(parcel)
+        this.#sender.forget(parcel)
         this.#giveUp(effect)
         break
     }
@@ -127,7 +127,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     const why = deadLetterReason(parcel, code, error)
     const final = code ?? codeOf(error)
     if (this.#stopped || parcel.cancelled || wasUnaccepted(final)) parcel.reject(why)
-    else void this.#bury(parcel, final, why).then(() => parcel.reject(why))
+    else void this.#deadLetter(parcel, final, why).then(() => parcel.reject(why))
   }
 
   #transmit(pendingSend: PendingSend): void {
@@ -167,9 +167,9 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
       void room.then(() => this.#transmit(pendingSend))
       return
     }
-    this.#carrier.bind(pendingSend, member)
+    this.#sender.bind(pendingSend, member)
     try {
-      this.#carrier.carry(pendingSend, peer)
+      this.#sender.carry(pendingSend, peer)
     } catch (error) {
       // A full local queue says nothing about the receiver's health.
       const full = (error as MeshError).code === 'ERR_QUEUE_FULL'
@@ -202,14 +202,14 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
   /** `outcome` overrides the routing outcome derived from the error code. */
   settle(pendingSend: PendingSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void {
     const code = error === undefined ? undefined : codeOf(error)
-    this.#carrier.settled(pendingSend, error)
-    this.#carrier.ended(pendingSend, code, error, outcome)
+    this.#sender.settled(pendingSend, error)
+    this.#sender.ended(pendingSend, code, error, outcome)
     if (error === undefined) this.#outbox.acknowledge(pendingSend, this.#sink)
     else if (this.#stopped) this.#failed(pendingSend, stoppedError(), undefined, true)
     else if (wasReturned(error)) {
-      this.#carrier.forget(pendingSend)
+      this.#sender.forget(pendingSend)
       this.#components.pools.add(pendingSend, this)
-    } else if (this.#carrier.isPoison(pendingSend, error))
+    } else if (this.#sender.isPoison(pendingSend, error))
       this.#failed(pendingSend, poisoned(pendingSend), undefined, true)
     else if (goesElsewhere(this.#components, pendingSend, error, pendingSend.constraints))
       this.#failed(pendingSend, error, 0, false, true)

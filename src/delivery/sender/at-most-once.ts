@@ -49,24 +49,24 @@ export class AtMostOnce {
     template: Template,
     data: unknown,
     overrides: SendOverrides | undefined,
-    patience: Patience | undefined
+    deadlines: SendDeadlines | undefined
   ): Promise<Receipt> {
     const { router, links, roads, self, pointToPoint, order, messageBuilder, sent, foreign, paths } = this.#components
     const constraints = constraintsFor(this.#components, template.flow, overrides?.constraints)
     const member = router.choose(template.name, undefined, links.turn.monotonic, constraints)
     // Copy before the first wait, because the caller may modify the data.
-    const kept = (): unknown => (patience === undefined ? messageBuilder.copy(data) : data)
-    if (member === undefined) return this.#postLater(template, kept(), overrides, patience)
+    const kept = (): unknown => (deadlines === undefined ? messageBuilder.copy(data) : data)
+    if (member === undefined) return this.#postLater(template, kept(), overrides, deadlines)
     router.unanswered(member)
     const { peer } = member.target.place
     const ordered = template.ordering === 'causal'
     const wait = pointToPoint.paused.waitFor(peer, template.flow) ?? (ordered ? order.room() : undefined)
-    if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, patience)
+    if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, deadlines)
     const draft = this.#scratch
     messageBuilder.stamp(draft, template.attributes, overrides)
     const outside = foreign.at(peer)
     if (outside !== undefined) checkWithin(template, peer)
-    if (peer === self || outside !== undefined) return this.#postHere(outside?.deliver, peer, draft, data, overrides)
+    if (peer === self || outside !== undefined) return this.#postLocally(outside?.deliver, peer, draft, data, overrides)
     messageBuilder.encode(draft, data)
     if (goesByDatagram(this.#components, peer, draft, ordered)) {
       roads.datagram!.post(peer, draft)
@@ -86,10 +86,10 @@ export class AtMostOnce {
     template: Template,
     data: unknown,
     overrides: SendOverrides | undefined,
-    patience = this.#patience(overrides)
+    deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
     await this.#components.resolver.resolve(template.name, undefined, overrides?.constraints, overrides)
-    return this.#post(template, data, overrides, patience)
+    return this.#post(template, data, overrides, deadlines)
   }
 
   async #postAfter(
@@ -97,10 +97,10 @@ export class AtMostOnce {
     template: Template,
     data: unknown,
     overrides: SendOverrides | undefined,
-    patience = this.#patience(overrides)
+    deadlines = this.#deadlines(overrides)
   ): Promise<Receipt> {
-    await this.#room(wait, overrides, patience)
-    return this.#post(template, data, overrides, patience)
+    await this.#awaitCapacity(wait, overrides, deadlines)
+    return this.#post(template, data, overrides, deadlines)
   }
 
   /**
@@ -108,14 +108,14 @@ export class AtMostOnce {
    * a duplicate.
    */
   async #postDrained(link: Drainable, receipt: Receipt, overrides: SendOverrides | undefined): Promise<Receipt> {
-    await this.#room(link.drained(), overrides, this.#patience(overrides)).catch((error: MeshError) => {
+    await this.#awaitCapacity(link.drained(), overrides, this.#deadlines(overrides)).catch((error: MeshError) => {
       if (!HANDED_OVER.has(error.code)) throw error
     })
     return receipt
   }
 
   /** Delivers without a link. `deliver` is given for an external host. */
-  #postHere(
+  #postLocally(
     deliver: Deliver = this.#components.deliver,
     peer: string,
     draft: Draft,
@@ -133,14 +133,18 @@ export class AtMostOnce {
     return writable ? Promise.resolve(receipt) : this.#postDrained(this.#local, receipt, overrides)
   }
 
-  #patience(overrides: SendOverrides | undefined): Patience {
+  #deadlines(overrides: SendOverrides | undefined): SendDeadlines {
     const now = this.#components.clock.monotonic()
     const ttl = overrides?.ttl ?? Number.POSITIVE_INFINITY
     return { until: now + (overrides?.timeout ?? this.#timeout), expires: now + ttl }
   }
 
   /** Waits until the caller's timeout or the message's expiry, whichever is first. */
-  #room(wait: Promise<void>, overrides: SendOverrides | undefined, { until, expires }: Patience): Promise<void> {
+  #awaitCapacity(
+    wait: Promise<void>,
+    overrides: SendOverrides | undefined,
+    { until, expires }: SendDeadlines
+  ): Promise<void> {
     const late = (): MeshError =>
       expires <= until
         ? new MeshError('ERR_TTL', "The message's ttl expired while it waited for the receiver.")
@@ -154,7 +158,7 @@ export class AtMostOnce {
 }
 
 /** The caller's deadline and the message's expiry, in monotonic ms. They cover all waits of one send. */
-interface Patience {
+interface SendDeadlines {
   readonly until: number
   readonly expires: number
 }

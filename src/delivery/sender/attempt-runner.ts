@@ -45,19 +45,19 @@ export interface AttemptRunnerOwner {
 export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   readonly #components: AttemptRunnerComponents
   readonly #owner: AttemptRunnerOwner
-  readonly #carrier: AttemptSender
+  readonly #sender: AttemptSender
   readonly #ahead: WriteAhead
-  readonly #readings: OutboxLoader
+  readonly #loader: OutboxLoader
   #prechargedAt = Number.NEGATIVE_INFINITY
 
   constructor(components: AttemptRunnerComponents, owner: AttemptRunnerOwner) {
     this.#components = components
     this.#owner = owner
-    this.#carrier = new AttemptSender(components)
+    this.#sender = new AttemptSender(components)
     this.#ahead = new WriteAhead(components, this)
-    this.#readings = new OutboxLoader(
+    this.#loader = new OutboxLoader(
       components.outboxStore,
-      (trackedSend) => this.#go(trackedSend),
+      (trackedSend) => this.#start(trackedSend),
       (trackedSend, error) => owner.failed(trackedSend, error, undefined, (error as MeshError).code !== 'ERR_STORAGE')
     )
   }
@@ -74,23 +74,23 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
 
   begin(trackedSend: TrackedSend): void {
     if (trackedSend.state !== 'in-flight') return
-    if (trackedSend.draft === undefined || !this.#readings.idle) this.#readings.add(trackedSend)
-    else this.#go(trackedSend)
+    if (trackedSend.draft === undefined || !this.#loader.idle) this.#loader.add(trackedSend)
+    else this.#start(trackedSend)
   }
 
   /** Resumes after a wait, ahead of the newer messages that are being loaded. */
-  #goOn(trackedSend: TrackedSend): void {
-    if (trackedSend.state === 'in-flight') this.#go(trackedSend)
+  #resume(trackedSend: TrackedSend): void {
+    if (trackedSend.state === 'in-flight') this.#start(trackedSend)
   }
 
-  #go(trackedSend: TrackedSend): void {
+  #start(trackedSend: TrackedSend): void {
     if (trackedSend.template.group !== undefined && !isPlaced(trackedSend)) {
       this.#place(trackedSend)
       return
     }
     const { pools } = this.#components
     const { template } = trackedSend
-    this.#carrier.enter(trackedSend)
+    this.#sender.enter(trackedSend)
     // A worker that may still be running it is asked first, so that it recognises the copy.
     const waits = template.acknowledged && !this.#mayBeRunning(trackedSend)
     if (waits && pools.mustWait(template, trackedSend.wanted)) pools.add(trackedSend, this)
@@ -100,7 +100,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   /** A worker has returned the message unstarted. It waits for a free worker within the same attempt. */
   returned(trackedSend: TrackedSend): void {
     const { numbers, pools } = this.#components
-    this.#carrier.forget(trackedSend)
+    this.#sender.forget(trackedSend)
     if (trackedSend.state !== 'in-flight') return
     // A copy from an earlier attempt could still reach the worker, so only a first attempt is released.
     if (trackedSend.pin !== undefined && trackedSend.attempts === 1 && !trackedSend.resent) {
@@ -113,7 +113,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   }
 
   isPoison(trackedSend: TrackedSend, error: unknown): boolean {
-    return this.#carrier.isPoison(trackedSend, error)
+    return this.#sender.isPoison(trackedSend, error)
   }
 
   /**
@@ -149,7 +149,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     const { peer } = member.target.place
     if (trackedSend.template.delivery === 'exactly-once' && foreign.at(peer) !== undefined) {
       router.unanswered(member)
-      this.#owner.failed(trackedSend, beyondTheMesh(peer), undefined, true)
+      this.#owner.failed(trackedSend, externalHostError(peer), undefined, true)
       return
     }
     const room = trackedSend.template.ordering === 'causal' && peer !== self ? order.room() : undefined
@@ -158,18 +158,18 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     const { flow } = trackedSend.template
     if (written === undefined && offered === undefined && paused.has(peer, flow)) {
       router.unanswered(member)
-      paused.wait(flow, () => this.#goOn(trackedSend))
+      paused.wait(flow, () => this.#resume(trackedSend))
       return
     }
     const wait = written ?? room
     if (wait !== undefined) {
       router.unanswered(member)
-      void wait.then(() => (offered ? this.dispatch(trackedSend, offered) : this.#goOn(trackedSend)))
+      void wait.then(() => (offered ? this.dispatch(trackedSend, offered) : this.#resume(trackedSend)))
       return
     }
     this.#owner.found(trackedSend)
-    this.#carrier.bind(trackedSend, member)
-    this.#leave(trackedSend, peer)
+    this.#sender.bind(trackedSend, member)
+    this.#transmitWhenStored(trackedSend, peer)
   }
 
   /**
@@ -177,7 +177,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
    */
   #place(trackedSend: TrackedSend): void {
     this.#components.places.take(trackedSend as TrackedSend & { draft: Draft }).then(
-      () => this.#goOn(trackedSend),
+      () => this.#resume(trackedSend),
       (error: unknown) => {
         const first = trackedSend.attempts === 1 && !trackedSend.transmitted
         this.#owner.failed(trackedSend, error, undefined, first)
@@ -212,7 +212,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   }
 
   /** Assigns a number if needed, and transmits once the required writes are on disk. */
-  #leave(trackedSend: TrackedSend, peer: string): void {
+  #transmitWhenStored(trackedSend: TrackedSend, peer: string): void {
     const { numbers } = this.#components
     if (trackedSend.template.numbered && trackedSend.claimedAt !== peer) {
       const unbound = !trackedSend.transmitted || trackedSend.claim === undefined
@@ -244,7 +244,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
 
   unstored({ trackedSend, waits }: PendingWrite, error: unknown): void {
     const told = trackedSend.stored && !trackedSend.gone
-    if (waits && !told) this.#carrier.left(trackedSend)
+    if (waits && !told) this.#sender.left(trackedSend)
     // Another pending write will decide the outcome.
     if (trackedSend.gone || (!told && trackedSend.writes > 0)) return
     if (told) {
@@ -264,25 +264,25 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   carry(trackedSend: TrackedSend): void {
     const { peer, claim, template } = trackedSend
     if (trackedSend.state !== 'in-flight') {
-      this.#carrier.left(trackedSend)
+      this.#sender.left(trackedSend)
       return
     }
     const { numbers } = this.#components
     try {
-      if (claim !== undefined && !numbers.for(peer).mayLeave(claim)) throw unsecured()
+      if (claim !== undefined && !numbers.for(peer).mayLeave(claim)) throw reservationError()
       trackedSend.transmitted = true
       const freight = trackedSend as TrackedSend & { draft: Draft }
       if (template.group !== undefined) this.#components.places.tell(freight.draft)
       if (!template.acknowledged) {
-        this.#carrier.hand(freight, peer).then(
+        this.#sender.hand(freight, peer).then(
           () => this.#owner.settle(trackedSend, undefined, undefined),
           (error: unknown) => this.#owner.settle(trackedSend, error, undefined)
         )
       } else if (claim === undefined) {
-        this.#carrier.carry(freight, peer)
+        this.#sender.carry(freight, peer)
       } else {
         const place = numbers.transmit(peer, claim)
-        this.#carrier.carry(freight, peer, place)
+        this.#sender.carry(freight, peer, place)
       }
     } catch (error) {
       const full = (error as MeshError).code === 'ERR_QUEUE_FULL'
@@ -300,7 +300,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
       template.name,
       template.attributes.type,
       wanted,
-      () => this.#goOn(trackedSend),
+      () => this.#resume(trackedSend),
       (error: unknown) => {
         if (trackedSend.state !== 'in-flight') return
         if (template.durable) {
@@ -317,19 +317,19 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     )
   }
 
-  /** An attempt has ended; see `AttemptSender`. */
+  /** Updates tracing and causal order after an attempt. */
   settled(trackedSend: TrackedSend, error: unknown): void {
-    this.#carrier.settled(trackedSend, error)
+    this.#sender.settled(trackedSend, error)
   }
 
   /** Withdraws the message from causal order. */
   forget(trackedSend: TrackedSend): void {
-    this.#carrier.forget(trackedSend)
+    this.#sender.forget(trackedSend)
   }
 
   /** Tells the router how an attempt went. */
   ended(trackedSend: TrackedSend, code: string | undefined, error: unknown, outcome: CallOutcome | undefined): void {
-    this.#carrier.ended(trackedSend, code, error, outcome)
+    this.#sender.ended(trackedSend, code, error, outcome)
   }
 }
 
@@ -338,13 +338,13 @@ function isPlaced({ draft }: TrackedSend): boolean {
   return draft?.extra?.sequence !== undefined
 }
 
-function beyondTheMesh(peer: string): MeshError {
+function externalHostError(peer: string): MeshError {
   return new MeshError(
     'ERR_UNSUPPORTED',
     `Exactly-once delivery is not available for ${peer}, which is outside the mesh.`
   )
 }
 
-function unsecured(): MeshError {
+function reservationError(): MeshError {
   return new MeshError('ERR_STORAGE', 'Cannot store the sequence number reservation for the receiver.')
 }

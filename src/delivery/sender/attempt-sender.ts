@@ -78,31 +78,31 @@ export class AttemptSender {
   }
 
   /** Either throws or eventually calls exactly one of the outcome callbacks. */
-  carry(freight: Transmission, peer: string, place?: ProducerSequence): void {
-    freight.began = this.#components.links.turn.monotonic
+  carry(transmission: Transmission, peer: string, place?: ProducerSequence): void {
+    transmission.began = this.#components.links.turn.monotonic
     const { self, deliver, foreign } = this.#components
     const outside = foreign.at(peer)
-    if (outside !== undefined) checkWithin(freight.template, peer)
-    if (peer === self) this.#here(deliver, peer, freight, freight, place)
-    else if (outside !== undefined) this.#here(outside.deliver, peer, freight, freight, undefined)
-    else this.#to(peer, freight, place)
+    if (outside !== undefined) checkWithin(transmission.template, peer)
+    if (peer === self) this.#sendLocal(deliver, peer, transmission, transmission, place)
+    else if (outside !== undefined) this.#sendLocal(outside.deliver, peer, transmission, transmission, undefined)
+    else this.#sendRemote(peer, transmission, place)
   }
 
   /** Sends without acknowledgement. Resolves when an open link has accepted the message. */
-  async hand(freight: Transmission, peer: string): Promise<void> {
+  async hand(transmission: Transmission, peer: string): Promise<void> {
     const { self, deliver, foreign } = this.#components
     const outside = foreign.at(peer)
-    if (outside !== undefined) checkWithin(freight.template, peer)
+    if (outside !== undefined) checkWithin(transmission.template, peer)
     if (peer === self || outside !== undefined) {
-      this.#here(outside?.deliver ?? deliver, peer, freight, undefined, undefined)
+      this.#sendLocal(outside?.deliver ?? deliver, peer, transmission, undefined, undefined)
       return
     }
     const { links, pointToPoint, order, messageBuilder, paths } = this.#components
-    const { draft, template } = freight
+    const { draft, template } = transmission
     const ordered = template.ordering === 'causal'
     const lane = laneFor(template.lane, draft.data)
     const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
-    freight.way = link.transport
+    transmission.way = link.transport
     await pointToPoint.ready(link)
     if (ordered) for (let room = order.room(); room !== undefined; room = order.room()) await room
     messageBuilder.fit(draft, link)
@@ -128,8 +128,8 @@ export class AttemptSender {
   }
 
   /** Undoes `bind` when nothing was sent. */
-  left(freight: Chosen): void {
-    this.ended(freight, undefined, undefined, 'neutral')
+  left(transmission: Chosen): void {
+    this.ended(transmission, undefined, undefined, 'neutral')
   }
 
   /**
@@ -143,48 +143,48 @@ export class AttemptSender {
   }
 
   /** Withdraws the message from causal order, so later messages do not wait for it. */
-  forget(freight: Pick<Transmission, 'mark'>): void {
-    if (freight.mark !== undefined) this.#components.order.settle(freight.mark, false)
-    freight.mark = undefined
+  forget(transmission: Pick<Transmission, 'mark'>): void {
+    if (transmission.mark !== undefined) this.#components.order.settle(transmission.mark, false)
+    transmission.mark = undefined
   }
 
-  #to(peer: string, freight: Transmission, place: ProducerSequence | undefined): void {
+  #sendRemote(peer: string, transmission: Transmission, place: ProducerSequence | undefined): void {
     const { links, pointToPoint, order, messageBuilder, paths } = this.#components
-    const { draft, template } = freight
+    const { draft, template } = transmission
     const ordered = template.ordering === 'causal'
     if (place === undefined && goesByDatagram(this.#components, peer, draft, ordered)) {
-      freight.way = 'datagram'
-      this.forget(freight)
-      this.#components.roads.datagram!.track(peer, draft, freight.attempts, freight)
+      transmission.way = 'datagram'
+      this.forget(transmission)
+      this.#components.roads.datagram!.track(peer, draft, transmission.attempts, transmission)
       return
     }
     const lane = laneFor(template.lane, draft.data)
     const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
-    freight.way = link.transport
+    transmission.way = link.transport
     messageBuilder.fit(draft, link)
-    if (ordered) draft.stamp = order.stampUntilSettled(link, freight.mark)
-    if (place === undefined) pointToPoint.track(link, draft, freight.attempts, freight)
-    else pointToPoint.trackNumbered(link, draft, freight.attempts, place, freight)
-    if (ordered) freight.mark = order.sentUntilSettled(link, freight.mark)
+    if (ordered) draft.stamp = order.stampUntilSettled(link, transmission.mark)
+    if (place === undefined) pointToPoint.track(link, draft, transmission.attempts, transmission)
+    else pointToPoint.trackNumbered(link, draft, transmission.attempts, place, transmission)
+    if (ordered) transmission.mark = order.sentUntilSettled(link, transmission.mark)
   }
 
   /** Delivers to a local agent or an external host. */
-  #here(
+  #sendLocal(
     deliver: Deliver,
     peer: string,
-    freight: Transmission,
+    transmission: Transmission,
     tracked: Tracked | undefined,
     place: ProducerSequence | undefined
   ): void {
     const { messageBuilder, bus, self, pointToPoint } = this.#components
     // Local delivery is already causal, because this node has delivered everything its agents have seen.
-    this.forget(freight)
-    freight.way = undefined
-    const message = messageBuilder.copied(freight.draft)
+    this.forget(transmission)
+    transmission.way = undefined
+    const message = messageBuilder.copied(transmission.draft)
     const inbound = new LocalInbound(
       message,
       peer,
-      freight.attempts,
+      transmission.attempts,
       tracked,
       pointToPoint.paused,
       place,

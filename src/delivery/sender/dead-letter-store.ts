@@ -35,7 +35,7 @@ export class DeadLetterStore {
   readonly #numbers: ProducerSequences
   readonly #limit: number
   readonly #decoder = new StandaloneDecoder()
-  readonly #lying = new Map<string, StoredDeadLetter>()
+  readonly #byId = new Map<string, StoredDeadLetter>()
   readonly #byName = new Map<string, StoredDeadLetter>()
   /** Letters between `take` and `letGo`, by id digest. */
   readonly #taken = new Map<string, PromiseWithResolvers<void>>()
@@ -48,7 +48,7 @@ export class DeadLetterStore {
   }
 
   get size(): number {
-    return this.#lying.size
+    return this.#byId.size
   }
 
   async load(unreadable: (record: string, error: unknown) => void): Promise<void> {
@@ -84,16 +84,16 @@ export class DeadLetterStore {
   ): Promise<{ id: string; gone: StoredDeadLetter[] }> {
     const id = this.#freeId(head.id)
     const record = PREFIX + (++this.#last).toString(16).padStart(14, '0')
-    const gone = this.#crowd()
+    const gone = this.#evict()
     const { agent, peer, coordinated = '' } = head
-    const lying = { id, record, body: head.body?.[0], agent, name: nameOf(draft), claim, peer, coordinated }
-    this.putBack(lying)
+    const entry = { id, record, body: head.body?.[0], agent, name: nameOf(draft), claim, peer, coordinated }
+    this.putBack(entry)
     const changes = gone.flatMap(deletionOf)
     changes.push(...others, { key: record, value: encodeDeadLetter({ ...head, id }, draft) })
     try {
       await this.#store().write(changes)
     } catch (error) {
-      this.#takeOut(lying)
+      this.#takeOut(entry)
       this.#putBackFirst(gone)
       throw error
     }
@@ -103,7 +103,7 @@ export class DeadLetterStore {
 
   /** Lists the letters, oldest first. */
   lying(agent: string | undefined): StoredDeadLetter[] {
-    return [...this.#lying.values()].filter((letter) => agent === undefined || letter.agent === agent)
+    return [...this.#byId.values()].filter((letter) => agent === undefined || letter.agent === agent)
   }
 
   /** Finds a letter by the digest of its caller-supplied id. */
@@ -138,12 +138,12 @@ export class DeadLetterStore {
    * Removes a letter from the index, but not from disk. The caller must delete it or `putBack`, and then call `letGo`.
    */
   take(id: string): StoredDeadLetter {
-    const lying = this.#lying.get(id)
-    if (lying === undefined)
+    const entry = this.#byId.get(id)
+    if (entry === undefined)
       throw new MeshError('ERR_NO_SUCH_LETTER', `There is no dead letter "${id}".`, { details: { id } })
-    this.#takeOut(lying)
-    if (lying.name !== undefined) this.#taken.set(lying.name, Promise.withResolvers())
-    return lying
+    this.#takeOut(entry)
+    if (entry.name !== undefined) this.#taken.set(entry.name, Promise.withResolvers())
+    return entry
   }
 
   /** Wakes the repeated sends that wait for this letter. */
@@ -153,36 +153,36 @@ export class DeadLetterStore {
     this.#taken.delete(name)
   }
 
-  putBack(lying: StoredDeadLetter): void {
-    this.#lying.set(lying.id, lying)
-    if (lying.name !== undefined) this.#byName.set(lying.name, lying)
+  putBack(entry: StoredDeadLetter): void {
+    this.#byId.set(entry.id, entry)
+    if (entry.name !== undefined) this.#byName.set(entry.name, entry)
   }
 
   /** Restores evicted letters as the oldest. */
   #putBackFirst(letters: readonly StoredDeadLetter[]): void {
-    const younger = [...this.#lying.values()]
-    this.#lying.clear()
+    const younger = [...this.#byId.values()]
+    this.#byId.clear()
     for (const letter of [...letters, ...younger]) this.putBack(letter)
   }
 
-  #takeOut(lying: StoredDeadLetter): void {
-    const { id, name } = lying
-    this.#lying.delete(id)
-    if (name !== undefined && this.#byName.get(name) === lying) this.#byName.delete(name)
+  #takeOut(entry: StoredDeadLetter): void {
+    const { id, name } = entry
+    this.#byId.delete(id)
+    if (name !== undefined && this.#byName.get(name) === entry) this.#byName.delete(name)
   }
 
   /** Deletes a letter and releases its number. Rejects with `ERR_STORAGE` or `ERR_NO_SUCH_LETTER`. */
   async drop(id: string): Promise<void> {
-    const lying = this.take(id)
+    const entry = this.take(id)
     try {
-      await this.#store().write(deletionOf(lying))
+      await this.#store().write(deletionOf(entry))
     } catch (error) {
-      this.putBack(lying)
+      this.putBack(entry)
       throw error
     } finally {
-      this.letGo(lying)
+      this.letGo(entry)
     }
-    this.#settle(lying)
+    this.#settle(entry)
   }
 
   #settle({ claim, peer }: StoredDeadLetter): void {
@@ -190,10 +190,10 @@ export class DeadLetterStore {
   }
 
   /** Evicts the oldest letters until one more fits. */
-  #crowd(): StoredDeadLetter[] {
+  #evict(): StoredDeadLetter[] {
     const gone: StoredDeadLetter[] = []
-    for (const letter of this.#lying.values()) {
-      if (this.#lying.size < this.#limit) break
+    for (const letter of this.#byId.values()) {
+      if (this.#byId.size < this.#limit) break
       this.#takeOut(letter)
       gone.push(letter)
     }
@@ -203,7 +203,7 @@ export class DeadLetterStore {
   /** Different agents may use the same message id. */
   #freeId(id: string): string {
     let free = id
-    for (let n = 2; this.#lying.has(free); n++) free = `${id}#${n}`
+    for (let n = 2; this.#byId.has(free); n++) free = `${id}#${n}`
     return free
   }
 }

@@ -182,8 +182,8 @@ export class DeadLetterQueue implements DeadLetters {
 
   async *list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
     const { box } = this.#components
-    for (const lying of box.lying(agent)) {
-      const letter = await box.read(lying)
+    for (const entry of box.lying(agent)) {
+      const letter = await box.read(entry)
       if (letter === undefined) continue
       const { head, message } = letter
       const { id, code, reason, attempts, at } = head
@@ -196,28 +196,28 @@ export class DeadLetterQueue implements DeadLetters {
 
   async replay(id: string): Promise<Receipt | undefined> {
     const { box } = this.#components
-    const lying = box.take(id)
+    const entry = box.take(id)
     try {
-      const letter = await box.read(lying)
+      const letter = await box.read(entry)
       if (letter === undefined) throw new Error('Internal error: an indexed dead letter has no record.')
       const { head, message } = letter
-      if (head.pipeline !== undefined) return await this.#feed(lying, head.pipeline[0], message.data)
+      if (head.pipeline !== undefined) return await this.#feed(entry, head.pipeline[0], message.data)
       const draft = Draft.of(message.outgoing())
       draft.extra = { ...draft.extra, deadline: undefined }
       if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })
-      return await this.#resend(lying, draft, head.attempts)
+      return await this.#resend(entry, draft, head.attempts)
     } catch (error) {
-      if (this.#components.store().version(lying.record) !== 0) box.putBack(lying)
+      if (this.#components.store().version(entry.record) !== 0) box.putBack(entry)
       throw error
     } finally {
-      box.letGo(lying)
+      box.letGo(entry)
     }
   }
 
   /** Finds a dead letter by the digest of its caller-supplied id. */
   named(name: string): Promise<{ id: string; draft: Draft } | undefined> | undefined {
-    const lying = this.#components.box.named(name)
-    return lying && this.#draftOf(lying)
+    const entry = this.#components.box.named(name)
+    return entry && this.#draftOf(entry)
   }
 
   /** If that dead letter is being replayed or dropped, resolves when that is decided. */
@@ -225,30 +225,30 @@ export class DeadLetterQueue implements DeadLetters {
     return this.#components.box.taken(name)
   }
 
-  async #draftOf(lying: StoredDeadLetter): Promise<{ id: string; draft: Draft } | undefined> {
-    const letter = await this.#components.box.read(lying)
-    return letter && { id: lying.id, draft: Draft.of(letter.message.outgoing()) }
+  async #draftOf(entry: StoredDeadLetter): Promise<{ id: string; draft: Draft } | undefined> {
+    const letter = await this.#components.box.read(entry)
+    return letter && { id: entry.id, draft: Draft.of(letter.message.outgoing()) }
   }
 
   async drop(id: string): Promise<void> {
     await this.#components.box.drop(id)
   }
 
-  async #resend(lying: StoredDeadLetter, draft: Draft, attempts: number): Promise<Receipt> {
+  async #resend(entry: StoredDeadLetter, draft: Draft, attempts: number): Promise<Receipt> {
     const { box, clock, limits, store, restore, ship, protect } = this.#components
     const template = storedTemplate(draft.attributes, store().durable, limits, protect)
     const trackedSend = restore(template, draft, clock.now())
     trackedSend.attempts = trackedSend.spared = attempts
     trackedSend.resent = true
-    trackedSend.claim = trackedSend.storedClaim = lying.claim
-    trackedSend.claimedAt = trackedSend.storedAt = lying.peer
-    trackedSend.transmitted = lying.claim !== undefined
-    trackedSend.coordinated = lying.coordinated
-    if (template.durable) trackedSend.replaces = deletionOf(lying)
-    else await store().write(deletionOf(lying))
+    trackedSend.claim = trackedSend.storedClaim = entry.claim
+    trackedSend.claimedAt = trackedSend.storedAt = entry.peer
+    trackedSend.transmitted = entry.claim !== undefined
+    trackedSend.coordinated = entry.coordinated
+    if (template.durable) trackedSend.replaces = deletionOf(entry)
+    else await store().write(deletionOf(entry))
     const receipt = ship(trackedSend)
     // The replay is in flight, so repeated sends can now join it.
-    box.letGo(lying)
+    box.letGo(entry)
     return receipt
   }
 

@@ -6,7 +6,7 @@ import type { Store } from '../../storage/types.ts'
 import { attemptKey } from './outbox-store.ts'
 
 /** The longest that a deletion waits for another write. */
-const LINGER = 1_000
+const LINGER_MS = 1_000
 
 /**
  * Deletions join the next synced write, or are synced by a timer. After a crash, an undeleted message is resent and
@@ -47,13 +47,13 @@ export class DeleteBatcher {
     this.#changes = []
     if (this.#refused.length > 0) this.#refused.push(changes)
     else this.#store().writeLater(changes, 'drain', this.#lost)
-    this.#timer ??= this.#clock.after(LINGER, this.#sync)
+    this.#timer ??= this.#clock.after(LINGER_MS, this.#sync)
   }
 
   readonly #lost = (changes: readonly Change[]): void => {
     if (this.#stopped) return
     this.#refused.push(changes)
-    this.#timer ??= this.#clock.after(LINGER, this.#sync)
+    this.#timer ??= this.#clock.after(LINGER_MS, this.#sync)
   }
 
   #retry(): void {

@@ -54,19 +54,19 @@ export class DeliveryService {
   readonly #dispatcher: Dispatcher
   readonly #numbers: ProducerSequences
   readonly #outboxStore: OutboxStore
-  readonly #box: DeadLetterStore
+  readonly #deadLetterStore: DeadLetterStore
   readonly #ids: SentIds
   readonly #names: IdempotentSends
-  readonly #places: SequencerClient
+  readonly #sequencer: SequencerClient
 
   constructor(components: DeliveryServiceComponents) {
     const { store, clock, emit, limits, feed } = components
     this.#components = components
     this.#numbers = new ProducerSequences(components)
     this.#outboxStore = new OutboxStore(store)
-    this.#box = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
+    this.#deadLetterStore = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
     this.letters = new DeadLetterQueue({
-      box: this.#box,
+      box: this.#deadLetterStore,
       clock,
       store,
       emit,
@@ -96,13 +96,13 @@ export class DeliveryService {
       },
       replay: (id) => this.letters.replay(id)
     })
-    this.#places = new SequencerClient(components.groups, components.nonce)
+    this.#sequencer = new SequencerClient(components.groups, components.nonce)
     this.#dispatcher = new Dispatcher({
       ...components,
       numbers: this.#numbers,
       outboxStore: this.#outboxStore,
       names: this.#names,
-      places: this.#places,
+      places: this.#sequencer,
       bury: (lost, code, error) => this.letters.bury(lost, code, error)
     })
     this.scheduler = new Scheduler({
@@ -110,7 +110,7 @@ export class DeliveryService {
       atMostOnce: this.#atMostOnce,
       dispatcher: this.#dispatcher,
       names: this.#names,
-      places: this.#places,
+      places: this.#sequencer,
       letters: this.letters
     })
   }
@@ -118,12 +118,12 @@ export class DeliveryService {
   /** Restores stored state. Dead letters load before the outbox resumes, because they hold sequence numbers. */
   async load(): Promise<void> {
     await this.#numbers.load()
-    await this.#box.load(this.#unreadable)
+    await this.#deadLetterStore.load(this.#unreadable)
     await this.#ids.load(this.#unreadable)
     const templates = new Map<AttributeSet, Template>()
     const trackedSends: TrackedSend[] = []
     const { limits, protect } = this.#components
-    for await (const stored of this.#outboxStore.recover(this.#box.bodies(), this.#unreadable)) {
+    for await (const stored of this.#outboxStore.recover(this.#deadLetterStore.bodies(), this.#unreadable)) {
       const { record, message, accepted, attempts, spared, peer, number, content, coordinated } = stored
       const { attributes } = message
       let template = templates.get(attributes)
@@ -168,7 +168,7 @@ export class DeliveryService {
 
   /** Obtains the total-order number of a `to: 'all'` send, in call order. */
   place(template: Template, id: string | undefined, key: string, timeout: number): Promise<number> {
-    return this.#places.forAll(template, id, key, timeout)
+    return this.#sequencer.forAll(template, id, key, timeout)
   }
 
   /** Another node has been running on a copy of this node's data folder. */
@@ -190,7 +190,10 @@ export class DeliveryService {
 
   /** The numbers of unsettled messages and dead letters. */
   get waiting(): { outbox: number; deadLetters: number } {
-    return { outbox: this.#atLeastOnce.outstanding + this.#dispatcher.outstanding, deadLetters: this.#box.size }
+    return {
+      outbox: this.#atLeastOnce.outstanding + this.#dispatcher.outstanding,
+      deadLetters: this.#deadLetterStore.size
+    }
   }
 
   async drained(): Promise<void> {

@@ -44,9 +44,8 @@ export interface DispatcherComponents extends AttemptRunnerComponents {
 const WINDOW = { messages: 1_024, bytes: 64 * 2 ** 20 }
 
 /**
- * Brings messages to agents that are more than plainly acknowledged: the driver of `SendScheduler`, which says who goes next,
- * and of `Outbox`, which says when again. What is durable is on disk before its sender is told; what is numbered
- * leaves under a number that is reserved on disk, and keeps it.
+ * Drives `SendScheduler`, which picks the next message, and `Outbox`, which times its retries. A durable message is on
+ * disk before its caller gets a 'stored' receipt, and a sequence number is reserved on disk before it is sent.
  */
 export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
   readonly packer: TrackedSendFactory
@@ -84,12 +83,12 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
 
   /** Resolves once only durable messages without a receiver remain. */
   drained(): Promise<void> {
-    if (this.#resting) return Promise.resolve()
+    if (this.#isDrained) return Promise.resolve()
     this.#idle ??= Promise.withResolvers()
     return this.#idle.promise
   }
 
-  get #resting(): boolean {
+  get #isDrained(): boolean {
     return this.#volatile === 0 && this.#dispatch.admitted === 0
   }
 
@@ -190,7 +189,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     } finally {
       this.#pumping = false
     }
-    if (this.#resting) {
+    if (this.#isDrained) {
       this.#idle?.resolve()
       this.#idle = undefined
     }

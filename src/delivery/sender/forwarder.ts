@@ -25,9 +25,9 @@ export interface ForwarderComponents extends SendingComponents {
 /** Ends forwarding loops between full agents. */
 const MAX_HOPS = 8
 /** The attempt timeout for messages that carry none. */
-const TIMEOUT = 5_000
+const DEFAULT_TIMEOUT_MS = 5_000
 /** Maximum cached attribute sets. */
-const KEPT = 1_024
+const MAX_CACHED_SETS = 1_024
 
 /** Keeps no retry state. The second leg's outcome is passed back to the original sender, which retries. */
 export class Forwarder {
@@ -121,7 +121,7 @@ export class Forwarder {
     let sets = this.#sets.get(key)
     const known = sets?.get(set)
     if (known !== undefined) return known
-    if (this.#kept++ >= KEPT) {
+    if (this.#kept++ >= MAX_CACHED_SETS) {
       this.#sets.clear()
       this.#kept = 0
       sets = undefined
@@ -144,7 +144,7 @@ class SecondLeg implements Tracked {
   readonly #components: SendingComponents
 
   constructor(inbound: Inbound, member: Member, components: SendingComponents) {
-    this.timeout = inbound.timeout ?? TIMEOUT
+    this.timeout = inbound.timeout ?? DEFAULT_TIMEOUT_MS
     this.#inbound = inbound
     this.#member = member
     this.#components = components

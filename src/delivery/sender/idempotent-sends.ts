@@ -33,7 +33,7 @@ export interface IdempotentSendsComponents {
 export class IdempotentSends {
   readonly #components: IdempotentSendsComponents
   /** Unsettled sends by id digest, including those still being looked up, so that repeats join them. */
-  readonly #underWay = new Map<string, TrackedSend>()
+  readonly #inFlight = new Map<string, TrackedSend>()
 
   constructor(components: IdempotentSendsComponents) {
     this.#components = components
@@ -41,7 +41,7 @@ export class IdempotentSends {
 
   /** Rejects with `ERR_ID_REUSED`, `ERR_STORAGE` or any send error. */
   send(trackedSend: TrackedSend): Promise<Receipt> {
-    const first = this.#underWay.get(trackedSend.name!)
+    const first = this.#inFlight.get(trackedSend.name!)
     if (first !== undefined) return this.#join(first, trackedSend)
     const taken = this.#components.taken(trackedSend.name!)
     if (taken !== undefined) return taken.then(() => this.send(trackedSend))
@@ -103,13 +103,13 @@ export class IdempotentSends {
 
   /** Registers a new or restored send as unsettled. */
   begin(trackedSend: TrackedSend): void {
-    if (trackedSend.name !== undefined) this.#underWay.set(trackedSend.name, trackedSend)
+    if (trackedSend.name !== undefined) this.#inFlight.set(trackedSend.name, trackedSend)
   }
 
   /** Reverses `begin`. */
   left(trackedSend: TrackedSend): void {
     const { name } = trackedSend
-    if (name !== undefined && this.#underWay.get(name) === trackedSend) this.#underWay.delete(name)
+    if (name !== undefined && this.#inFlight.get(name) === trackedSend) this.#inFlight.delete(name)
   }
 
   /** Returns the writes that remember a successful send. */
@@ -135,7 +135,11 @@ export function contentOf({ attributes, code, data }: Draft): string {
 function assertSame(trackedSend: TrackedSend, content: string): void {
   if (trackedSend.content === content) return
   const { id } = trackedSend.draft!
-  throw new MeshError('ERR_ID_REUSED', `another message to ${trackedSend.agent} has the id ${id}`, {
-    details: { id, agent: trackedSend.agent }
-  })
+  throw new MeshError(
+    'ERR_ID_REUSED',
+    `The id "${id}" was already used for a different message to agent "${trackedSend.agent}".`,
+    {
+      details: { id, agent: trackedSend.agent }
+    }
+  )
 }

@@ -1,3 +1,5 @@
+/** A failed pipeline item, as passed to the dead-letter queue. */
+
 export interface StageFailure {
   pipeline: string
   stage: string
@@ -10,10 +12,10 @@ export interface StageFailure {
 
 /** An item that a stage with `onError: 'dead-letter'` could not process. */
 export interface LostItem extends StageFailure {
-  /** The stage's. */
+  /** The stage's agent. */
   agent: string
-  /** As it entered the pipeline. */
+  /** The original input of the pipeline. */
   item: unknown
-  /** As the stage got it. */
+  /** The input of the failed stage. */
   input: unknown
 }

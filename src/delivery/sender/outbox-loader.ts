@@ -14,7 +14,7 @@ export class OutboxLoader {
   readonly #outboxStore: OutboxStore
   readonly #go: (trackedSend: TrackedSend) => void
   readonly #failed: (trackedSend: TrackedSend, error: unknown) => void
-  readonly #line: Reading[] = []
+  readonly #queue: Reading[] = []
 
   constructor(
     outboxStore: OutboxStore,
@@ -27,12 +27,12 @@ export class OutboxLoader {
   }
 
   get idle(): boolean {
-    return this.#line.length === 0
+    return this.#queue.length === 0
   }
 
   add(trackedSend: TrackedSend): void {
     const reading: Reading = { trackedSend, state: 'ready' }
-    this.#line.push(reading)
+    this.#queue.push(reading)
     if (trackedSend.draft !== undefined) return
     reading.state = 'reading'
     this.#outboxStore
@@ -51,8 +51,8 @@ export class OutboxLoader {
   }
 
   #advance(): void {
-    while (this.#line.length > 0 && this.#line[0]!.state !== 'reading') {
-      const { trackedSend, state } = this.#line.shift()!
+    while (this.#queue.length > 0 && this.#queue[0]!.state !== 'reading') {
+      const { trackedSend, state } = this.#queue.shift()!
       if (state === 'ready' && trackedSend.state === 'in-flight') this.#go(trackedSend)
     }
   }

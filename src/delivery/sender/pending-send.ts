@@ -49,17 +49,17 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
   mark: Mark | undefined
   way: SendPath
   began: number | undefined
-  readonly #shipper: PendingSendOwner
+  readonly #owner: PendingSendOwner
   readonly #receipt = Promise.withResolvers<Receipt>()
 
   constructor(
-    shipper: PendingSendOwner,
+    owner: PendingSendOwner,
     template: Template,
     draft: Draft,
     constraints: RouteConstraints | undefined,
     expires: number
   ) {
-    this.#shipper = shipper
+    this.#owner = owner
     this.template = template
     this.draft = draft
     this.constraints = constraints
@@ -107,7 +107,7 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
   }
 
   acknowledged(): void {
-    this.#shipper.settle(this, undefined, undefined)
+    this.#owner.settle(this, undefined, undefined)
   }
 
   /** Not expected, because it has no sequence number. */
@@ -116,7 +116,7 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
   }
 
   failed(error: unknown, delay: number | undefined): void {
-    this.#shipper.settle(this, error, delay)
+    this.#owner.settle(this, error, delay)
   }
 
   delivered(log: ReceiptLog): void {

@@ -16,7 +16,7 @@ export interface SentIdsComponents {
 
 const PREFIX = 'ids/'
 /** Ids per page. A full page is one record of about 100 KB, which keeps the store's index small. */
-const PAGE = 1_024
+const IDS_PER_PAGE = 1_024
 
 interface Page {
   readonly number: number
@@ -70,15 +70,15 @@ export class SentIds {
 
   /** Includes expired ids until their page is deleted. */
   get size(): number {
-    return this.#pages.length * PAGE + this.#open.length
+    return this.#pages.length * IDS_PER_PAGE + this.#open.length
   }
 
   /** Looks up an id digest. Returns a promise only if a page must be read. */
   find(name: string): SentRecord | undefined | Promise<SentRecord | undefined> {
     const open = this.#byName.get(name)
-    if (open !== undefined) return this.#young(open)
+    if (open !== undefined) return this.#ifUnexpired(open)
     const pages = this.#index.pagesOf(fingerprintOf(name))
-    return pages.length === 0 ? undefined : this.#look(name, pages)
+    return pages.length === 0 ? undefined : this.#searchPages(name, pages)
   }
 
   /** Adds an id, and returns the changes to write with the message's completion. */
@@ -86,22 +86,22 @@ export class SentIds {
     const changes: Change[] = []
     const key = this.#key(this.#used++)
     this.#note(record)
-    if (this.#used < PAGE) changes.push({ key, value: encodeSent([record]) })
+    if (this.#used < IDS_PER_PAGE) changes.push({ key, value: encodeSent([record]) })
     else this.#close(changes)
     this.#expire(changes)
     return changes
   }
 
-  async #look(name: string, pages: readonly number[]): Promise<SentRecord | undefined> {
+  async #searchPages(name: string, pages: readonly number[]): Promise<SentRecord | undefined> {
     for (const page of pages) {
       const bytes = this.#unsaved.get(page)?.at(-1)?.value ?? (await this.#components.store().get(pageKey(page)))
       const record = bytes && decodeSent(bytes).find((one) => one.name === name)
-      if (record !== undefined) return this.#young(record)
+      if (record !== undefined) return this.#ifUnexpired(record)
     }
     return undefined
   }
 
-  #young(record: SentRecord): SentRecord | undefined {
+  #ifUnexpired(record: SentRecord): SentRecord | undefined {
     return record.at + this.#components.limits.idRetention > this.#components.clock.now() ? record : undefined
   }
 
@@ -141,9 +141,9 @@ export class SentIds {
     const { clock, limits, emit } = this.#components
     const old = clock.now() - limits.idRetention
     for (let page = this.#pages[0]; page !== undefined; page = this.#pages[0]) {
-      const crowded = this.size > Math.max(limits.sentIds, PAGE)
+      const crowded = this.size > Math.max(limits.sentIds, IDS_PER_PAGE)
       if (page.last > old && !crowded) return
-      if (page.last > old) emit({ kind: 'ids-forgotten', count: PAGE })
+      if (page.last > old) emit({ kind: 'ids-forgotten', count: IDS_PER_PAGE })
       this.#pages.shift()
       this.#unsaved.delete(page.number)
       this.#index.forgetBefore(page.number + 1)

@@ -15,7 +15,7 @@ interface Candidate {
 }
 
 /** Maximum sequences whose progress is cached. */
-const REMEMBERED = 16_384
+const MAX_SEQUENCES = 16_384
 
 /**
  * The group gives each message id one number, however often it is requested. Each message also carries the highest
@@ -99,7 +99,7 @@ export class SequencerClient {
 /** Evicts the least recently updated entry. */
 function remember(numbers: Map<string, number>, name: string, number: number): void {
   numbers.delete(name)
-  if (numbers.size >= REMEMBERED) numbers.delete(numbers.keys().next().value!)
+  if (numbers.size >= MAX_SEQUENCES) numbers.delete(numbers.keys().next().value!)
   numbers.set(name, number)
 }
 

@@ -12,11 +12,11 @@ export interface TrackedSendFactoryComponents extends Pick<SendingComponents, 'm
 /** Builds tracked sends from `send()` calls, stored records and dead letters. */
 export class TrackedSendFactory {
   readonly #components: TrackedSendFactoryComponents
-  readonly #consignor: TrackedSendOwner
+  readonly #owner: TrackedSendOwner
 
-  constructor(components: TrackedSendFactoryComponents, consignor: TrackedSendOwner) {
+  constructor(components: TrackedSendFactoryComponents, owner: TrackedSendOwner) {
     this.#components = components
-    this.#consignor = consignor
+    this.#owner = owner
   }
 
   compose(template: Template, data: unknown, overrides: SendOverrides | undefined): TrackedSend {
@@ -41,21 +41,21 @@ export class TrackedSendFactory {
     return this.#trackedSend(template, draft, accepted, constraints, sent ? template.timeout : 0)
   }
 
-  /** `least` is the minimum remaining lifetime in ms, regardless of the deadline. */
+  /** `minLifetime` is the minimum remaining lifetime in ms, regardless of the deadline. */
   #trackedSend(
     template: Template,
     draft: Draft,
     accepted: number,
     constraints: TrackedSend['constraints'],
-    least = 0
+    minLifetime = 0
   ): TrackedSend {
     const { links, sent, limits } = this.#components
     const said = draft.extra?.deadline
     const deadline = said ?? (template.durable ? accepted + limits.durableTtl : Number.POSITIVE_INFINITY)
     const left = deadline - links.turn.wall
-    const expires = links.turn.monotonic + Math.max(least, left)
-    const trackedSend = new TrackedSend(this.#consignor, sent, template, draft, accepted, expires, constraints)
-    trackedSend.overdue = left < least
+    const expires = links.turn.monotonic + Math.max(minLifetime, left)
+    const trackedSend = new TrackedSend(this.#owner, sent, template, draft, accepted, expires, constraints)
+    trackedSend.overdue = left < minLifetime
     trackedSend.name = nameOf(draft)
     if (trackedSend.name !== undefined) trackedSend.content = contentOf(draft)
     return trackedSend

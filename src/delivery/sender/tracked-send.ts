@@ -25,40 +25,28 @@ export interface TrackedSendOwner {
 }
 
 /**
- * A message that is more than plainly acknowledged: it is numbered, stored, has a key or its sender's own id, or ends
- * when a link has taken it.
+ * Also used for `acknowledgmentRequired: false`. `Outbox` owns `state`, `attempts`, `spared`, `at` and `slot`.
+ * `SendScheduler` owns `admitted` and `destination`. `AttemptRunner` owns the number and the member.
  *
- * Once it was taken, `Outbox` alone changes `state`, `attempts`, `spared`, `at` and `slot`, `SendScheduler` `admitted` and
- * `destination`, `AttemptRunner` its number and its member.
+ * States:
+ * - `new`: queued behind its key or destination. Admission makes it `in-flight`.
+ * - `in-flight`: an attempt is running. A failure makes it `waiting`. A durable message without a receiver is parked as
+ *   `new`, which does not count as an attempt.
+ * - `waiting`: the next attempt is due at `at`. A late acknowledgement still counts.
+ * - `settled`: delivered, dead-lettered, rejected or left to the next process. It is final, and can follow any state,
+ *   so check `state` after every wait.
  *
- *     new ──begin──▶ in-flight ──failed──▶ waiting     any ──acknowledged, given up, discarded──▶ settled, for good
- *      ▲              │     ▲                 │
- *      └───withdraw───┘     └──────tick───────┘
- *
- * | state | what goes on | what leads out, besides its end |
- * |---|---|---|
- * | `new` | it stands in line, behind others of its key or for its destination, which may be parked | its turn: `admitted` from here on |
- * | `in-flight` | one attempt: its record is read, somebody is chosen, what has to be on disk is written, it is transmitted | `failed`; `missed`: a durable one that finds nobody is withdrawn, which counts as no attempt, and parked: no longer `admitted` |
- * | `waiting` | the attempt failed, the next is due at `at`; an acknowledgement that comes late still counts | its time |
- * | `settled` | it is done, a letter, rejected, or left to the next life | nothing |
- *
- * Whatever an attempt waits for, it looks at `state` before it goes on: `expires`, `stop` or a late acknowledgement may have
- * settled it meanwhile.
- *
- * A durable one has a `record`: first none on disk, then `writing`, then `stored`, and never back; `writes` counts what is on its
- * way. It is accepted when it is `stored`, and refused where its first write fails. One without a record was not accepted if
- * it ends with a code that says so (`wasUnaccepted`). What was accepted ends delivered or as a letter.
+ * A durable message is accepted once `stored`, and rejected if its first write fails. Other messages count as accepted
+ * unless `wasUnaccepted` matches their error. An accepted message is delivered or becomes a dead letter.
  *
  * Invariants:
- * - `draft` is missing only while it is `stored`; an attempt begins by reading it.
- * - What has a record leaves while `stored` and `storedClaim === claim`, so that the next life knows under which number it
- *   left, or once with its first write (`WriteAhead`): then the next life knows the number, or nothing of the message.
- * - `transmitted` never falls; from then on what is exactly-once keeps `claim` and `claimedAt` (`pin`), unless it went to a
- *   member that knows by a group what the others have handled: then it keeps to members of that group (`coordinated`).
- *   A worker that returns its only transmission unstarted releases the pin.
- * - While `claim` and `storedClaim` differ both numbers are in use: a crash goes back to the stored one.
- * - `settled` ends at most once, after it has left the dispatcher, a letter's once that is kept; `receipt` resolves when it is
- *   `stored`, where it is durable, else with the end.
+ * - `draft` is missing only while `stored`, and an attempt starts by loading it.
+ * - A durable message is sent while `stored` and `storedClaim === claim`, or once alongside its first write. After a
+ *   crash, the node therefore knows either its number or nothing about it.
+ * - `transmitted` never reverts. From then on an exactly-once message stays with its node (`pin`) or its `coordinated`
+ *   group. The pin is released if a worker returns the only transmission unstarted.
+ * - While `claim` and `storedClaim` differ, both are held, because a crash reverts to the stored one.
+ * - `settled` completes at most once, after the message has left the dispatcher and any dead letter is stored.
  */
 export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, IntrusiveSetMember, JobState {
   readonly template: Template
@@ -132,7 +120,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   mark: Mark | undefined
   way: SendPath
   began: number | undefined
-  readonly #consignor: TrackedSendOwner
+  readonly #owner: TrackedSendOwner
   readonly #log: ReceiptLog
   /** The id or its parts, which are needed while the draft is only on disk. */
   readonly #id: string | number
@@ -140,10 +128,10 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   #end: PromiseWithResolvers<Receipt> | undefined
   #receipt: PromiseWithResolvers<Receipt> | undefined
   /** The caller has its 'stored' receipt. */
-  #told = false
+  #hasReceipt = false
 
   constructor(
-    consignor: TrackedSendOwner,
+    owner: TrackedSendOwner,
     log: ReceiptLog,
     template: Template,
     draft: Draft,
@@ -151,7 +139,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
     expires: number,
     constraints: RouteConstraints | undefined
   ) {
-    this.#consignor = consignor
+    this.#owner = owner
     this.#log = log
     this.#id = draft.id ?? draft.counter
     this.#idMs = draft.ms
@@ -210,19 +198,19 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   progress(running: boolean): Promise<unknown> | undefined {
     this.running = running
     this.unstarted = false
-    return this.#consignor.progress(this, running)
+    return this.#owner.progress(this, running)
   }
 
   acknowledged(): void {
-    this.#consignor.settle(this, undefined, undefined)
+    this.#owner.settle(this, undefined, undefined)
   }
 
   recognised(): void {
-    this.#consignor.recognised(this)
+    this.#owner.recognised(this)
   }
 
   failed(error: unknown, delay: number | undefined): void {
-    this.#consignor.settle(this, error, delay)
+    this.#owner.settle(this, error, delay)
   }
 
   /** The final outcome. Callers need not observe it, and restored messages have no caller. */
@@ -242,8 +230,8 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   kept(): void {
     this.stored = true
     const receipt = this.#receipt
-    if (receipt === undefined || this.draft === undefined || this.#told) return
-    this.#told = true
+    if (receipt === undefined || this.draft === undefined || this.#hasReceipt) return
+    this.#hasReceipt = true
     const { draft, attempts, claimedAt } = this
     receipt.resolve(new StoredReceipt(draft, attempts, claimedAt, this.#log, this.settled))
   }
@@ -258,7 +246,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   ended(status: Receipt['status']): void {
     const receipt = new SettledReceipt(this.draft!, status, this.attempts, this.peer, this.#log, this.way)
     this.#end?.resolve(receipt)
-    if (!this.#told) this.#receipt?.resolve(receipt)
+    if (!this.#hasReceipt) this.#receipt?.resolve(receipt)
   }
 
   reject(error: unknown): void {

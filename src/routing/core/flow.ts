@@ -5,11 +5,10 @@ import { Throttle, type ThrottleSettings } from './throttle.ts'
 import { type Waiter, WaitQueue } from './wait-queue.ts'
 
 /** Types tracked separately per agent name. Further types share one flow. */
-const MAX = 64
+const MAX_FLOWS = 64
 
 /** The calls of one type to one agent name. Each type has its own handler queue, so types must not block each other. */
 export class Flow {
-  /** Below `MAX`, or that. */
   readonly index: number
   /** Callers that accept any instance. */
   readonly line = new WaitQueue()
@@ -27,7 +26,7 @@ export class Flow {
 }
 
 /** Runs a callback after the current synchronous work, like `queueMicrotask`. */
-export type Defer = (deed: () => void) => void
+export type Defer = (callback: () => void) => void
 
 /** A flow's state at one target. */
 export class TargetFlow {
@@ -58,14 +57,14 @@ export class TargetFlow {
   #call(any: WaitQueue, now: number): void {
     const own = this.line
     // Wake each waiter at most once, because one that finds no slot queues again.
-    for (let left = own.length + any.length; left > 0 && this.#hasRoom(own.expected(now) + any.expected(now)); left--) {
+    for (let left = own.length + any.length; left > 0 && this.#hasSlot(own.expected(now) + any.expected(now)); left--) {
       if (own.first < any.first) own.call(now)
       else any.call(now)
     }
   }
 
   /** With no calls in flight, no completion would wake the waiters later. */
-  #hasRoom(expected: number): boolean {
+  #hasSlot(expected: number): boolean {
     const { limit, inFlight } = this.throttle
     return inFlight === 0 || inFlight + expected < limit
   }
@@ -93,7 +92,7 @@ export class Flows {
   #find(type: string): Flow {
     const known = this.#flows.get(type)
     if (known !== undefined) return known
-    if (this.#flows.size === MAX) return (this.#rest ??= new Flow(MAX))
+    if (this.#flows.size === MAX_FLOWS) return (this.#rest ??= new Flow(MAX_FLOWS))
     const flow = new Flow(this.#flows.size)
     this.#flows.set(type, flow)
     return flow

@@ -1,9 +1,9 @@
 /** Classifies the result of a call for circuit breakers and concurrency limits. */
 
 /** The target or the path to it is failing. */
-const TROUBLE = new Set(['ERR_TIMEOUT', 'ERR_PEER_UNREACHABLE', 'ERR_LINK_CLOSED', 'ERR_HTTP'])
+const FAILURE_CODES = new Set(['ERR_TIMEOUT', 'ERR_PEER_UNREACHABLE', 'ERR_LINK_CLOSED', 'ERR_HTTP'])
 /** The target is healthy but at capacity. */
-const ENOUGH = new Set(['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_OVERLOADED'])
+const CAPACITY_CODES = new Set(['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_OVERLOADED'])
 
 /**
  * 'refused' lowers the concurrency limit but never opens a circuit. 'neutral' has no effect: for example, the caller
@@ -14,7 +14,7 @@ export type CallOutcome = 'success' | 'failure' | 'refused' | 'neutral'
 /** An error thrown by the handler counts as success, whatever its code, because the target was reached and answered. */
 export function outcomeOf(code: string | undefined, thrown = false): CallOutcome {
   if (code === undefined || thrown || code === 'ERR_HANDLER') return 'success'
-  if (TROUBLE.has(code)) return 'failure'
-  if (ENOUGH.has(code)) return 'refused'
+  if (FAILURE_CODES.has(code)) return 'failure'
+  if (CAPACITY_CODES.has(code)) return 'refused'
   return code.startsWith('ERR_') ? 'neutral' : 'success'
 }

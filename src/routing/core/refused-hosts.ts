@@ -7,7 +7,7 @@ import { admits, type Member } from './target-group.ts'
  * Nodes tried before backing off, so a full pool is not swept. If half the nodes are full, 1 message in 65,536 gets
  * this far.
  */
-const MAX = 16
+const MAX_HOSTS = 16
 
 /**
  * A rejected message is retried at once on a node that has capacity and has not rejected it. No node is tried twice, so
@@ -21,7 +21,8 @@ export class RefusedHosts {
     const { place, group } = target
     if (this.#hosts.has(place.peer)) return false
     this.#hosts.add(place.peer)
-    if (this.#hosts.size === MAX || (constraints !== undefined && only(group, constraints) !== undefined)) return false
+    if (this.#hosts.size === MAX_HOSTS || (constraints !== undefined && only(group, constraints) !== undefined))
+      return false
     const flow = group.flows.of(type)
     for (const member of group.members()) {
       const { peer } = member.target.place

@@ -75,7 +75,7 @@ export class Router {
       load: known?.load ?? 0
     }
     this.#places.set(peer, place)
-    if (known !== undefined) this.#resettle(known, place)
+    if (known !== undefined) this.#relocate(known, place)
     return place
   }
 
@@ -96,7 +96,7 @@ export class Router {
     if (targets !== undefined && !known) this.#assumed.set(peer, targets + 1)
     const member = group.add(place, instance, coordinated, listed)
     // A new target adds capacity, and no completion would wake the waiters.
-    if (!known) this.#callAll(group.flows.all())
+    if (!known) this.#wakeAll(group.flows.all())
     return member
   }
 
@@ -187,11 +187,11 @@ export class Router {
   #released(target: Target, type: string, outcome: CallOutcome, now: number): void {
     const flow = target.group.flows.of(type)
     const there = target.flows[flow.index]
-    there?.throttle.ended(now, HOW[outcome])
+    there?.throttle.ended(now, THROTTLE_SAMPLE[outcome])
     there?.call(flow, now, this.#defer)
   }
 
-  #callAll(flows: Iterable<{ readonly line: WaitQueue } | undefined>): void {
+  #wakeAll(flows: Iterable<{ readonly line: WaitQueue } | undefined>): void {
     for (const flow of flows) {
       if (flow !== undefined && flow.line.length > 0) this.#defer(() => flow.line.callAll(this.#now))
     }
@@ -286,8 +286,8 @@ export class Router {
   /** Cleans up after a target's last member was removed. */
   #gone(target: Target): void {
     this.troubled.delete(target)
-    this.#callAll(target.flows)
-    this.#callAll(target.group.flows.all())
+    this.#wakeAll(target.flows)
+    this.#wakeAll(target.group.flows.all())
     const { peer } = target.place
     const targets = this.#assumed.get(peer)
     if (targets === undefined) return
@@ -305,7 +305,7 @@ export class Router {
   }
 
   /** Moves a node's members to another tier after its region or zone changed. */
-  #resettle(from: Locality, to: Locality): void {
+  #relocate(from: Locality, to: Locality): void {
     for (const group of [...this.#groups.values()]) {
       const target = group.targets.get(from.peer)
       if (target === undefined) continue
@@ -317,4 +317,9 @@ export class Router {
 }
 
 /** Maps a call's outcome to a sample for the concurrency limiter. */
-const HOW = { success: 'answered', failure: 'overloaded', refused: 'overloaded', neutral: 'unknown' } as const
+const THROTTLE_SAMPLE = {
+  success: 'answered',
+  failure: 'overloaded',
+  refused: 'overloaded',
+  neutral: 'unknown'
+} as const

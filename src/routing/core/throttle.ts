@@ -34,7 +34,7 @@ export const THROTTLE_DEFAULTS: ThrottleSettings = {
   probeEvery: 30
 }
 
-const SMALLEST = 16
+const INITIAL_CAPACITY = 16
 
 /**
  * Follows TCP Vegas (Brakmo and Peterson, 1995), as in Netflix's `VegasLimit`. The estimated queue is limit × (1 −
@@ -57,14 +57,14 @@ export class Throttle {
   /** The current limit, as an integer. */
   limit: number
   inFlight = 0
-  #begun: Float64Array = new Float64Array(SMALLEST)
+  #begun: Float64Array = new Float64Array(INITIAL_CAPACITY)
   #first = 0
   // The current window.
   #since = 0
   #succeeded = 0
   #errors = 0
   #time = 0
-  #most = 0
+  #peakInFlight = 0
   // Estimates for the target.
   #base = Number.POSITIVE_INFINITY
   #before = 0
@@ -88,7 +88,7 @@ export class Throttle {
     if (this.inFlight === this.#begun.length) this.#grow()
     this.#begun[(this.#first + this.inFlight) & (this.#begun.length - 1)] = now
     if (this.inFlight === 0 && this.#succeeded + this.#errors === 0) this.#since = now
-    if (++this.inFlight > this.#most) this.#most = this.inFlight
+    if (++this.inFlight > this.#peakInFlight) this.#peakInFlight = this.inFlight
   }
 
   /** 'overloaded' means rejected for capacity or unanswered. 'unknown' gives no sample. */
@@ -105,34 +105,34 @@ export class Throttle {
     }
     const { samples, window } = this.#settings
     const ended = this.#succeeded + this.#errors
-    if (ended >= samples && ended >= this.#most && now - this.#since >= window) this.#adapt(now)
+    if (ended >= samples && ended >= this.#peakInFlight && now - this.#since >= window) this.#adapt(now)
   }
 
   #adapt(now: number): void {
     const { errors, backOff, least, most } = this.#settings
     if (this.#errors > errors * (this.#errors + this.#succeeded)) {
       this.#phase = 'steady'
-      this.#limit = Math.min(this.#limit, this.#most) * backOff
+      this.#limit = Math.min(this.#limit, this.#peakInFlight) * backOff
     } else {
-      this.#judge(this.#time / this.#succeeded)
+      this.#onWindow(this.#time / this.#succeeded)
     }
     this.#limit = Math.min(most, Math.max(least, this.#limit))
     const allowed = this.#phase === 'steady' ? this.#limit : Math.max(least, this.#limit / 2)
     this.limit = Math.round(allowed)
     this.#since = now
-    this.#most = this.inFlight
+    this.#peakInFlight = this.inFlight
     this.#succeeded = this.#errors = this.#time = 0
   }
 
   /** `mean` is the window's mean latency in ms. */
-  #judge(mean: number): void {
+  #onWindow(mean: number): void {
     const { calm, probeEvery } = this.#settings
     if (this.#phase === 'draining' && mean > calm) {
       this.#phase = 'measuring'
     } else if (this.#phase === 'measuring' && mean > calm) {
       this.#phase = 'steady'
       this.#base = mean
-      this.#queued = mean < QUEUED * this.#before
+      this.#queued = mean < QUEUE_RATIO * this.#before
       this.#stale = this.#queued ? probeEvery : 0
       this.#steer(this.#before)
     } else if (this.#phase !== 'steady' || mean <= calm) {
@@ -140,11 +140,11 @@ export class Throttle {
       this.#base = mean
       this.#stale = 0
       // Slow start (RFC 5681): while nothing queues, each window that uses the limit doubles it.
-      if (2 * this.#most >= this.limit) this.#limit *= 2
-    } else if (2 * this.#most >= this.limit) {
+      if (2 * this.#peakInFlight >= this.limit) this.#limit *= 2
+    } else if (2 * this.#peakInFlight >= this.limit) {
       // Skip the first window, whose calls found the target idle.
       const first = this.#stale === 0 && this.#base === Number.POSITIVE_INFINITY
-      const slower = this.#stale >= SETTLED && mean > SLOWER * this.#base
+      const slower = this.#stale >= MIN_PROBE_WINDOWS && mean > PROBE_SLOWDOWN * this.#base
       const probe = this.#stale >= probeEvery || slower || this.#base === Number.POSITIVE_INFINITY
       this.#stale++
       if (first) return
@@ -158,7 +158,7 @@ export class Throttle {
   }
 
   #widen(): void {
-    if (2 * this.#most >= this.limit) this.#limit += Math.log10(this.#limit)
+    if (2 * this.#peakInFlight >= this.limit) this.#limit += Math.log10(this.#limit)
   }
 
   #steer(mean: number): void {
@@ -181,7 +181,7 @@ export class Throttle {
 }
 
 /** A queue existed if halving the limit cut latency below this fraction, midway between halved and unchanged. */
-const QUEUED = 0.75
+const QUEUE_RATIO = 0.75
 /** A slowdown by this factor triggers an early probe, after a minimum number of windows. */
-const SLOWER = 1.5
-const SETTLED = 5
+const PROBE_SLOWDOWN = 1.5
+const MIN_PROBE_WINDOWS = 5

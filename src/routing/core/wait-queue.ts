@@ -1,7 +1,7 @@
 /** A FIFO queue of callers that wait for a concurrency slot. */
 
 /** How long a slot is kept for a `late` waiter. It normally claims the slot in the same event-loop iteration. */
-const LEFT = 5
+const CLAIM_TIMEOUT_MS = 5
 
 export class Waiter {
   readonly resume: () => void
@@ -34,13 +34,13 @@ export class WaitQueue {
   #head = 0
   length = 0
   /** Waiters that were woken and have not claimed their slot. */
-  #called = 0
-  #calledAt = 0
+  #woken = 0
+  #wokenAt = 0
 
   /** Whether a caller may choose now: the queue is empty, or it consumes a wake-up. */
   admits(): boolean {
-    if (this.#called === 0) return this.length === 0
-    this.#called--
+    if (this.#woken === 0) return this.length === 0
+    this.#woken--
     return true
   }
 
@@ -53,8 +53,8 @@ export class WaitQueue {
 
   /** The number of woken waiters that may still claim a slot. `now` is monotonic ms. */
   expected(now: number): number {
-    if (now - this.#calledAt > LEFT) this.#called = 0
-    return this.#called
+    if (now - this.#wokenAt > CLAIM_TIMEOUT_MS) this.#woken = 0
+    return this.#woken
   }
 
   /** The oldest waiter's ticket, or Infinity. */
@@ -68,14 +68,14 @@ export class WaitQueue {
   call(now: number): void {
     if (this.first === Number.POSITIVE_INFINITY) return
     const waiter = this.#waiting[this.#head++]!
-    const before = this.#called++
+    const before = this.#woken++
     waiter.leave()
-    if (waiter.late) this.#calledAt = now
+    if (waiter.late) this.#wokenAt = now
     try {
       waiter.resume()
     } finally {
       // A synchronous waiter that did not claim its slot no longer needs it.
-      if (!waiter.late) this.#called = Math.min(this.#called, before)
+      if (!waiter.late) this.#woken = Math.min(this.#woken, before)
     }
   }
 
