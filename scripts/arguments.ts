@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs'
 import { type ParseArgsConfig, parseArgs } from 'node:util'
 
 /**
- * What a script was called with. Its usage is the comment at the head of its file: `--help` prints that and ends with 0, an option that
- * there is none of with 2. `script`: `import.meta.url`.
+ * Parses a script's arguments. The script's head comment is its usage text: `--help` prints it and exits with 0, and an
+ * unknown option exits with 2. Pass `import.meta.url` as `script`.
  */
 export function argumentsOf<T extends ParseArgsConfig>(script: string, config: T): ReturnType<typeof parseArgs<T>> {
   try {

@@ -3,12 +3,12 @@ import type { Expected } from './expectations.ts'
 import type { Outcome } from './outcome.ts'
 import type { SupervisedHost } from './supervisor.ts'
 
-/** Every figure that is not what the data says, in words. */
+/** Describes every difference between the mesh's results and the expected values. */
 export function compare(outcome: Outcome, expected: Expected, mesh: readonly SupervisedHost[]): string[] {
   const differences: string[] = []
   for (const [figure, value] of Object.entries(flat(expected))) {
     const found = flat(outcome)[figure]
-    if (!isDeepStrictEqual(found, value)) differences.push(`${figure}: the mesh says ${found}, the data ${value}`)
+    if (!isDeepStrictEqual(found, value)) differences.push(`${figure}: got ${found}, expected ${value}`)
   }
   const { entered, enrichedBy, airports, stages } = outcome
   const sums: [figure: string, found: number, wanted: number][] = [
@@ -24,7 +24,7 @@ export function compare(outcome: Outcome, expected: Expected, mesh: readonly Sup
   }
   const processes = new Set(mesh.map(({ lives }) => lives[0]?.pid))
   const identities = new Set(mesh.map(({ lives }) => lives[0]?.peerId))
-  if (processes.size !== mesh.length) differences.push(`${mesh.length} hosts are ${processes.size} processes`)
+  if (processes.size !== mesh.length) differences.push(`${mesh.length} hosts ran in ${processes.size} processes`)
   if (identities.size !== mesh.length) differences.push(`${mesh.length} hosts have ${identities.size} PeerIds`)
   for (const { plan, lives } of mesh) {
     if (new Set(lives.map(({ peerId }) => peerId)).size !== 1) differences.push(`${plan.name} changed its PeerId`)

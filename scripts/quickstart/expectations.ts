@@ -1,4 +1,4 @@
-/** The same figures, computed from the data sets alone: no mesh, and none of the agents' code. */
+/** Computes the expected results directly from the data sets, without the mesh or the agents' code. */
 import { readFileSync } from 'node:fs'
 import type { Outcome } from './outcome.ts'
 

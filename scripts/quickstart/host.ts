@@ -1,4 +1,4 @@
-/** One agent host: a process of its own, started by main.ts with its name and where it keeps its data. */
+/** One host process of the demo. Arguments: name, data folder and bootstrap addresses. */
 import { flushCompileCache } from 'node:module'
 import { createNode, type Node } from '../../src/index.ts'
 import { aggregator } from './agents/aggregator.ts'
@@ -32,5 +32,5 @@ process.on('message', ({ kind }: ToHost) => {
   if (kind === 'stop') void stop()
 })
 process.on('disconnect', () => void stop())
-// Ctrl-C reaches every process of the terminal; the first one says when to stop
+// Ctrl-C reaches the whole process group. Ignore it and wait for the supervisor's stop message.
 process.on('SIGINT', () => {})

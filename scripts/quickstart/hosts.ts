@@ -1,4 +1,4 @@
-/** Who stands where and runs what. */
+/** The demo's hosts, with their locations and agents. */
 
 export interface HostPlan {
   name: string
@@ -7,7 +7,7 @@ export interface HostPlan {
   agents: readonly ('parser' | 'enricher' | 'aggregator' | 'atlas' | 'archive' | 'desk')[]
 }
 
-/** The first is the bootstrap host: the others are told its address and nothing else. */
+/** The first is the bootstrap host. The others know only its address. */
 export const hosts: readonly HostPlan[] = [
   { name: 'gateway', region: 'west', zone: 'west-a', agents: ['desk'] },
   { name: 'seattle', region: 'west', zone: 'west-a', agents: ['parser', 'atlas'] },
@@ -16,5 +16,5 @@ export const hosts: readonly HostPlan[] = [
   { name: 'newark', region: 'east', zone: 'east-a', agents: ['parser', 'enricher', 'archive'] }
 ]
 
-/** Killed half-way: the enricher nearest to the desk, which until then does all the enriching. Its twin is in the east. */
+/** The host that is killed halfway. Its enricher is nearest to the desk; the one in the east takes over. */
 export const VICTIM = 'portland'

@@ -1,7 +1,7 @@
 import { build } from 'hdr-histogram-js'
 import type { Percentiles } from './outcome.ts'
 
-/** Collects ms; keeps µs, to three digits. */
+/** A latency histogram. It takes ms and stores µs with three significant digits. */
 export class Latency {
   readonly #histogram = build({ highestTrackableValue: 600_000_000, numberOfSignificantValueDigits: 3 })
 
@@ -11,7 +11,7 @@ export class Latency {
 
   percentiles(): Percentiles {
     const max = this.#histogram.maxValue
-    // a percentile is the upper end of its bucket, which may lie above the largest value
+    // A percentile is its bucket's upper bound, which can exceed the recorded maximum.
     const at = (percentile: number) => Math.min(max, this.#histogram.getValueAtPercentile(percentile)) / 1000
     return { count: this.#histogram.totalCount, p50: at(50), p99: at(99), max: max / 1000 }
   }

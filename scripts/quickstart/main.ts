@@ -1,8 +1,8 @@
 /**
- * Five processes on this machine become one mesh and do real work on real data; one of them is killed half-way.
+ * Demo: five local processes form a mesh and process three public data sets. One is killed halfway and restarted.
  *
- *   npm start              the mesh stays up for you to talk to; Ctrl-C ends it
- *   npm start -- --once    ends by itself; exit code 1 if any figure differs from what the data says
+ *   npm start              keep the mesh running until Ctrl-C
+ *   npm start -- --once    exit when done, with code 1 if a result does not match the source data
  */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -32,13 +32,13 @@ async function startAll(): Promise<string[]> {
   return addresses
 }
 
-/** Lets the desk work; kills the victim when half of the results are there, and starts it again. */
+/** Runs the workload. Kills and restarts one host when half of the results have arrived. */
 async function work(bootstrap: string[]): Promise<Outcome> {
   let restarted: Promise<unknown> | undefined
   const outcome = await new Promise<Outcome>((resolve, reject) => {
     for (const host of mesh) {
       host.on('exit', (code) => {
-        if (host !== victim) reject(new Error(`${host.plan.name} ended with ${code}`))
+        if (host !== victim) reject(new Error(`${host.plan.name} exited with code ${code}`))
       })
     }
     gateway.on('message', (message) => {
@@ -67,7 +67,7 @@ async function restart(bootstrap: string[]): Promise<void> {
   )
 }
 
-/** As shells have it for what Ctrl-C ends early. */
+/** The conventional exit code after Ctrl-C. */
 const INTERRUPTED = 130
 
 /** Resolves with the exit code. */

@@ -1,3 +1,5 @@
+/** The results of a demo run. */
+
 import type { Statistics } from './statistics.ts'
 
 export interface Percentiles {
@@ -8,11 +10,11 @@ export interface Percentiles {
   max: number
 }
 
-/** What the desk found out by asking the mesh, and nothing else. */
+/** Everything here was obtained through the mesh. */
 export interface Outcome {
   entered: number
   left: number
-  /** Results that did not come in the order in which their records entered. */
+  /** Results that arrived out of input order. */
   outOfOrder: number
   seconds: number
   /** Records by the host that enriched them. */

@@ -1,8 +1,8 @@
-/** What travels between the agents. */
+/** The payloads that the demo's agents exchange. */
 
 export type Dataset = 'quake' | 'flight' | 'weather'
 
-/** A line as it lies in the data set; `sequence` is its place in the whole. */
+/** An unparsed line. `sequence` is its position in the combined input. */
 export interface RawRecord {
   sequence: number
   dataset: Dataset
@@ -50,13 +50,13 @@ export type EnrichedRecord = { enrichedBy: string } & (
   | (WeatherDay & { season: string })
 )
 
-/** What leaves the pipeline: which record, and which host enriched it. */
+/** The pipeline's result for one record. */
 export interface Counted {
   sequence: number
   enrichedBy: string
 }
 
-/** A record worth telling at once. */
+/** Published for an extreme record. */
 export interface Alert {
   dataset: Dataset
   sequence: number

@@ -1,3 +1,5 @@
+/** Formats the demo's progress and summary for the terminal. */
+
 import type { Outcome, Percentiles } from './outcome.ts'
 import type { SupervisedHost } from './supervisor.ts'
 
@@ -52,10 +54,10 @@ function counts(outcome: Outcome): string[][] {
     ],
     [
       'alerts',
-      `${count(alerts.all)}, of them ${alerts.strongQuakes} earthquakes of 5.5 and more, ${alerts.longDelays} delays of 3 hours and more`
+      `${count(alerts.all)}, including ${alerts.strongQuakes} earthquakes of magnitude 5.5 or more and ${alerts.longDelays} delays of 3 hours or more`
     ],
     ['streamed', `${stream.days} days of 2014, ${(stream.rain / 10).toFixed(1)} mm of rain`],
-    ['airports asked', `${count(airports.asked)}, answered ${shares(airports.answeredBy)}`]
+    ['airport lookups', `${count(airports.asked)}, answered ${shares(airports.answeredBy)}`]
   ]
 }
 
@@ -88,28 +90,27 @@ function latencies({ latency }: Outcome): string[][] {
     ms(max)
   ]
   return [
-    ['', 'times', 'p50', 'p99', 'max'],
-    row('a record through three hosts', latency.pipeline),
-    row('statistics by request', latency.statistics),
-    row('an airport by request', latency.airports),
-    row('an alert, from publish to subscriber', latency.alerts)
+    ['', 'count', 'p50', 'p99', 'max'],
+    row('pipeline, three stages', latency.pipeline),
+    row('statistics request', latency.statistics),
+    row('airport request', latency.airports),
+    row('alert, publish to delivery', latency.alerts)
   ]
 }
 
-/** What people read at the end. */
 export function summary(outcome: Outcome, mesh: readonly SupervisedHost[], differences: readonly string[]): string {
   const calls = outcome.stages.reduce((sum, stage) => sum + stage.in + stage.out, 0)
   const perSecond = Math.round((calls + outcome.alerts.all) / outcome.seconds)
   const verdict =
     differences.length === 0
-      ? ['', `Every figure is what the data says. ${count(perSecond)} messages/s for ${outcome.seconds.toFixed(1)} s.`]
-      : ['', 'NOT what the data says:', ...differences.map((difference) => `  ${difference}`)]
+      ? ['', `All results match the source data. ${count(perSecond)} messages/s for ${outcome.seconds.toFixed(1)} s.`]
+      : ['', 'These results do NOT match the source data:', ...differences.map((difference) => `  ${difference}`)]
   return [
-    ...section('Where', places(mesh)),
+    ...section('Hosts', places(mesh)),
     ...section('Counts', counts(outcome)),
     ...section('Findings', findings(outcome.statistics)),
     ...section('Stages', [
-      ['', 'in', 'out', 'tried again'],
+      ['', 'in', 'out', 'retries'],
       ...outcome.stages.map((it) => [it.name, count(it.in), count(it.out), count(it.retried)])
     ]),
     ...section('Latency in ms', latencies(outcome)),
@@ -117,7 +118,7 @@ export function summary(outcome: Outcome, mesh: readonly SupervisedHost[], diffe
   ].join('\n')
 }
 
-/** How to talk to the mesh that stays up. */
+/** Example commands for the running mesh. */
 export function invitation(mesh: readonly SupervisedHost[]): string {
   const join = `--bootstrap ${mesh[0]!.lives[0]!.addresses[0]}`
   const lines = [
@@ -126,7 +127,10 @@ export function invitation(mesh: readonly SupervisedHost[]): string {
     `npm run phoenix -- request atlas '"SEA"' --type airport ${join}`,
     `npm run phoenix -- request aggregator --type statistics ${join}`
   ]
-  return ['', 'The mesh stays up. From another terminal:', ...lines.map((line) => `  ${line}`), 'Ctrl-C ends it.'].join(
-    '\n'
-  )
+  return [
+    '',
+    'The mesh stays up. From another terminal:',
+    ...lines.map((line) => `  ${line}`),
+    'Press Ctrl-C to stop it.'
+  ].join('\n')
 }

@@ -1,6 +1,6 @@
 import type { EnrichedRecord } from './records.ts'
 
-/** Every sum is of whole numbers, so that the order of arrival cannot change it. */
+/** The aggregator's statistics. All sums are integers, so they do not depend on arrival order. */
 export interface Statistics {
   quake: {
     count: number

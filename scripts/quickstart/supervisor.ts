@@ -1,4 +1,4 @@
-/** The side of main.ts on which hosts are processes: started, killed, stopped. */
+/** Starts, kills and stops the demo's host processes. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
 import { join } from 'node:path'
@@ -13,8 +13,8 @@ export type FromHost =
 
 export type ToHost = { kind: 'work' } | { kind: 'stop' }
 
-/** What a host that takes longer than its own deadline to stop is given on top. ms */
-const GRACE = 5_000
+/** A host that has not stopped after this time is killed. */
+const STOP_TIMEOUT_MS = 5_000
 
 export interface Up {
   pid: number
@@ -25,9 +25,9 @@ export interface Up {
 export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [number | null] }> {
   readonly plan: HostPlan
   readonly dataDir: string
-  /** Each life of the process. */
+  /** One entry per start of the process. */
   readonly lives: Up[] = []
-  /** All hosts run the same program: what one has compiled the others only load. */
+  /** All hosts run the same program, so they share a compile cache. */
   readonly #cache: { NODE_COMPILE_CACHE: string }
   #process: ChildProcess | undefined
 
@@ -46,7 +46,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
     child.on('message', (message: FromHost) => this.emit('message', message))
     child.on('exit', (code) => this.emit('exit', code))
     const up = await new Promise<Up>((resolve, reject) => {
-      child.once('exit', (code) => reject(new Error(`${this.plan.name} ended with ${code} before it was up`)))
+      child.once('exit', (code) => reject(new Error(`${this.plan.name} exited with code ${code} during start-up`)))
       child.once('message', (message: FromHost) => {
         if (message.kind === 'up') resolve({ pid: message.pid, peerId: message.peerId, addresses: message.addresses })
       })
@@ -59,7 +59,7 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
     this.#process?.send(message)
   }
 
-  /** As a power cut would end it. */
+  /** Sends SIGKILL and waits for the exit. */
   async kill(): Promise<void> {
     const exit = once(this, 'exit')
     this.#process?.kill('SIGKILL')
@@ -70,9 +70,9 @@ export class SupervisedHost extends EventEmitter<{ message: [FromHost]; exit: [n
     const child = this.#process
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
     const exit = once(child, 'exit')
-    const impatience = setTimeout(() => child.kill('SIGKILL'), GRACE)
+    const killTimer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS)
     child.send({ kind: 'stop' } satisfies ToHost)
     await exit
-    clearTimeout(impatience)
+    clearTimeout(killTimer)
   }
 }

@@ -12,7 +12,10 @@ interface Outgoing {
   passed: Statement[]
 }
 
-/** What hosts say to each other about the order: questions and answers of one turn share a frame. What cannot be sent is asked again. */
+/**
+ * Sends the control frames of the causality protocol, batching the confirmation requests and answers of one turn.
+ * Sending is best effort, because requests are retried.
+ */
 export class CausalFrames {
   readonly #links: Links
   readonly #clock: Pick<Clock, 'endOfTurn'>
@@ -63,7 +66,7 @@ export class CausalFrames {
     try {
       this.#links.to(peer, CAUSALITY, 'control').send(kind, body, false)
     } catch {
-      // The links are stopped, or the peer cannot be reached: whoever waits asks again, and waits for a time only.
+      // The links are stopped or the peer is unreachable. Requests are retried, and every wait has a timeout.
     }
   }
 }

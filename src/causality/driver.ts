@@ -1,3 +1,7 @@
+/**
+ * Drives the causal-order state machine: stamps outgoing messages, orders incoming ones and exchanges control frames.
+ */
+
 import { decodeComing, decodeFill, decodeMissing, decodeStatements } from '../../protocols/causality/codec.ts'
 import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../protocols/causality/messages.ts'
@@ -17,10 +21,10 @@ import type { OrderedMessage } from './ordered-message.ts'
 
 export type CausalEvent = {
   kind: 'causal-gap'
-  /** Whose message is missing, and the first one that was not waited for any longer. */
+  /** The producer and sequence number of the message that is no longer awaited. */
   producer: string
   number: number
-  /** `timeout`: nobody said in time what became of it. `full`: too much waits, here for it or there unconfirmed. */
+  /** `timeout`: the producer did not account for it in time. `full`: too many messages were held or unconfirmed. */
   reason: 'timeout' | 'full'
 }
 
@@ -33,19 +37,16 @@ export interface CausalDriverComponents {
   emit(event: CausalEvent): void
 }
 
-/** ms between two looks at what waits and what is not confirmed, while anything is. */
-const TICK = 10
-/** Peers remembered as gone. A guess: the oldest only cost a question if somebody names them again. */
-const GONE = 4_096
+/** The tick period while any message is held or unconfirmed. */
+const TICK_MS = 10
+/** Departed peers remembered. A forgotten one only costs a request if a dependency names it again. */
+const MAX_GONE = 4_096
 
-/**
- * The causal order of what this node sends and gets, messages and publications together: the driver of `CausalOrder`.
- * A message is stamped before it is written and counts once `sent` says so.
- */
+/** A message is stamped before it is written, and enters the history when `sent` is called. */
 export class CausalDriver implements LinkHandler {
   readonly protocol = CAUSALITY
   readonly lanes = ['control'] as const
-  /** Gaps that were passed over. */
+  /** The number of gaps skipped. */
   gaps = 0
   readonly #components: CausalDriverComponents
   readonly #order: CausalOrder<OrderedMessage>
@@ -58,16 +59,16 @@ export class CausalDriver implements LinkHandler {
   readonly #unsubscribe: () => void
   #timer: Timer | undefined
   #room: PromiseWithResolvers<void> | undefined
-  /** Somebody found it full: `onRoom` is due. */
-  #sought = false
+  /** A sender has seen `full`, so `onRoom` must be called. */
+  #senderBlocked = false
   #stopped = false
-  /** Who subscribes here: publish-subscribe sets it. */
+  /** Whether this node subscribes to a topic. Set by pubsub. */
   wants: (kind: DestinationKind, topic: string) => boolean = () => false
-  /** Whether something is kept for the peer's at-least-once subscriptions: publish-subscribe sets it. */
+  /** Whether publications are retained for the peer's at-least-once subscriptions. Set by pubsub. */
   retained: (peer: string) => boolean = () => false
-  /** The first of our numbers that is kept for them and was not received; Infinity where there is none: publish-subscribe sets it. */
+  /** The first retained sequence number that the peer has not received, or Infinity. Set by pubsub. */
   unreceived: (peer: string) => number = () => Number.POSITIVE_INFINITY
-  /** There is room again for who found `full`. */
+  /** Called when sending can resume after `full` returned true. */
   onRoom: () => void = () => {}
 
   constructor(components: CausalDriverComponents) {
@@ -90,26 +91,24 @@ export class CausalDriver implements LinkHandler {
     links.register(this)
   }
 
-  /** Messages that wait for others. */
+  /** The number of held messages. */
   get waiting(): number {
     return this.#order.arrivals.waiting
   }
 
-  /** Whether publications of the peer for at-least-once subscriptions wait for their turn. */
+  /** Whether any of the peer's at-least-once publications is held. */
   holdsReliable(peer: string): boolean {
     return this.#order.arrivals.holds(peer, DeliveryPath.assured)
   }
 
-  // ---- sending -----------------------------------------------------------------------------------------------------
-
-  /** True while too much is unconfirmed for one more message to say it all; who finds it so is told by `onRoom`. */
+  /** True while the history is too large for one stamp. Reading true requests an `onRoom` call. */
   get full(): boolean {
     const { full } = this.#order.sending
-    if (full) this.#sought = true
+    if (full) this.#senderBlocked = true
     return full
   }
 
-  /** Resolves when there is room; undefined where there is. */
+  /** Resolves when sending can resume. Returns undefined if it is not blocked. */
   room(): Promise<void> | undefined {
     if (!this.full || this.#stopped) return undefined
     this.#room ??= Promise.withResolvers()
@@ -131,29 +130,29 @@ export class CausalDriver implements LinkHandler {
     return target
   }
 
-  /** For a message that is about to be written to the link; it is valid until the next one is asked for. */
+  /** Stamps a message for the link. The stamp is valid until the next one is requested. */
   stamp(link: StreamLink): OutgoingStamp {
     return this.#order.sending.stamp(this.#target(link))
   }
 
-  /** For a message by datagram: see `Sending.stampBeside`. */
+  /** Stamps a datagram, which takes no sequence number. Undefined if it could overtake a causal predecessor. */
   stampBeside(peer: string): OutgoingStamp | undefined {
     const { sending } = this.#order
     return sending.stampBeside(sending.destination(DestinationKind.host, peer))
   }
 
-  /** What was stamped last has been written. */
+  /** Commits the last stamp after its message was written. */
   sent(link: StreamLink): void {
     this.#order.sending.sent(this.#target(link), this.#components.links.turn.monotonic)
     if (this.#timer === undefined) this.#arm()
   }
 
-  /** As `stamp`, for a message that is sent until it is settled: with the mark that it has, if it goes to the same host again. */
+  /** Like `stamp`, for a retried message. A retry to the same host reuses its mark. */
   stampUntilSettled(link: StreamLink, mark: Mark | undefined): OutgoingStamp {
     return mark?.target === this.#target(link) ? this.#order.sending.stampAgain(mark) : this.stamp(link)
   }
 
-  /** As `sent`. Returns the mark that the message has from now on. */
+  /** Like `sent`. Returns the mark to use for retries. */
   sentUntilSettled(link: StreamLink, mark: Mark | undefined): Mark {
     const target = this.#target(link)
     if (mark?.target === target) return mark
@@ -163,18 +162,21 @@ export class CausalDriver implements LinkHandler {
     return fresh
   }
 
-  /** `confirmed`: its receiver has it. Else it will not be sent there again. */
+  /** Ends the retries of a message. `confirmed` means that it was delivered. */
   settle(mark: Mark, confirmed: boolean): void {
     this.#order.sending.settle(mark, confirmed)
-    if (this.#sought) this.#roomy()
+    if (this.#senderBlocked) this.#resumeSenders()
   }
 
-  /** For a publication; see `stamp`. */
+  /** Like `stamp`, for a publication. */
   stampPublication(): OutgoingStamp {
     return this.#order.sending.stampMany()
   }
 
-  /** It goes to these hosts: for their at-most-once subscriptions, and for their at-least-once ones. */
+  /**
+   * Commits a publication's stamp. `linked` and `reliable` are the hosts with at-most-once and at-least-once
+   * subscriptions.
+   */
   published(kind: DestinationKind, topic: string, linked: readonly string[], reliable: readonly string[]): void {
     const { sending } = this.#order
     const host = (peer: string): Destination => this.#host(peer)
@@ -183,19 +185,17 @@ export class CausalDriver implements LinkHandler {
     if (this.#timer === undefined) this.#arm()
   }
 
-  /** A link closed over which messages in order went to the peer. */
+  /** Reports that a link carrying ordered messages to the peer has closed. */
   severed(peer: string): void {
     this.#handle({ kind: 'severed', peer })
   }
 
-  // ---- receiving ---------------------------------------------------------------------------------------------------
-
-  /** A message came with a stamp: it is handed out now or later. */
+  /** Delivers a stamped message now, or holds it. */
   arrive(stamp: IncomingStamp, { peer, heardAt }: StreamLink, message: OrderedMessage, bytes: number): void {
     this.#admitted(this.#order.arrive(stamp, peer, message, bytes, heardAt, this.#sink), message, heardAt)
   }
 
-  /** A message came by datagram: it is handed out now, or is late. */
+  /** Delivers a datagram now, or reports it as late. Datagrams are never held. */
   arriveBeside(stamp: IncomingStamp, peer: string, message: OrderedMessage): void {
     if (this.#order.arrivals.beside(stamp, peer, this.#components.links.turn.monotonic)) {
       this.#out.hand(message, undefined, true)
@@ -221,8 +221,6 @@ export class CausalDriver implements LinkHandler {
     if (this.#timer === undefined) this.#arm()
   }
 
-  // ---- LinkHandler -------------------------------------------------------------------------------------------------
-
   closed({ peer }: Link, error?: Error): void {
     if (error instanceof MeshError && error.code === 'ERR_UNSUPPORTED') this.#handle({ kind: 'unsupported', peer })
   }
@@ -234,7 +232,7 @@ export class CausalDriver implements LinkHandler {
     } else if (kind === Kind.missing) this.#missing(peer, body)
     else if (kind === Kind.fill) this.#handle({ kind: 'fill', peer, fill: decodeFill(body) })
     else if (kind === Kind.coming) this.#handle({ kind: 'coming', peer, ...decodeComing(body) })
-    else throw new MeshError('ERR_PROTOCOL', `causality: no frame of kind ${kind}`)
+    else throw new MeshError('ERR_PROTOCOL', `causality: unknown frame kind ${kind}`)
   }
 
   /** A peer forgets what it has received when this node's incarnation changes, and must not wait for it again. */
@@ -249,14 +247,12 @@ export class CausalDriver implements LinkHandler {
     this.#handle({ kind: 'missing', peer, missing })
   }
 
-  // ---- the machine -------------------------------------------------------------------------------------------------
-
   #member(event: MembershipEvent): void {
     if (event.kind === 'member-up') this.#gone.delete(event.member.record.peer)
     // Evicted only means that the view is full.
     if (event.kind !== 'member-down' || event.reason === 'evicted') return
     const { peer } = event.member.record
-    if (this.#gone.size >= GONE) this.#gone.delete(this.#gone.values().next().value!)
+    if (this.#gone.size >= MAX_GONE) this.#gone.delete(this.#gone.values().next().value!)
     this.#gone.add(peer)
     this.#handle({ kind: 'gone', peer })
   }
@@ -264,7 +260,7 @@ export class CausalDriver implements LinkHandler {
   #handle(input: CausalInput): void {
     if (this.#stopped) return
     this.#order.handle(input, this.#components.clock.monotonic(), this.#sink)
-    if (this.#sought) this.#roomy()
+    if (this.#senderBlocked) this.#resumeSenders()
     if (this.#timer === undefined) this.#arm()
   }
 
@@ -292,15 +288,15 @@ export class CausalDriver implements LinkHandler {
 
   #arm(): void {
     if (!this.#order.active || this.#stopped) return
-    this.#timer = this.#components.clock.after(TICK, () => {
+    this.#timer = this.#components.clock.after(TICK_MS, () => {
       this.#timer = undefined
       this.#handle({ kind: 'tick' })
     })
   }
 
-  #roomy(): void {
+  #resumeSenders(): void {
     if (this.#order.sending.full) return
-    this.#sought = false
+    this.#senderBlocked = false
     this.#room?.resolve()
     this.#room = undefined
     this.onRoom()

@@ -10,14 +10,15 @@ interface Deferred {
 }
 
 /**
- * Hands out what is in order, so that those who take it see that order too. An agent's handler begins within the call; who
- * reads a subscription goes on once this turn's code is through. So an agent's message that comes in one turn with a
- * publication, and after it, waits for the turn's end, and all that comes after that message waits behind it: also a copy
- * of it that came late, which would else be handled in its stead, before what both follow.
+ * Passes ordered messages to handlers and subscriptions so that application code observes their order.
+ *
+ * A handler starts synchronously, but a subscription's reader resumes later in the turn. A direct message that follows
+ * a publication in the same turn is therefore deferred to the end of the turn, with everything after it. This includes
+ * a late duplicate, which would otherwise be handled in its place, too early.
  */
 export class OrderedDispatcher {
   readonly #clock: Pick<Clock, 'endOfTurn'>
-  /** A publication was handed out in this turn. */
+  /** A publication was delivered in this turn. */
   #read = false
   #deferred: Deferred[] = []
 
@@ -25,19 +26,19 @@ export class OrderedDispatcher {
     this.#clock = clock
   }
 
-  /** `fresh`: it came in this very call, and would have to keep its bytes. */
+  /** `fresh` means that the message has just arrived and must retain its bytes if it is deferred. */
   hand(item: OrderedMessage, waited: Waited, fresh: boolean): void {
     if (!this.#defers(item)) item.hand(waited)
     else this.#defer({ item, waited, late: false }, fresh)
   }
 
-  /** What it stands before was handed out already. */
+  /** Passes on a message whose successors were already delivered. */
   late(item: OrderedMessage): void {
     if (!this.#defers(item)) item.late()
     else this.#defer({ item, waited: undefined, late: true }, true)
   }
 
-  /** Nobody waits for the turn's end any more. */
+  /** Delivers all deferred messages immediately. */
   stop(): void {
     for (const { item, waited, late } of this.#deferred.splice(0)) {
       if (late) item.late()
@@ -54,7 +55,7 @@ export class OrderedDispatcher {
     return false
   }
 
-  /** Its sender's credit bounds what waits. */
+  /** Deferred messages withhold their sender's credit, which bounds the queue. */
   #defer(deferred: Deferred, fresh: boolean): void {
     if (fresh) deferred.item.wait(true)
     this.#deferred.push(deferred)

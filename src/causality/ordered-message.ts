@@ -1,11 +1,11 @@
-/** A message that came and may have to wait. */
+/** The callbacks through which causal ordering holds or delivers a received message. */
 export interface OrderedMessage {
-  /** It goes to subscriptions, which are read later than an agent's handler begins. */
+  /** True for a publication. Subscription readers resume later than handlers start. */
   readonly published: boolean
-  /** Its turn has come; `waited`: what it waited for, undefined where it did not have to. */
+  /** Delivers the message. `waited` gives the sequence numbers that it waited for by producer, if it was held. */
   hand(waited: Readonly<Record<string, number>> | undefined): void
-  /** What follows it was handed out already, since nobody knew that it would come. */
+  /** Called instead if its successors were already delivered. */
   late(): void
-  /** It waits. `crowded`: so much does that its sender must be held back. */
+  /** Called when the message is held. `crowded` asks for backpressure on its sender. */
   wait(crowded: boolean): void
 }

@@ -2,9 +2,9 @@ import { NEED_KEY } from '../../protocols/directory/constants.ts'
 import type { Membership } from '../membership/types.ts'
 
 /**
- * Tells, once, that the table is needed. While every view holds everybody, names are found by what the views say, and to announce
- * them in the table as well is wasted: eight dials and thirty streams for each agent. Whoever's view was full once says so, and all
- * who hear of it announce their names from then on.
+ * Calls `needed` once, when the DHT directory becomes necessary. While every membership view holds all nodes, names
+ * resolve from the view and DHT announcements would only waste dials. A node whose view fills up announces that, and
+ * every node that sees the entry starts announcing its names.
  */
 export function whenNeeded(membership: Membership, needed: () => void): void {
   let heard = false

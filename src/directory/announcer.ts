@@ -1,13 +1,14 @@
+/** Publishes this node's host record and agent names in the DHT, following the announcement schedule. */
+
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { AnnouncementSchedule } from './core/schedule.ts'
 import type { DirectoryInit, DirectoryOptions, ProviderTable } from './types.ts'
 
-/** ms between two looks whether our record is another than the table has: addresses come and go, and it expires. A guess. */
-const LOOK = 60_000
+/** How often to check whether the host record has been renewed or has new addresses. */
+const RECORD_CHECK_MS = 60_000
 
-/** Does what the schedule says: puts our record, then announces names. */
 export class DirectoryAnnouncer {
   readonly #peer: string
   readonly #routing: ProviderTable
@@ -15,13 +16,13 @@ export class DirectoryAnnouncer {
   readonly #ownRecord: DirectoryInit['ownRecord']
   readonly #schedule: AnnouncementSchedule
   readonly #renewAfter: number
-  /** Whoever waits for the announcement of a name hears whether it was made. */
+  /** For each provided name, the callbacks that await its first announcement. */
   readonly #known = new Map<string, Array<(error?: MeshError) => void> | 'announced'>()
   readonly #ending = new AbortController()
   #stored: { blob: Uint8Array; at: number } | undefined
   #storing: Promise<void> | undefined
   #timer: Timer | undefined
-  #look: Timer | undefined
+  #checkTimer: Timer | undefined
   #running = false
 
   constructor({ host, routing, clock, ownRecord }: DirectoryInit, options: DirectoryOptions) {
@@ -42,13 +43,13 @@ export class DirectoryAnnouncer {
     if (this.#ending.signal.aborted) return
     this.#running = true
     this.#pump()
-    this.#lookLater()
+    this.#scheduleCheck()
   }
 
   stop(): void {
     this.#running = false
     this.#timer?.cancel()
-    this.#look?.cancel()
+    this.#checkTimer?.cancel()
     this.#ending.abort()
     for (const name of this.#known.keys()) this.#giveUp(name, stopped())
   }
@@ -61,12 +62,12 @@ export class DirectoryAnnouncer {
   }
 
   withdraw(name: string): void {
-    this.#giveUp(name, new MeshError('ERR_NO_RESPONDERS', `'${name}' is not provided here any more`))
+    this.#giveUp(name, new MeshError('ERR_NO_RESPONDERS', `Agent '${name}' is no longer provided by this node.`))
     this.#schedule.remove(name)
     if (this.#running) this.#routing.withdraw?.(agentKey(name)).catch(() => {})
   }
 
-  /** Calls back once the name was announced, or will not be; false where nobody provides it. */
+  /** Calls `fn` when the name is announced or abandoned. Returns false if the name is not provided. */
   whenAnnounced(name: string, fn: (error?: MeshError) => void): boolean {
     const waiting = this.#known.get(name)
     if (this.#ending.signal.aborted) fn(stopped())
@@ -83,7 +84,7 @@ export class DirectoryAnnouncer {
     if (name !== undefined) void this.#announce(name)
     this.#timer?.cancel()
     const due = this.#schedule.nextDue()
-    // One start each time: the next is due after the gap, or when this one ends.
+    // Start one announcement per call. The next is due after the gap, or when this one ends.
     if (due !== undefined) this.#timer = this.#clock.after(Math.max(0, due - now), () => this.#pump())
   }
 
@@ -94,7 +95,7 @@ export class DirectoryAnnouncer {
       await this.#routing.provide(agentKey(name), { signal: this.#ending.signal })
       succeeded = true
     } catch {
-      // Tried again by the schedule: nobody is there yet, or everybody refused.
+      // No peer is connected yet, or all refused. The schedule retries.
     }
     this.#schedule.done(name, succeeded, this.#clock.monotonic())
     if (succeeded) this.#tell(name)
@@ -114,15 +115,15 @@ export class DirectoryAnnouncer {
     if (Array.isArray(waiting)) for (const fn of waiting) fn(error)
   }
 
-  #lookLater(): void {
-    this.#look = this.#clock.after(LOOK, () => {
-      this.#lookLater()
-      // What could not be stored is, the next time.
+  #scheduleCheck(): void {
+    this.#checkTimer = this.#clock.after(RECORD_CHECK_MS, () => {
+      this.#scheduleCheck()
+      // A failure is retried at the next check.
       if (this.#stored !== undefined && this.#known.size > 0) this.#storeRecord().catch(() => {})
     })
   }
 
-  /** A provider record without addresses would lead nowhere: our record is stored first, and again when it changes. */
+  /** Stores the host record if it has changed or is due. A provider record is useless without these addresses. */
   #storeRecord(): Promise<void> {
     const now = this.#clock.monotonic()
     const blob = this.#ownRecord()?.blob
@@ -136,9 +137,9 @@ export class DirectoryAnnouncer {
   }
 
   async #put(blob: Uint8Array | undefined, now: number): Promise<void> {
-    if (blob === undefined) throw new MeshError('ERR_STOPPED', 'The membership has not signed our record yet')
+    if (blob === undefined) throw new MeshError('ERR_STOPPED', "This node's member record is not signed yet.")
     const taken = await this.#routing.put(hostKey(this.#peer), blob, { signal: this.#ending.signal })
-    if (taken === 0) throw new MeshError('ERR_PEER_UNREACHABLE', 'No peer took our host record')
+    if (taken === 0) throw new MeshError('ERR_PEER_UNREACHABLE', "No DHT peer accepted this node's host record.")
     this.#stored = { blob, at: now }
   }
 }

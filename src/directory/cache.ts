@@ -1,4 +1,4 @@
-/** What was learned, for a while: at most `capacity` entries, the oldest go first. Times are monotonic ms. */
+/** A bounded FIFO cache with an expiry time per entry, in monotonic ms. */
 export class ExpiringCache<Value> {
   readonly #capacity: number
   readonly #entries = new Map<string, { value: Value; until: number }>()

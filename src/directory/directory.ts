@@ -17,8 +17,8 @@ const defaultDirectoryOptions: DirectoryOptions = {
 }
 
 /**
- * The directory of agents over the hash table. Creating it registers the validators, so that the node refuses forged,
- * expired and oversized records from the first moment it serves the table.
+ * Creates the DHT-based agent directory. The validators are registered immediately, so the node never serves forged,
+ * expired or oversized records.
  *
  * @example
  * const directory = createDirectory({ host, routing, clock, ownRecord: () => membership.signedRecord(host.peer) })
@@ -62,7 +62,11 @@ function provided(announcer: DirectoryAnnouncer, name: string, { signal }: WaitO
       else reject(error)
     })
     if (!known)
-      reject(new MeshError('ERR_NO_RESPONDERS', `'${name}' is not provided here`, { details: { agent: name } }))
+      reject(
+        new MeshError('ERR_NO_RESPONDERS', `Agent '${name}' is not provided by this node.`, {
+          details: { agent: name }
+        })
+      )
   })
 }
 

@@ -1,3 +1,5 @@
+/** Looks up the hosts of an agent name and their addresses in the DHT, and caches the results. */
+
 import { readHostRecord } from '../../protocols/directory/host-record.ts'
 import { agentKey, hostKey } from '../../protocols/directory/keys.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -5,12 +7,11 @@ import type { Clock, Host, WaitOptions } from '../base/ports.ts'
 import { ExpiringCache } from './cache.ts'
 import type { DirectoryInit, DirectoryOptions, Location, ProviderTable } from './types.ts'
 
-/** Records fetched at once for one name: one host whose record is slow must not hold up the others. */
+/** Concurrent host-record fetches per lookup, so that one slow record does not delay the others. */
 const FETCHES = 4
-/** Hosts given for one name: Kademlia's k, which is also what one answer may name. */
+/** Maximum hosts per name. Equals Kademlia's k, the limit of one response. */
 const MAX_LOCATIONS = 20
 
-/** Asks the table: who provides the name, and where are they. */
 export class ProviderLookup {
   readonly #host: Host
   readonly #routing: ProviderTable
@@ -44,7 +45,7 @@ export class ProviderLookup {
     } catch (error) {
       if (found.length === 0 || options.signal?.aborted === true) throw error
     }
-    // Only a search that went to its end is remembered: one host of many, and that one dead, would be worse than none.
+    // Cache only searches that ran to the end. A partial result might contain just one dead host.
     this.#remember(name, found)
   }
 
@@ -58,7 +59,7 @@ export class ProviderLookup {
     this.#names.set(name, found, this.#clock.monotonic() + (found.length > 0 ? believeFound : believeNobody))
   }
 
-  /** Providers and their records come in whatever order they come: each location is given as soon as it is known. */
+  /** Yields each location as soon as its host record arrives. */
   async *#search(name: string, options: WaitOptions): AsyncIterable<Location> {
     const providers = this.#routing.findProviders(agentKey(name), options)[Symbol.asyncIterator]()
     const fetches = new Set<Promise<() => Location | undefined>>()
@@ -86,13 +87,13 @@ export class ProviderLookup {
         if (location !== undefined) yield location
       }
     } finally {
-      // The search under way ends with its next step; its failure concerns nobody any more.
+      // The search ends at its next step, and its errors no longer matter.
       next?.catch(() => {})
       providers.return?.().catch(() => {})
     }
   }
 
-  /** Undefined where there is no record that is good: never an error, because others may have one. */
+  /** Returns undefined if the peer has no valid record, so that the lookup continues with other providers. */
   async #locate(peer: string, options: WaitOptions): Promise<Location | undefined> {
     const known = this.#hosts.get(peer, this.#clock.monotonic())
     if (known !== undefined) return known

@@ -1,53 +1,55 @@
+/** Types of the agent directory. */
+
 import type { Clock, ContentRouting, Host, WaitOptions } from '../base/ports.ts'
 
-/** A host that says it runs the agent, and where its own signed record says that it can be reached. */
+/** A host that claims to run an agent, with the addresses from its signed record. */
 export interface Location {
   peer: string
   addresses: readonly string[]
 }
 
-/** Agent name → hosts, beyond what the membership view holds. */
+/** Resolves agent names to hosts that are missing from the membership view. */
 export interface Directory {
-  /** Announces from now on what is provided. Names are found without it. */
+  /** Starts announcing the provided names. Lookups work without it. */
   start(): void
   stop(): void
-  /** Announces the name, and again before the announcement expires; paced, in the background. */
+  /** Announces a name in the background at a limited rate, and renews it before it expires. */
   provide(name: string): void
   /**
-   * Resolves once the name was announced and our record stored; rejects with `ERR_NO_RESPONDERS` where it is not provided,
-   * or no longer, and with `ERR_STOPPED`.
+   * Resolves once the name and the host record are published. Rejects with `ERR_NO_RESPONDERS` if the name is not
+   * provided or is withdrawn, and with `ERR_STOPPED`.
    */
   provided(name: string, options?: WaitOptions): Promise<void>
-  /** Stops announcing. What others hold ends with its lifetime. */
+  /** Stops announcing a name. Records on other nodes remain until they expire. */
   withdraw(name: string): void
   /**
-   * Hosts of the agent, other than this one, as they are found. Ends without any where nobody claims the name.
-   * Throws `ERR_ABORTED`, or what the table threw where nothing was found at all.
+   * Yields the other hosts of an agent as they are found. Throws `ERR_ABORTED`, or the DHT's error if no host was
+   * found.
    */
   find(name: string, options?: WaitOptions): AsyncIterable<Location>
-  /** The host was not there, or has no such agent: what is remembered of both is asked for anew. */
+  /** Invalidates the cached name and host, after the host proved unreachable or lacked the agent. */
   forget(name: string, peer: string): void
 }
 
-/** The table, and where it can do so, the way to forget what we provide. */
+/** The DHT, with an optional way to drop local provider records. */
 export interface ProviderTable extends ContentRouting {
   withdraw?(key: string): Promise<void>
 }
 
 export interface DirectoryOptions {
-  /** Announcements a second. Default 20 (10,000 agents take 8 minutes). */
+  /** Default 20, at which 10,000 agents take about 8 minutes. */
   announcementsPerSecond: number
-  /** Announcements under way at once. Default 4. */
+  /** Maximum announcements in flight. Default 4. */
   concurrency: number
-  /** ms after which a name is announced again. Default half of a provider record's lifetime. */
+  /** Renewal interval in ms. Default: half of a provider record's lifetime. */
   renewAfter: number
-  /** ms after which a failed announcement is tried again. Default 5,000 (a guess). */
+  /** Delay in ms after a failed announcement. Default 5,000. */
   retryAfter: number
-  /** Names and host records remembered, each. Default 4,096 (a guess: under 2 MB). */
+  /** Capacity of the name cache and of the host cache. Default 4,096 each. */
   cacheEntries: number
-  /** ms for which hosts that were found are believed. Default 30,000 (a guess). */
+  /** How long found hosts are cached, in ms. Default 30,000. */
   believeFound: number
-  /** ms for which "nobody" is believed. Default 2,000 (a guess: it spares a storm of lookups for a wrong name). */
+  /** How long an empty result is cached, in ms. This limits lookups for a wrong name. Default 2,000. */
   believeNobody: number
 }
 
@@ -55,7 +57,7 @@ export interface DirectoryInit {
   host: Host
   routing: ProviderTable
   clock: Clock
-  /** Our own record as the membership signed it: `membership.signedRecord(host.peer)`. */
+  /** This node's signed member record: `membership.signedRecord(host.peer)`. */
   ownRecord: () => { readonly blob: Uint8Array } | undefined
   options?: Partial<DirectoryOptions>
 }

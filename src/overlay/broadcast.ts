@@ -1,31 +1,30 @@
+/** Broadcasts over gossipsub in a full mesh and over Plumtree in a sparse overlay. */
+
 import { idOf } from '../../protocols/plumtree/codec.ts'
 import { GenerationalCache } from '../base/core/generational-cache.ts'
 import type { Broadcast, Clock, Verdict } from '../base/ports.ts'
 
-/** For which a payload that came one way is known when it comes the other: ms, and how many. Guesses. */
-const MEMORY = 30_000
+/** Limits of the cache that deduplicates payloads across the two protocols. */
+const DEDUP_MS = 30_000
 const KEPT_IDS = 65_536
 
-/** What carries broadcasts now. */
+/** The protocols currently used for publishing. */
 export interface BroadcastBackends {
   readonly gossipsub: boolean
   readonly plumtree: boolean
 }
 
-/**
- * Broadcast over gossipsub in a full mesh, over Plumtree where an overlay connects each node with a few. While overlays change,
- * and for as long as some nodes have another than the rest, it goes both ways; each payload is handed out once.
- */
+/** Both protocols are used while the overlay changes or nodes disagree about it. Each payload is delivered once. */
 export class OverlayBroadcast implements Broadcast {
   onMessage: Broadcast['onMessage'] = () => 'unproven'
   readonly #gossipsub: Broadcast
   readonly #plumtree: Broadcast
   readonly #clock: Clock
   readonly #joined = new Set<string>()
-  /** What was made of each payload, for when it comes the other way too. */
-  readonly #heard = new GenerationalCache<Verdict | Promise<Verdict>>(MEMORY, KEPT_IDS)
-  #media: BroadcastBackends = { gossipsub: true, plumtree: true }
-  /** Gossipsub is listened to: longer than it is spoken on. */
+  /** Each payload's verdict, reused when it also arrives over the other protocol. */
+  readonly #heard = new GenerationalCache<Verdict | Promise<Verdict>>(DEDUP_MS, KEPT_IDS)
+  #backends: BroadcastBackends = { gossipsub: true, plumtree: true }
+  /** Whether gossipsub topics are joined. They stay joined for a while after publishing on them stops. */
   #listening = true
 
   constructor(gossipsub: Broadcast, plumtree: Broadcast, clock: Clock) {
@@ -37,9 +36,9 @@ export class OverlayBroadcast implements Broadcast {
     }
   }
 
-  /** `listening`: whether anybody may still publish on gossipsub. */
+  /** `listening` must be true while any node may still publish on gossipsub. */
   use(media: BroadcastBackends, listening: boolean): void {
-    this.#media = media
+    this.#backends = media
     if (listening === this.#listening) return
     this.#listening = listening
     for (const channel of this.#joined) {
@@ -61,7 +60,7 @@ export class OverlayBroadcast implements Broadcast {
   }
 
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
-    // One's own comes back over the other medium.
+    // Mark our own payload as seen, because it can return over the other protocol.
     this.#judge(bytes, () => 'genuine')
     await Promise.all(this.#used.map((medium) => medium.publish(channel, bytes)))
   }
@@ -75,15 +74,15 @@ export class OverlayBroadcast implements Broadcast {
   }
 
   get #used(): Broadcast[] {
-    const { gossipsub, plumtree } = this.#media
+    const { gossipsub, plumtree } = this.#backends
     return [...(gossipsub ? [this.#gossipsub] : []), ...(plumtree ? [this.#plumtree] : [])]
   }
 
   get #both(): boolean {
-    return this.#listening && this.#media.plumtree
+    return this.#listening && this.#backends.plumtree
   }
 
-  /** Judges each payload once. */
+  /** Calls `judge` once per payload. */
   #judge(bytes: Uint8Array, judge: () => Verdict | Promise<Verdict>): Verdict | Promise<Verdict> {
     if (!this.#both) return judge()
     const id = idOf(bytes)

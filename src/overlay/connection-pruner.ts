@@ -1,13 +1,17 @@
+/** Closes idle connections to peers that are not overlay neighbours. */
+
 import type { Clock, Host } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/types.ts'
 import { overlayOf } from './member-overlay.ts'
 import type { NeighbourManager } from './neighbour-manager.ts'
 
-/** ms for which a connection stays after its last use. A guess: a dial costs two handshakes, an idle connection a ping a second. */
-const LINGER = 30_000
-/** Connections given up in one review, so that a mesh that has grown thins out by and by. */
-const AT_ONCE = 2
+/**
+ * How long an unused connection stays open. Redialling costs a handshake on each side, and idling one ping per second.
+ */
+const LINGER_MS = 30_000
+/** Limits the closes per review, so that a grown mesh thins out gradually. */
+const MAX_CLOSES = 2
 
 export interface ConnectionPrunerComponents {
   host: Host
@@ -18,8 +22,7 @@ export interface ConnectionPrunerComponents {
 }
 
 /**
- * Connections that the overlay does not keep and that nothing has used lately. One of the two says that it gives the
- * connection up, and does so at the next review if it has not come into use meanwhile.
+ * Closing takes two reviews. The first notifies the peer, and the second closes the connection if it is still unused.
  */
 export class ConnectionPruner {
   readonly #components: ConnectionPrunerComponents
@@ -44,17 +47,17 @@ export class ConnectionPruner {
     }
     for (const peer of connected) {
       if (this.#isKept(peer, now)) this.#idle.delete(peer)
-      else if (now - this.#since(peer, now) >= LINGER && this.#parting.size < AT_ONCE) {
+      else if (now - this.#since(peer, now) >= LINGER_MS && this.#parting.size < MAX_CLOSES) {
         this.#parting.add(peer)
         neighbours.release(peer)
       }
     }
   }
 
-  /** Whoever has a full mesh would dial again at once. */
+  /** Also keeps peers that use a full mesh, because they would redial immediately. */
   #isKept(peer: string, now: number): boolean {
     const { links, membership, neighbours } = this.#components
-    if (neighbours.has(peer) || now - links.usedAt(peer) < LINGER) return true
+    if (neighbours.has(peer) || now - links.usedAt(peer) < LINGER_MS) return true
     const member = membership.member(peer)
     return member === undefined || (overlayOf(member)?.type ?? 'full-mesh') === 'full-mesh'
   }

@@ -5,7 +5,7 @@ import type { TopologyMember } from './core/topology.ts'
 
 const TYPES: readonly unknown[] = ['full-mesh', 'hyparview', 'client-server', 'tree']
 
-/** What a member says of its overlay; undefined for one that has said nothing, or nothing that makes sense. */
+/** Reads the overlay that a member announces. Returns undefined if its entry is missing or invalid. */
 export function overlayOf(member: Member): { type: OverlayType; server: boolean } | undefined {
   const value = member.entries.get(OVERLAY_KEY)?.value
   if (typeof value !== 'object' || value === null) return undefined

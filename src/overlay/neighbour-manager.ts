@@ -1,3 +1,5 @@
+/** Drives the current topology state machine and exchanges its messages over links. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { decodeHyParView, encodeHyParView } from '../../protocols/hyparview/codec.ts'
 import { HYPARVIEW, RATE_LIMIT } from '../../protocols/hyparview/constants.ts'
@@ -7,34 +9,37 @@ import type { Link, LinkHandler, Links } from '../links/types.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
 import type { Topology, TopologyEffect, TopologyInput } from './core/topology.ts'
 
-/** Peers whose addresses are remembered from what others said. Beyond, all are forgotten: the membership view has most. */
+/**
+ * Maximum peers with second-hand addresses. The map is cleared at the limit, since the membership view has most of
+ * them.
+ */
 const MAX_BOOK = 4_096
 
 export interface NeighbourManagerComponents {
   host: Host
   links: Links
   clock: Clock
-  /** Where a member listens, by its own signed word. */
+  /** The addresses in a member's signed record. */
   addressesOf: (peer: string) => readonly string[] | undefined
   up: (peer: string) => void
   down: (peer: string) => void
-  /** The peer does without its connection with us, and lives; or does so no longer. */
+  /** Marks or unmarks a connection as closing deliberately. */
   parting: (peer: string, parting: boolean) => void
 }
 
-/** Carries out what a topology decides; undefined while the node has none. */
+/** Inactive while the node has no topology, as in a full mesh. */
 export class NeighbourManager implements LinkHandler {
   readonly protocol = HYPARVIEW
   readonly lanes = ['control'] as const
   readonly upkeep = true
   readonly #components: NeighbourManagerComponents
-  readonly #book = new Map<string, readonly string[]>()
-  readonly #heeded: PeerQuota
+  readonly #addressBook = new Map<string, readonly string[]>()
+  readonly #quota: PeerQuota
   #topology: Topology | undefined
 
   constructor(components: NeighbourManagerComponents) {
     this.#components = components
-    this.#heeded = new PeerQuota(RATE_LIMIT, components.clock.monotonic())
+    this.#quota = new PeerQuota(RATE_LIMIT, components.clock.monotonic())
     components.links.register(this)
   }
 
@@ -51,7 +56,7 @@ export class NeighbourManager implements LinkHandler {
     return false
   }
 
-  /** The next topology begins with the links of the former, so that nothing is cut off meanwhile. */
+  /** Switches topology. The new one adopts the current neighbours, so connectivity is preserved. */
   use(topology: Topology | undefined): void {
     const { peers } = this
     if (topology === undefined) this.handle({ kind: 'leave' })
@@ -65,19 +70,19 @@ export class NeighbourManager implements LinkHandler {
     for (const effect of effects) this.#perform(effect)
   }
 
-  /** Says that the connection is not needed here: who holds us for a neighbour hears that we are none. */
+  /** Tells a peer that it is not a neighbour and that its connection is no longer needed. */
   release(peer: string): void {
     this.#send(peer, { kind: 'disconnect', alive: true, heir: undefined })
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     const { host, clock, parting, addressesOf } = this.#components
-    if (!this.#heeded.take(link.peer, 1, clock.monotonic())) return
+    if (!this.#quota.take(link.peer, 1, clock.monotonic())) return
     const message = decodeHyParView(kind, body, (peer, addresses) => {
-      // Of a member its own word counts: whoever could add addresses to those would keep others from dialling it.
+      // For members, trust only signed addresses. Injected ones could prevent others from dialling them.
       if (peer === host.peer || addresses.length === 0 || addressesOf(peer) !== undefined) return
-      if (this.#book.size >= MAX_BOOK) this.#book.clear()
-      this.#book.set(peer, addresses)
+      if (this.#addressBook.size >= MAX_BOOK) this.#addressBook.clear()
+      this.#addressBook.set(peer, addresses)
       host.learn(peer, addresses)
     })
     if (message.kind === 'disconnect') parting(link.peer, true)
@@ -85,7 +90,7 @@ export class NeighbourManager implements LinkHandler {
   }
 
   closed(link: Link, error: Error | undefined): void {
-    // In good order: it was idle, and the connection may be there as before.
+    // A graceful close only means that the link was idle. The connection may still be open.
     if (link.direction === 'outbound' && error !== undefined) this.handle({ kind: 'unreachable', peer: link.peer })
   }
 
@@ -117,6 +122,6 @@ export class NeighbourManager implements LinkHandler {
 
   #addressesOf(peer: string): readonly string[] {
     const { host, addressesOf } = this.#components
-    return peer === host.peer ? host.addresses() : (addressesOf(peer) ?? this.#book.get(peer) ?? [])
+    return peer === host.peer ? host.addresses() : (addressesOf(peer) ?? this.#addressBook.get(peer) ?? [])
   }
 }

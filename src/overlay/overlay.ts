@@ -1,3 +1,5 @@
+/** Runs a node's overlay: decides which connections it keeps and which protocol carries its broadcasts. */
+
 import { OVERLAY_KEY } from '../../protocols/hyparview/constants.ts'
 import type { Choice } from '../base/core/choice.ts'
 import type { Timer } from '../base/ports.ts'
@@ -16,31 +18,30 @@ import { NeighbourManager } from './neighbour-manager.ts'
 import { PlumtreeBroadcast } from './plumtree.ts'
 import type { OverlayComponents } from './types.ts'
 
-/** ms for which a change of overlays may take everybody: meanwhile broadcasts go both ways. A guess: twice what 'auto' waits for, and spreading. */
-const SETTLE = 10_000
-/** Peers that went down, remembered to be told from newcomers when they come back: the latest. */
+/** Time allowed for all nodes to follow an overlay change. Broadcasts use both protocols meanwhile. */
+const SETTLE_MS = 10_000
+/** Dead peers remembered, so that a healed partition can be told from a new member. */
 const MAX_GONE = 1_024
 
-/** Which connections a node keeps, and how broadcasts spread over them. */
 export class OverlayDriver {
   readonly broadcast: OverlayBroadcast
   readonly #components: OverlayComponents
   readonly #plumtree: PlumtreeBroadcast
   readonly #neighbours: NeighbourManager
-  readonly #surplus: ConnectionPruner
+  readonly #pruner: ConnectionPruner
   readonly #gone = new Set<string>()
-  /** Peer and overlay of which `overlay-mixed` was said. */
+  /** The peer and overlay pairs already reported by `overlay-mixed`. */
   readonly #mixed = new Set<string>()
   #options: 'auto' | OverlayOptions
   #choice: OverlayChoice
   #present: OverlayOptions = { type: 'full-mesh' }
-  /** Monotonic ms of the last change, and when another overlay than ours was last seen. */
+  /** When the overlay last changed, and when a peer with a different one was last seen, in monotonic ms. */
   #changedAt = Number.NEGATIVE_INFINITY
   #mixedAt = Number.NEGATIVE_INFINITY
   #announced = ''
   #begun = false
   #reviewing = false
-  #leave: () => void = () => {}
+  #unsubscribe: () => void = () => {}
   #timer: Timer | undefined
 
   constructor(components: OverlayComponents) {
@@ -59,7 +60,7 @@ export class OverlayDriver {
       down: (peer) => this.#plumtree.neighbourDown(peer),
       parting: (peer, parting) => membership.parting(peer, parting)
     })
-    this.#surplus = new ConnectionPruner({ host, links, membership, clock, neighbours: this.#neighbours })
+    this.#pruner = new ConnectionPruner({ host, links, membership, clock, neighbours: this.#neighbours })
   }
 
   get type(): OverlayType {
@@ -71,30 +72,30 @@ export class OverlayDriver {
     if (this.#options === 'auto') {
       return this.#choice.explain(membership.crowded ? Number.POSITIVE_INFINITY : 1 + [...membership.members()].length)
     }
-    return { chosen: this.type, reason: 'this node was told so (overlay)' }
+    return { chosen: this.type, reason: 'set by the overlay option' }
   }
 
-  /** Whom broadcasts go through; everybody connected in a full mesh. */
+  /** The peers that broadcasts are sent through. In a full mesh, all connected peers. */
   get neighbours(): string[] {
     return this.type === 'full-mesh' ? this.#components.host.connected() : this.#neighbours.peers
   }
 
-  /** Before the membership does: from the first connection on it is known who is to have one. */
+  /** Call this before membership starts, so that the overlay governs the first connections. */
   start(): void {
-    this.#leave = this.#components.membership.subscribe((event) => this.#told(event))
+    this.#unsubscribe = this.#components.membership.subscribe((event) => this.#onMembership(event))
     this.#tick()
     this.#begun = true
   }
 
   stop(): void {
-    this.#leave()
+    this.#unsubscribe()
     this.#timer?.cancel()
     this.#timer = undefined
     this.#neighbours.use(undefined)
     this.#plumtree.stop()
   }
 
-  /** Another overlay from now on. Connections that are in use stay; nothing under way is lost. */
+  /** Switches the overlay. Connections in use stay open, and no message in flight is lost. */
   use(options: 'auto' | OverlayOptions): void {
     if (this.#options !== 'auto' && options === 'auto') this.#choice = new OverlayChoice(this.#components.fullMesh)
     this.#options = options
@@ -117,10 +118,10 @@ export class OverlayDriver {
     this.#neighbours.handle({ kind: 'members', members: this.#members() })
     if (this.#neighbours.peers.length === 0) this.#join()
     this.#neighbours.handle({ kind: 'tick' })
-    if (this.type !== 'full-mesh') this.#surplus.review()
+    if (this.type !== 'full-mesh') this.#pruner.review()
   }
 
-  /** Through whoever is connected. */
+  /** Joins through a random connected peer. */
   #join(): void {
     const { host, rng } = this.#components
     const connected = host.connected()
@@ -138,7 +139,7 @@ export class OverlayDriver {
     return this.#present.type === 'client-server' && this.#present.server === true
   }
 
-  /** By the next tick a newcomer would have dialled everybody whom an overlay does without. */
+  /** Reviews at the end of this turn. By the next tick, a new node would have dialled every member. */
   #reviewSoon(): void {
     if (this.#reviewing) return
     this.#reviewing = true
@@ -148,7 +149,7 @@ export class OverlayDriver {
     })
   }
 
-  /** What the overlay is to be now, what is told of it, and which way broadcasts go. */
+  /** Re-evaluates the overlay type, announces it and selects the broadcast protocols. */
   #review(): void {
     const { membership, clock, emit } = this.#components
     const now = clock.monotonic()
@@ -168,20 +169,20 @@ export class OverlayDriver {
     for (const [peer, overlay] of others) {
       if (overlay === this.type) continue
       this.#mixedAt = now
-      if (now - this.#changedAt < SETTLE || this.#mixed.has(`${peer} ${overlay}`) || this.#mixed.size > MAX_GONE)
+      if (now - this.#changedAt < SETTLE_MS || this.#mixed.has(`${peer} ${overlay}`) || this.#mixed.size > MAX_GONE)
         continue
       this.#mixed.add(`${peer} ${overlay}`)
       emit({ kind: 'overlay-mixed', peer, overlay, own: this.type })
     }
     this.#announce(size.full + size.sparse > 0)
-    this.#spread(now)
+    this.#selectBackends(now)
   }
 
   #change(options: OverlayOptions, now: number): void {
     const { membership, emit } = this.#components
     const before = this.type
     this.#present = options
-    // What a node begins with is no change: the others have it already.
+    // The initial overlay needs no transition period.
     if (this.#begun) this.#changedAt = now
     membership.sparse = options.type !== 'full-mesh'
     const topology = this.#topology(options)
@@ -203,7 +204,7 @@ export class OverlayDriver {
     }
   }
 
-  /** A full mesh goes without saying, as long as nobody says otherwise. */
+  /** A full mesh is the default, and is announced only once some node announces an overlay. */
   #announce(others: boolean): void {
     const { type } = this.#present
     const server = this.#serves
@@ -215,18 +216,18 @@ export class OverlayDriver {
   }
 
   /**
-   * Gossipsub is the one that everybody speaks: it is used besides for as long as overlays differ, and heard for longer. The
-   * links of an overlay that was given up for a full mesh stay until the others have followed.
+   * Every node supports gossipsub, so it is also used while overlays differ, and received for longer still. After a
+   * switch to a full mesh, the old overlay's links stay until the other nodes have followed.
    */
-  #spread(now: number): void {
+  #selectBackends(now: number): void {
     const sparse = this.type !== 'full-mesh'
     const since = now - Math.max(this.#changedAt, this.#mixedAt)
-    if (!sparse && since >= SETTLE && this.#neighbours.active) this.#neighbours.use(undefined)
-    const gossipsub = !sparse || since < SETTLE
-    this.broadcast.use({ gossipsub, plumtree: this.#neighbours.active }, !sparse || since < 3 * SETTLE)
+    if (!sparse && since >= SETTLE_MS && this.#neighbours.active) this.#neighbours.use(undefined)
+    const gossipsub = !sparse || since < SETTLE_MS
+    this.broadcast.use({ gossipsub, plumtree: this.#neighbours.active }, !sparse || since < 3 * SETTLE_MS)
   }
 
-  #told(event: MembershipEvent): void {
+  #onMembership(event: MembershipEvent): void {
     if (event.kind === 'member-down') {
       const { peer } = event.member.record
       this.#neighbours.handle({ kind: 'unreachable', peer })

@@ -30,7 +30,10 @@ export interface PlumtreeComponents {
   options?: Partial<PlumtreeOptions>
 }
 
-/** Broadcast over the links to the overlay's neighbours. Every node hands on every channel; who has joined one hears it. */
+/**
+ * Drives Plumtree over the links to overlay neighbours. Every node forwards all channels, and delivers those it has
+ * joined.
+ */
 export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   readonly protocol = PLUMTREE
   readonly lanes = ['control', 'normal'] as const
@@ -71,11 +74,11 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
     return [...this.#neighbours]
   }
 
-  /** Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_LIMIT` (the channel's name), `ERR_STOPPED`. */
+  /** Rejects with `ERR_MESSAGE_TOO_LARGE`, with `ERR_LIMIT` for an overlong channel name, or with `ERR_STOPPED`. */
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
     if (this.#stopped) throw new MeshError('ERR_STOPPED', 'the node is stopped')
     if (bytes.length === 0 || bytes.length > MAX_PAYLOAD_BYTES) {
-      const text = `a broadcast has 1 to ${MAX_PAYLOAD_BYTES} bytes, not ${bytes.length}`
+      const text = `A broadcast must have 1 to ${MAX_PAYLOAD_BYTES} bytes, not ${bytes.length}.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text)
     }
     this.#handle({ kind: 'publish', id: idOf(bytes), payload: encodeGossip(channel, bytes, 1) })
@@ -100,7 +103,7 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
     const from = link.peer
     switch (kind) {
       case FRAME.gossip: {
-        // The frame's bytes are lent. Once it is copied, so that all whom it is pushed to share it.
+        // The frame's buffer is borrowed. Copy it once, and share the copy among all pushes.
         const gossip = new Gossip(Uint8Array.from(body))
         const { id, hops, body: payload } = gossip
         payload[0] = Math.min(hops + 1, 255)
@@ -123,7 +126,7 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
         this.#handle({ kind: 'prune', from })
         break
       default:
-        throw new MeshError('ERR_PROTOCOL', `plumtree: no frame of kind ${kind}`)
+        throw new MeshError('ERR_PROTOCOL', `plumtree: unknown frame kind ${kind}`)
     }
   }
 
@@ -155,7 +158,7 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
     }
   }
 
-  /** Whoever has as much waiting as a link holds is told of it, and asks for it later. */
+  /** If the link's queue is full, announces the payload instead, so that the peer can request it later. */
   #push(peer: string, { id, hops, payload }: { id: string; hops: number; payload: Uint8Array }): void {
     try {
       this.#link(peer, 'normal')?.send(FRAME.gossip, payload, true)

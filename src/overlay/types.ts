@@ -1,14 +1,16 @@
+/** Events and dependencies of the overlay. */
+
 import type { Broadcast, Clock, Host, RandomSource } from '../base/ports.ts'
 import type { LinkTable } from '../links/link-table.ts'
 import type { MembershipDriver } from '../membership/types.ts'
 import type { OverlayOptions, OverlayType } from './core/options.ts'
 
 export type OverlayEvent =
-  /** The node keeps its connections by another overlay from now on. */
+  /** The node has switched to another overlay. */
   | { kind: 'overlay-changed'; overlay: OverlayType; before: OverlayType }
   /**
-   * Another node is configured for another overlay than this one: what is broadcast goes both ways meanwhile, at the cost of
-   * both. Said once for each peer and overlay.
+   * A peer uses a different overlay, so broadcasts are sent over both gossipsub and Plumtree. Emitted once per peer and
+   * overlay.
    */
   | { kind: 'overlay-mixed'; peer: string; overlay: OverlayType; own: OverlayType }
 
@@ -20,9 +22,9 @@ export interface OverlayComponents {
   membership: MembershipDriver
   clock: Clock
   rng: RandomSource
-  /** `'auto'`: by the size of the mesh. */
+  /** `'auto'` chooses by mesh size. */
   options: 'auto' | OverlayOptions
-  /** Nodes up to which `'auto'` connects each with each. */
+  /** The largest mesh for which `'auto'` uses a full mesh. */
   fullMesh: number
   emit: (event: OverlayEvent) => void
 }

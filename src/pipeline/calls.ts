@@ -1,3 +1,5 @@
+/** Implements the pipelines' port with the node's request and agent services. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
 import type { Limits } from '../base/limits.ts'
@@ -18,12 +20,12 @@ export interface PipelineCallsComponents {
   protect: Protect
 }
 
-/** Items that other hosts may feed to one pipeline at once: far above any pipeline's own bound. */
-const FEEDERS = 65_536
-/** Pipelines whose templates are kept. A guess. */
-const KEPT = 1_024
+/** Maximum concurrent remote submissions to one pipeline. The pipeline's own limits normally apply first. */
+const MAX_REMOTE_ITEMS = 65_536
+/** Maximum pipelines with cached message templates. */
+const MAX_CACHED = 1_024
 
-/** Pipelines call stages as any agent calls another, under an identity of their own. */
+/** A pipeline calls its stages with ordinary requests, under its own identity. */
 export function pipelineCalls({
   self,
   lineage,
@@ -37,8 +39,8 @@ export function pipelineCalls({
   const templatesOf = (pipeline: string): Templates => {
     let own = templates.get(pipeline)
     if (own === undefined) {
-      // Whoever makes a pipeline for each of his jobs never calls most of them again.
-      if (templates.size >= KEPT) templates.clear()
+      // Programs that create a pipeline per job would otherwise grow this cache without bound.
+      if (templates.size >= MAX_CACHED) templates.clear()
       const source = sourceOf(self, `pipeline/${pipeline}`)
       own = new Templates(source, lineage, 'pipeline', limits, { pipeline }, undefined, protect)
       templates.set(pipeline, own)
@@ -58,13 +60,18 @@ export function pipelineCalls({
     },
     host: async (name, handlers, wait = {}) => {
       if (router.has(name)) {
-        throw new MeshError('ERR_ALREADY_REGISTERED', `${name} is hosted in the mesh already`, {
-          details: { agent: name }
-        })
+        throw new MeshError(
+          'ERR_ALREADY_REGISTERED',
+          `"${name}" is already hosted in the mesh. Use node.pipelines.get() to send to it, or choose another id.`,
+          {
+            details: { agent: name }
+          }
+        )
       }
       const agent = await agents.register(name, {}, wait)
-      // The pipeline's own bounds decide what waits and what is refused.
-      for (const [type, handler] of Object.entries(handlers)) agent.handle(type, handler, { concurrency: FEEDERS })
+      // Leave queueing and rejection to the pipeline's own limits.
+      for (const [type, handler] of Object.entries(handlers))
+        agent.handle(type, handler, { concurrency: MAX_REMOTE_ITEMS })
       return agent
     }
   }

@@ -1,6 +1,6 @@
 import type { MeshError } from '../../protocols/errors.ts'
 
-/** Where feeders wait for room, first come first served. While anybody waits, there is no room. */
+/** A FIFO queue of producers waiting for pipeline capacity. New producers never overtake waiting ones. */
 export class AdmissionQueue {
   readonly #room: () => boolean
   readonly #waiting = new Set<{ enter: () => void; refuse: (error: MeshError) => void }>()
@@ -18,12 +18,14 @@ export class AdmissionQueue {
     return this.#closed
   }
 
-  /** Whether `pass` would go through at once. */
+  /** Whether `pass` would admit an item immediately. */
   get free(): boolean {
     return this.#closed === undefined && this.#waiting.size === 0 && this.#room()
   }
 
-  /** Calls `enter` in the moment when there is room. Rejects with the signal's reason, or with what closed the door. */
+  /**
+   * Calls `enter` as soon as there is capacity. Rejects with the signal's reason or the error that closed the queue.
+   */
   pass<T>(enter: () => T, signal?: AbortSignal): Promise<T> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (signal?.aborted === true) return Promise.reject(signal.reason)
@@ -48,7 +50,7 @@ export class AdmissionQueue {
     })
   }
 
-  /** There is room: lets in as many as fit. */
+  /** Admits waiting producers while there is capacity. */
   open(): void {
     for (const waiter of this.#waiting) {
       if (!this.#room()) return

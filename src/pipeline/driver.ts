@@ -1,3 +1,5 @@
+/** Drives the pipeline state machine: calls the stages, runs retry timers and reports each item's outcome. */
+
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { rootTrace } from '../../protocols/envelope/message-trace.ts'
 import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts'
@@ -11,16 +13,16 @@ import { Latencies } from './latency.ts'
 import type { PipelinePlan } from './options.ts'
 import type { PipelineEvent, PipelinePort } from './port.ts'
 
-/** Who put an item in, and is told of its end exactly once. Must not throw. */
+/** The submitter of an item. It receives exactly one outcome. Its methods must not throw. */
 export interface ItemOwner {
-  /** What the item follows from: its stages go on with it. Undefined: the item begins a trace. */
+  /** The parent trace of the stage calls. If undefined, the item starts a new trace. */
   readonly trace: TraceContext | undefined
-  /** The result keeps its place in the pipeline until `release`. */
+  /** The result occupies a pipeline slot until `release` is called. */
   finished(sequence: number, value: unknown): void
   lost(sequence: number, reason: 'skipped' | 'dead-lettered', loss: Loss): void
-  /** The pipeline stopped: at `loss`, or because it was closed. */
+  /** The pipeline stopped because of `loss`, or was closed. */
   stopped(sequence: number, loss: Loss | undefined, error: MeshError): void
-  /** It gave the item up itself. */
+  /** The owner cancelled the item. */
   withdrawn?(): void
 }
 
@@ -30,11 +32,10 @@ export interface DriverOptions extends PipelinePlan {
   clock: Clock
   rng: RandomSource
   events: (event: PipelineEvent) => void
-  /** Puts an item on record, where somebody traces: in its owner's place. */
+  /** Wraps an item's owner with a span when tracing is enabled. */
   record?: ((owner: ItemOwner, pipeline: string) => ItemOwner) | undefined
 }
 
-/** Calls the stages as the machine says, and tells it how that went. */
 export class PipelineDriver {
   readonly id: string
   readonly highWatermark: number
@@ -45,7 +46,7 @@ export class PipelineDriver {
   readonly #events: (event: PipelineEvent) => void
   readonly #record: DriverOptions['record']
   readonly #latencies = new Latencies()
-  /** Tells this life of the pipeline from an earlier one; see protocols/pipeline. */
+  /** Distinguishes this run of the pipeline from earlier ones. See protocols/pipeline. */
   readonly #run: string
   readonly #owners = new Map<number, ItemOwner>()
   readonly #calls = new Map<number, Cancellation>()
@@ -71,7 +72,7 @@ export class PipelineDriver {
     this.door = new AdmissionQueue(() => this.#machine.room > 0)
   }
 
-  /** Only while there is room: call it from `door.pass`. */
+  /** Adds an item. There must be capacity, so call it through the admission queue. */
   enter(value: unknown, owner: ItemOwner): number {
     const sequence = this.#machine.nextSequence
     this.#owners.set(sequence, this.#record?.(owner, this.id) ?? owner)
@@ -79,12 +80,12 @@ export class PipelineDriver {
     return sequence
   }
 
-  /** A result was taken: its place is free. */
+  /** Frees the slot of a consumed result. */
   release(): void {
     this.#handle({ kind: 'release' })
   }
 
-  /** Its owner hears no more of it. */
+  /** Cancels an item. Its owner receives no further outcome. */
   withdraw(sequence: number): void {
     const owner = this.#disown(sequence)
     if (owner === undefined) return
@@ -104,7 +105,7 @@ export class PipelineDriver {
     while (!this.#machine.idle) await this.idle()
   }
 
-  /** Resolves when nothing is on the old stages any more. */
+  /** Resolves when the previous stages have drained. */
   reconfigure(stages: readonly StagePlan[]): Promise<void> {
     this.#handle({ kind: 'reconfigure', stages })
     this.#latencies.keep(stages.map((stage) => stage.name))
@@ -138,7 +139,7 @@ export class PipelineDriver {
     }
   }
 
-  /** Effects of an input that an effect gave rise to come after those before it. */
+  /** Re-entrant: an input raised by an effect queues its effects behind the pending ones. */
   #handle(input: PipelineInput): void {
     this.#machine.handle(input, this.#clock.monotonic(), this.#effects)
     if (this.#performing) return
@@ -159,7 +160,7 @@ export class PipelineDriver {
       case 'cancel': {
         const call = this.#calls.get(effect.sequence)
         this.#calls.delete(effect.sequence)
-        call?.abort(new MeshError('ERR_ABORTED', `pipeline '${this.id}' does not want this answer any more`))
+        call?.abort(new MeshError('ERR_ABORTED', `Pipeline '${this.id}' cancelled this item.`))
         break
       }
       case 'set-timer':
@@ -231,7 +232,7 @@ export class PipelineDriver {
   #finish(sequence: number, value: unknown): void {
     this.#completed++
     const owner = this.#disown(sequence)
-    // Withdrawn between the machine's decision and this deed.
+    // The item was withdrawn after the machine emitted its result.
     if (owner === undefined) this.release()
     else owner.finished(sequence, value)
   }
@@ -271,7 +272,7 @@ function isWorkerLoss(error: unknown): boolean {
   return error.code === 'ERR_LINK_CLOSED' && error.details?.['started'] !== false
 }
 
-/** What a feeder gets for an item that was lost: where, after how many attempts, and what else was in flight. */
+/** The error for a failed item. It names the stage, the attempts and the other items in flight. */
 export function lossError(
   pipeline: string,
   reason: 'skipped' | 'dead-lettered' | 'stopped',

@@ -8,18 +8,18 @@ import type { PipelinePort, StageCall } from './port.ts'
 import type { ItemOptions } from './submission.ts'
 import type { WaitOptions } from './wait.ts'
 
-/** A pipeline by its id, wherever it is coordinated. */
+/** A handle for sending items to a pipeline by id, whichever node coordinates it. */
 export interface PipelineFeed {
   readonly id: string
   /**
-   * As `pipeline.send`. Besides: `ERR_NO_RESPONDERS` when nobody coordinates that id; `ERR_PIPELINE` when its coordinator is
-   * lost meanwhile, with `details.unfinished` holding the item.
+   * Like `pipeline.send`. Also rejects with `ERR_NO_RESPONDERS` if no node coordinates the id, and with `ERR_PIPELINE`
+   * if the coordinator is lost. `details.unfinished` then contains the item.
    */
   send(item: unknown, options?: ItemOptions): Promise<Payload>
   stats(options?: WaitOptions): Promise<PipelineStats>
 }
 
-/** How a request ends whose handler's host went away. */
+/** Error codes that indicate the loss of the coordinator. */
 const LOST_CODES = new Set(['ERR_LINK_CLOSED', 'ERR_PEER_UNREACHABLE'])
 
 export function createFeed(id: string, port: PipelinePort): PipelineFeed {
@@ -59,7 +59,7 @@ export function createFeed(id: string, port: PipelinePort): PipelineFeed {
   return { id, send, stats }
 }
 
-/** A coordinator that answers with such a code tells of a link of its own. */
+/** A `RemoteError` with such a code concerns one of the coordinator's own links. */
 function isLost(error: unknown): boolean {
   return error instanceof MeshError && !(error instanceof RemoteError) && LOST_CODES.has(error.code)
 }
@@ -67,7 +67,7 @@ function isLost(error: unknown): boolean {
 function coordinatorLost(id: string, item: unknown, cause: unknown): MeshError {
   return new MeshError(
     'ERR_PIPELINE',
-    `the host that coordinates pipeline '${id}' was lost before the item was finished`,
+    `The coordinator of pipeline '${id}' was lost before the item finished. Some stages may have processed it.`,
     {
       cause,
       details: { pipeline: id, reason: 'coordinator-lost', unfinished: [item] }

@@ -1,3 +1,5 @@
+/** Pipeline options, with their defaults and validation. */
+
 import * as v from 'valibot'
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_NAME_CHARS, MAX_STAGES } from '../../protocols/pipeline/constants.ts'
@@ -6,22 +8,22 @@ import type { OnError, StagePlan } from './core/types.ts'
 import type { WaitOptions } from './wait.ts'
 
 export interface StageOptions {
-  /** The type of the requests that its agent gets: it answers with `handle(name, …)`. Unique in the pipeline. */
+  /** The request type that the stage's agent handles with `handle(name, …)`. Unique within the pipeline. */
   name: string
   agent: string
   /** Calls in flight across all workers of the stage. Default 1: raise it to use a pool. Items start in order. */
   concurrency?: number | undefined
   /**
-   * What happens to an item that failed for good. `'stop'` ends the pipeline's runs with `ERR_PIPELINE`; `'skip'` drops
-   * the item; `'dead-letter'` keeps it aside; `'retry'`, the default (the specification's), tries `retries` times more,
-   * then stops.
+   * What happens to an item that fails with no retries left. `'stop'` fails all items in flight with `ERR_PIPELINE`.
+   * `'skip'` drops the item, and `'dead-letter'` keeps it as a dead letter. `'retry'`, the default, is `'stop'` with
+   * retries enabled.
    */
   onError?: OnError | undefined
-  /** Attempts after the first. Default 3 with `'retry'` (the specification's), else 0. */
+  /** Attempts after the first. Default 3 with `'retry'`, otherwise 0. */
   retries?: number | undefined
-  /** ms; a retry waits a random part of it, doubled with each attempt. Default 100 (a guess). */
+  /** Base retry delay in ms. It doubles with each attempt, and each retry waits a random part of it. Default 100. */
   retryDelay?: number | undefined
-  /** ms that the doubling ends at. Default 5,000 (a guess). */
+  /** Cap on the retry delay, in ms. Default 5,000. */
   maxRetryDelay?: number | undefined
   /**
    * An item becomes a dead letter once this many workers were lost while they ran it, even if it has retries left.
@@ -33,14 +35,14 @@ export interface StageOptions {
   timeout?: number | undefined
 }
 
-/** `signal` and `timeout` bound the wait until the mesh can find it. */
+/** `signal` and `timeout` bound the wait until other nodes can find the pipeline. */
 export interface PipelineOptions extends WaitOptions {
   stages: readonly StageOptions[]
-  /** What `send` meets at the high watermark: `'buffer'`, the default (the specification's), waits; `'reject'` throws `ERR_BACKPRESSURE`. */
+  /** What `send` does at the high watermark: `'buffer'`, the default, waits; `'reject'` throws `ERR_BACKPRESSURE`. */
   overflow?: 'buffer' | 'reject' | undefined
   /**
-   * Items held at most, from entry until their result is taken. Default 1,000 (api.md's example). As many `send` calls
-   * may wait besides with `'buffer'`; what comes then is `ERR_QUEUE_FULL`.
+   * Maximum items held, from entry until their result is consumed. Default 1,000. With `'buffer'`, the same number of
+   * `send` calls may wait, and further calls fail with `ERR_QUEUE_FULL`.
    */
   highWatermark?: number | undefined
 }
@@ -51,9 +53,9 @@ export interface PipelinePlan {
   highWatermark: number
 }
 
-/** What `node.agent` takes: no agent has any other name. */
+/** The same rule as in `node.agent`. */
 const AGENT = `must be an agent’s name of 1 to ${MAX_NAME_BYTES} bytes`
-const NAME = `must be a text of 1 to ${MAX_NAME_CHARS} characters`
+const NAME = `must be a string of 1 to ${MAX_NAME_CHARS} characters`
 const WHOLE = 'must be a whole number'
 const name = v.pipe(v.string(NAME), v.minLength(1, NAME), v.maxLength(MAX_NAME_CHARS, NAME))
 const whole = (least: number, most: number) =>
@@ -65,9 +67,9 @@ const whole = (least: number, most: number) =>
   )
 /** ms, up to a day. */
 const duration = v.pipe(
-  v.number('must be ms'),
+  v.number('must be a number of ms'),
   v.minValue(0, 'must be 0 ms or more'),
-  v.maxValue(86_400_000, 'must be a day at most')
+  v.maxValue(86_400_000, 'must be at most one day (86,400,000 ms)')
 )
 
 const stage = v.pipe(
@@ -102,7 +104,7 @@ const stages = v.pipe(
   v.check((list) => new Set(list.map((one) => one.name)).size === list.length, 'must not name a stage twice')
 )
 
-/** What bounds the caller's wait may stand beside the rest, and is checked where it is used. */
+/** Wait options are accepted here and validated where they are used. */
 const wait = { signal: v.optional(v.any()), timeout: v.optional(v.any()) }
 
 const options = v.strictObject({
@@ -124,7 +126,7 @@ export function parseReconfiguration(given: unknown): { stages: StagePlan[] } & 
   return parse(reconfiguration, given)
 }
 
-/** Throws `ERR_CONFIG`. */
+/** Throws `ERR_CONFIG` for an invalid id. */
 export function checkPipelineId(id: unknown): asserts id is string {
   if (typeof id !== 'string' || !/^[\w.-]+$/.test(id) || id.length > MAX_NAME_CHARS) {
     throw new MeshError(
@@ -142,6 +144,6 @@ function parse<Schema extends v.GenericSchema>(schema: Schema, given: unknown): 
   if (parsed.success) return parsed.output
   const [issue] = parsed.issues
   const key = v.getDotPath(issue) ?? 'options'
-  const what = issue.type === 'strict_object' && issue.expected === 'never' ? 'is not known' : issue.message
+  const what = issue.type === 'strict_object' && issue.expected === 'never' ? 'is not a known option' : issue.message
   throw new MeshError('ERR_CONFIG', `pipeline: ${key} ${what}`, { details: { key } })
 }

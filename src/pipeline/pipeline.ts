@@ -1,3 +1,5 @@
+/** The public `Pipeline` handle. */
+
 import type { Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
@@ -13,14 +15,14 @@ import { type ItemOptions, submit } from './submission.ts'
 import { type WaitOptions, withBoundedSignal } from './wait.ts'
 
 export interface CloseOptions {
-  /** Lets what is in flight finish first. Default true. */
+  /** Whether items in flight may finish first. Default true. */
   drain?: boolean | undefined
-  /** ms; what is in flight then is cancelled. Default 25,000. */
+  /** Time in ms after which unfinished items are cancelled. Default 25,000. */
   timeout?: number | undefined
 }
 
 /**
- * A pipeline that this node coordinates. It is itself a transform of `it-pipe`.
+ * A pipeline that this node coordinates. It can be used directly as an `it-pipe` transform.
  *
  * @example
  * for await (const result of pipeline.process(source)) {}
@@ -30,24 +32,29 @@ export interface Pipeline extends AsyncDisposable {
   (source: PipelineSource): AsyncGenerator<Payload, void, undefined>
   readonly id: string
   /**
-   * The last stage's results, in the order of the source. Pulls no item while the pipeline is full; returning early
-   * cancels what is in flight and closes the source. Throws `ERR_PIPELINE` when a stage failed for good under 'stop' or
-   * 'retry' (`details`: stage, sequence, attempts, unfinished; `cause`: the stage's error), `ERR_STOPPED` when closed,
-   * `ERR_ABORTED` and `ERR_TIMEOUT` (no bound by default) as the caller says, `ERR_CONFIG` at once for no iterable.
+   * Yields the last stage's results in source order. It stops reading the source while the pipeline is full. Returning
+   * early cancels the items in flight and closes the source. There is no timeout by default.
+   *
+   * Throws `ERR_PIPELINE` if an item exhausts its attempts under 'stop' or 'retry'. Its `details` are `stage`,
+   * `sequence`, `attempts` and `unfinished`, and its `cause` is the stage's error. Also throws `ERR_STOPPED` once
+   * closed, `ERR_ABORTED`, `ERR_TIMEOUT`, and `ERR_CONFIG` immediately if `source` is not iterable.
    */
   process(source: PipelineSource, options?: ItemOptions): AsyncGenerator<Payload, void, undefined>
   /**
-   * One item; resolves with its result. An abort or a `timeout` (default: none) withdraws it.
-   * Throws `ERR_PIPELINE` when it was lost, whatever the policy; `ERR_BACKPRESSURE`, `ERR_QUEUE_FULL`, `ERR_STOPPED` when it
-   * was not taken.
+   * Processes one item and resolves with its result. An abort or a `timeout` (default: none) cancels it. Rejects with
+   * `ERR_PIPELINE` if the item fails under any policy, and with `ERR_BACKPRESSURE`, `ERR_QUEUE_FULL` or `ERR_STOPPED`
+   * if it is not accepted.
    */
   send(item: unknown, options?: ItemOptions): Promise<Payload>
-  /** Items that enter from now on take these stages. Resolves when nothing is on the old ones. Throws `ERR_CONFIG`. */
+  /**
+   * Sets the stages for new items. Resolves when the previous stages have drained. Rejects with `ERR_CONFIG` for
+   * invalid stages.
+   */
   reconfigure(change: WaitOptions & { stages: readonly StageOptions[] }, options?: WaitOptions): Promise<void>
   stats(): PipelineStats
-  /** The last 1,000, oldest first. */
+  /** The latest 1,000 dead letters, oldest first. */
   deadLetters(): LostItem[]
-  /** Takes no more items. Safe to call twice. */
+  /** Stops accepting items. Safe to call twice. */
   close(options?: CloseOptions): Promise<void>
 }
 
@@ -87,7 +94,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
   async function end({ drain = true, timeout = DRAIN_TIMEOUT_MS }: CloseOptions): Promise<void> {
     const error = new MeshError('ERR_STOPPED', `pipeline '${id}' is closed`, { details: { pipeline: id } })
     driver.door.close(error)
-    // What does not finish in time is cancelled; that is no failure of `close`.
+    // A drain timeout cancels the remaining items but does not fail `close`.
     if (drain) await withBoundedSignal(clock, 'close', { timeout }, () => driver.idle()).catch(() => {})
     driver.abort(error)
     await closed()

@@ -1,3 +1,5 @@
+/** The registry behind `node.pipeline()` and `node.pipelines`. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { pipelineAgent } from '../../protocols/pipeline/constants.ts'
 import type { Clock, RandomSource } from '../base/ports.ts'
@@ -10,22 +12,21 @@ import type { PipelineEvent, PipelinePort } from './port.ts'
 import { pipelineHandlers } from './service.ts'
 import type { WaitOptions } from './wait.ts'
 
-/** Letters kept in memory for each pipeline; the oldest goes first, and was told as an event. A guess. */
+/** Dead letters kept in memory per pipeline. The oldest is evicted; each is also emitted as an event. */
 const MAX_LETTERS = 1_000
 
 export interface PipelinesOptions {
   port: PipelinePort
   clock: Clock
   rng: RandomSource
-  /** Takes what `node.events()` tells. Must not throw. */
+  /** Emits a node event. Must not throw. */
   events: (event: PipelineEvent) => void
   record?: DriverOptions['record']
 }
 
-/** `node.pipeline` and `node.pipelines`. */
 export class Pipelines {
   readonly #options: PipelinesOptions
-  /** Undefined while the mesh is being told of it. */
+  /** The value is undefined while the pipeline is being announced. */
   readonly #local = new Map<string, Pipeline | undefined>()
   readonly #drivers = new Set<PipelineDriver>()
 
@@ -43,9 +44,13 @@ export class Pipelines {
     checkPipelineId(id)
     const { signal, timeout, ...plan } = parsePipelineOptions(given)
     if (this.#local.has(id)) {
-      throw new MeshError('ERR_ALREADY_REGISTERED', `this node coordinates a pipeline '${id}' already`, {
-        details: { id }
-      })
+      throw new MeshError(
+        'ERR_ALREADY_REGISTERED',
+        `This node already coordinates pipeline '${id}'. Close it first, or choose another id.`,
+        {
+          details: { id }
+        }
+      )
     }
     this.#local.set(id, undefined)
     const { port, clock, rng, record } = this.#options
@@ -80,7 +85,10 @@ export class Pipelines {
     }
   }
 
-  /** Never fails: who coordinates it is found with each call. Throws `ERR_CONFIG` for what is no id. */
+  /**
+   * Returns a handle without checking that the pipeline exists: a remote coordinator is looked up for each call. Throws
+   * `ERR_CONFIG` for an invalid id.
+   */
   get(id: string): PipelineFeed {
     checkPipelineId(id)
     const local = this.#local.get(id)
@@ -94,7 +102,6 @@ export class Pipelines {
     await Promise.all([...this.#drivers].map((driver) => driver.drain(error)))
   }
 
-  /** Closes all of them. */
   async close(options?: CloseOptions): Promise<void> {
     await Promise.all([...this.#local.values()].map((pipeline) => pipeline?.close(options)))
   }

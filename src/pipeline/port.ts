@@ -1,3 +1,5 @@
+/** The interface between pipelines and the node: stage calls, hosting and events. */
+
 import type { Message, RoutingMetadata, TraceContext } from '../../protocols/envelope/message.ts'
 import type { Cancellable } from '../base/cancellation.ts'
 import type { LostItem, StageFailure } from '../delivery/sender/lost-item.ts'
@@ -7,19 +9,18 @@ export interface StageCall {
   /** The message's type. */
   type: string
   routing: RoutingMetadata
-  /** What it goes on with. Left out: the call begins a trace. */
+  /** The parent trace. If omitted, the call starts a new one. */
   trace?: TraceContext | undefined
-  /** Of this item at this stage, from 1 on. Default 1. */
+  /** The item's attempt at this stage, starting at 1. Default 1. */
   attempt?: number | undefined
   signal?: Cancellable | undefined
-  /** ms. */
+  /** In ms. */
   timeout?: number | undefined
 }
 
-/** What the hidden agent of a pipeline answers with; the signal is aborted when nobody waits any more. */
+/** A handler of a pipeline's internal agent. The signal aborts when the caller gives up. */
 export type PipelineHandler = (message: Message, ctx: { readonly signal: AbortSignal }) => Promise<unknown>
 
-/** All that pipelines need of the node. */
 export interface PipelinePort {
   /** Rejects with a `MeshError`; aborting `signal` aborts the handler. */
   request(agent: string, data: unknown, call: StageCall): Promise<Message>
@@ -31,7 +32,7 @@ export interface PipelinePort {
   ): Promise<{ close(): Promise<void> }>
 }
 
-/** What `node.events()` tells of pipelines. */
+/** The pipeline events of `node.events()`. */
 export type PipelineEvent =
   | ({ kind: 'pipeline-dead-letter' } & LostItem)
   | ({ kind: 'pipeline-skipped' } & StageFailure)

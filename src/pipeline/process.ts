@@ -1,3 +1,5 @@
+/** Implements `pipeline.process()`: feeds an iterable through a pipeline and yields the results. */
+
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
@@ -8,19 +10,22 @@ import type { WaitOptions } from './wait.ts'
 /** What `process` and `pipe` read from. */
 export type PipelineSource<T = unknown> = AsyncIterable<T> | Iterable<T>
 
-/** Throws `ERR_CONFIG`. */
+/** Throws `ERR_CONFIG` unless the source is iterable. */
 export function checkSource(source: unknown): void {
   const given: object = Object(source)
   if (Symbol.asyncIterator in given || Symbol.iterator in given) return
-  throw new MeshError('ERR_CONFIG', 'a pipeline reads what is iterable, asynchronously or not', {
-    details: { key: 'source' }
-  })
+  throw new MeshError(
+    'ERR_CONFIG',
+    "A pipeline's source must be an iterable or an async iterable. For a single item, use send().",
+    {
+      details: { key: 'source' }
+    }
+  )
 }
 
 /**
- * The results for the items of one source, in its order. Items are pulled while there is room, ahead of whoever reads
- * the results; the first is pulled when the first result is asked for. What ends the source with an error is thrown
- * after the results of what came before it; the caller's own bounds end it at once.
+ * Yields results in source order. Reading starts at the first `next()` and runs ahead while the pipeline has capacity.
+ * A source error is thrown after the results of earlier items. An abort or timeout takes effect immediately.
  */
 export async function* processSource<R>(
   driver: PipelineDriver,
@@ -29,12 +34,12 @@ export async function* processSource<R>(
   clock: Clock,
   trace: TraceContext | undefined
 ): AsyncGenerator<R, void, undefined> {
-  const aborted = () => new MeshError('ERR_ABORTED', 'the caller aborted', { cause: signal?.reason })
+  const aborted = () => new MeshError('ERR_ABORTED', 'process() was aborted.', { cause: signal?.reason })
   if (signal?.aborted) throw aborted()
   const run = new Run(driver, source, trace)
   const abort = () => run.fail(aborted())
   signal?.addEventListener('abort', abort, { once: true })
-  const late = () => run.fail(new MeshError('ERR_TIMEOUT', `the source was not processed within ${timeout} ms`))
+  const late = () => run.fail(new MeshError('ERR_TIMEOUT', `process() timed out after ${timeout} ms.`))
   const timer = timeout === undefined ? undefined : clock.after(timeout, late)
   try {
     for (;;) {
@@ -49,7 +54,7 @@ export async function* processSource<R>(
   }
 }
 
-/** What stands between a source and its reader. Holds at most what the pipeline holds. */
+/** The state of one `process()` call. Its buffered results count against the pipeline's capacity. */
 class Run implements ItemOwner {
   readonly trace: TraceContext | undefined
   readonly #driver: PipelineDriver
@@ -58,14 +63,14 @@ class Run implements ItemOwner {
   readonly #inFlight = new Set<number>()
   readonly #results: unknown[] = []
   #stopped: MeshError | undefined
-  /** Why its reader gave up: told before results that are there. */
+  /** The abort or timeout error. It takes precedence over buffered results. */
   #givenUp: MeshError | undefined
   /** It has no more items and needs no `return`. */
   #sourceEnded = false
   /** Nothing more will enter: the source ended, or `failure` came first. */
   #allEntered = false
   #failure: { cause: unknown } | undefined
-  /** The source owes an item: it would answer a `return` only after that. */
+  /** A `next()` on the source is pending, and would block a `return()`. */
   #pulling = false
   #wake: () => void = () => {}
 
@@ -96,14 +101,14 @@ class Run implements ItemOwner {
     }
   }
 
-  /** Ends it at once, whatever is in flight. */
+  /** Ends the run immediately. */
   fail(error: MeshError): void {
     this.#givenUp ??= error
     this.#over.abort()
     this.#wake()
   }
 
-  /** Gives up what is in flight and closes the source, unless that has ended by itself. */
+  /** Cancels the items in flight and closes the source if it has not ended. */
   async end(): Promise<void> {
     this.#over.abort()
     for (const sequence of this.#inFlight) this.#driver.withdraw(sequence)
@@ -158,7 +163,7 @@ class Run implements ItemOwner {
       }
     } catch (cause) {
       if (signal.aborted) return
-      // A source that threw has ended; a door that closed has not ended the source.
+      // A source that threw has ended. If the pipeline closed instead, the source still needs `return()`.
       if (this.#pulling) this.#sourceEnded = true
       this.#pulling = false
       this.#failure = { cause }

@@ -6,7 +6,7 @@ import type { PipelineDriver } from './driver.ts'
 import type { PipelineHandler } from './port.ts'
 import { type Outcome, submit } from './submission.ts'
 
-/** What the hidden agent of a pipeline answers to feeders on other hosts. */
+/** The handlers of a pipeline's internal agent, which serve `send` and `stats` calls from other nodes. */
 export function pipelineHandlers(
   driver: PipelineDriver,
   overflow: 'buffer' | 'reject'

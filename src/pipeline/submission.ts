@@ -1,3 +1,5 @@
+/** Submits a single item to a pipeline, applying the overflow policy. */
+
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
@@ -7,7 +9,7 @@ import type { ItemOwner, PipelineDriver } from './driver.ts'
 import type { WaitOptions } from './wait.ts'
 
 export interface ItemOptions extends WaitOptions {
-  /** What the items follow from, as for `agent.send`: each stage goes on with that trace. Default: the message being handled. */
+  /** The parent trace of every stage call, as for `agent.send`. Default: the trace of the message being handled. */
   trace?: MessageOptions['trace']
 }
 
@@ -15,7 +17,10 @@ export type Outcome =
   | { status: 'done'; sequence: number; result: unknown }
   | { status: 'lost'; sequence: number; reason: 'skipped' | 'dead-lettered' | 'stopped'; loss: Loss }
 
-/** An item as it is now, whatever its owner makes of it while it waits. What has no copy is its first stage's to refuse. */
+/**
+ * Copies an item, so that later mutation cannot affect it. An uncopyable value is passed on and fails at the first
+ * stage.
+ */
 export function itemOf(value: unknown): unknown {
   try {
     return cloneData(value)
@@ -25,9 +30,8 @@ export function itemOf(value: unknown): unknown {
 }
 
 /**
- * One item through the pipeline; resolves when it has left. Aborting the signal withdraws it.
- * Throws, with the item outside: `ERR_BACKPRESSURE` (full, overflow 'reject'), `ERR_QUEUE_FULL` (full, and as many wait
- * as it holds), `ERR_STOPPED`.
+ * Resolves with the item's outcome. Aborting the signal cancels it. Rejects without admitting the item with
+ * `ERR_BACKPRESSURE` (full under 'reject'), `ERR_QUEUE_FULL` (the wait queue is full too) or `ERR_STOPPED`.
  */
 export async function submit(
   driver: PipelineDriver,
@@ -40,10 +44,18 @@ export async function submit(
   if (!door.free && door.closed === undefined) {
     const details = { pipeline: id, highWatermark }
     if (overflow === 'reject') {
-      throw new MeshError('ERR_BACKPRESSURE', `pipeline '${id}' holds ${highWatermark} items`, { details })
+      throw new MeshError(
+        'ERR_BACKPRESSURE',
+        `Pipeline '${id}' is full with ${highWatermark} items. Retry later or raise highWatermark.`,
+        { details }
+      )
     }
     if (door.waiting >= highWatermark) {
-      throw new MeshError('ERR_QUEUE_FULL', `pipeline '${id}' is full and ${door.waiting} items wait`, { details })
+      throw new MeshError(
+        'ERR_QUEUE_FULL',
+        `Pipeline '${id}' is full and ${door.waiting} more items are waiting. Retry later or raise highWatermark.`,
+        { details }
+      )
     }
   }
   const own = itemOf(item)

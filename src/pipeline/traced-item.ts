@@ -1,7 +1,7 @@
 import type { ItemOwner } from '../pipeline/driver.ts'
 import type { Tracer } from '../telemetry/types.ts'
 
-/** An item of a pipeline on record, from when it enters until it has left: its stages follow from that. */
+/** Traces a pipeline item with a span from entry to exit. The stage calls are its children. */
 export function tracedItem(owner: ItemOwner, pipeline: string, tracer: Tracer): ItemOwner {
   if (!tracer.samples(owner.trace)) return owner
   const span = tracer.start({ role: 'internal', name: 'pipeline', destination: pipeline }, owner.trace)

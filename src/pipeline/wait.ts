@@ -1,3 +1,5 @@
+/** Applies a caller's signal and timeout to a pipeline operation. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock } from '../base/ports.ts'
 import { checkWait } from '../messaging/options.ts'
@@ -5,13 +7,13 @@ import { checkWait } from '../messaging/options.ts'
 /** Bounds the caller's wait. */
 export interface WaitOptions {
   signal?: AbortSignal | undefined
-  /** ms. */
+  /** In ms. */
   timeout?: number | undefined
 }
 
 /**
- * Runs `wait` under a signal that is aborted with `ERR_ABORTED` when the caller's is, or with `ERR_TIMEOUT` after
- * `timeout` ms, and rejects with that at once.
+ * Runs `wait` with a derived signal. Aborts it and rejects immediately with `ERR_ABORTED` if the caller aborts, or with
+ * `ERR_TIMEOUT` after `timeout` ms.
  */
 export async function withBoundedSignal<T>(
   clock: Clock,

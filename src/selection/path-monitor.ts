@@ -1,3 +1,5 @@
+/** Measures and selects transports for the active peers that are reachable over more than one. */
+
 import type { Lane } from '../../protocols/framing/constants.ts'
 import type { ConnectionTransport, Timer } from '../base/ports.ts'
 import type { StreamLink } from '../links/link.ts'
@@ -7,27 +9,24 @@ import type { Candidate, Selection } from './core/selector.ts'
 import { kindOf, PeerPaths, type PeerPathsComponents, QUIET, STREAMED, type Streamed } from './peer-paths.ts'
 
 export interface PathMonitorOptions extends Omit<PeerPathsComponents, 'lateAt' | 'decisions'> {
-  /** What this node dials by. */
+  /** The transports enabled on this node. */
   own: ReadonlySet<ConnectionTransport>
 }
 
-/** ms between two looks, while some peer has more than one path and while none has. */
-const LOOK = 250
-const SEARCH = 1_000
-/** ms by which a timer is late where the event loop was too busy to take an answer in time: it would pass for a lost packet. A guess. */
-const LATE = 50
+/** Poll intervals while some peer has several transports, and while none has. */
+const POLL_MS = 250
+const IDLE_POLL_MS = 1_000
+/** Timer lag above which probe results are discarded, because the delay would look like packet loss. */
+const MAX_LAG_MS = 50
 
-/**
- * Measures the transports to peers that this node talks to and that can be had by more than one, and says which to take.
- * Invariant: whoever asks costs one look-up, and nothing where there is nothing to choose.
- */
+/** A send costs one map lookup, and none if no peer offers a choice. */
 export class PathMonitor {
   readonly #options: PathMonitorOptions
   readonly #components: PeerPathsComponents
   readonly #decisions = new DecisionLog()
   readonly #peers = new Map<string, PeerPaths>()
   #timer: Timer | undefined
-  /** Monotonic ms when this process was last too busy to measure anything but itself. */
+  /** When the event loop last lagged too much for valid measurements, in monotonic ms. */
   #lateAt = Number.NEGATIVE_INFINITY
 
   constructor(options: PathMonitorOptions) {
@@ -41,21 +40,21 @@ export class PathMonitor {
     this.#peers.clear()
   }
 
-  /** What a message takes; undefined: what the host takes by itself. */
+  /** The transport for a lane, or undefined for the host's default. */
   transport(peer: string, lane: Lane): Streamed | undefined {
     if (this.#peers.size === 0) return undefined
     return this.#peers.get(peer)?.transport(kindOf(lane))
   }
 
-  /** Whether the matrix has it go by datagram, where those get through. */
+  /** Whether the selection matrix prefers datagrams for this traffic. */
   isRealTime(peer: string, traffic: Traffic): boolean {
     if (traffic.latency !== 'realtime') return false
     return scenarioOf(traffic, { distance: this.#options.distance(peer), lossy: false }).transports[0] === 'datagram'
   }
 
   /**
-   * Why what goes over a lane takes its transport; `at`: of a message that was sent then (wall-clock ms). Undefined where there was
-   * nothing to choose: the peer has one path, or was not talked to lately.
+   * Explains a lane's transport, optionally at the wall-clock time `at`. Returns undefined if there was no choice,
+   * because the peer has one transport or no recent traffic.
    */
   explain(peer: string, lane: Lane, at = Number.POSITIVE_INFINITY): Selection | undefined {
     const kind = kindOf(lane)
@@ -63,7 +62,7 @@ export class PathMonitor {
     return this.#peers.get(peer)?.explain(kind)
   }
 
-  /** What carries bytes between nodes, where there is nothing to choose, and why the one that is not taken is not. */
+  /** Explains for each stream transport why it was not a candidate. */
   lacking(peer: string): Candidate[] {
     const { host, own } = this.#options
     const offered = host.offers(peer)
@@ -71,7 +70,7 @@ export class PathMonitor {
       const reason = !own.has(transport)
         ? `switched off at this node (transports.${transport})`
         : offered.includes(transport)
-          ? 'not measured: the peer was not talked to lately'
+          ? 'not measured: no recent traffic to the peer'
           : 'the peer does not offer it'
       return { transport, cost: undefined, reason }
     })
@@ -79,17 +78,17 @@ export class PathMonitor {
 
   #arm(): void {
     const { clock } = this.#options
-    const pause = this.#peers.size > 0 ? LOOK : SEARCH
+    const pause = this.#peers.size > 0 ? POLL_MS : IDLE_POLL_MS
     const due = clock.monotonic() + pause
     this.#timer = clock.after(pause, () => {
       const now = clock.monotonic()
-      if (now - due > LATE) this.#lateAt = now
-      this.#look(now)
+      if (now - due > MAX_LAG_MS) this.#lateAt = now
+      this.#poll(now)
       this.#arm()
     })
   }
 
-  #look(now: number): void {
+  #poll(now: number): void {
     const active = this.#active(now)
     for (const peer of active.keys()) {
       if (!this.#peers.has(peer) && this.#offered(peer).length > 1) {
@@ -105,7 +104,7 @@ export class PathMonitor {
     }
   }
 
-  /** Links over which messages went lately. */
+  /** Outbound links with recent agent traffic, by peer. */
   #active(now: number): Map<string, StreamLink[]> {
     const links = [...this.#options.links.all()].filter(
       (link) => link.direction === 'outbound' && link.ofAgents && now - link.lastActive < QUIET

@@ -1,3 +1,5 @@
+/** Probes the transports to one peer and selects one for small messages and one for bulk traffic. */
+
 import type { Lane } from '../../protocols/framing/constants.ts'
 import { PROTOCOL } from '../../protocols/point-to-point/constants.ts'
 import type { Clock, Host } from '../base/ports.ts'
@@ -10,18 +12,18 @@ import { ProbeScheduler } from './core/probe-scheduler.ts'
 import { LARGE, type Path, scenarioOf, type Traffic } from './core/scenario.ts'
 import { type Selection, TransportSelector } from './core/selector.ts'
 
-/** What streams run over between two nodes. */
+/** The stream transports. */
 export type Streamed = 'tcp' | 'quic'
 export const STREAMED = ['tcp', 'quic'] as const
 
-/** All that goes over one lane takes one transport, so that it keeps its order. */
+/** Each lane uses a single transport, which preserves its order. */
 type Kind = 'small' | 'bulk'
 
-/** Messages of one kind go to a peer by another transport from now on. */
+/** One kind of traffic to a peer has switched transport. */
 export interface PathChange {
   kind: 'transport-changed'
   peer: string
-  /** Of those on the lanes for what is small, or on the one for what is large. */
+  /** `small` covers the control and normal lanes, and `bulk` the bulk lane. */
   traffic: Kind
   from: string
   to: string
@@ -33,9 +35,8 @@ export interface PeerPathsComponents {
   clock: Clock
   distance: (peer: string) => Distance
   changed: (change: PathChange) => void
-  /** Monotonic ms when this process was last too busy to measure anything but itself. */
+  /** When the event loop last lagged too much for valid measurements, in monotonic ms. */
   lateAt: () => number
-  /** Why earlier messages went as they did. */
   decisions: DecisionLog
 }
 
@@ -50,35 +51,34 @@ export function kindOf(lane: Lane): Kind {
   return lane === 'bulk' ? 'bulk' : 'small'
 }
 
-/** ms without traffic after which a peer's paths are not measured any more. */
+/** Measurement of a peer stops after this many ms without traffic. */
 export const QUIET = 30_000
-/** ms of a round trip above which another path may have something to offer; below it nobody would notice. A guess. */
-const WORTH = 2
-/** Bytes that show what a transport carries: half of them to find its pace, half to be measured. A guess: five round trips of a new connection. */
-const BURST = 2 ** 20
+/** Round-trip time above which other transports are probed. Below it, a gain would not be noticeable. */
+const PROBE_ABOVE_RTT_MS = 2
+/** Size of a bandwidth probe. The first half warms up the connection, and the second is timed. */
+const BURST_BYTES = 2 ** 20
 
-/** The paths to one peer: how good they are, and which is taken for what. */
 export class PeerPaths {
   readonly #peer: string
   readonly #components: PeerPathsComponents
   readonly #selector = new TransportSelector()
   readonly #probes = new ProbeScheduler()
-  /** Undefined: what the host takes by itself. */
+  /** Undefined means the host's default transport. */
   readonly #chosen: Partial<Record<Kind, Streamed | undefined>> = {}
-  /** Bytes that each link on the bulk lane had carried at the last look, and when that was. */
+  /** Each bulk link's byte count at the last poll. */
   readonly #loads = new Map<StreamLink, number>()
-  #lookedAt: number
-  /** Bytes that all links had carried when that last changed, and when. */
+  #polledAt: number
+  /** The byte count of all links, and when it last changed. */
   #carried = 0
   #usedAt: number
-  /** Padding is on its way: one burst at a time, however slow its transport. */
+  /** A bandwidth probe is in flight. Only one runs at a time. */
   #bursting = false
 
   /** `now`: monotonic ms. */
   constructor(peer: string, components: PeerPathsComponents, now: number) {
     this.#peer = peer
     this.#components = components
-    this.#lookedAt = now
+    this.#polledAt = now
     this.#usedAt = now
   }
 
@@ -86,18 +86,17 @@ export class PeerPaths {
     return this.#chosen[kind]
   }
 
-  /** Why it takes its transport. */
   explain(kind: Kind): Selection {
     return this.#selector.explain(TRAFFIC[kind], this.#path, this.#components.clock.monotonic())
   }
 
-  /** `links`: those with messages lately. `offered`: what both sides have. */
+  /** Runs one poll. `links` have recent traffic, and `offered` lists the transports that both sides support. */
   look(links: readonly StreamLink[], offered: readonly Streamed[], now: number): void {
     if (this.#isUsed(links, now)) this.#examine(links, offered, now)
-    this.#lookedAt = now
+    this.#polledAt = now
   }
 
-  /** Whether anything but probes went to the peer lately: those alone would go on for ever. */
+  /** Whether there was recent traffic other than probes, which would otherwise keep themselves going. */
   #isUsed(links: readonly StreamLink[], now: number): boolean {
     const carried = links.reduce((sum, link) => sum + link.carried, 0)
     if (carried !== this.#carried) this.#usedAt = now
@@ -111,20 +110,19 @@ export class PeerPaths {
       if (offered.includes(transport)) selector.offer(transport)
       else selector.withdraw(transport)
     }
-    this.#weigh(links, now)
+    this.#recordThroughput(links, now)
     const usual = this.#components.host.transportTo(this.#peer)
     const path = this.#path
-    // Peers that met while the preferred one failed for a moment would stay with the other.
+    // Also probe if the connection is not on the preferred transport, which may have failed only briefly.
     const preferred = scenarioOf(TRAFFIC.small, path).transports[0] === usual
-    const worth = !preferred || path.lossy || path.distance !== 'near' || (selector.roundTrip(usual) ?? 0) > WORTH
-    // Of what is taken nobody would notice else that it has become worse.
+    const worth =
+      !preferred || path.lossy || path.distance !== 'near' || (selector.roundTrip(usual) ?? 0) > PROBE_ABOVE_RTT_MS
+    // Always probe the transports in use, to notice when they degrade.
     const taken = [usual, this.#chosen.small, this.#chosen.bulk]
     for (const transport of offered) if (worth || taken.includes(transport)) this.#probe(transport, now)
-    if (!this.#bursting) void this.#burst(selector.unweighed(BURST, now) as Streamed | undefined)
+    if (!this.#bursting) void this.#burst(selector.unweighed(BURST_BYTES, now) as Streamed | undefined)
     for (const kind of KINDS) this.#choose(kind, now)
   }
-
-  // ---- measuring ---------------------------------------------------------------------------------------------------
 
   #probe(transport: Streamed, now: number): void {
     const { lateAt, clock } = this.#components
@@ -132,7 +130,7 @@ export class PeerPaths {
     const selector = this.#selector
     const due = probes.due(transport, now)
     if (due === 'lost') {
-      // The answer may wait for this process, which stood still itself: the next look tells.
+      // This process has just stalled, so the reply may be waiting unread. Decide at the next poll.
       if (lateAt() === now) return
       selector.failed(transport, now)
       probes.over(transport)
@@ -149,7 +147,10 @@ export class PeerPaths {
     }
   }
 
-  /** Finds out what a transport carries with bytes that nobody waits for: messages would have to, and streams cannot change over. */
+  /**
+   * Measures bandwidth with padding. Real messages would be delayed by a slow transport, and streams cannot switch
+   * back.
+   */
   async #burst(transport: Streamed | undefined): Promise<void> {
     if (transport === undefined) return
     const { clock } = this.#components
@@ -157,7 +158,7 @@ export class PeerPaths {
     try {
       const link = this.#link(transport, 'bulk')
       if (!link.attached) await link.echo()
-      this.#selector.weighed(transport, BURST / 2, await probeBandwidth(link, BURST / 2), clock.monotonic())
+      this.#selector.weighed(transport, BURST_BYTES / 2, await probeBandwidth(link, BURST_BYTES / 2), clock.monotonic())
     } catch {
       this.#selector.failed(transport, clock.monotonic())
     } finally {
@@ -171,26 +172,24 @@ export class PeerPaths {
     return links.to(this.#peer, PROTOCOL, lane, isUsual ? undefined : transport)
   }
 
-  /** What a link carried that was given more than it could take is what its transport can do. */
-  #weigh(links: readonly StreamLink[], now: number): void {
+  /** Records the throughput of saturated bulk links, which shows their transport's capacity. */
+  #recordThroughput(links: readonly StreamLink[], now: number): void {
     const loads = this.#loads
-    const lookedAt = this.#lookedAt
+    const polledAt = this.#polledAt
     const carried = new Map<string, number>()
     for (const link of links) {
       if (link.lane !== 'bulk') continue
       const before = loads.get(link) ?? 0
       loads.set(link, link.carried)
       const transport = link.transport ?? this.#components.host.transportTo(this.#peer)
-      if (link.crowdedAt < lookedAt || transport === undefined) continue
+      if (link.crowdedAt < polledAt || transport === undefined) continue
       carried.set(transport, (carried.get(transport) ?? 0) + link.carried - before)
     }
     for (const link of loads.keys()) if (link.closed) loads.delete(link)
     for (const [transport, bytes] of carried) {
-      this.#selector.carried(transport as Streamed, bytes, now - lookedAt, now)
+      this.#selector.carried(transport as Streamed, bytes, now - polledAt, now)
     }
   }
-
-  // ---- choosing ----------------------------------------------------------------------------------------------------
 
   #choose(kind: Kind, now: number): void {
     const { host, links, clock, decisions, changed } = this.#components
@@ -203,7 +202,8 @@ export class PeerPaths {
     if (next === before) return
     this.#chosen[kind] = next
     decisions.add(peer, kind, clock.now(), this.#selector.explain(TRAFFIC[kind], path, now))
-    // Over the links to come went probes only: had they stood since, what is sent next would overtake what is under way.
+    // Reset the new transport's links too. They were opened for probes, and reusing them would let new messages
+    // overtake those in flight.
     for (const transport of [next, before]) {
       links.moved(peer, { protocol: PROTOCOL, transport, lanes: LANES_OF[kind] })
     }
@@ -216,7 +216,7 @@ export class PeerPaths {
   }
 }
 
-/** Not what it takes to open the way. */
+/** Measures one round trip, excluding the time to open the link. */
 async function roundTrip(link: StreamLink): Promise<number> {
   if (!link.attached) await link.echo()
   return link.echo()

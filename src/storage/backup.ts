@@ -1,3 +1,5 @@
+/** Writes and restores backup archives of a data folder. */
+
 import { createHash, randomBytes } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'

@@ -1,16 +1,15 @@
+/** Encodes a batch of store changes. A batch never spans log records, so the record's checksum makes it atomic. */
+
 import type { Change } from '../base/core/change.ts'
 
-/**
- * Changes as one record: for each, length of the key u32, length of the value u32 with DELETED for none, key in UTF-8,
- * value. All of a batch is in one record, so that its checksum makes it whole or nothing.
- */
+/** Each change is: key length u32, value length u32 or DELETED, key in UTF-8, value. */
 const DELETED = 0xffff_ffff
 const LENGTHS = 8
 
-/** Grows with the largest batch. Nothing awaits while it is in use. */
+/** A shared buffer that grows to the largest batch. It is never held across an await. */
 let scratch = Buffer.allocUnsafeSlow(65_536)
 
-/** The batch in memory that the next call uses again; where each value begins goes to `offsets`, which has a place for each. */
+/** Returns a view that the next call overwrites. Writes each value's offset to `offsets`. */
 export function encodeBatch(changes: readonly Change[], offsets: number[]): Uint8Array {
   let bound = 0
   for (const { key, value } of changes) bound += LENGTHS + 3 * key.length + (value?.length ?? 0)
@@ -30,7 +29,7 @@ export function encodeBatch(changes: readonly Change[], offsets: number[]): Uint
   return scratch.subarray(0, at)
 }
 
-/** Returns its length in bytes. Most keys are short and ASCII: those cost no call. */
+/** Returns the key's length in bytes. Short ASCII keys, the common case, avoid a native call. */
 function writeKey(key: string, at: number): number {
   const { length } = key
   if (length > SHORT_KEY) return scratch.write(key, at)
@@ -42,10 +41,10 @@ function writeKey(key: string, at: number): number {
   return length
 }
 
-/** Characters up to which a loop beats a call. A guess. */
+/** Up to this length, a loop is faster than `Buffer.write`. */
 const SHORT_KEY = 64
 
-/** Calls `visit` for each change; `size` is undefined where it deletes. */
+/** Calls `visit` for each change. `size` is undefined for a deletion. */
 export function eachChange(
   batch: Buffer,
   visit: (key: string, offset: number, size: number | undefined) => void

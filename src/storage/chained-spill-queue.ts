@@ -1,12 +1,14 @@
+/** A spill queue that also drains the queues left by earlier owners of the same name. */
+
 import type { Spilled, SpillHost, SpillQueue } from './spill-queue.ts'
 
-/** What whoever spills needs of its place on disk. */
+/** The queue operations that mailboxes and subscriptions use. */
 export type Spill<T> = Pick<SpillQueue<T>, 'length' | 'active' | 'push' | 'take' | 'abandon' | 'discard' | 'close'>
 
-/** Opens what somebody has left. */
+/** Opens an abandoned queue. */
 type Open = <T>(host: SpillHost<T>) => SpillQueue<T>
 
-/** A queue on disk with all that others of its name have left, which is handed out first: it waits for longer. */
+/** Inherited items are older, so they are delivered first. */
 export class ChainedSpillQueue<T> implements Spill<T> {
   readonly #own: SpillQueue<T>
   readonly #host: SpillHost<T>
@@ -17,7 +19,7 @@ export class ChainedSpillQueue<T> implements Spill<T> {
     this.#host = host
   }
 
-  /** `drained` is called with what was opened, once nothing of it is left. */
+  /** Adopts an abandoned queue. Calls `drained` once it is empty. */
   inherit(open: Open, drained: (queue: Pick<SpillQueue<T>, 'close'>) => void): void {
     const end = (): void => {
       if (this.#left.delete(queue)) drained(queue)

@@ -1,21 +1,22 @@
+/** A group commit: log records that share one write, one fdatasync and one promise. */
+
 import { HEADER_BYTES, sealRecord } from './record.ts'
 import type { Cost } from './reserve.ts'
 
-/** A guess: a group of some hundred messages needs no second allocation. */
+/** Enough for a few hundred small messages. */
 const INITIAL_BYTES = 65_536
-/** A buffer that a rare large group has made larger is not kept. A guess. */
+/** A buffer that has grown beyond this is released after the commit. */
 const KEPT_BYTES = 4_194_304
 
-/** Records that reach the disk in one write and one fdatasync, and whoever waits for it. */
 export class CommitGroup {
   /** Index of the first record. */
   first = 0
-  /** Index of the last record; below `first` while there is none. */
+  /** Index of the last record, or -1 if the group is empty. */
   last = -1
   readonly cost: Cost = { intake: 0, normal: 0 }
   #buffer = Buffer.allocUnsafeSlow(INITIAL_BYTES)
   #used = 0
-  /** Where the last record begins, which has no header yet; -1 where all have theirs. */
+  /** Offset of the last record while its header is unwritten, otherwise -1. */
   #unsealed = -1
   #behind = 0
   #ended: PromiseWithResolvers<void> | undefined
@@ -24,7 +25,7 @@ export class CommitGroup {
     return this.#used === 0
   }
 
-  /** Whether somebody waits for it. */
+  /** Whether a caller is waiting for the commit. */
   get awaited(): boolean {
     return this.#ended !== undefined
   }
@@ -38,7 +39,7 @@ export class CommitGroup {
     return this.#used
   }
 
-  /** Returns where in the group the record begins. */
+  /** Returns the record's offset in the group. */
   add(index: number, behind: number, payload: Uint8Array): number {
     this.#seal()
     const at = this.#used
@@ -52,12 +53,12 @@ export class CommitGroup {
   }
 
   /**
-   * Makes the last record longer: all of it is there or nothing. Returns where this begins in its payload; -1 where there is
-   * none, or that would have above `most` bytes.
+   * Appends to the last record, which stays atomic. Returns the offset in its payload, or -1 if there is no open record
+   * or it would exceed `maxBytes` bytes.
    */
-  extend(payload: Uint8Array, most: number): number {
+  extend(payload: Uint8Array, maxBytes: number): number {
     const length = this.#used - this.#unsealed - HEADER_BYTES
-    if (this.#unsealed < 0 || length + payload.length > most) return -1
+    if (this.#unsealed < 0 || length + payload.length > maxBytes) return -1
     this.#put(payload)
     return length
   }
@@ -74,17 +75,17 @@ export class CommitGroup {
     this.#unsealed = -1
   }
 
-  /** Settles when the group does: one promise for all who wait. */
+  /** Settles when the commit succeeds or fails. */
   get ended(): Promise<void> {
     if (this.#ended === undefined) {
       this.#ended = Promise.withResolvers()
-      // Who appended without waiting is told of a failure by the next who waits.
+      // A failure must not become an unhandled rejection if no caller awaits it.
       this.#ended.promise.catch(() => {})
     }
     return this.#ended.promise
   }
 
-  /** Tells how it went and is empty again. */
+  /** Settles the promise and resets the group for reuse. */
   end(error?: Error): void {
     const ended = this.#ended
     this.#ended = undefined

@@ -1,3 +1,5 @@
+/** Reclaims the store's log space by copying the oldest segment's live values to the end and deleting the segment. */
+
 import type { Change } from '../base/core/change.ts'
 import { eachChange } from './batch.ts'
 import type { KeyDir } from './key-dir.ts'
@@ -8,14 +10,14 @@ import { scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import type { SegmentLog } from './segment-log.ts'
 
-/** Bytes of what is copied into one record: to read one of its values is to read it all. A guess. */
+/** Target size of a copied record. Reading one value reads its whole record. */
 const COPY_BYTES = 4_096
-/** Keys that are copied at once, out of so many in all: found in 0.1 ms. Guesses. */
+/** A segment with few live keys is copied by key instead of scanned, if the index is small enough to search quickly. */
 const FEW_KEYS = 64
-const MAX_LOOKED_THROUGH = 8_192
-/** And their share of a segment, at most. A guess: what a scan reads at a time of one as large as by default. */
+const MAX_SEARCHED_KEYS = 8_192
+/** Those keys may occupy at most 1/16 of a segment, which by default is one scan chunk. */
 const FEW_SHARE = 16
-/** Segments that restarts leave half empty, beside those that the store needs. A guess. */
+/** Small segments that restarts may leave behind before they trigger compaction. */
 const SPARE_SEGMENTS = 16
 /** A growing backlog begins a new segment after this share of its size, but not before so many bytes. */
 const BACKLOG_SHARE = 1 / 8
@@ -26,7 +28,7 @@ const MIN_GARBAGE_SHARE = 1 / 8
 /** The share of the reserve that one segment's copy may take. The rest is for deliveries meanwhile. */
 const RESERVE_SHARE = 0.6
 
-/** What compaction asks of the store. */
+/** What compaction needs from the store. */
 export interface Compacted {
   readonly log: SegmentLog
   readonly directory: KeyDir
@@ -35,17 +37,15 @@ export interface Compacted {
   rollOver(): Promise<void>
   /** Called after a segment was deleted. */
   freed(): Promise<void>
-  /** Whether a newer value of the key is on its way to disk. */
+  /** Whether a newer value of the key is being written. */
   isPending(key: string): boolean
-  /** Writes values again as they are: nobody's write. */
+  /** Rewrites values without changing their versions. */
   copy(changes: readonly Change[]): void
 }
 
 /**
- * Keeps the log in proportion to what it holds: values of the oldest segment that are still somebody's are written again
- * at the end, and the segment goes. It is always the oldest that goes, so a deletion never outlives what it deletes: by
- * the time its segment is the oldest, nothing is left that could bring the key back. A crash at any moment leaves the
- * value in the old segment, or in both.
+ * Always compacts the oldest segment. Its deletion records can be dropped safely, because no older value remains that
+ * could reappear. After a crash, each value is in the old segment, in the new one, or in both.
  */
 export class Compaction {
   readonly #store: Compacted
@@ -64,7 +64,7 @@ export class Compaction {
     return this.#running !== undefined
   }
 
-  /** Begins in the background where it is due. What fails is tried again when the next write has succeeded. */
+  /** Starts a background run if one is due. A failed run is retried after the next successful write. */
   consider(): void {
     if (this.#running !== undefined || this.#stopped) return
     const { reserve, log } = this.#store
@@ -96,7 +96,7 @@ export class Compaction {
     await this.#running
   }
 
-  /** Due when more than half is outdated, two segments' worth of it at least, or when nothing of the oldest is needed. */
+  /** Normally due if the oldest segment has no live key, or if garbage exceeds the live data by two segments. */
   #isDue(): boolean {
     const { log, directory } = this.#store
     const { segments, segmentBytes } = log
@@ -139,12 +139,12 @@ export class Compaction {
   }
 
   /**
-   * Of a segment that has outlived nearly all it held: the few that are left are asked for by name, since to look through
-   * it all costs more than to write it did. Returns false where there are more, or one cannot be read: nothing was done.
+   * Copies a nearly empty segment by key, which is much cheaper than a scan. Returns false without copying if it has
+   * too much live data or a value is unreadable.
    */
   async #copyFew(oldest: Segment): Promise<boolean> {
     const { log, directory } = this.#store
-    if (directory.keysIn(oldest) > FEW_KEYS || directory.size > MAX_LOOKED_THROUGH) return false
+    if (directory.keysIn(oldest) > FEW_KEYS || directory.size > MAX_SEARCHED_KEYS) return false
     const keys = directory.in(oldest)
     const places = keys.map((key) => directory.find(key)!)
     if (places.reduce((sum, { size }) => sum + size, 0) > log.segmentBytes / FEW_SHARE) return false
@@ -164,7 +164,10 @@ export class Compaction {
     return true
   }
 
-  /** A chunk at a time, so that it takes a bounded share of each group. Keys in what is damaged stay where they are. */
+  /**
+   * Copies one chunk at a time, so that it takes a bounded share of each group commit. Keys in damaged ranges are not
+   * moved.
+   */
   async #copy(oldest: Segment): Promise<void> {
     const { log, directory } = this.#store
     const gaps: { offset: number; bytes: number }[] = []
@@ -183,7 +186,7 @@ export class Compaction {
         bytes = 0
       }
       if (changes.length > 0) this.#store.copy(changes)
-      // Also the newer values are on disk then for which keys were passed over.
+      // This also syncs the newer values for which keys were skipped.
       await log.sync()
       if (this.#stopped) return
     }

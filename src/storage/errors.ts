@@ -1,7 +1,9 @@
+/** Constructors for storage errors. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { Disk } from '../base/ports.ts'
 
-/** `ERR_STORAGE` with the operating system's own code as `details.reason`; an error of the mesh passes as it is. */
+/** Wraps a system error in `ERR_STORAGE`, with its code as `details.reason`. A `MeshError` is returned unchanged. */
 export function storageError(what: string, cause: unknown): MeshError {
   if (cause instanceof MeshError) return cause
   const { code, path } = cause as NodeJS.ErrnoException

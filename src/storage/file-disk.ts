@@ -1,19 +1,21 @@
+/** Implements the `Disk` port on the real file system. */
+
 import { close, constants, type Dirent, fdatasync, fstatSync, ftruncate, open, read, write } from 'node:fs'
 import { open as openHandle, readdir, rename, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile } from '../base/ports.ts'
 import { makeFolder } from '../system/folder.ts'
 
-/** Reading and writing, made where it is not there. Not 'a+': appending ignores where to write. */
+/** Not 'a+', because append mode ignores the write position. */
 const FLAGS = constants.O_RDWR | constants.O_CREAT
 
 /**
- * Each write is on disk when it returns. Linux alone: macOS's flag stops at the drive's own memory, which `fdatasync` as
- * libuv calls it does not, and Windows has none.
+ * Flags that make each write durable. Linux only: on macOS, O_DSYNC stops at the drive's cache, unlike libuv's
+ * `fdatasync`, and Windows has no such flag.
  */
-const THROUGH = process.platform === 'linux' ? constants.O_RDWR | constants.O_DSYNC : undefined
+const SYNC_FLAGS = process.platform === 'linux' ? constants.O_RDWR | constants.O_DSYNC : undefined
 
-/** A folder of the operating system's, made when the first file is opened in it. */
+/** A folder, created when its first file is opened. */
 export class FileDisk implements Disk {
   readonly path: string
 
@@ -62,7 +64,7 @@ export class FileDisk implements Disk {
   }
 
   async #make(): Promise<void> {
-    // Each folder made is a name in the one above it.
+    // A new folder is durable only once its parent is synced.
     for (const made of await makeFolder(this.path)) await syncFolder(dirname(made))
   }
 }
@@ -76,10 +78,10 @@ async function syncFolder(path: string): Promise<void> {
   }
 }
 
-/** By callbacks: a FileHandle's promises cost several microseconds a call, which every group of records would pay. */
+/** Uses the callback API, because `FileHandle` would add several microseconds to every group commit. */
 class OpenFile implements DiskFile {
   readonly #fd: number
-  /** The same file for writing through, from the first time on; undefined where the system has no such thing. */
+  /** A second descriptor with O_DSYNC, opened on first use. Resolves to undefined if that is unsupported. */
   #through: Promise<number | undefined> | undefined
   #size: number
 
@@ -96,9 +98,9 @@ class OpenFile implements DiskFile {
     return this.#write(this.#fd, bytes, at)
   }
 
-  /** One errand of the thread pool where `write` and `sync` are two: a third of the time of a small group (measured). */
+  /** Writes and syncs in one thread-pool job instead of two, which matters for small groups. */
   async writeThrough(bytes: Uint8Array, at: number): Promise<void> {
-    this.#through ??= again(this.#fd)
+    this.#through ??= reopenSynced(this.#fd)
     const through = await this.#through
     await this.#write(through ?? this.#fd, bytes, at)
     if (through === undefined) await this.sync()
@@ -106,7 +108,7 @@ class OpenFile implements DiskFile {
 
   async #write(fd: number, bytes: Uint8Array, at: number): Promise<void> {
     for (let done = 0; done < bytes.length; ) {
-      // Fewer than asked for are written where the disk is about to be full.
+      // A nearly full disk can cause a short write.
       done += await call<number>((then) => write(fd, bytes, done, bytes.length - done, at + done, then))
       this.#size = Math.max(this.#size, at + done)
     }
@@ -132,11 +134,11 @@ class OpenFile implements DiskFile {
     return call((then) => fdatasync(this.#fd, then))
   }
 
-  /** Last of all calls: the number that stands for the file may soon be another's. */
+  /** Must be the last call, because the descriptor may be reused. */
   async close(): Promise<void> {
     const through = await this.#through
-    if (through !== undefined) await closeNumber(through)
-    await closeNumber(this.#fd)
+    if (through !== undefined) await closeDescriptor(through)
+    await closeDescriptor(this.#fd)
   }
 }
 
@@ -144,12 +146,12 @@ function openAs(path: string, flags: number): Promise<number> {
   return call<number>((done) => open(path, flags, 0o600, done))
 }
 
-/** By its number, because its name may have changed since. */
-async function again(fd: number): Promise<number | undefined> {
-  return THROUGH === undefined ? undefined : openAs(`/proc/self/fd/${fd}`, THROUGH).catch(() => undefined)
+/** Reopens by descriptor, because the file may have been renamed. */
+async function reopenSynced(fd: number): Promise<number | undefined> {
+  return SYNC_FLAGS === undefined ? undefined : openAs(`/proc/self/fd/${fd}`, SYNC_FLAGS).catch(() => undefined)
 }
 
-function closeNumber(fd: number): Promise<void> {
+function closeDescriptor(fd: number): Promise<void> {
   return call((then) => close(fd, then))
 }
 

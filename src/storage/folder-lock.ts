@@ -1,3 +1,5 @@
+/** An exclusive lock on a data folder, because two processes appending to one log would corrupt it. */
+
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join, relative, resolve } from 'node:path'
@@ -9,9 +11,9 @@ import { checkSocketPath } from '../system/control/path.ts'
 export const RESTORE_STAGING = 'restore.partial'
 
 /**
- * Makes a data folder this process's alone until it is released: two processes that append to one log would destroy it.
- * The claim is a socket, because the operating system lets go of it however the process ends: what a killed one left is
- * taken over. Rejects with `ERR_CONFIG` (`dataDir`) where a live process has it.
+ * Locks a data folder until the result is disposed. The lock is a listening socket, so the operating system releases it
+ * however the process ends, and a stale socket file is taken over. Rejects with `ERR_CONFIG` naming `dataDir` if a
+ * running process holds it.
  *
  * @example
  * await using claimed = await claimFolder('./data')
@@ -23,7 +25,7 @@ export async function lockFolder(dataDir: string): Promise<AsyncDisposable> {
   }
   const absolute = join(resolve(dataDir), 'claim.sock')
   const fromHere = relative('', absolute)
-  // The path of a socket has about 100 bytes: the shorter way of saying it.
+  // Socket paths are limited to about 100 bytes, so use the shorter form.
   const path = checkSocketPath(fromHere.length < absolute.length ? fromHere : absolute, dataDir)
   const server = createServer((socket) => socket.destroy())
   await claim(server, path)

@@ -1,3 +1,5 @@
+/** Verifies and repairs the files of a data folder. */
+
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Disk } from '../base/ports.ts'
 import { salvageKeys } from './batch.ts'

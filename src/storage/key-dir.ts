@@ -1,10 +1,14 @@
+/**
+ * The store's in-memory index from key to value location: Bitcask's keydir (Sheehy and Smith, "Bitcask: A
+ * Log-Structured Hash Table for Fast Key/Value Data", 2010).
+ */
+
 import type { Segment } from './segment.ts'
 
-const INITIAL = 1_024
-/** After so many new keys the map that holds no more of them is made anew: one insertion more for each at most. A guess. */
-const RENEWED = 4_096
+const INITIAL_ROWS = 1_024
+/** A smaller map is rebuilt after this many insertions, which costs at most one extra insertion per key. */
+const REBUILD_AFTER = 4_096
 
-/** Where a value stands. */
 export interface ValueLocation {
   readonly segment: Segment
   /** Where its record begins in the segment. */
@@ -17,38 +21,34 @@ export interface ValueLocation {
   readonly size: number
 }
 
-/** A segment, and how many keys have their value in it. */
-interface Holding {
+/** A segment with the number of live keys in it. */
+interface SegmentUsage {
   readonly segment: Segment
   keys: number
   /** Their share of `KeyDir.bytes`. */
   bytes: number
 }
 
-/**
- * Which keys there are and where their values stand (Sheehy & Smith, "Bitcask: A Log-Structured Hash Table for Fast
- * Key/Value Data", 2010: the keydir). A million keys must not be a million objects: what is known of a key stands in
- * columns, in the row that a map gives its name.
- */
+/** Locations are stored in typed-array columns, and a map gives each key's row. This avoids one object per key. */
 export class KeyDir {
   #rows = new Map<string, number>()
-  /** Keys that came since it was made anew. */
-  #came = 0
+  /** Insertions since the last rebuild. */
+  #inserted = 0
   readonly #free: number[] = []
   #used = 0
-  #segment = new Uint32Array(INITIAL)
-  #record = new Uint32Array(INITIAL)
-  #length = new Uint32Array(INITIAL)
-  #offset = new Uint32Array(INITIAL)
-  #size = new Uint32Array(INITIAL)
-  #version = new Float64Array(INITIAL)
-  /** By number, those that hold a value, and how many keys have theirs there. */
-  readonly #segments = new Map<number, Holding>()
-  /** The one that a key was entered in last. */
-  #entered: Holding | undefined
+  #segment = new Uint32Array(INITIAL_ROWS)
+  #record = new Uint32Array(INITIAL_ROWS)
+  #length = new Uint32Array(INITIAL_ROWS)
+  #offset = new Uint32Array(INITIAL_ROWS)
+  #size = new Uint32Array(INITIAL_ROWS)
+  #version = new Float64Array(INITIAL_ROWS)
+  /** The segments that have live values, by number. */
+  readonly #segments = new Map<number, SegmentUsage>()
+  /** The most recently written segment. */
+  #entered: SegmentUsage | undefined
   #bytes = 0
 
-  /** Bytes of all keys' records: what the store would take without anything outdated. */
+  /** The estimated size of the live data, including record headers. */
   get bytes(): number {
     return this.#bytes
   }
@@ -67,19 +67,19 @@ export class KeyDir {
     return this.#segments.get(segment.number)?.bytes ?? 0
   }
 
-  /** Keys, of whatever segment. */
+  /** The total number of keys. */
   get size(): number {
     return this.#rows.size
   }
 
-  /** The keys that have their value in a segment. Looks at all keys. */
+  /** The live keys in a segment. Scans the whole index. */
   in(segment: Segment): string[] {
     const found: string[] = []
     for (const [key, row] of this.#rows) if (this.#segment[row] === segment.number) found.push(key)
     return found
   }
 
-  /** 0 where there is no such key. */
+  /** 0 if the key does not exist. */
   version(key: string): number {
     const row = this.#rows.get(key)
     return row === undefined ? 0 : this.#version[row]!
@@ -98,7 +98,7 @@ export class KeyDir {
     }
   }
 
-  /** Whether that is where the key's value stands now. */
+  /** Whether the key's current value is at this location. */
   isAt(key: string, segment: Segment, record: number, offset: number): boolean {
     const row = this.#rows.get(key)
     return (
@@ -122,7 +122,7 @@ export class KeyDir {
     if (row === undefined) {
       row = this.#free.pop() ?? this.#used++
       if (row >= this.#version.length) this.#grow()
-      if (++this.#came >= RENEWED) this.#renew()
+      if (++this.#inserted >= REBUILD_AFTER) this.#renew()
       this.#rows.set(key, row)
       this.#enter(segment, weight(key, size))
     } else {
@@ -146,17 +146,17 @@ export class KeyDir {
   }
 
   /**
-   * A map in which keys come and go keeps, once it is old, what was ever in it (`IdTable` says why): here the key of
-   * every message. A large one stays, since to copy it takes as long as many messages do.
+   * Rebuilds the map. A long-lived V8 map with high churn keeps deleted keys alive (see `IdTable`), here one per
+   * message. A large map is left alone, because copying it would stall the event loop.
    */
   #renew(): void {
-    this.#came = 0
-    if (this.#rows.size < RENEWED) this.#rows = new Map(this.#rows)
+    this.#inserted = 0
+    if (this.#rows.size < REBUILD_AFTER) this.#rows = new Map(this.#rows)
   }
 
   #enter(segment: Segment, bytes: number): void {
     const { number } = segment
-    // Nearly always the one that grows.
+    // This is nearly always the active segment.
     let known = this.#entered?.segment === segment ? this.#entered : this.#segments.get(number)
     if (known === undefined || known.keys === 0) this.#segments.set(number, (known = { segment, keys: 0, bytes: 0 }))
     known.keys++

@@ -3,7 +3,7 @@ import { unpooled } from '../base/unpooled.ts'
 import { closedError } from './errors.ts'
 import type { Store } from './types.ts'
 
-/** The store of a node without a data folder: it forgets with the process. */
+/** Creates the in-memory store of a node that has no data folder. */
 export function createMemoryStore(): Store {
   return new MemoryStore()
 }

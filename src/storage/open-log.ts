@@ -28,9 +28,8 @@ export async function openLog(disk: Disk, options: LogOptions = {}): Promise<Seg
 }
 
 /**
- * Every life of a log writes to files of its own, the first of which also says, by being there, that the folder can be
- * written. What stands behind the last witness may be in the kernel's memory alone, even if it can be read: it is
- * written again before it counts.
+ * Recovers the log and starts a new segment, which also proves that the folder is writable. Records after the last
+ * known sync may exist only in the page cache, so they are rewritten before they are used.
  */
 async function begin(disk: Disk, options: LogOptions, found: readonly Segment[]): Promise<SegmentLog> {
   const { report = () => {}, visit = () => {}, onDamage = refuseDamage(disk) } = options

@@ -1,20 +1,22 @@
+/** Reads store values from log segments and verifies their checksums. */
+
 import { corruptError } from './errors.ts'
 import type { ValueLocation } from './key-dir.ts'
 import { HEADER_BYTES, isIntact } from './record.ts'
 
-/** Values that stand no further apart are read at once, with what is between them. A guess: a read costs 20 µs. */
-const GAP = 16_384
-/** Bytes read at once. */
-const RUN = 1_048_576
+/** Values at most this far apart are fetched in one read. */
+const MAX_GAP_BYTES = 16_384
+/** Maximum size of a combined read. */
+const MAX_READ_BYTES = 1_048_576
 
-/** The value at a place. `ERR_STORAGE`; `ERR_CORRUPT` where the record around it is not what was written. */
+/** Rejects with `ERR_STORAGE`, or with `ERR_CORRUPT` if the record fails its checksum. */
 export async function readValue(place: ValueLocation): Promise<Uint8Array> {
   const bytes = await place.segment.read(place.record, HEADER_BYTES + place.length)
   assertIntact(bytes, 0, place)
   return valueIn(bytes, 0, place)
 }
 
-/** The values at some places, in their order, in as few reads as that takes. */
+/** Returns the values in the given order, combining nearby reads. */
 export async function readValues(places: readonly ValueLocation[]): Promise<Uint8Array[]> {
   const order = places.map((place, i) => ({ place, i }))
   order.sort((a, b) => a.place.segment.number - b.place.segment.number || a.place.record - b.place.record)
@@ -28,7 +30,11 @@ export async function readValues(places: readonly ValueLocation[]): Promise<Uint
       for (; to < order.length; to++) {
         const { place } = order[to]!
         const last = place.record + HEADER_BYTES + place.length
-        if (to > from && (place.segment !== segment || place.record > end + GAP || last > begin + RUN)) break
+        if (
+          to > from &&
+          (place.segment !== segment || place.record > end + MAX_GAP_BYTES || last > begin + MAX_READ_BYTES)
+        )
+          break
         end = Math.max(end, last)
       }
       const bytes = await segment.read(begin, end - begin)
@@ -36,7 +42,7 @@ export async function readValues(places: readonly ValueLocation[]): Promise<Uint
       for (; from < to; from++) {
         const { place, i } = order[from]!
         const at = place.record - begin
-        // Many values stand in one record: it is looked through once.
+        // Verify each record once, even if it holds many values.
         if (place.record !== intact) assertIntact(bytes, at, place)
         intact = place.record
         values[i] = valueIn(bytes, at, place)
@@ -54,7 +60,7 @@ function assertIntact(bytes: Buffer, at: number, { segment, record, length }: Va
   }
 }
 
-/** A copy, so that whoever keeps a value keeps no more than that. */
+/** Returns a copy, so that the value does not retain the whole read buffer. */
 function valueIn(bytes: Buffer, at: number, { offset, size }: ValueLocation): Uint8Array {
   const begin = at + HEADER_BYTES + offset
   return new Uint8Array(bytes.subarray(begin, begin + size))

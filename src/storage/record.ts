@@ -1,16 +1,16 @@
 import { crc32 } from 'node:zlib'
 
 /**
- * What stands in a segment file: its header, then records. All numbers are little-endian.
+ * The segment file format: a header, then records. All numbers are little-endian.
  *
- * segment: magic u32, checksum u32, format u32, zero u32, index of the first record f64
- * record:  magic u32, checksum u32, length u32, behind u32, index f64, payload
+ * - segment: magic u32, checksum u32, format u32, zero u32, index of the first record f64
+ * - record: magic u32, checksum u32, length u32, behind u32, index f64, payload
  *
- * A checksum is the CRC-32 of whatever follows it. The magic lets a scan find the next record behind damage.
+ * Each checksum is the CRC-32 of the fields after it. The magic lets a scan find the next record after damage.
  *
- * `behind` counts the records, this one included, that were not known to be on disk when this one was written, so that
- * `index - behind` is a witness: all up to there had been synced. A hole below a witness is damage to what was promised;
- * a hole above every witness is where a crash tore what nobody had been promised.
+ * `behind` counts the records, including this one, that were unsynced when it was appended. `index - behind` is called
+ * the witness: all records up to it had been synced. A hole at or below a witness is damage to acknowledged data. A
+ * hole above every witness may be a write torn by a crash.
  */
 export const FORMAT = 1
 export const HEADER_BYTES = 24
@@ -18,7 +18,7 @@ export const HEADER_BYTES = 24
 const RECORD_MAGIC = 0xb7e3_9c5a
 const SEGMENT_MAGIC = 0xb7e3_9c53
 
-/** The magic as it stands in a file: what a scan looks for. */
+/** The record magic as bytes, for searching. */
 export const RECORD_MARK = Buffer.alloc(4)
 RECORD_MARK.writeUInt32LE(RECORD_MAGIC)
 
@@ -31,14 +31,14 @@ export function segmentHeader(first: number): Buffer {
   return header
 }
 
-/** Undefined where it is no intact header of a segment. */
+/** Returns undefined if the header is damaged. */
 export function readSegmentHeader(bytes: Buffer): { format: number; first: number } | undefined {
   if (bytes.length < HEADER_BYTES || bytes.readUInt32LE(0) !== SEGMENT_MAGIC) return undefined
   if (crc32(bytes.subarray(8, HEADER_BYTES)) !== bytes.readUInt32LE(4)) return undefined
   return { format: bytes.readUInt32LE(8), first: bytes.readDoubleLE(16) }
 }
 
-/** Writes the header of a record whose payload, up to `end`, stands behind it already. */
+/** Writes a record's header in front of its payload, which ends at `end`. */
 export function sealRecord(target: Buffer, at: number, index: number, behind: number, end: number): void {
   target.writeUInt32LE(RECORD_MAGIC, at)
   target.writeUInt32LE(end - at - HEADER_BYTES, at + 8)
@@ -47,12 +47,12 @@ export function sealRecord(target: Buffer, at: number, index: number, behind: nu
   target.writeUInt32LE(crc32(target.subarray(at + 8, end)), at + 4)
 }
 
-/** Length of the payload that the header at `at` announces; undefined where no record begins. */
+/** The payload length in the header at `at`, or undefined if the magic is missing. */
 export function announcedLength(bytes: Buffer, at: number): number | undefined {
   return bytes.readUInt32LE(at) === RECORD_MAGIC ? bytes.readUInt32LE(at + 8) : undefined
 }
 
-/** Whether the record at `at`, all of which is in `bytes`, is what was written. */
+/** Verifies the checksum of the record at `at`, which must be entirely within `bytes`. */
 export function isIntact(bytes: Buffer, at: number, length: number): boolean {
   return crc32(bytes.subarray(at + 8, at + HEADER_BYTES + length)) === bytes.readUInt32LE(at + 4)
 }

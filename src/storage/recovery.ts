@@ -1,27 +1,28 @@
+/** Crash recovery for the log: replays synced records and distinguishes a torn tail from damage. */
+
 import { HEADER_BYTES } from './record.ts'
 import { type Found, type Gap, scan } from './scan.ts'
 import type { Segment } from './segment.ts'
 import { classifyTail } from './torn-write.ts'
 
-/** A record that is known to have been synced, and where it is. */
+/** Receives each record that is known to be synced. */
 export type RecordVisitor = (record: Found, segment: Segment) => void
 
 /** Called for each damaged range of synced records. Recovery skips the range unless the handler rejects. */
 export type DamageHandler = (segment: Segment, gap: Gap) => Promise<void>
 
-/** What stands behind the last witness: intact, in order, perhaps promised, perhaps not on disk for good. */
 export interface Recovered {
   /** Index of the last record that is known to have been synced. */
   readonly synced: number
-  /** The records right behind it, contiguous. */
+  /** The contiguous intact records after it. They may have been acknowledged, but may not be durable yet. */
   readonly tail: readonly Found[]
   /** Discarded bytes behind the tail that are probably, but not certainly, an interrupted write. */
   readonly doubtful: Gap | undefined
 }
 
 /**
- * Reads the segments of a log and tells `visit` of every record that was promised, in order. What a crash tore off at
- * the end is left out silently; what is damaged before it goes to `onDamage`. Nothing is written.
+ * Passes every synced record to `visit` in order. Skips a torn tail silently, and reports earlier damage to `onDamage`.
+ * Writes nothing.
  */
 export async function recover(
   segments: readonly Segment[],
@@ -31,7 +32,7 @@ export async function recover(
   for (const segment of segments) if (segment.first === 0) await restoreHeader(segment, onDamage)
   const recovery = new Recovery(visit, onDamage)
   for (const [i, segment] of segments.entries()) {
-    // Without a header and without a record it is no segment.
+    // Skip a file that has neither a header nor a record.
     if (segment.first > 0) await recovery.read(segment, segments.slice(i + 1))
   }
   return recovery.end()
@@ -40,13 +41,13 @@ export async function recover(
 class Recovery {
   readonly #visit: RecordVisitor
   readonly #onDamage: DamageHandler
-  /** Every record up to this index had been synced, says the best witness so far. */
+  /** The highest witness so far: all records up to this index were synced. */
   #synced = 0
   /** Index of the last intact record. */
   #last = 0
-  /** Intact records behind `#synced`, in order. */
+  /** Intact records after `#synced`, in order. */
   #held: { readonly record: Found; readonly segment: Segment }[] = []
-  /** Damage behind `#synced`, with the index that was due there. */
+  /** Unreadable ranges after `#synced`, each with the record index expected there. */
   #gaps: { readonly gap: Gap; readonly segment: Segment; readonly due: number }[] = []
 
   constructor(visit: RecordVisitor, onDamage: DamageHandler) {
@@ -54,7 +55,7 @@ class Recovery {
     this.#onDamage = onDamage
   }
 
-  /** One segment after the other. From the index on with which one of the `later` begins it counts for nothing. */
+  /** Reads the next segment. Ignores its records from the index at which a later segment begins. */
   async read(segment: Segment, later: readonly Segment[]): Promise<void> {
     const fence = later.find(({ first }) => first > 0)?.first ?? Number.POSITIVE_INFINITY
     await this.#witness(segment.first - 1)
@@ -73,7 +74,7 @@ class Recovery {
     }
     if (Math.max(this.#last + 1, segment.first) >= fence) return
     for (const gap of gaps) this.#miss(segment, gap)
-    // Cut off between two records it looks whole: its successor knows that there was more.
+    // A file truncated between two records looks intact, but the next segment's first index reveals the loss.
     const [next] = later
     if (gaps.length === 0 && next !== undefined && next.first > 0)
       this.#miss(segment, { offset: segment.end, bytes: 0 })
@@ -107,7 +108,7 @@ class Recovery {
     this.#gaps.push({ gap, segment, due: Math.max(this.#last + 1, segment.first) })
   }
 
-  /** All up to `index` had been synced: what was held back below it is told, gaps below it are damage. */
+  /** Advances the synced index. Visits the held records up to it, and reports the gaps up to it as damage. */
   async #witness(index: number): Promise<void> {
     if (index <= this.#synced) return
     this.#synced = index
@@ -123,7 +124,7 @@ class Recovery {
   }
 }
 
-/** A damaged header said where the segment begins; its first record says so as well. */
+/** Recovers a damaged header's first index from the segment's first record. */
 async function restoreHeader(segment: Segment, onDamage: DamageHandler): Promise<void> {
   await onDamage(segment, { offset: 0, bytes: Math.min(HEADER_BYTES, segment.end) })
   for await (const [record] of scan(segment.file, HEADER_BYTES, () => {})) {

@@ -1,3 +1,5 @@
+/** Reserves disk space so that a node can still start and drain its backlog on a full disk. */
+
 import { createHash } from 'node:crypto'
 import type { Disk, DiskFile } from '../base/ports.ts'
 

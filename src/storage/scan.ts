@@ -1,10 +1,12 @@
+/** Scans a segment file for intact records, skipping damaged ranges. */
+
 import type { DiskFile } from '../base/ports.ts'
 import { announcedLength, HEADER_BYTES, indexAt, isIntact, RECORD_MARK, witnessAt } from './record.ts'
 
-/** Bytes read at a time; a longer record is read whole. A guess: the cost of a read no longer shows. */
-const CHUNK = 1_048_576
+/** Large enough to amortise a read. A longer record is read whole. */
+const CHUNK_BYTES = 1_048_576
 
-/** A record as a scan meets it. The payload is a view of what was read and belongs to whoever is handed it. */
+/** An intact record. `payload` is a view of the read buffer, which is not reused. */
 export interface Found {
   readonly index: number
   readonly witness: number
@@ -13,17 +15,16 @@ export interface Found {
   readonly payload: Buffer
 }
 
-/** Bytes between two intact records, or behind the last, that are none. */
+/** A range of bytes that contains no intact record. */
 export interface Gap {
   readonly offset: number
   readonly bytes: number
 }
 
 /**
- * Walks over the records of a file from `from` on, in chunks, and over whatever is damaged between them: each chunk's
- * intact records as one list. Bytes that are no record are told of by `gap` once the next intact record, or the end of
- * the file, is found. What is found behind damage may be the payload of a damaged record that looks like a record: it
- * is none where its index is not higher than the one before, or higher than the damaged bytes can account for.
+ * Yields the intact records of each chunk, starting at offset `from`. Calls `gap` for a damaged range once its end is
+ * known. A damaged payload can contain bytes that look like a record, so a record is accepted only if its index
+ * increases by no more than the skipped bytes can explain.
  */
 export async function* scan(
   file: DiskFile,
@@ -32,10 +33,10 @@ export async function* scan(
   to: number = file.size
 ): AsyncGenerator<Found[]> {
   let last = 0
-  /** Where bytes began that are no record. */
+  /** Start of the current damaged range. */
   let lost: number | undefined
   for (let at = from; at < to; ) {
-    let bytes = asBuffer(await file.read(at, Math.min(CHUNK, to - at)))
+    let bytes = asBuffer(await file.read(at, Math.min(CHUNK_BYTES, to - at)))
     let wanted = lengthAt(bytes, 0)
     if (wanted !== undefined && wanted > bytes.length && at + wanted <= to) {
       bytes = asBuffer(await file.read(at, wanted))
@@ -45,7 +46,7 @@ export async function* scan(
     let used = 0
     const atEnd = at + bytes.length >= to
     while (used < bytes.length) {
-      // What this chunk cuts in two begins the next one.
+      // A record that crosses the end of the chunk starts the next chunk.
       if (used > 0 && bytes.length - used < HEADER_BYTES && !atEnd) break
       const length = lengthAt(bytes, used)
       const end = length === undefined ? undefined : used + length
@@ -64,7 +65,7 @@ export async function* scan(
       used = nextMark(bytes, used + 1, atEnd)
     }
     if (found.length > 0) yield found
-    // A chunk that is cut short of what the file was said to hold: it ends here.
+    // The file is shorter than its reported size.
     if (used === 0) break
     at += used
   }
@@ -84,7 +85,7 @@ function isNext(bytes: Buffer, at: number, end: number, last: number, missing: n
   return ahead > 0 && (last === 0 || ahead <= 1 + missing / HEADER_BYTES)
 }
 
-/** Where a record may begin next. A header cut in two by the chunk's end is looked at again with the next chunk. */
+/** Finds the next possible record start. A magic that crosses the end of the chunk is checked with the next chunk. */
 function nextMark(bytes: Buffer, from: number, atEnd: boolean): number {
   const mark = bytes.indexOf(RECORD_MARK, from)
   if (mark >= 0) return mark

@@ -1,3 +1,5 @@
+/** A segmented append-only log with group commit. */
+
 import type { Disk, DiskFile } from '../base/ports.ts'
 import { CommitGroup } from './commit-group.ts'
 import { damageEvent } from './damage.ts'
@@ -10,11 +12,10 @@ import { Segments } from './segments.ts'
 import type { StorageReport, WriteKind } from './types.ts'
 
 export interface LogOptions {
-  /** A segment that has so many bytes gets no more. Default 64 MiB, a guess: few files, each soon free again. */
+  /** The size at which a new segment begins. Default 64 MiB. */
   readonly segmentBytes?: number | undefined
   /**
-   * Whether `sync` waits for the disk. Default true. Without it records outlive the process, not the machine: for what
-   * may be lost, such as a queue that was spilled.
+   * Whether `sync` waits for the disk. Default true. If false, records survive a process crash but not a power loss.
    */
   readonly durable?: boolean | undefined
   readonly report?: StorageReport | undefined
@@ -24,28 +25,27 @@ export interface LogOptions {
   readonly reserve?: Reserve | undefined
   /** Runs before each group is written. A rejection fails the group. */
   readonly beforeWrite?: ((cost: Cost) => Promise<void> | undefined) | undefined
-  /** Told of each record that is there when the log is opened, in order. */
+  /** Receives each existing record in order when the log opens. */
   readonly visit?: RecordVisitor | undefined
-  /** Runs before those who wait for the records up to `last` go on; they stand in `segment` from `base` on. */
+  /** Called before waiters resume. The group that ends with record `last` starts at offset `base` of `segment`. */
   readonly onWritten?: ((segment: Segment, base: number, last: number) => void) | undefined
-  /** Runs before those who wait are refused: no record above `last` is or ever will be in the log. */
+  /** Called before waiters are rejected. All records above `last` have been discarded. */
   readonly onFailed?: ((last: number) => void) | undefined
 }
 
 const ignore = (): void => {}
 
 const SEGMENT_BYTES = 67_108_864
-/** Records that nobody waits for are written once there are so many bytes of them. A guess. */
+/** Records that no caller waits for are written once they reach this size. */
 const WRITE_BYTES = 262_144
 
 /**
- * Numbered records in files, the oldest of which can be dropped: an append-only log with group commit. One write and one
- * fdatasync are under way at a time; all that was appended meanwhile shares the next.
+ * Records have consecutive indexes, and the oldest segments can be dropped. One write and fdatasync is in flight at a
+ * time. All records appended meanwhile share the next one.
  *
- * After a write or fdatasync that failed nobody knows what the file holds, and a second fdatasync that succeeds says
- * nothing, because the kernel may have dropped the pages and marked them clean (Rebello et al., "Can Applications
- * Recover from fsync Failures?", USENIX ATC 2020). So such a file is never written again: its last synced record is the
- * last that counts, a new segment begins behind it, and whoever waited is refused.
+ * After a failed write or fdatasync, the file's content is unknown. A second fdatasync proves nothing, because the
+ * kernel may have marked the lost pages clean (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX
+ * ATC 2020). The log therefore ends the segment at its last synced record, starts a new one and rejects the waiters.
  *
  * @example
  * const log = await openLog(disk)
@@ -56,19 +56,19 @@ const WRITE_BYTES = 262_144
 export class SegmentLog {
   readonly #disk: Disk
   readonly #options: LogOptions
-  /** A segment that has so many bytes gets no more. */
+  /** The size at which a new segment begins. */
   readonly segmentBytes: number
   readonly #durable: boolean
   readonly #segments: Segments
-  /** Where records go; undefined after a failure, until a new one could be made. */
+  /** The active segment. Undefined after a failure, until a new one is created. */
   #current: Segment | undefined
   #last: number
   /** Every record up to here is on disk. */
   #written: number
-  /** Takes what is appended. */
+  /** The group that accepts appends. */
   #open = new CommitGroup()
-  /** On its way to the disk, or empty. */
-  #underWay = new CommitGroup()
+  /** The group being written. Empty if there is none. */
+  #inFlight = new CommitGroup()
   #running: Promise<void> | undefined
   #closed = false
   /** The next write begins a new segment. */
@@ -87,33 +87,33 @@ export class SegmentLog {
     this.#written = last
   }
 
-  /** Index of the oldest record that is kept; above `last` where there is none. */
+  /** Index of the oldest retained record. It exceeds `last` if the log is empty. */
   get first(): number {
     return this.segments[0]!.first
   }
 
-  /** Index of the newest record, 0 before the first; those on their way to disk count. */
+  /** Index of the newest record, including unsynced ones. 0 before the first append. */
   get last(): number {
     return this.#last
   }
 
-  /** Of all segments. */
+  /** The total size of all segments. */
   get bytes(): number {
     return this.#segments.bytes
   }
 
-  /** Oldest first. The last is the one that grows. */
+  /** Oldest first. The last is the active segment. */
   get segments(): readonly Segment[] {
     return this.#segments.all
   }
 
-  /** Takes a copy of the record and returns its index. Whether it reaches the disk is told by `sync`. */
+  /** Copies a record into the log and returns its index. Call `sync` to make it durable. */
   append(record: Uint8Array): number {
     this.place(record)
     return this.#last
   }
 
-  /** Like `append`; returns where the record begins in its group, which `onWritten` places. */
+  /** Like `append`, but returns the record's offset in its group. `onWritten` reports the group's position. */
   place(record: Uint8Array): number {
     if (this.#closed) throw closedError()
     const index = ++this.#last
@@ -122,9 +122,9 @@ export class SegmentLog {
     return at
   }
 
-  /** Puts it behind the payload of the newest record, or returns -1: see `CommitGroup.extend`. */
-  extend(payload: Uint8Array, most: number): number {
-    const at = this.#open.extend(payload, most)
+  /** Appends to the newest record if it is still open and fits. Returns the offset in its payload, or -1. */
+  extend(payload: Uint8Array, maxBytes: number): number {
+    const at = this.#open.extend(payload, maxBytes)
     if (at >= 0 && this.#due) this.#run()
     return at
   }
@@ -141,8 +141,8 @@ export class SegmentLog {
   }
 
   /**
-   * Resolves once every record appended so far is on disk. `ERR_STORAGE` where one did not get there: then none from it
-   * on is in the log, and their indices are used again.
+   * Resolves once all records appended so far are on disk. Rejects with `ERR_STORAGE` if a write fails. All unsynced
+   * records are then discarded, and their indexes are reused.
    */
   sync(): Promise<void> {
     if (this.#closed) return Promise.reject(closedError())
@@ -151,7 +151,7 @@ export class SegmentLog {
       this.#run()
       return ended
     }
-    return this.#underWay.isEmpty ? Promise.resolve() : this.#underWay.ended
+    return this.#inFlight.isEmpty ? Promise.resolve() : this.#inFlight.ended
   }
 
   /**
@@ -184,7 +184,7 @@ export class SegmentLog {
                 strict
               )
             due = index + 1
-            // A copy, so that whoever keeps a record keeps no more than that.
+            // Yield a copy, so that the record does not retain the whole read buffer.
             yield [index, new Uint8Array(payload)]
           }
         }
@@ -202,12 +202,12 @@ export class SegmentLog {
     if (strict && !segment.repaired.has(lost.offset)) throw corruptError(segment.path, lost.offset)
   }
 
-  /** Lets go of the segments whose every record is older than `index`. */
+  /** Deletes the segments that contain only records before `index`. */
   async dropBefore(index: number): Promise<void> {
     while (this.segments.length > 1 && this.segments[1]!.first <= index) await this.dropOldest()
   }
 
-  /** Lets go of the oldest segment, unless it is the one that grows. One at a time. */
+  /** Deletes the oldest segment unless it is active. Calls must not overlap. */
   dropOldest(): Promise<void> {
     return this.#segments.dropOldest()
   }
@@ -230,12 +230,12 @@ export class SegmentLog {
     await this.#segments.close()
   }
 
-  /** What ends in good order shows where: a segment that is empty says that all before it is on disk. */
+  /** Marks a clean shutdown with an empty segment, which proves that all earlier records were synced. */
   async #markEnd(): Promise<void> {
     if (this.#durable && this.#current?.isEmpty === false) await this.#begin(this.#written + 1).catch(ignore)
   }
 
-  /** Somebody waits for what was appended, or there is enough of it. */
+  /** True if a caller waits for the open group or it is large enough to write. */
   get #due(): boolean {
     return this.#open.awaited || this.#open.size >= WRITE_BYTES
   }
@@ -245,12 +245,12 @@ export class SegmentLog {
   }
 
   async #writeAll(): Promise<void> {
-    // What the same turn appends comes along.
+    // Let synchronous appends join the group.
     await undefined
     while (this.#due) {
       const group = this.#open
-      this.#open = this.#underWay
-      this.#underWay = group
+      this.#open = this.#inFlight
+      this.#inFlight = group
       try {
         await this.#write(group)
         this.#written = group.last
@@ -295,9 +295,9 @@ export class SegmentLog {
   }
 
   /**
-   * Nothing that waits is in the log. Before anybody is told, it is cut off, which a full disk still does, and a new
-   * segment says so, which also a disk that has lost its pages does. Where neither can be done, what was refused may be
-   * there after a crash, as long as no later write succeeds.
+   * Discards all unsynced records before rejecting their waiters. Truncation works on a full disk, and a new segment
+   * fences them off even if the kernel has lost pages. If both fail, rejected records can reappear after a crash, until
+   * a later write succeeds.
    */
   async #giveUp(cause: unknown): Promise<void> {
     if (this.#current !== undefined) {
@@ -306,8 +306,8 @@ export class SegmentLog {
     }
     this.#last = this.#written
     this.#options.onFailed?.(this.#written)
-    const error = storageError('what was written did not reach the disk', cause)
-    this.#underWay.end(error)
+    const error = storageError('cannot write to the data folder', cause)
+    this.#inFlight.end(error)
     this.#open.end(error)
   }
 }

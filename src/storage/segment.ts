@@ -1,3 +1,5 @@
+/** One file of a log, and the functions that create and open such files. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../base/ports.ts'
 import { pathOf, storageError } from './errors.ts'
@@ -5,10 +7,10 @@ import { FORMAT, HEADER_BYTES, readSegmentHeader, segmentHeader } from './record
 
 const NAME = /^(\d{12})\.log$/
 const NEW = '.new'
-/** Bytes between two marks: as many are read in vain at most. A guess: 16 bytes of memory for each. */
+/** Spacing of the sparse index, which bounds the extra bytes read when seeking to a record. */
 const MARK_BYTES = 131_072
 
-/** One file of a log. Its number says where it stands among the others and is never used again. */
+/** Segment numbers give the order of the files and are never reused. */
 export class Segment {
   readonly number: number
   readonly name: string
@@ -17,9 +19,9 @@ export class Segment {
   /** Offsets of the damaged ranges that a repair has given up. */
   readonly repaired = new Set<number>()
   /**
-   * Index of its first record. All before it had been synced when the segment got its name: what an older segment holds
-   * from this index on was never promised, and counts for nothing. 0 where the header is damaged
-   * and no record was found yet.
+   * Index of its first record. All earlier records were synced before this segment was created. Records from this index
+   * on in older segments were never acknowledged and are ignored. 0 if the header is damaged and no record has been
+   * found.
    */
   first: number
   readonly file: DiskFile
@@ -54,7 +56,7 @@ export class Segment {
     }
   }
 
-  /** Whoever reads holds it, so that a segment that is retired meanwhile is read to the end. Returns the way to let go. */
+  /** Keeps the file open for a reader even if the segment is retired. Returns the release function. */
   hold(): () => void {
     this.#readers++
     return () => {
@@ -63,18 +65,18 @@ export class Segment {
     }
   }
 
-  /** Nobody begins to read it any more: its file is closed once the last reader is done. */
+  /** Closes the file once the last reader has finished. No new read may start. */
   retire(): Promise<void> {
     this.#retired = true
     return this.#closeIfDone()
   }
 
-  /** Remembers where a record begins, so that whoever reads from its index on need not begin at the beginning. */
+  /** Adds a record to the sparse index if it is far enough from the previous entry. */
   mark(index: number, offset: number): void {
     if (offset - (this.#marks.at(-1)?.offset ?? 0) >= MARK_BYTES) this.#marks.push({ index, offset })
   }
 
-  /** A record's beginning, none of whose predecessors has the index or a higher one. */
+  /** An offset from which a scan will find the record `index`. */
   before(index: number): number {
     return this.#marks.findLast((mark) => mark.index <= index)?.offset ?? HEADER_BYTES
   }
@@ -97,14 +99,14 @@ export async function createSegment(disk: Disk, number: number, first: number): 
     await disk.sync()
   } catch (error) {
     await file.close().catch(() => {})
-    // A disk that is full must not fill up with what could not be finished.
+    // Do not leave temporary files on a full disk.
     await disk.remove(name + NEW).catch(() => {})
     throw error
   }
   return new Segment(disk, number, first, file, HEADER_BYTES)
 }
 
-/** Opens what is there, in its order, into `segments`. */
+/** Opens the existing segments in order and appends them to `segments`. */
 export async function openSegments(disk: Disk, segments: Segment[]): Promise<void> {
   const names = await disk.list()
   for (const name of names.sort()) {

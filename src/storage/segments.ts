@@ -1,13 +1,13 @@
 import type { Disk } from '../base/ports.ts'
 import { createSegment, isSegmentName, type Segment } from './segment.ts'
 
-/** The files of a log, oldest first. Invariants: there is always one, and only the last grows. */
+/** The list of a log's segments, oldest first. It is never empty, and only the last segment grows. */
 export class Segments {
   readonly #disk: Disk
   readonly #all: Segment[]
   /** Bytes of all but the last. */
   #sealedBytes: number
-  /** Of the newest file, also of one that could not be made. */
+  /** The highest segment number used, including failed creations. */
   #number: number
   /** A crash could bring back an empty segment that was removed, here or when the log was opened. */
   #unsyncedRemoval = true
@@ -27,12 +27,12 @@ export class Segments {
     return this.#sealedBytes + this.#all.at(-1)!.end
   }
 
-  /** The segment behind one, which may be gone by now; the oldest without one. */
+  /** The successor of a segment, which may already be deleted. Returns the oldest segment for undefined. */
   after(segment: Segment | undefined): Segment | undefined {
     return this.#all.find(({ number }) => number > (segment?.number ?? 0))
   }
 
-  /** Begins the next with the record of index `first`. */
+  /** Starts a new segment at record index `first`. */
   async add(first: number): Promise<Segment> {
     const segment = await createSegment(this.#disk, ++this.#number, first)
     const former = this.#all.at(-1)!
@@ -42,7 +42,7 @@ export class Segments {
     return segment
   }
 
-  /** Nothing stands in it, and its successor begins at the same index. */
+  /** Removes an empty segment. Its successor begins at the same index. */
   async #discard(segment: Segment): Promise<void> {
     this.#all.splice(this.#all.indexOf(segment), 1)
     this.#sealedBytes -= segment.end
@@ -51,13 +51,13 @@ export class Segments {
     this.#unsyncedRemoval = true
   }
 
-  /** Lets go of the oldest, unless it is the one that grows. One at a time. */
+  /** Deletes the oldest segment unless it is active. Calls must not overlap. */
   async dropOldest(): Promise<void> {
     const oldest = this.#all[0]!
     if (this.#all.length < 2) return
     await this.#removeStrays(oldest)
     await this.#disk.remove(oldest.name).catch(unlessGone)
-    // Each on its own: an old segment must not come back without the newer ones that outdate it.
+    // Sync each removal, so that a crash cannot restore an old segment without the newer ones that supersede it.
     await this.#disk.sync()
     this.#all.shift()
     this.#sealedBytes -= oldest.end
@@ -79,7 +79,7 @@ export class Segments {
   }
 }
 
-/** A removal that failed only in its sync is tried again. */
+/** Ignores ENOENT, which occurs when a removal is retried after its sync failed. */
 function unlessGone(error: NodeJS.ErrnoException): void {
   if (error.code !== 'ENOENT') throw error
 }

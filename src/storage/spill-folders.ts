@@ -1,3 +1,5 @@
+/** Assigns a folder to each spill queue, and reassigns abandoned folders. */
+
 import { createHash } from 'node:crypto'
 import type { Clock, Disk, Timer } from '../base/ports.ts'
 import { ChainedSpillQueue } from './chained-spill-queue.ts'
@@ -8,39 +10,38 @@ import type { StorageReport } from './types.ts'
 type Closable = Pick<ChainedSpillQueue<unknown>, 'close' | 'discard'>
 type AnyHeir = Closable & Pick<ChainedSpillQueue<unknown>, 'inherit'>
 
-/** ms that owners of a name have to come for what they left, before it goes to those that are there. A guess: a node's agents start within. */
-const PATIENCE = 10_000
+/** Time for owners to reopen their folders, as after a restart, before another owner of the name inherits them. */
+const REASSIGN_DELAY_MS = 10_000
 
 /**
- * Where the queues of a node spill to: one folder for each, named by its owner, so that whoever has the name next, in this life of
- * the node or a later one, finds what was left. Of several owners of one name the first has the first folder again, and so on; what is
- * in a folder that nobody has then goes to one of them.
+ * Folders are named after their owner, so the next owner of a name finds the remaining items, even after a restart.
+ * Owners that share a name get numbered folders in opening order. One of them inherits any folder left unclaimed.
  */
 export class SpillFolders {
   readonly #disk: Disk
-  readonly #most: number
+  readonly #maxBytes: number
   readonly #report: StorageReport
   readonly #clock: Clock
   readonly #reserve: Reserve | undefined
   /** By folder. */
   readonly #open = new Map<string, Closable>()
-  /** Folders that their last owner is letting go of. */
+  /** Folders that their previous owner is still closing. */
   readonly #closing = new Map<string, Promise<void>>()
-  /** Of each name, who can take what others have left. */
+  /** The open queues of each name, which can inherit folders. */
   readonly #heirs = new Map<string, Set<AnyHeir>>()
-  /** Names whose folders are looked through soon. */
+  /** Pending scans for abandoned folders, by name. */
   readonly #timers = new Map<string, Timer>()
 
-  /** `most`: bytes that wait in one folder at most. */
-  constructor(disk: Disk, most: number, report: StorageReport, clock: Clock, reserve?: Reserve) {
+  /** `maxBytes` is the limit on queued bytes per folder. */
+  constructor(disk: Disk, maxBytes: number, report: StorageReport, clock: Clock, reserve?: Reserve) {
     this.#reserve = reserve
     this.#disk = disk
-    this.#most = most
+    this.#maxBytes = maxBytes
     this.#report = report
     this.#clock = clock
   }
 
-  /** `owner`: texts that name the queue. */
+  /** `owner` holds the parts of the queue's name. */
   open<T>(owner: readonly string[], host: SpillHost<T>): ChainedSpillQueue<T> {
     const name = createHash('sha256').update(JSON.stringify(owner)).digest('hex').slice(0, 32)
     let place = 0
@@ -51,14 +52,14 @@ export class SpillFolders {
     const heirs = this.#heirs.get(name)
     if (heirs === undefined) this.#heirs.set(name, new Set([heir]))
     else heirs.add(heir)
-    this.#lookSoon(name)
+    this.#scheduleReassign(name)
     return heir
   }
 
   #queue<T>(folder: string, host: SpillHost<T>): SpillQueue<T> {
     return new SpillQueue<T>(
       this.#disk.folder(folder),
-      this.#most,
+      this.#maxBytes,
       this.#report,
       host,
       this.#closing.get(folder),
@@ -66,7 +67,7 @@ export class SpillFolders {
     )
   }
 
-  /** Whoever opens the folder next has it once it is let go of. `discard`: with nothing left in it. */
+  /** Closes a queue and frees its folders for the next owner. `discard` drops the remaining items. */
   close(queue: Closable, discard = false): void {
     const folders = [...this.#open].filter(([, one]) => one === queue).map(([folder]) => folder)
     if (folders.length === 0) return
@@ -74,7 +75,7 @@ export class SpillFolders {
     for (const folder of folders) this.#release(folder, closing)
     for (const [name, heirs] of this.#heirs) {
       if (!heirs.delete(queue as AnyHeir)) continue
-      if (heirs.size > 0) this.#lookSoon(name)
+      if (heirs.size > 0) this.#scheduleReassign(name)
       else this.#heirs.delete(name)
     }
   }
@@ -92,17 +93,19 @@ export class SpillFolders {
     await queue.close().catch(() => {})
   }
 
-  #lookSoon(name: string): void {
+  #scheduleReassign(name: string): void {
     this.#timers.get(name)?.cancel()
     const look = (): void => {
       this.#timers.delete(name)
-      this.#bequeath(name).catch(() => {})
+      this.#reassign(name).catch(() => {})
     }
-    this.#timers.set(name, this.#clock.after(PATIENCE, look))
+    this.#timers.set(name, this.#clock.after(REASSIGN_DELAY_MS, look))
   }
 
-  /** Folders were made in their order, so there is none behind the first that is not there. */
-  async #bequeath(name: string): Promise<void> {
+  /**
+   * Reassigns a name's abandoned folders. They are numbered consecutively, so the scan stops at the first missing one.
+   */
+  async #reassign(name: string): Promise<void> {
     for (let place = 0; ; place++) {
       const folder = `${name}-${place}`
       if (this.#open.has(folder)) continue
@@ -122,7 +125,7 @@ export class SpillFolders {
     }
   }
 
-  /** Resolves once every folder is let go of. */
+  /** Closes all queues and waits for them. */
   async closed(): Promise<void> {
     for (const queue of new Set(this.#open.values())) this.close(queue)
     for (const timer of this.#timers.values()) timer.cancel()

@@ -1,3 +1,5 @@
+/** A FIFO queue on disk for messages that overflow a mailbox or subscription. */
+
 import type { MeshError } from '../../protocols/errors.ts'
 import type { Disk } from '../base/ports.ts'
 import { openLog } from './open-log.ts'
@@ -5,56 +7,55 @@ import { isDiskFull, type Reserve } from './reserve.ts'
 import type { SegmentLog } from './segment-log.ts'
 import type { StorageReport } from './types.ts'
 
-/** How a record begins. */
+/** The first byte of each record. */
 const Mark = {
-  /** Nobody else has the item: a later life of the node hands it out. */
+  /** The only copy of an item. It is delivered after a restart. */
   own: 0,
-  /** Its sender has the item until it is acknowledged, and sends it again: worth nothing to a later life. */
+  /** The sender retries the item until it is acknowledged, so it is skipped after a restart. */
   guarded: 1,
-  /** No item: everything up to the index that follows was handed out. */
+  /** A checkpoint: all items up to the following index were delivered. */
   taken: 2
 } as const
 
 const TAKEN_BYTES = 9
-/** Bytes of a file: so much stays on disk at most when all of it was handed out. A guess. */
+/** Also bounds the disk space that a drained queue keeps. */
 const SEGMENT_BYTES = 8 * 2 ** 20
-/** Guarded items whose owners are kept in memory. A guess: about 16 MB of them. */
+/** Each guarded item keeps an object in memory, about 16 MB in total at this limit. */
 const MAX_GUARDED = 65_536
 
 export interface SpillHost<T> {
-  /** It is on disk: nothing in memory need hold its bytes. */
+  /** The item is on disk, so its bytes can be released. */
   stored(item: T): void
-  /** It is not, and never comes. */
+  /** The item will never be delivered from this queue. */
   failed(item: T, error: MeshError): void
-  /** These were nobody else's, and may not be handed out: that they were could not be written. */
+  /** These unguarded items were read but cannot be delivered, because the checkpoint could not be written. */
   lost(records: readonly Uint8Array[], error: MeshError): void
-  /** The folder was opened; `left` items wait there. */
+  /** The folder is open and contains `left` items from an earlier owner. */
   opened(left: number): void
-  /** The folder cannot be used any more; whatever of it was guarded has `failed`. */
+  /** The folder is no longer usable. All guarded items were reported to `failed`. */
   broken(error: MeshError): void
 }
 
 export interface Spilled<T> {
   readonly bytes: Uint8Array
-  /** Whoever pushed it, where it was guarded. */
+  /** The object passed to `push`, for guarded items only. */
   readonly item: T | undefined
 }
 
 /**
- * A queue on disk: what is pushed leaves memory once it is synced, and comes back in its order. What was `own` outlives the
- * process. Before items are handed out it is on disk that they were, so none of them ever is twice: whatever a crash takes
- * is one batch at most.
+ * An item leaves memory once it is synced. Unguarded items survive a restart. A checkpoint is synced before each batch
+ * is returned, so no item is delivered twice and a crash loses at most one batch.
  */
 export class SpillQueue<T> {
   readonly #host: SpillHost<T>
-  readonly #most: number
+  readonly #maxBytes: number
   readonly #guards = new Map<number, T>()
   #log: SegmentLog | undefined
   #opening: Promise<void> | undefined
   #broken: MeshError | undefined
   #closed = false
   #ended: Promise<void> | undefined
-  /** What was pushed before the folder was open. */
+  /** Items pushed before the folder was open. */
   #early: { bytes: Uint8Array; item: T; guarded: boolean }[] = []
   #pending: { index: number; item: T; bytes: number }[] = []
   #flushing = false
@@ -63,15 +64,15 @@ export class SpillQueue<T> {
   #paused = false
   #reader: AsyncGenerator<readonly [number, Uint8Array]> | undefined
   #taking: Promise<unknown> | undefined
-  /** Everything below was handed out, or is to be passed over. */
+  /** The index of the next record to read. */
   #next = 1
   #length = 0
   #bytes = 0
 
-  /** `most`: bytes that wait at most. `free`: the folder is another's until it resolves. */
+  /** `maxBytes` limits the queued bytes. `free` resolves when the previous owner has released the folder. */
   constructor(
     disk: Disk,
-    most: number,
+    maxBytes: number,
     report: StorageReport,
     host: SpillHost<T>,
     free?: Promise<void>,
@@ -79,23 +80,22 @@ export class SpillQueue<T> {
   ) {
     this.#reserve = reserve
     this.#host = host
-    this.#most = most
+    this.#maxBytes = maxBytes
     this.#opening = this.#open(disk, report, free)
   }
 
-  /** Items that wait. */
   get length(): number {
     return this.#length
   }
 
-  /** True where items wait or, since the folder is not open yet, may do so. */
+  /** True if the queue has items, or may have some because it is still opening. */
   get active(): boolean {
     return this.#length > 0 || this.#opening !== undefined
   }
 
-  /** Takes a copy of the bytes; false where no more fits. */
+  /** Queues a copy of the bytes. Returns false if the queue is full or unusable. */
   push(bytes: Uint8Array, item: T, guarded: boolean): boolean {
-    if (this.#closed || this.#broken !== undefined || this.#bytes + bytes.length > this.#most) return false
+    if (this.#closed || this.#broken !== undefined || this.#bytes + bytes.length > this.#maxBytes) return false
     if (this.#paused || (guarded && this.#guards.size >= MAX_GUARDED)) return false
     this.#length++
     this.#bytes += bytes.length
@@ -104,7 +104,7 @@ export class SpillQueue<T> {
     return true
   }
 
-  /** The next items: `count` at most, and no more once they have `bytes`. Called again only when it has settled. Never rejects. */
+  /** Takes up to `count` items, stopping once they reach `bytes`. Calls must not overlap. Never rejects. */
   take(count: number, bytes: number): Promise<Spilled<T>[]> {
     const taken = this.#take(count, bytes)
     this.#taking = taken
@@ -120,7 +120,7 @@ export class SpillQueue<T> {
     try {
       await this.#retryAlone(() => this.#read(log, taken, count, bytes))
       if (taken.length === 0) return taken
-      // Nobody is there any more to have it: what is nobody else's waits for whoever opens the folder next.
+      // The queue was closed during the read. Unguarded items stay on disk for the next owner.
       if (this.#closed) return taken.filter(({ item }) => item !== undefined)
       await this.#retryAlone(() => this.#markTaken(log))
       await log.dropBefore(this.#next)
@@ -128,7 +128,7 @@ export class SpillQueue<T> {
       if (this.#length === 0 || log.first > first) await this.#reserve?.refill()
       return taken
     } catch (error) {
-      this.#unread(taken, error as MeshError)
+      this.#fail(taken, error as MeshError)
       return taken.filter(({ item }) => item !== undefined)
     }
   }
@@ -191,10 +191,10 @@ export class SpillQueue<T> {
   }
 
   /**
-   * The disk does not read, or does not write any more. Nothing else is handed out in this life: what is nobody else's is
-   * left for the next one, but for what was read and may not be handed out now.
+   * Stops the queue after a disk failure. Unguarded items stay on disk for the next start, and those already read are
+   * reported as lost.
    */
-  #unread(taken: readonly Spilled<T>[], error: MeshError): void {
+  #fail(taken: readonly Spilled<T>[], error: MeshError): void {
     this.#broken = error
     this.#length = this.#bytes = 0
     const own = taken.filter(({ item }) => item === undefined).map(({ bytes }) => bytes)
@@ -203,14 +203,14 @@ export class SpillQueue<T> {
     this.#host.broken(error)
   }
 
-  /** Guarded items, which nobody will hand out: for whoever closes the queue. */
+  /** Removes and returns the guarded items, so that the closing owner can settle them. */
   abandon(): T[] {
     const guarded = [...this.#guards.values(), ...this.#early.filter((one) => one.guarded).map(({ item }) => item)]
     this.#guards.clear()
     return guarded
   }
 
-  /** Lets go of whatever waits: nobody will read on. */
+  /** Drops all queued items. */
   async discard(): Promise<void> {
     await this.#opening
     const log = this.#log
@@ -221,7 +221,7 @@ export class SpillQueue<T> {
     this.#length = this.#bytes = 0
   }
 
-  /** Resolves once all that was pushed is on disk, and the folder let go of with what is left in it. */
+  /** Resolves once all pushed items are on disk and the folder is released. Remaining items stay in it. */
   close(): Promise<void> {
     this.#ended ??= this.#close()
     return this.#ended
@@ -230,7 +230,7 @@ export class SpillQueue<T> {
   async #close(): Promise<void> {
     this.#closed = true
     await this.#opening
-    // Who stopped reading in the middle of a file would keep it open.
+    // An unfinished reader would keep its segment open.
     await this.#taking
     await this.#closeReader()
     await this.#log?.close()
@@ -290,7 +290,7 @@ export class SpillQueue<T> {
         await log.sync()
         for (const { item } of pending) this.#host.stored(item)
       } catch (error) {
-        // None of them is in the log, nor what was appended while they were on their way.
+        // The failure also discarded the items appended during the write.
         for (const { index, item, bytes } of [...pending, ...this.#pending.splice(0)]) {
           this.#guards.delete(index)
           this.#length--

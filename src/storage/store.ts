@@ -1,3 +1,5 @@
+/** The durable key-value store: an append-only log with an in-memory index, after Bitcask. */
+
 import type { Change } from '../base/core/change.ts'
 import type { Disk } from '../base/ports.ts'
 import { eachChange, encodeBatch } from './batch.ts'
@@ -13,15 +15,18 @@ import type { StorageReport, Store, WriteKind } from './types.ts'
 import { ValueCache } from './value-cache.ts'
 import { WriteBuffer } from './write-buffer.ts'
 
-/** Smaller than a log's own default: what is outdated takes two of them before it is cleared away. A guess. */
+/** Smaller than the log's default, because compaction tolerates two segments of garbage. */
 const SEGMENT_BYTES = 16_777_216
-/** Keys whose values are read together. A guess: as many small values are one read's worth. */
+/** Batch size for the reads of `entries`. */
 const READ_KEYS = 1_024
 
-/** Bytes of batches that become one record: one checksum for many small ones, and to read one value is to read them all. A guess. */
+/**
+ * Small batches are merged into records up to this size. They share a checksum, but reading one value reads the whole
+ * record.
+ */
 const RECORD_BYTES = 4_096
 
-/** A record that is on its way to disk. */
+/** A record that is not on disk yet. */
 interface Placed {
   readonly index: number
   /** Where it begins in the group. */
@@ -30,12 +35,12 @@ interface Placed {
   length: number
 }
 
-/** A key's next value, on its way to disk. */
+/** A change that is not on disk yet. */
 interface Pending {
   readonly key: string
   /** Undefined deletes the key. */
   readonly value: Uint8Array | undefined
-  /** 0 for what compaction writes again: the key keeps the version that it has. */
+  /** 0 for a copy made by compaction, which keeps the key's version. */
   readonly version: number
   readonly record: Placed
   /** Where it begins in the record's payload. */
@@ -45,11 +50,11 @@ interface Pending {
 /** Deletes a key that is never used, for when the log needs a write. */
 const NO_CHANGE: readonly Change[] = [{ key: '\0', value: undefined }]
 
-/** Where the values of the batch begin that is being placed. Nothing awaits while it is in use. */
+/** Scratch space for the value offsets of one batch. It is never held across an await. */
 const offsets: number[] = []
 
 export interface StoreOptions {
-  /** Told of what was damaged. */
+  /** Receives damage reports. */
   readonly report?: StorageReport | undefined
   /** Lets the store drain on a full disk. It must be open; the store sets its size. */
   readonly reserve?: Reserve | undefined
@@ -92,11 +97,11 @@ export async function openStore(disk: Disk, options: StoreOptions = {}): Promise
 class LogStore implements Store {
   readonly durable = true
   readonly #log: SegmentLog
-  /** What is on disk. */
+  /** The index of committed values. */
   readonly #directory: KeyDir
-  /** The newest value of each key that is on its way there: what readers see. */
-  readonly #overlay = new WriteBuffer<Pending>()
-  readonly #recent = new ValueCache()
+  /** Uncommitted values. Readers see these first. */
+  readonly #writeBuffer = new WriteBuffer<Pending>()
+  readonly #cache = new ValueCache()
   readonly #compaction: Compaction
   #pending: Pending[] = []
   readonly #reserve: Reserve | undefined
@@ -117,7 +122,7 @@ class LogStore implements Store {
       log,
       directory,
       reserve,
-      isPending: (key) => this.#overlay.has(key),
+      isPending: (key) => this.#writeBuffer.has(key),
       copy: (changes) => this.#place(changes, 0, 'drain'),
       rollOver: () => {
         log.rollOver()
@@ -175,13 +180,13 @@ class LogStore implements Store {
 
   async get(key: string): Promise<Uint8Array | undefined> {
     if (this.#closed) throw closedError()
-    const pending = this.#overlay.get(key)
+    const pending = this.#writeBuffer.get(key)
     if (pending !== undefined) return pending.value
-    return this.#recent.get(key) ?? this.#read(key)
+    return this.#cache.get(key) ?? this.#read(key)
   }
 
   version(key: string): number {
-    const pending = this.#overlay.get(key)
+    const pending = this.#writeBuffer.get(key)
     if (pending === undefined) return this.#directory.version(key)
     return pending.value === undefined ? 0 : pending.version
   }
@@ -210,7 +215,7 @@ class LogStore implements Store {
     if (this.#closed) throw closedError()
     const found = new Set<string>()
     for (const key of this.#directory.keys()) if (key.startsWith(prefix)) found.add(key)
-    for (const key of this.#overlay.keys()) if (key.startsWith(prefix)) found.add(key)
+    for (const key of this.#writeBuffer.keys()) if (key.startsWith(prefix)) found.add(key)
     const keys = [...found].sort()
     for (let from = 0; from < keys.length; from += READ_KEYS)
       yield* await this.#values(keys.slice(from, from + READ_KEYS))
@@ -223,7 +228,7 @@ class LogStore implements Store {
     await this.#log.close()
   }
 
-  /** Batches up to the record `last` are on disk now: the directory knows them instead of the overlay. */
+  /** Moves the changes up to record `last` from the write buffer to the index. */
   written(segment: Segment, base: number, last: number): void {
     const pending = this.#pending
     let count = 0
@@ -232,14 +237,14 @@ class LogStore implements Store {
     }
     this.#pending = pending.slice(count)
     this.#watched = this.#watched.filter(({ index }) => index > last)
-    this.#overlay.written(this.#pending.length === 0)
+    this.#writeBuffer.written(this.#pending.length === 0)
     this.#compaction.consider()
   }
 
-  /** Nothing that was on its way is, or will be, there. */
+  /** Discards all uncommitted changes after a failed write. */
   failed(): void {
     this.#pending = []
-    this.#overlay.clear()
+    this.#writeBuffer.clear()
     for (const { lost } of this.#watched.splice(0)) lost()
     // The log accepts writes again once this call has returned.
     if (this.full && !this.#compaction.running) queueMicrotask(() => this.#compaction.consider())
@@ -250,8 +255,8 @@ class LogStore implements Store {
     if (place === undefined) return undefined
     const version = this.#directory.version(key)
     const value = await readValue(place)
-    // It may have another value by now.
-    if (this.#directory.version(key) === version) this.#recent.add(key, value)
+    // Do not cache a value that was overwritten during the read.
+    if (this.#directory.version(key) === version) this.#cache.add(key, value)
     return value
   }
 
@@ -262,7 +267,7 @@ class LogStore implements Store {
     let record = this.#pending.at(-1)?.record
     if (from < 0 || record === undefined) {
       const at = this.#log.place(batch)
-      if (at === 0) this.#overlay.begin()
+      if (at === 0) this.#writeBuffer.begin()
       record = { index: this.#log.last, at, length: 0 }
     }
     record.length += batch.length
@@ -271,8 +276,8 @@ class LogStore implements Store {
       const { key, value } = changes[i]!
       const pending = { key, value, version, record, offset: Math.max(0, from) + offsets[i]! }
       this.#pending.push(pending)
-      // What compaction copies is on disk already, and no news.
-      if (version !== 0) this.#overlay.set(key, pending)
+      // Readers can still find a compacted value at its old location.
+      if (version !== 0) this.#writeBuffer.set(key, pending)
     }
   }
 
@@ -283,16 +288,16 @@ class LogStore implements Store {
       const { at, length } = record
       directory.set(key, version || directory.version(key), segment, base + at, length, offset, value.length)
     }
-    this.#recent.update(key, value)
+    this.#cache.update(key, value)
   }
 
-  /** What the keys have now; a key that has nothing any more is left out. */
+  /** Reads the current values, omitting keys that have been deleted. */
   async #values(keys: readonly string[]): Promise<(readonly [string, Uint8Array])[]> {
     const values = new Map<string, Uint8Array | undefined>()
     const places: ValueLocation[] = []
     const stored: string[] = []
     for (const key of keys) {
-      const pending = this.#overlay.get(key)
+      const pending = this.#writeBuffer.get(key)
       const place = pending === undefined ? this.#directory.find(key) : undefined
       values.set(key, pending?.value)
       if (place === undefined) continue

@@ -1,3 +1,5 @@
+/** Distinguishes an interrupted write at the end of a log from later corruption. */
+
 import { crc32 } from 'node:zlib'
 import { announcedLength, HEADER_BYTES, isIntact } from './record.ts'
 

@@ -1,3 +1,5 @@
+/** The `Store` interface, and the types of storage events and backups. */
+
 import type { Change } from '../base/core/change.ts'
 
 /**
@@ -6,12 +8,9 @@ import type { Change } from '../base/core/change.ts'
  */
 export type WriteKind = 'intake' | 'normal' | 'drain'
 
-/**
- * What a node remembers: keys and values, any set of which changes at once or not at all. With a data folder it
- * outlives the process; without one it is the same thing in memory.
- */
+/** A key-value store with atomic batches. It is durable with a data folder, and in memory without one. */
 export interface Store {
-  /** False where nothing outlives the process: there is no data folder. */
+  /** False for the in-memory store. */
   readonly durable: boolean
   /**
    * True while the disk is full. Call `makeRoom` before an `intake` write then: a write that fails takes the others of
@@ -21,32 +20,31 @@ export interface Store {
   /** Reclaims space. Rejects with `ERR_STORAGE` unless so many more bytes fit. */
   makeRoom?(bytes: number): Promise<void>
   /**
-   * Sees writes that are still on their way to disk. Nobody may change the value: it is shared. `ERR_STORAGE`;
-   * `ERR_CORRUPT` where the bytes are no longer what was written.
+   * Also sees uncommitted writes. The value is shared and must not be modified. Rejects with `ERR_STORAGE`, or with
+   * `ERR_CORRUPT` if its checksum fails.
    */
   get(key: string): Promise<Uint8Array | undefined>
   /**
-   * 0 where the key is absent; else a number that changes with every write of the key, those included that are on their
-   * way to disk. It says nothing across a restart.
+   * A number that changes with every write of the key, including uncommitted ones. 0 if the key is absent. Not
+   * comparable across restarts.
    */
   version(key: string): number
   /**
-   * All or nothing, in the order of the calls; resolves once it is on disk. The values must never change afterwards.
-   * When one fails, every one behind it that is on its way fails too, because it may rest on what it read there:
-   * `ERR_STORAGE`, `details.reason` such as `'ENOSPC'`.
+   * Applies a batch atomically, in call order, and resolves once it is on disk. The values must not be modified
+   * afterwards. If a write fails, all later pending writes fail too, because they may depend on it. Rejects with
+   * `ERR_STORAGE` and a `details.reason` such as `'ENOSPC'`.
    */
   write(changes: readonly Change[], kind?: WriteKind): Promise<void>
   /**
-   * For what nobody waits for and a crash may undo: readers see it at once, and it is on disk with the next write, or when
-   * the store is closed. So it costs no fdatasync of its own, nor makes the next write wait for one.
-   * `onLost` is called if that write fails.
+   * Applies a batch that a crash may undo. Readers see it immediately, and it reaches the disk with the next write or
+   * at close, without an fdatasync of its own. `onLost` is called if that write fails.
    */
   writeLater(changes: readonly Change[], kind?: WriteKind, onLost?: (changes: readonly Change[]) => void): void
-  /** Resolves once all that was written until now is on disk: at once where it is. `ERR_STORAGE`. */
+  /** Resolves once all earlier writes are on disk. Rejects with `ERR_STORAGE`. */
   sync(): Promise<void>
-  /** Whatever begins with the prefix when it is asked for, in the order of the keys. */
+  /** Yields the entries with the prefix in key order. The set of keys is fixed when iteration starts. */
   entries(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]>
-  /** Waits for what is on its way; every later call rejects with `ERR_STORAGE`. */
+  /** Waits for pending writes. Later calls reject with `ERR_STORAGE`. */
   close(): Promise<void>
 }
 
@@ -56,7 +54,7 @@ export interface StorageEvent {
   file: string
   /** Where the damage begins, in bytes from the beginning of the file. */
   offset: number
-  /** 0 where the file ends too early: what stood behind `offset` is not there. */
+  /** 0 if the file is truncated at `offset`. */
   bytes: number
   /** The file's full path, and what to do. */
   message?: string

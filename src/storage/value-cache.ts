@@ -1,13 +1,14 @@
+/** An LRU cache of small committed values. Handlers often read their state for every message. */
+
 import { unpooled } from '../base/unpooled.ts'
 
-/** A guess: state that a handler reads for every message is small, or not worth its memory. */
+/** Larger values are not cached. */
 const VALUE_BYTES = 4_096
-/** Bytes of all values kept, without their keys. A guess. */
+/** Total size of the cached values, excluding keys. */
 const MAX_BYTES = 8_388_608
 
-/** The values that were asked for last, as they are on disk: a handler's state is read for every message. */
 export class ValueCache {
-  /** Oldest use first. */
+  /** Least recently used first. */
   readonly #values = new Map<string, Uint8Array>()
   #bytes = 0
 
@@ -30,7 +31,7 @@ export class ValueCache {
     }
   }
 
-  /** The key has another value now; nobody has asked for it yet. */
+  /** Updates a key only if it is already cached. */
   update(key: string, value: Uint8Array | undefined): void {
     if (this.#values.size === 0 || !this.#values.has(key)) return
     if (value === undefined) this.#remove(key)

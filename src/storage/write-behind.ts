@@ -1,19 +1,20 @@
+/** Write-behind batching: tracks changed keys and writes their latest values after a delay. */
+
 import type { Clock, Timer } from '../base/ports.ts'
 
 export interface WriteBehindComponents {
   readonly clock: Clock
-  /** ms that a change may wait for others. */
+  /** How long a change may wait to be batched, in ms. */
   readonly linger: number
-  /** ms until it is tried again where it failed; undefined: with the next change. */
+  /** Delay in ms after a failed write. If undefined, the next change triggers the retry. */
   readonly retry?: number | undefined
-  /** Writes these keys as they are now. */
+  /** Writes the current values of these keys. */
   write(keys: readonly string[]): Promise<void>
 }
 
-/** Write-behind: what changes often is written once in a while, as it is then. One write is under way at a time. */
+/** One write is in flight at a time. */
 export class WriteBehind {
   readonly #components: WriteBehindComponents
-  /** Changed since they were written. */
   readonly #dirty = new Set<string>()
   #timer: Timer | undefined
   #writing: Promise<void> = Promise.resolve()
@@ -33,7 +34,7 @@ export class WriteBehind {
     this.#timer ??= this.#components.clock.after(ms, () => void this.attempt())
   }
 
-  /** As `flush`, but what fails is written later. */
+  /** Like `flush`, but a failure is retried later instead of thrown. */
   async attempt(): Promise<void> {
     const { retry } = this.#components
     try {
@@ -43,7 +44,7 @@ export class WriteBehind {
     }
   }
 
-  /** Writes what has changed until now. Rejects as `write`; then it counts as changed. */
+  /** Writes all changed keys now. If the write rejects, they stay marked as changed. */
   flush(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -62,7 +63,7 @@ export class WriteBehind {
     return this.#writing
   }
 
-  /** The last write. */
+  /** Flushes and ignores later changes. */
   close(): Promise<void> {
     this.#closed = true
     return this.flush()

@@ -1,11 +1,12 @@
 /**
- * The newest value of each key that is on its way to disk. A map for each group of the log, dropped with it: one map in
- * which keys come and go keeps, once it is old, what was ever in it (`IdTable` says why), here every message.
+ * Buffers the newest value of each key that is not on disk yet. At most two group commits exist at a time, and the
+ * later one's value wins.
  *
- * Invariant: of two groups, as many as there are at a time, the later one's value is the key's.
+ * Each group has its own map, because one long-lived V8 map with high churn would keep every message alive (see
+ * `IdTable`).
  */
 export class WriteBuffer<T> {
-  /** What is in the group that is under way, where a later one has begun. */
+  /** The values of the group being written, once a later group has begun. */
   #former = new Map<string, T>()
   #current = new Map<string, T>()
 
@@ -21,19 +22,19 @@ export class WriteBuffer<T> {
     this.#current.set(key, next)
   }
 
-  /** Of both groups: a key may come twice. */
+  /** A key that is in both groups is yielded twice. */
   *keys(): Generator<string> {
     yield* this.#former.keys()
     yield* this.#current.keys()
   }
 
-  /** What is set from here on is in another group; what was in the one before the last is written. */
+  /** Starts a new group. All but the previous group must have been written. */
   begin(): void {
     this.#former = this.#current
     this.#current = new Map()
   }
 
-  /** The oldest group is on disk. `all`: no other has begun. */
+  /** Drops the oldest group after its commit. `all` means that no later group has begun. */
   written(all: boolean): void {
     if (all) this.clear()
     else this.#former = new Map()

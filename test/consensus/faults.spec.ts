@@ -111,7 +111,7 @@ describe('consensus: faults', () => {
     const failure = { code: 'ERR_NO_QUORUM', details: { group: 'config', ended: 'ERR_STORAGE' } }
     await assert.rejects(group!.propose('x', 2, { timeout: 1_000 }), (error: MeshError) => {
       assert.deepEqual({ code: error.code, details: error.details }, failure)
-      assert.match(error.message, /own part in it has ended: what was written did not reach the disk \(EIO\)/)
+      assert.match(error.message, /own part in it has ended: cannot write to the data folder \(EIO\)/)
       assert.equal((error.cause as MeshError).code, 'ERR_STORAGE')
       return true
     })

@@ -63,7 +63,7 @@ describe('the transport between two hosts', function () {
     await takes('chosen', 'tcp')
     await link.shape({ delay: 25 })
     // Where the machine is so busy that answers come late, that is taken for loss.
-    assert.match(await takes('chosen', 'quic'), /^(far away|packets are lost).*ms round trip/)
+    assert.match(await takes('chosen', 'quic'), /^(distant peer|lossy path).*ms round trip/)
     assert.match((await near.call('choice', 'chosen', 10)).others.join(), /tcp: .*ms round trip/)
     assert.equal((await near.call('choice', 'chosen', 100_000)).transport, 'tcp')
   })

@@ -18,7 +18,7 @@ describe('npm start', () => {
     let output = ''
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       // a terminal sends the signal to every process of the group
-      if (!output.includes('Ctrl-C ends it') && (output += text).includes('Ctrl-C ends it'))
+      if (!output.includes('Press Ctrl-C') && (output += text).includes('Press Ctrl-C'))
         process.kill(-child.pid!, 'SIGINT')
     })
     const [code] = await exit

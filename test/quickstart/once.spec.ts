@@ -15,7 +15,7 @@ describe('npm start -- --once', () => {
     assert.match(stdout, /enriched +(?=.*[\d,]+ by portland)(?=.*[\d,]+ by newark)/, 'the twin took over')
     assert.match(stdout, /results out +13,168, in the order they entered\n/)
     assert.match(stdout, /counted +13,168: 1,707 earthquakes, 10,000 flights, 1,461 days of weather/)
-    assert.match(stdout, /Every figure is what the data says\./)
+    assert.match(stdout, /All results match the source data\./)
     assert.equal(new Set(stdout.match(/…\w{8}/g)).size, 5, 'five PeerIds')
   })
 })

@@ -1,11 +1,11 @@
-/** Third stage: keeps the figures, answers questions about them, and tells at once what cannot wait. */
+/** Third stage: accumulates statistics, serves them on request, and publishes alerts for extreme records. */
 import type { Message, Node } from '../../../src/index.ts'
 import type { Alert, Counted, EnrichedRecord } from '../records.ts'
 import { addTo, noStatistics } from '../statistics.ts'
 
 export async function aggregator(node: Node): Promise<void> {
   const statistics = noStatistics()
-  /** A stage that got no answer in time is asked again: the same record counts once. */
+  /** Stages are retried, so deduplicate records by sequence number. */
   const counted = new Set<number>()
   let alerts = 0
 

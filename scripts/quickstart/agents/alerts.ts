@@ -1,17 +1,17 @@
-/** Live alerts: three subscriptions to topics that nobody had to create. */
+/** Counts alerts with three wildcard subscriptions. Topics need no setup. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Agent, Message } from '../../../src/index.ts'
 import { Latency } from '../latency.ts'
 import type { Outcome, Percentiles } from '../outcome.ts'
 import type { Alert } from '../records.ts'
 
-/** An alert that has not come so long after the work is missing. ms */
-const PATIENCE = 30_000
+/** How long to wait for the remaining alerts after the pipeline has finished. */
+const TIMEOUT_MS = 30_000
 
 const severity = ({ data }: Message) => (data as Alert).severity
 
 export interface Alerts extends AsyncDisposable {
-  /** Resolves when as many have come as were published. */
+  /** Resolves with the counts once all published alerts have arrived, or at the timeout. */
   counted(published: number): Promise<Outcome['alerts']>
   latency(): Percentiles
 }
@@ -37,7 +37,7 @@ export async function watchAlerts(agent: Agent): Promise<Alerts> {
 
   return {
     async counted(published) {
-      const until = performance.now() + PATIENCE
+      const until = performance.now() + TIMEOUT_MS
       while (counts.all < published && performance.now() < until) await delay(10)
       return { ...counts }
     },

@@ -1,4 +1,4 @@
-/** Streams what is too much for one reply: the weather of a year, a day a part. */
+/** Streams a year of weather, one day per part. */
 import type { Message, Node } from '../../../src/index.ts'
 import { csv } from '../dataset.ts'
 

@@ -1,4 +1,4 @@
-/** Answers questions about airports. It runs in both regions: whoever asks gets the nearest one. */
+/** Looks up airports by code. It runs in both regions, and requests go to the nearest instance. */
 import type { Message, Node } from '../../../src/index.ts'
 import { csv } from '../dataset.ts'
 

@@ -1,4 +1,4 @@
-/** Where the work comes from: feeds the pipeline, listens to alerts, asks questions meanwhile, and sums up. */
+/** Runs the workload: feeds the pipeline, subscribes to alerts, sends requests and collects the results. */
 import type { Agent, Node } from '../../../src/index.ts'
 import { rawRecords } from '../dataset.ts'
 import type { Outcome } from '../outcome.ts'

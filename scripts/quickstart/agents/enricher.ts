@@ -1,9 +1,9 @@
-/** Second stage: a record learns what its own data set does not say. */
+/** Second stage: adds derived fields to each record. */
 import type { Message, Node } from '../../../src/index.ts'
 import { csv } from '../dataset.ts'
 import type { EnrichedRecord, ParsedRecord } from '../records.ts'
 
-/** Minutes from which a flight counts as late, as the airlines' statistics have it. */
+/** A flight counts as late from this many minutes, as in airline statistics. */
 const LATE = 15
 
 export async function enricher(node: Node, host: string): Promise<void> {

@@ -1,10 +1,10 @@
-/** The pipeline: every record through three stages on other hosts, results in the order in which records entered. */
+/** Runs every record through a three-stage pipeline on other hosts. Results keep the input order. */
 import type { Node } from '../../../src/index.ts'
 import { Latency } from '../latency.ts'
 import type { Outcome, Percentiles } from '../outcome.ts'
 import type { Counted, RawRecord } from '../records.ts'
 
-/** Results between two words of progress. */
+/** Results between two progress reports. */
 const STEP = 1_000
 
 type Figures = Pick<Outcome, 'entered' | 'left' | 'outOfOrder' | 'seconds' | 'enrichedBy' | 'stages'>
@@ -14,7 +14,7 @@ export async function ingest(
   records: RawRecord[],
   progress: (done: number) => void
 ): Promise<{ figures: Figures; latency: Percentiles }> {
-  // a host may die at any time: what was on it is tried again, on its twin or on itself when it is back
+  // If a host dies, its items are retried on another instance, or on the same host after it restarts.
   const onError = { onError: 'retry', retries: 8 } as const
   const pipeline = await node.pipeline('ingest', {
     stages: [

@@ -1,16 +1,16 @@
-/** Questions by request, while the pipeline is busy. */
+/** Sends requests and measures their latency while the pipeline is busy. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Agent } from '../../../src/index.ts'
 import { Latency } from '../latency.ts'
 import type { Outcome } from '../outcome.ts'
 import { withRetries } from './with-retries.ts'
 
-/** Between two rounds of questions. ms */
-const PAUSE = 10
+/** Delay between two rounds of requests. */
+const PAUSE_MS = 10
 const CODES = ['SEA', 'PDX', 'BOS', 'EWR', 'LAX', 'ORD', 'HNL', 'ATL']
 
 export interface Interview {
-  /** Stops asking and sums up. */
+  /** Stops sending and returns the results. */
   end(): Promise<{
     airports: Outcome['airports']
     latency: Pick<Outcome['latency'], 'statistics' | 'airports'>
@@ -26,7 +26,7 @@ export function interview(agent: Agent): Interview {
 
   async function ask(latency: Latency, to: string, data: unknown, type: string) {
     const at = performance.now()
-    // asking twice does no harm, so another member may answer if the first one dies
+    // These requests are idempotent, so another instance may answer if the first one dies.
     const reply = await withRetries(() => agent.request(to, data, { type, idempotent: true }))
     latency.add(performance.now() - at)
     return reply.data
@@ -37,10 +37,10 @@ export function interview(agent: Agent): Interview {
       await ask(statistics, 'aggregator', null, 'statistics')
       const airport = await ask(airports, 'atlas', CODES[asked++ % CODES.length], 'airport')
       answeredBy[airport.answeredBy] = (answeredBy[airport.answeredBy] ?? 0) + 1
-      await delay(PAUSE)
+      await delay(PAUSE_MS)
     }
   })()
-  // Whoever ends the interview hears of it.
+  // `end()` rethrows any error.
   asking.catch(() => {})
 
   return {

@@ -1,4 +1,4 @@
-/** First stage: a line becomes a record. */
+/** First stage: parses a line into a record. */
 import type { Message, Node } from '../../../src/index.ts'
 import { fields } from '../dataset.ts'
 import type { Dataset, ParsedRecord, RawRecord } from '../records.ts'

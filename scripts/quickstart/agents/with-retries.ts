@@ -1,19 +1,18 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { MeshError } from '../../../src/index.ts'
 
-/** ms between two attempts, and after which nobody is asked again. */
-const PAUSE = 100
-const PATIENCE = 60_000
+const RETRY_DELAY_MS = 100
+const TIMEOUT_MS = 60_000
 
-/** What a host that is overloaded refuses, or one that is killed leaves unanswered, can be had later. */
+/** Retries a call after retryable errors, such as an overloaded or killed host. */
 export async function withRetries<T>(ask: () => Promise<T>): Promise<T> {
-  const until = performance.now() + PATIENCE
+  const until = performance.now() + TIMEOUT_MS
   while (true) {
     try {
       return await ask()
     } catch (error) {
       if (!(error instanceof MeshError && error.retryable) || performance.now() > until) throw error
     }
-    await delay(PAUSE)
+    await delay(RETRY_DELAY_MS)
   }
 }

@@ -62,8 +62,8 @@ export const causalOrder: readonly Mutant[] = [
     promise,
     scenario,
     file: 'src/causality/core/causal-buffer.ts',
-    find: 'if (unmet !== undefined) this.#enlist(next, unmet, now)\n        else this.#go(next, now, sink)',
-    replace: 'this.#go(next, now, sink)'
+    find: 'if (unmet !== undefined) this.#enlist(next, unmet, now)\n        else this.#complete(next, now, sink)',
+    replace: 'this.#complete(next, now, sink)'
   },
   {
     name: 'what a node has published is not in its own past',

@@ -1,23 +1,24 @@
-/** ms for which a publication on a wide channel counts as under way: longer than its repair takes, 50 ms doubling five times. */
-export const WIDE = 3_000
-/** ms between two marks. */
-const STEP = 250
+/** Records when broadcasts were sent. Nobody confirms them, so they count as in flight for a fixed time. */
 
-/** When our publications on wide channels left: who gets them nobody confirms, so they are under way for their time. */
+/** How long a broadcast counts as in flight, in ms. This exceeds its repair time of 50 ms doubled five times. */
+export const WIDE = 3_000
+/** Resolution of the log. */
+const STEP_MS = 250
+
 export class BroadcastLog {
   readonly #marks: { number: number; at: number }[] = []
   #expired = 0
 
   note(number: number, now: number): void {
     const mark = this.#marks.at(-1)
-    if (mark === undefined || now - mark.at >= STEP) this.#marks.push({ number, at: now })
+    if (mark === undefined || now - mark.at >= STEP_MS) this.#marks.push({ number, at: now })
     else mark.number = number
   }
 
-  /** The last number up to which none is under way any more. */
+  /** The sequence number up to which all broadcasts have expired. */
   expired(now: number): number {
     const marks = this.#marks
-    while (marks.length > 0 && now - marks[0]!.at >= WIDE + STEP) this.#expired = marks.shift()!.number
+    while (marks.length > 0 && now - marks[0]!.at >= WIDE + STEP_MS) this.#expired = marks.shift()!.number
     return this.#expired
   }
 }

@@ -1,3 +1,5 @@
+/** The receiving half of causal order: a hold-back queue. */
+
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import type { Dependency, IncomingStamp } from '../../../protocols/causality/messages.ts'
 import type { Sink } from '../../base/core/machine.ts'
@@ -5,25 +7,25 @@ import { CausalSource, type Need, type Waiting } from './causal-source.ts'
 import { TransitiveDependencies, type TransitiveDependenciesHost } from './transitive-dependencies.ts'
 import type { CausalEffect, CausalLimits } from './types.ts'
 
-/** Hosts whose messages are counted. A guess: more than a mesh has, so that only names made up fill it; the first go. */
+/** Maximum producers tracked. It exceeds any real mesh, so only forged names reach it. The oldest is evicted. */
 const MAX_SOURCES = 16_384
 const MAX_ENDED = 1_024
 const WAYS = [DeliveryPath.link, DeliveryPath.assured, DeliveryPath.wide]
 
-/** The receiver's half: hands out what came when all that it follows, and that comes here, was handed out. */
+/** Delivers a message once all its causal predecessors addressed to this host have been delivered. */
 export class CausalBuffer<T> {
   readonly #transitive: TransitiveDependencies
   readonly #limits: CausalLimits
-  /** By peer, and then by way. */
+  /** Indexed by peer, then by delivery path. */
   readonly #sources = new Map<string, readonly CausalSource[]>()
   /** The highest epoch of each recently departed host. Its next process has a lower one if the clock was set back. */
   readonly #ended = new Map<string, number>()
   readonly #stalled = new Set<CausalSource>()
-  /** Sources of which something has passed that something may wait for. */
-  readonly #stirred: CausalSource[] = []
+  /** Sources that have advanced and may have unblocked waiters. */
+  readonly #advanced: CausalSource[] = []
   #waiting = 0
   #bytes = 0
-  /** Hosts that wait for an answer. */
+  /** The number of confirmation requests that await an answer. */
   askers = 0
 
   constructor(host: TransitiveDependenciesHost, limits: CausalLimits) {
@@ -31,17 +33,17 @@ export class CausalBuffer<T> {
     this.#limits = limits
   }
 
-  /** Messages that wait. */
+  /** The number of held messages. */
   get waiting(): number {
     return this.#waiting
   }
 
-  /** True while more waits than half of what may: what comes now should keep its sender's credit. */
+  /** True while the buffer is more than half full. New messages should then withhold their sender's credit. */
   get pressed(): boolean {
     return 2 * this.#waiting > this.#limits.waiting || 2 * this.#bytes > this.#limits.waitingBytes
   }
 
-  /** Whether messages of the peer that came by that way wait. */
+  /** Whether any message from the peer on this delivery path is held. */
   holds(peer: string, way: DeliveryPath): boolean {
     const source = this.#sources.get(peer)?.[way]
     return source !== undefined && source.held.size > 0
@@ -51,12 +53,15 @@ export class CausalBuffer<T> {
     return this.#stalled
   }
 
-  /** True where `release` has something to do. */
+  /** True if `release` has work to do. */
   get stirred(): boolean {
-    return this.#stirred.length > 0
+    return this.#advanced.length > 0
   }
 
-  /** The host's life of that epoch; undefined for one that is over. `direct`: the host's own message names the epoch. */
+  /**
+   * Returns the state for a producer's epoch, or undefined if that epoch is over. `direct` means that the epoch comes
+   * from the producer's own message.
+   */
   source(peer: string, epoch: number, way: DeliveryPath, direct = false): CausalSource | undefined {
     const known = this.#sources.get(peer)
     if (known !== undefined) {
@@ -80,8 +85,8 @@ export class CausalBuffer<T> {
   }
 
   /**
-   * True where a message that came may go on at once, which is what nearly all do. `late`: it stands before what has passed
-   * already, so it was lost and is sent again, or was given up.
+   * Classifies an arriving message. `pass`, the common case, delivers it now. `late` means that its sequence number has
+   * already been passed: it is a retransmission, or its gap was skipped.
    */
   admit(stamp: IncomingStamp, peer: string, way: DeliveryPath, now: number): 'pass' | 'late' | 'wait' {
     let source = stamp.source as CausalSource | undefined
@@ -100,15 +105,15 @@ export class CausalBuffer<T> {
     const aside = stamp.repeats && stamp.elsewhere
     if (count > 0 && !aside && !this.#transitive.met(stamp.changes, count)) return 'wait'
     source.passed = number
-    if (source.waiting.size > 0) this.#stir(source, now)
+    if (source.waiting.size > 0) this.#markAdvanced(source, now)
     if (aside) this.#transitive.putOff(stamp, now)
     else if (count > 0) stamp.elsewhere = this.#transitive.inherit(stamp.changes, count, now)
     return 'pass'
   }
 
   /**
-   * A message that has no place in the order, so that nobody waits for it: its stamp is that of the next one that would have.
-   * False where something that came after it has passed already. What it tells of others is in this host's past all the same.
+   * Admits a message that has no sequence number of its own and carries the next message's stamp. Returns false if a
+   * later message was already delivered. Its dependencies join the causal history either way.
    */
   beside(stamp: IncomingStamp, peer: string, now: number): boolean {
     this.#transitive.inherit(stamp.changes, stamp.count, now)
@@ -116,14 +121,12 @@ export class CausalBuffer<T> {
     return source !== undefined && source.passed < stamp.number
   }
 
-  /** See `TransitiveDependencies`. */
+  /** Whether the other copy of a dual-path publication is still expected here. */
   awaits(publication: Dependency): boolean {
     return this.#transitive.awaits(publication)
   }
 
-  // ---- waiting -----------------------------------------------------------------------------------------------------
-
-  /** A message that `admit` told to wait. */
+  /** Holds a message for which `admit` returned `wait`. */
   hold(stamp: IncomingStamp, item: T, bytes: number, now: number): void {
     const source = stamp.source as CausalSource
     const told = stamp.changes.slice(0, stamp.count).map((heard) => ({ ...heard, entry: undefined }))
@@ -131,7 +134,8 @@ export class CausalBuffer<T> {
     this.#waiting++
     this.#bytes += bytes
     const held = { kind: 'message', item, bytes, source, number, previous, told } as const
-    // Also of a publication, which does not say what it follows; and its sender may hold us to be gone, and say nothing of it.
+    // Also wait for the producer's earlier held messages. A publication names no predecessor, and a producer that
+    // considers us gone omits it too.
     const needs = this.#transitive.needs(source, Math.max(previous, source.before(number)), told)
     source.hold(held)
     this.wait(needs, held, now)
@@ -141,9 +145,9 @@ export class CausalBuffer<T> {
     if (what.kind === 'asker') this.askers++
     const waiting: Waiting = { at: 0, slot: -1, needs, what }
     const unmet = unmetOf(waiting)
-    // Everything has come meanwhile: it goes with the next release.
+    // If all dependencies are already met, the next `release` handles it.
     this.#enlist(waiting, unmet ?? needs[0]!, now)
-    if (unmet === undefined) this.#stirred.push(needs[0]!.source)
+    if (unmet === undefined) this.#advanced.push(needs[0]!.source)
   }
 
   #enlist(waiting: Waiting, { source, number }: Need, now: number): void {
@@ -156,25 +160,25 @@ export class CausalBuffer<T> {
     source.waiting.add(waiting)
   }
 
-  #stir(source: CausalSource, now: number): void {
+  #markAdvanced(source: CausalSource, now: number): void {
     source.stalled = now
     source.asked = 0
-    if (source.waiting.next <= source.passed) this.#stirred.push(source)
+    if (source.waiting.next <= source.passed) this.#advanced.push(source)
   }
 
-  /** Hands out what can go on, in order. */
+  /** Delivers the unblocked messages in order. */
   release(now: number, sink: Sink<CausalEffect<T>>): void {
-    for (let source = this.#stirred.pop(); source !== undefined; source = this.#stirred.pop()) {
+    for (let source = this.#advanced.pop(); source !== undefined; source = this.#advanced.pop()) {
       for (let next = readyOf(source); next !== undefined; next = readyOf(source)) {
         const unmet = unmetOf(next)
         if (unmet !== undefined) this.#enlist(next, unmet, now)
-        else this.#go(next, now, sink)
+        else this.#complete(next, now, sink)
       }
       if (source.waiting.size === 0) this.#stalled.delete(source)
     }
   }
 
-  #go({ what, needs }: Waiting, now: number, sink: Sink<CausalEffect<T>>): void {
+  #complete({ what, needs }: Waiting, now: number, sink: Sink<CausalEffect<T>>): void {
     const { source, number } = what
     if (what.kind === 'asker') {
       this.askers--
@@ -184,11 +188,11 @@ export class CausalBuffer<T> {
     const late = number <= source.passed
     if (!late) {
       source.passed = number
-      if (source.waiting.size > 0) this.#stir(source, now)
+      if (source.waiting.size > 0) this.#markAdvanced(source, now)
     }
     if (what.kind === 'void') return
     source.held.delete(what)
-    if (source.over && source.waiting.size > 0) this.#stirred.push(source)
+    if (source.over && source.waiting.size > 0) this.#advanced.push(source)
     this.#waiting--
     this.#bytes -= what.bytes
     this.#transitive.inherit(what.told, what.told.length, now)
@@ -197,32 +201,41 @@ export class CausalBuffer<T> {
     )
   }
 
-  /** Nothing more of the source comes after `previous` and up to `number`: what is here of it already keeps its place. */
+  /**
+   * Records that no more messages in (`previous`, `number`] will arrive. Held messages in that range keep their
+   * position.
+   */
   fill(source: CausalSource, previous: number, number: number, told: readonly Dependency[], now: number): void {
     let from = previous
     const held = [...source.held].filter((message) => message.number > previous && message.number <= number)
     for (const message of held.sort((a, b) => a.number - b.number)) {
-      // A publication does not say what it follows: all before it.
+      // A publication names no predecessor, so it follows every lower number.
       const before = message.previous === 0 ? message.number - 1 : message.previous
-      if (before > from) this.#void(source, from, before, [], now)
+      if (before > from) this.#addPlaceholder(source, from, before, [], now)
       from = message.number
     }
-    if (number > from) this.#void(source, from, number, told, now)
+    if (number > from) this.#addPlaceholder(source, from, number, told, now)
   }
 
-  #void(source: CausalSource, previous: number, number: number, told: readonly Dependency[], now: number): void {
+  #addPlaceholder(
+    source: CausalSource,
+    previous: number,
+    number: number,
+    told: readonly Dependency[],
+    now: number
+  ): void {
     this.wait(this.#transitive.needs(source, previous, told), { kind: 'void', source, number }, now)
   }
 
-  /** Lets all go on that waits for the lowest number awaited of the source; returns that number. */
+  /** Skips ahead to the lowest sequence number awaited from the source, and returns it. */
   force(source: CausalSource, now: number): number {
     const number = source.waiting.next
     source.passed = Math.max(source.passed, number)
-    this.#stir(source, now)
+    this.#markAdvanced(source, now)
     return number
   }
 
-  /** The one that has stalled longest, while too much waits. */
+  /** If the buffer is over its limits, returns the source that has stalled longest. */
   crowded(): CausalSource | undefined {
     if (this.#waiting <= this.#limits.waiting && this.#bytes <= this.#limits.waitingBytes) return undefined
     let oldest: CausalSource | undefined
@@ -230,19 +243,19 @@ export class CausalBuffer<T> {
     return oldest
   }
 
-  /** The host is gone: what waits for what is not here goes on with the next release. */
+  /** Stops waiting for a departed host's missing messages, from the next `release` on. */
   gone(peer: string): void {
     for (const source of this.#sources.get(peer) ?? []) {
       source.end()
       this.#ended.set(peer, Math.max(source.epoch, this.#ended.get(peer) ?? 0))
-      if (source.waiting.size > 0) this.#stirred.push(source)
+      if (source.waiting.size > 0) this.#advanced.push(source)
     }
     this.#sources.delete(peer)
     if (this.#ended.size > MAX_ENDED) this.#ended.delete(this.#ended.keys().next().value!)
   }
 }
 
-/** What waits for a number of the source that has passed. */
+/** Takes the next waiter whose sequence number the source has reached. */
 function readyOf({ waiting, reached }: CausalSource): Waiting | undefined {
   return waiting.take(reached)
 }

@@ -1,3 +1,5 @@
+/** The causal history: the unconfirmed dependencies that this host attaches to its next message. */
+
 import { DestinationKind, LOG_SIZE } from '../../../protocols/causality/constants.ts'
 import type { ChangeLog, Dependency, Keeper } from '../../../protocols/causality/messages.ts'
 import { type Destination, Entry } from './destination.ts'
@@ -11,7 +13,7 @@ class Log implements ChangeLog {
 
   add(entry: Entry, growth: number): void {
     const period = this.count - entry.changed
-    // One that was not held meanwhile has no change before it: streams may not have been told of that.
+    // A re-added entry breaks the steady pattern, because streams may have missed its previous change.
     if (period !== this.period || growth !== this.growth || entry.changed < 0) {
       this.steady = 0
       this.period = period
@@ -23,40 +25,39 @@ class Log implements ChangeLog {
 }
 
 /**
- * What is in the past of whatever this host sends next, and not known to have been handed out: for each destination and
- * producer the last number, which stands for all before it. Entries are held in no order.
+ * An unordered set with the latest sequence number per destination and producer.
  *
- * Invariant: an own entry of a destination excludes every entry of others for it, since our message to it waits there for
- * theirs (Schiper, Eggli and Sandoz 1989: the vector's element for a destination is replaced by the message to it).
+ * Sending to a destination replaces the inherited entries for it with our own, because our message waits there for
+ * theirs (Schiper, Eggli and Sandoz, 1989).
  */
 export class CausalHistory {
   readonly entries: Entry[] = []
-  /** Those of others, for who reads of them on another stream. */
+  /** Inherited entries by key, so that the same dependency from another stream finds them. */
   readonly #known = new Map<string, Entry>()
   readonly #free: number[] = []
   #slots = 0
-  /** Of those held: how many have no slot, and how many are of publications. */
+  /** Counts of the entries without a slot, and of the entries for topics. */
   #unexposed = 0
   #topics = 0
-  /** What changed last: a stream is told what came after its last message. */
+  /** Recent changes. Each stream encodes only the changes since its last message. */
   readonly log = new Log()
 
-  /** Has not handed over all that was heard. */
+  /** Holds received dependencies that are not merged yet. */
   keeper: Keeper | undefined
 
-  /** Must precede every look at what is held. */
+  /** Merges deferred dependencies. Call it before reading the entries. */
   settle(): void {
     const { keeper } = this
     this.keeper = undefined
     keeper?.settle()
   }
 
-  /** What is held of publications, as it is now. */
+  /** A snapshot of the topic entries. */
   topics(): readonly Dependency[] {
     return this.#topics === 0 ? NOTHING : this.entries.filter(isTopic).map(copyOf)
   }
 
-  /** Holds the entry from now on, with this number. */
+  /** Adds the entry or updates its sequence number. */
   hold(entry: Entry, number: number, now: number): void {
     if (entry.target.released > now && entry === entry.target.own) return
     this.#raise(entry, number, now)
@@ -74,7 +75,7 @@ export class CausalHistory {
     entry.stillSince = now
   }
 
-  /** The entry of others for what a dependency names, held or not. */
+  /** Finds or creates the inherited entry for a dependency, without adding it to `entries`. */
   find({ producer, epoch }: Dependency, target: Destination): Entry {
     const key = keyOf(target.kind, target.name, producer, epoch)
     let entry = this.#known.get(key)
@@ -89,7 +90,7 @@ export class CausalHistory {
     return this.#known.get(keyOf(kind, destination, producer, epoch))
   }
 
-  /** Takes over what somebody else's message told. */
+  /** Merges a dependency from a received message. */
   inherit(entry: Entry, number: number, now: number): void {
     if (entry.place >= 0) {
       if (number > entry.number) this.#raise(entry, number, now)
@@ -99,7 +100,7 @@ export class CausalHistory {
     this.hold(entry, number, now)
   }
 
-  /** Gives each entry a place in the streams' tables: they are about to be told. */
+  /** Assigns each entry a slot in the streams' compression tables, before a stamp is encoded. */
   expose(): void {
     if (this.keeper !== undefined) this.settle()
     for (let i = this.entries.length - 1; this.#unexposed > 0; i--) {

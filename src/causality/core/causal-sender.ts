@@ -1,3 +1,5 @@
+/** The sending half of causal order: assigns sequence numbers and stamps messages with their dependencies. */
+
 import {
   DeliveryPath,
   DestinationKind,
@@ -17,11 +19,11 @@ import { CausalHistory } from './causal-history.ts'
 import { Destination, Mark } from './destination.ts'
 import { fillFor, type Runs } from './fills.ts'
 
-/** What a host's own stream, for its at-least-once subscriptions, has of ours. */
+/** The state of our reliable stream to one peer's at-least-once subscriptions. */
 export interface RetainedStamp {
-  /** Some that it has not taken. */
+  /** The peer has not consumed all publications. */
   readonly retained: boolean
-  /** The first number that it has not received; Infinity where it has received all. */
+  /** The first sequence number that it has not received, or Infinity. */
   readonly unreceived: number
 }
 
@@ -35,10 +37,7 @@ class Stamp implements OutgoingStamp {
   again: readonly Dependency[] = []
 }
 
-/**
- * The sender's half: numbers what this host sends and says what is in its past. A stamp is made first and holds once
- * `sent` or `published` was called: what could not be written uses no number.
- */
+/** A stamp takes effect only when `sent` or `published` is called, so a failed write uses no sequence number. */
 export class CausalSender {
   readonly past = new CausalHistory()
   readonly self: string
@@ -46,12 +45,12 @@ export class CausalSender {
   readonly #stamp = new Stamp()
   readonly #hosts = new Map<string, Destination>()
   readonly #topics = new Map<string, Destination>()
-  /** The number of our last message, wherever it went. */
+  /** The sequence number of our last message to any destination. */
   #last = 0
   readonly #wide = new BroadcastLog()
   readonly #awaits: (publication: Dependency) => boolean
 
-  /** `awaits`: whether a copy of a publication that goes two ways is still to come here. */
+  /** `awaits` reports whether the other copy of a dual-path publication is still expected here. */
   constructor(self: string, epoch: number, awaits: (publication: Dependency) => boolean = () => false) {
     this.self = self
     this.epoch = epoch
@@ -63,7 +62,7 @@ export class CausalSender {
     return this.#last
   }
 
-  /** True where one more message would carry too much: what is held must be confirmed first. */
+  /** True if the history is too large for one stamp. Sending must wait for confirmations. */
   get full(): boolean {
     return this.past.entries.length > MAX_ENTRIES
   }
@@ -84,7 +83,7 @@ export class CausalSender {
     return this.#hosts.get(peer)
   }
 
-  /** For the next message to a host. The same object at each call. */
+  /** Stamps the next message to a host. Every call reuses the same object. */
   stamp({ last, own }: Destination): OutgoingStamp {
     const stamp = this.#stamp
     stamp.number = this.#last + 1
@@ -96,8 +95,8 @@ export class CausalSender {
   }
 
   /**
-   * For a message to a host that nobody is to wait for, and that waits for nobody: it takes no number. Undefined while something that
-   * it follows may still be on its way there.
+   * Stamps a message that takes no sequence number, so it neither waits nor is awaited. Returns undefined while a
+   * causal predecessor may still be in flight to that host.
    */
   stampBeside(target: Destination): OutgoingStamp | undefined {
     this.past.settle()
@@ -110,7 +109,7 @@ export class CausalSender {
     stamp.log = this.past.log
   }
 
-  /** The message that was stamped last has left. Returns its number. */
+  /** Commits the last stamp and returns its sequence number. */
   sent(target: Destination, now: number): number {
     const number = ++this.#last
     if (target.inherited > 0) this.#replace(target, number, target, NOBODY)
@@ -119,7 +118,7 @@ export class CausalSender {
     return number
   }
 
-  /** As `sent`, for what will be sent again until it is settled. */
+  /** Like `sent`, for a message that is retried until it settles. */
   sentUntilSettled(target: Destination, now: number): Mark {
     const { last, inherited } = target
     const topics = this.past.topics()
@@ -131,9 +130,9 @@ export class CausalSender {
   }
 
   /**
-   * For a message sent again to the same host: with its number, and what its receiver had to wait for then. What this host
-   * learned since of messages that go to its receiver may follow from this very message, and must not hold it up. All is told
-   * in full: what later messages told on the stream comes after this one.
+   * Stamps a retry to the same host with its original number and receiver dependencies. Newer dependencies for that
+   * receiver may have been caused by this message, and must not block it. The stamp is encoded in full, because the
+   * stream's delta state reflects later messages.
    */
   stampAgain({ target, number, previous, told }: Mark): OutgoingStamp {
     const stamp = new Stamp()
@@ -145,7 +144,7 @@ export class CausalSender {
     return stamp
   }
 
-  /** For the next message to many: complete in itself. */
+  /** Stamps the next publication. The stamp is self-contained. */
   stampMany(): OutgoingStamp {
     const stamp = this.#stamp
     stamp.number = this.#last + 1
@@ -157,8 +156,8 @@ export class CausalSender {
   }
 
   /**
-   * The publication that was stamped last goes to these hosts for their at-most-once subscriptions, over a wide channel to
-   * others as well, whom nobody knows, and to these for their at-least-once subscriptions. It has one number by all its ways.
+   * Commits the last stamp for a publication, which has one sequence number on all paths. `linked` and `reliable` are
+   * the hosts with at-most-once and at-least-once subscriptions. A broadcast may also reach unknown hosts.
    */
   published(topic: Destination, linked: readonly Destination[], reliable: readonly Destination[], now: number): void {
     const number = ++this.#last
@@ -173,8 +172,8 @@ export class CausalSender {
   }
 
   /**
-   * Others' entries for where our message went: it stands for them, at each host that it reaches. It does not reach this
-   * host: what is still to come here others must be told of.
+   * Drops the inherited entries for a destination, because our message implies them at each host it reaches. It does
+   * not reach this host, so entries that are still expected here stay.
    */
   #replace(target: Destination, number: number, only: Destination | undefined, all: Iterable<Destination>): void {
     const { past } = this
@@ -188,13 +187,13 @@ export class CausalSender {
     }
   }
 
-  /** It was handed out at its destination, or will not be sent there again. */
+  /** Ends the retries of a message. `confirmed` means that it was delivered. */
   settle(mark: Mark, confirmed: boolean): void {
     mark.target.unsettled.delete(mark)
     if (confirmed) this.confirm(mark.target, mark.number)
   }
 
-  /** The host has handed out all of ours up to `number`. */
+  /** Records that the host has delivered all our messages up to `number`. */
   confirm(target: Destination, number: number): void {
     if (number <= target.confirmed) return
     target.confirmed = number
@@ -202,17 +201,17 @@ export class CausalSender {
     if (own.place >= 0 && own.number <= number) this.past.drop(own, true)
   }
 
-  /** A link to the host closed: what it carried may be lost. */
+  /** Records that a link to the host closed, so messages in flight may be lost. */
   severed(peer: string): void {
     const target = this.#hosts.get(peer)
     if (target !== undefined) target.severed = target.last
   }
 
-  /** What becomes of our messages to `peer` after `passed` and up to `number`. */
+  /** Reports which of our messages to `peer` in (`passed`, `number`] are lost and whether any is still coming. */
   fill(peer: string, { way, passed, number }: Missing, { retained, unreceived }: RetainedStamp, now: number): Runs {
     if (way === DeliveryPath.link) return fillFor(this.#hosts.get(peer), passed, number, this.#last)
     const wide = way === DeliveryPath.wide && number > this.expired(now)
-    // What it has received and not taken may wait there for this very answer: it is not what is missing.
+    // A received but unconsumed publication is not missing: it may be held there, waiting for this answer.
     const awaited = wide || (way === DeliveryPath.assured && unreceived <= number)
     return {
       runs: awaited || number > this.#last ? [] : [passed, number],
@@ -220,12 +219,12 @@ export class CausalSender {
     }
   }
 
-  /** The last number up to which nothing is under way on wide channels. */
+  /** The sequence number up to which no broadcast is still in flight. */
   expired(now: number): number {
     return this.#wide.expired(now)
   }
 
-  /** The host is gone for good: nothing waits there any more. */
+  /** Drops all state for a departed host. */
   gone(peer: string): void {
     const target = this.#hosts.get(peer)
     if (target === undefined) return
@@ -239,7 +238,7 @@ export class CausalSender {
     }
   }
 
-  /** Forgets topics of which nothing is held, once there are many. */
+  /** Forgets topics without history entries, once there are many. */
   tidy(): void {
     if (this.#topics.size < MANY_TOPICS) return
     for (const [key, { own, inherited }] of this.#topics) {
@@ -248,7 +247,6 @@ export class CausalSender {
   }
 }
 
-/** A guess: what one node publishes to in a while. */
 const MANY_TOPICS = 1_024
 
 const NOTHING: readonly Dependency[] = []

@@ -2,28 +2,34 @@ import type { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeardDependency } from '../../../protocols/causality/messages.ts'
 import { DeadlineHeap, type Due } from '../../base/core/deadline-heap.ts'
 
-/** A host whose messages come here by one way, in one of its lives. Invariant: all of them up to `passed` were handed out or will not come. */
+/**
+ * Receiver-side causal state for one producer, epoch and delivery path. Every message up to `passed` was delivered or
+ * will never arrive.
+ */
 export class CausalSource {
   readonly peer: string
   readonly epoch: number
   readonly way: DeliveryPath
   passed = 0
-  /** What waits for a number of it: the lowest first. */
+  /** Waiters on this source, ordered by the sequence number that they need. */
   readonly waiting = new DeadlineHeap<Waiting>()
-  /** Its own messages that wait. */
+  /** This source's held messages. */
   readonly held = new Set<Held>()
-  /** The highest number that ever waited. Invariant: while it has not passed, its message waits. */
+  /** The highest number ever held. While it exceeds `passed`, that message is still held. */
   highest = 0
-  /** Monotonic ms since when something waits and nothing has passed. */
+  /** When the current stall began, in monotonic ms. */
   stalled = 0
-  /** Monotonic ms when it said last that something is on its way. */
+  /** When the producer last reported that a message is still coming, in monotonic ms. */
   vouched = Number.NEGATIVE_INFINITY
-  /** When it was asked last what is missing, and how often since something passed. */
+  /** When missing messages were last requested, and how often since the last progress. */
   askedAt = Number.NEGATIVE_INFINITY
   asked = 0
-  /** Another life has taken its place, or it is gone: only what of it is here is waited for, and nobody may keep it. */
+  /**
+   * The producer has restarted or departed. Only its held messages are still awaited, and cached references are
+   * invalid.
+   */
   over = false
-  /** Of one that is over: what waited then, in order; what stands before `#left` waits no more. */
+  /** The messages held when the source ended, in order. Those before `#left` have been delivered. */
   #ending: readonly Held[] = []
   #left = 0
 
@@ -38,13 +44,13 @@ export class CausalSource {
     this.highest = Math.max(this.highest, held.number)
   }
 
-  /** Nothing more of it comes. What is here keeps its order, and others that follow it go after it. */
+  /** Ends the source. Its held messages keep their order, and their dependants still wait for them. */
   end(): void {
     this.over = true
     this.#ending = [...this.held].sort((a, b) => a.number - b.number)
   }
 
-  /** Nobody waits for its numbers up to this one. */
+  /** Sequence numbers up to this one no longer block anything. */
   get reached(): number {
     if (!this.over) return this.passed
     while (this.#left < this.#ending.length && !this.held.has(this.#ending[this.#left]!)) this.#left++
@@ -52,9 +58,9 @@ export class CausalSource {
     return next === undefined ? Number.POSITIVE_INFINITY : Math.max(this.passed, next.number - 1)
   }
 
-  /** The last number before this one that waits, or has waited: its host sent it first. */
+  /** The closest lower sequence number that is or was held. */
   before(number: number): number {
-    // Nearly always: what comes by one way comes in order.
+    // The common case, because each path delivers in order.
     if (number > this.highest) return this.highest
     let last = 0
     for (const held of this.held) if (held.number < number) last = Math.max(last, held.number)
@@ -62,19 +68,19 @@ export class CausalSource {
   }
 }
 
-/** A number that must have passed. */
+/** A sequence number that a source must reach. */
 export interface Need {
   readonly source: CausalSource
   readonly number: number
 }
 
-/** Something that waits for its turn. `at`: the number that it waits for now, of one source; `slot`: its place among those who wait for that. */
+/** A waiter. `at` is the sequence number that it currently needs, and `slot` its index in that source's heap. */
 export interface Waiting extends Due {
   readonly needs: readonly Need[]
   readonly what: Held | Asker | Void
 }
 
-/** A message. */
+/** A held message. */
 export interface Held {
   readonly kind: 'message'
   readonly item: unknown
@@ -82,11 +88,11 @@ export interface Held {
   readonly source: CausalSource
   readonly number: number
   readonly previous: number
-  /** What it tells of others, as it was told. */
+  /** Its dependencies as received. */
   readonly told: readonly (Dependency & Pick<HeardDependency, 'role'>)[]
 }
 
-/** A host that wants to be told. */
+/** A pending confirmation request. */
 export interface Asker {
   readonly kind: 'asker'
   readonly peer: string
@@ -94,7 +100,7 @@ export interface Asker {
   readonly number: number
 }
 
-/** The place of messages that will not come. */
+/** A placeholder for messages that will never arrive. */
 export interface Void {
   readonly kind: 'void'
   readonly source: CausalSource

@@ -1,3 +1,5 @@
+/** Prunes the causal history by confirming that its dependencies were delivered. */
+
 import { DeliveryPath, DestinationKind, deliveryPathOf, MAX_ENTRIES } from '../../../protocols/causality/constants.ts'
 import type { Statement } from '../../../protocols/causality/messages.ts'
 import type { Sink } from '../../base/core/machine.ts'
@@ -7,63 +9,65 @@ import type { Destination, Entry } from './destination.ts'
 import type { CausalEffect } from './types.ts'
 
 /**
- * ms for which an entry's number must have stayed before somebody is asked, and between two questions about it: while
- * little is held, and while half of what a message may carry is. A guess: an entry costs a few bytes, a question two frames.
+ * How long an entry must stay unchanged before confirmation is requested, and the minimum time between requests. The
+ * shorter delay applies once the history is half full. An entry costs a few bytes per message, and a request two
+ * frames.
  */
-const CALM = 100
-const BUSY = 10
+const ASK_DELAY_MS = 100
+const BUSY_ASK_DELAY_MS = 10
 /**
- * ms after which a question is asked again, or asked about a number that keeps growing: the answer lets go of nothing, it
- * only says how far its host is. A guess; at 100 ms for these as well, ten hosts that are sent to in turn, each of which
- * hears of the nine others, cost a sixth of one-way throughput (measured).
+ * Interval for repeating a request, and for asking about an entry that keeps changing. Such an answer prunes nothing,
+ * and asking more often measurably reduces throughput.
  */
-const AGAIN = 1_000
+const REPEAT_MS = 1_000
 
-/** Hosts that wait to hear of our publications. A guess; who is left out asks again. */
+/** Maximum pending confirmation requests about our publications. Dropped requests are retried by their senders. */
 const MAX_LISTENERS = 4_096
 
 /**
- * ms for which who confirmed nothing while too much was held is left out of what this host holds. A guess: long enough that
- * one who never reads holds up the others for a small share of the time.
+ * How long a destination that blocked sending is left out of the history. A peer that never confirms then delays the
+ * others for only a small share of the time.
  */
-const RELEASED = 60_000
+const EXCLUSION_MS = 60_000
 
 /** How long a refusal of the protocol is remembered. It expires because the peer may only have been starting or stopping. */
 const UNSUPPORTED_MS = 10_000
 
-type Says = Sink<CausalEffect<never>>
+type Effects = Sink<CausalEffect<never>>
 
 /**
- * Finds out whether what this host holds was handed out, so that it need not be told any longer (Kshemkalyani and Singhal
- * 1998: a dependency may go once it is known to be delivered, or to be said by a later message to the same place). Of
- * messages to a host that host is asked, of publications their publisher, who asks those it sent them to. What is
- * acknowledged anyway is hardly ever asked for.
+ * A dependency can be dropped once it is known to be delivered, or is implied by a later message to the same
+ * destination (Kshemkalyani and Singhal, 1998). A direct message is confirmed by its receiver. A publication is
+ * confirmed by its publisher, which asks its subscribers. Acknowledged messages rarely need a request.
  */
 export class ConfirmationTracker {
   readonly #sending: CausalSender
   readonly #retained: (peer: string) => boolean
-  /** Who wants to hear that our publications up to a number were handed out. */
+  /** Peers that await confirmation of our publications up to a sequence number. */
   #listeners: { peer: string; number: number }[] = []
-  readonly #patience: number
-  /** Since when too much is held; undefined while it is not. */
+  readonly #timeout: number
+  /** When the history became full, or undefined if it is not full. */
   #fullSince: number | undefined
 
-  /** `patience`: ms for which sends wait for what is not confirmed. `retained`: whether something is kept until the peer's at-least-once subscriptions have taken it. */
-  constructor(sending: CausalSender, patience: number, retained: (peer: string) => boolean) {
+  /**
+   * @param delay How long a full history may block sending, in ms.
+   * @param retained Whether publications are still retained for the peer's at-least-once subscriptions.
+   */
+  constructor(sending: CausalSender, delay: number, retained: (peer: string) => boolean) {
     this.#sending = sending
-    this.#patience = patience
+    this.#timeout = delay
     this.#retained = retained
   }
 
-  /** True while somebody wants to hear. */
+  /** True while a peer awaits a confirmation from us. */
   get awaited(): boolean {
     return this.#listeners.length > 0
   }
 
-  /** Asks for what is due. */
-  ask(now: number, sink: Says): void {
+  /** Sends the confirmation requests that are due. */
+  ask(now: number, sink: Effects): void {
     const { past, full } = this.#sending
-    const patience = full ? 0 : past.entries.length > MAX_ENTRIES / 2 ? BUSY : CALM
+    const delay = full ? 0 : past.entries.length > MAX_ENTRIES / 2 ? BUSY_ASK_DELAY_MS : ASK_DELAY_MS
     for (let i = past.entries.length - 1; i >= 0; i--) {
       const entry = past.entries[i]!
       if (entry.target.unorderedUntil > now) {
@@ -71,48 +75,49 @@ export class ConfirmationTracker {
         continue
       }
       if (deliveryPathOf(entry.kind) === DeliveryPath.wide && entry !== entry.target.own) {
-        // Its publisher could say no earlier, nor more: it would be dialled by all who heard it, to be asked for the time.
+        // Broadcasts expire by time. Their publisher knows no more than we do, and every subscriber would dial it to
+        // ask.
         if (now - entry.stillSince < WIDE) continue
         if (entry.kind === DestinationKind.wide) {
           past.drop(entry, false)
           continue
         }
       }
-      const still = now - entry.stillSince >= patience
-      if (!still && now - entry.since < AGAIN) continue
-      const pause = still ? patience : AGAIN
+      const still = now - entry.stillSince >= delay
+      if (!still && now - entry.since < REPEAT_MS) continue
+      const pause = still ? delay : REPEAT_MS
       if (entry !== entry.target.own) askOthers(entry, pause, now, sink)
       else if (entry.kind === DestinationKind.host) this.#askReceiver(entry.target, entry.number, pause, now, sink)
-      else if (this.#handedOut(entry, entry.number, now)) past.drop(entry, true)
+      else if (this.#isDelivered(entry, entry.number, now)) past.drop(entry, true)
       else if (deliveryPathOf(entry.kind) === DeliveryPath.link) {
         for (const receiver of entry.linked) this.#askReceiver(receiver, entry.number, pause, now, sink)
       }
     }
     this.#release(now, sink)
-    this.#tell(now, sink)
+    this.#answerListeners(now, sink)
   }
 
-  /** Sends do not wait for ever for who confirms nothing: what is oldest is no longer held, and that is told. */
-  #release(now: number, sink: Says): void {
+  /** Unblocks sending after the timeout by dropping the oldest unconfirmed entries. Each is reported as a gap. */
+  #release(now: number, sink: Effects): void {
     const { past, full } = this.#sending
     if (!full) this.#fullSince = undefined
     else this.#fullSince ??= now
-    if (this.#fullSince === undefined || now - this.#fullSince < this.#patience) return
+    if (this.#fullSince === undefined || now - this.#fullSince < this.#timeout) return
     this.#fullSince = undefined
     for (const entry of [...past.entries]) {
-      if (now - entry.since < this.#patience) continue
+      if (now - entry.since < this.#timeout) continue
       const { target, producer, number } = entry
       const own = entry === target.own
-      if (own) target.released = now + RELEASED
+      if (own) target.released = now + EXCLUSION_MS
       past.drop(entry, own)
       sink.push({ kind: 'gap', producer, number, reason: 'full' })
     }
   }
 
-  #askReceiver(receiver: Destination, number: number, pause: number, now: number, sink: Says): void {
+  #askReceiver(receiver: Destination, number: number, pause: number, now: number, sink: Effects): void {
     if (receiver.unorderedUntil > now) return
     const { asked, askedAt, confirmed } = receiver
-    if (confirmed >= number || now - askedAt < (asked > confirmed ? AGAIN : pause)) return
+    if (confirmed >= number || now - askedAt < (asked > confirmed ? REPEAT_MS : pause)) return
     receiver.asked = number
     receiver.askedAt = now
     const { self: producer, epoch } = this.#sending
@@ -120,11 +125,11 @@ export class ConfirmationTracker {
   }
 
   /**
-   * Whether our publications to the topic up to `number` were handed out wherever they go: over links their receivers say
-   * so, on a wide channel their time must have passed, and a stream for at-least-once subscriptions knows what was taken,
-   * which what waits for its turn is not.
+   * Whether our publications on a topic up to `number` were delivered everywhere. Subscribers on links confirm
+   * delivery, and broadcasts expire by time. A reliable stream retains a publication until it is consumed, which
+   * includes any time in the hold-back queue.
    */
-  #handedOut({ kind, linked, reliable, number: last }: Entry, number: number, now: number): boolean {
+  #isDelivered({ kind, linked, reliable, number: last }: Entry, number: number, now: number): boolean {
     if (reliable.some(({ name }) => this.#retained(name))) return false
     const upTo = Math.min(number, last)
     if (deliveryPathOf(kind) === DeliveryPath.wide) return upTo <= this.#sending.expired(now)
@@ -137,29 +142,29 @@ export class ConfirmationTracker {
     if (target !== undefined) target.unorderedUntil = now + UNSUPPORTED_MS
   }
 
-  /** Somebody asks for our publications up to a number. */
-  asked(peer: string, statement: Statement, now: number, sink: Says): void {
+  /** Handles a request to confirm our publications up to a sequence number. */
+  asked(peer: string, statement: Statement, now: number, sink: Effects): void {
     const { epoch, number } = statement
-    if (epoch !== this.#sending.epoch || this.#told(number, now)) sink.push({ kind: 'passed', peer, statement })
+    if (epoch !== this.#sending.epoch || this.#allDelivered(number, now)) sink.push({ kind: 'passed', peer, statement })
     else if (this.#listeners.length < MAX_LISTENERS) this.#listeners.push({ peer, number })
   }
 
-  #told(number: number, now: number): boolean {
-    return this.#sending.past.entries.every((entry) => !isOwnTopic(entry) || this.#handedOut(entry, number, now))
+  #allDelivered(number: number, now: number): boolean {
+    return this.#sending.past.entries.every((entry) => !isOwnTopic(entry) || this.#isDelivered(entry, number, now))
   }
 
-  #tell(now: number, sink: Says): void {
+  #answerListeners(now: number, sink: Effects): void {
     if (this.#listeners.length === 0) return
     const { self: producer, epoch } = this.#sending
     this.#listeners = this.#listeners.filter(({ peer, number }) => {
-      if (!this.#told(number, now)) return true
+      if (!this.#allDelivered(number, now)) return true
       sink.push({ kind: 'passed', peer, statement: { producer, epoch, number } })
       return false
     })
   }
 
-  /** The peer says so. */
-  confirmed(peer: string, { producer, epoch, number }: Statement, now: number, sink: Says): void {
+  /** Applies a peer's confirmation. */
+  confirmed(peer: string, { producer, epoch, number }: Statement, now: number, sink: Effects): void {
     const { past, self, epoch: ours, last } = this.#sending
     if (producer === self) {
       const target = this.#sending.host(peer)
@@ -176,26 +181,26 @@ export class ConfirmationTracker {
     }
   }
 
-  /** Lets go of the topics whose receivers all have their last message. */
-  #settle(now: number, sink: Says): void {
+  /** Drops the topics whose last publication has reached all subscribers. */
+  #settle(now: number, sink: Effects): void {
     const { past } = this.#sending
     for (const entry of [...past.entries]) {
-      if (isOwnTopic(entry) && this.#handedOut(entry, entry.number, now)) past.drop(entry, true)
+      if (isOwnTopic(entry) && this.#isDelivered(entry, entry.number, now)) past.drop(entry, true)
     }
-    this.#tell(now, sink)
+    this.#answerListeners(now, sink)
   }
 
-  /** The host is gone: nobody waits for it, and it wants to hear nothing. */
-  gone(peer: string, now: number, sink: Says): void {
+  /** Forgets a departed host's requests and stops waiting for it. */
+  gone(peer: string, now: number, sink: Effects): void {
     this.#listeners = this.#listeners.filter((listener) => listener.peer !== peer)
     this.#settle(now, sink)
   }
 }
 
-function askOthers(entry: Entry, pause: number, now: number, sink: Says): void {
+function askOthers(entry: Entry, pause: number, now: number, sink: Effects): void {
   const { producer, epoch, number, asked, answered, askedAt, kind, destination } = entry
-  // What was asked first is answered first: a later number may wait for that.
-  if (now - askedAt < (asked > answered ? AGAIN : pause)) return
+  // Wait longer while a request is outstanding: answers come in order, so a newer one would only queue behind it.
+  if (now - askedAt < (asked > answered ? REPEAT_MS : pause)) return
   entry.asked = number
   entry.askedAt = now
   const peer = kind === DestinationKind.host ? destination : producer

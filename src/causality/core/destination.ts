@@ -1,8 +1,13 @@
+/** Sender-side causal state for each destination, which is a host or a topic. */
+
 import type { DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, HeldDependency } from '../../../protocols/causality/messages.ts'
 import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
 
-/** A dependency that this host holds. Invariant: `place` ≥ 0 while it is held, `slot` ≥ 0 once a message told of it. */
+/**
+ * A dependency in the causal history. `place` ≥ 0 while it is in the history, and `slot` ≥ 0 once a message has carried
+ * it.
+ */
 export class Entry implements HeldDependency {
   readonly target: Destination
   readonly producer: string
@@ -11,14 +16,14 @@ export class Entry implements HeldDependency {
   slot = -1
   place = -1
   changed = -1
-  /** Monotonic ms since when it is held, and since when its number is what it is. */
+  /** When the entry was added and when its number last changed, in monotonic ms. */
   since = 0
   stillSince = 0
-  /** Of an entry of others: the number that was asked after last, and when, and the highest that was answered. */
+  /** For inherited entries: the last number asked about, the highest confirmed, and the time of the last request. */
   asked = 0
   answered = 0
   askedAt = Number.NEGATIVE_INFINITY
-  /** Of an own entry of a topic: who got its last message over links, and who for at-least-once subscriptions. */
+  /** For our own topic entries: the recipients of the last publication over links and over reliable streams. */
   linked: readonly Destination[] = []
   reliable: readonly Destination[] = []
 
@@ -37,12 +42,12 @@ export class Entry implements HeldDependency {
   }
 }
 
-/** A message that is sent again until it is settled: it keeps its number while it goes to the same host. */
+/** The position of a message that is retried until it settles. Retries to the same host keep the sequence number. */
 export class Mark {
   readonly target: Destination
   readonly number: number
   readonly previous: number
-  /** What it told its receiver to wait for when it was sent first, and the publications that were in its past then. */
+  /** The receiver's dependencies at the first attempt, plus the publications in the history at that time. */
   readonly told: readonly Dependency[]
   place = -1
 
@@ -54,43 +59,49 @@ export class Mark {
   }
 }
 
-/** What one of our messages told its receiver to wait for, in the place of which others now hold that message. */
+/** A dependency that one of our messages, `carrier`, has replaced in the history. */
 interface Covered {
-  /** Our message to it before that one. */
+  /** The sequence number of our previous message to this destination. */
   readonly before: number
   readonly carrier: number
   readonly dependency: Dependency
 }
 
-/** Kept of what was told and may have to be told again. Beyond it a message that is lost leaves a hole: see `cover`. */
+/** Maximum replaced dependencies kept for gap fills. See `cover`. */
 const MAX_COVERED = 64
 
-/** Where messages of this host go to, or others' that it has heard of. */
+/** A destination of our own messages or of inherited dependencies. */
 export class Destination {
   readonly kind: DestinationKind
   readonly name: string
-  /** What stands for all that we sent there. */
+  /** The history entry that represents all our messages to it. */
   readonly own: Entry
-  /** Our last number when it became one: nothing up to there comes, or comes again, in this life of it. */
+  /**
+   * Our last sequence number when this object was created. No message up to that number will be sent to this
+   * incarnation.
+   */
   first = 0
-  /** Of a host: the number of our last message to it. */
+  /** For a host: the sequence number of our last message to it. */
   last = 0
-  /** A link to it closed after our message of this number: what is not sent again of those up to it may be lost. */
+  /** The value of `last` when a link to it last closed. Messages up to here may be lost unless they are retried. */
   severed = 0
-  /** It has handed out all of ours up to here. */
+  /** It has delivered all our messages up to this number. */
   confirmed = 0
-  /** The number that it was asked to confirm last, and when. */
+  /** The sequence number and time of the last confirmation request. */
   asked = 0
   askedAt = Number.NEGATIVE_INFINITY
-  /** Entries of others that name it. */
+  /** The number of inherited history entries for this destination. */
   inherited = 0
   /** Monotonic ms until which this host is known not to implement causal order, so that it needs no confirmation. */
   unorderedUntil = Number.NEGATIVE_INFINITY
-  /** Monotonic ms until which what we send there is not in our past: it confirmed nothing while everybody else had to wait. */
+  /**
+   * Until this monotonic time, our messages to it stay out of the history, because it blocked sending by not
+   * confirming.
+   */
   released = Number.NEGATIVE_INFINITY
-  /** The host is gone: should it come back, another takes this one's place. */
+  /** The host has departed. If it returns, it gets a new object. */
   over = false
-  /** What will be sent again. */
+  /** Messages that may still be retried. */
   readonly unsettled = new IntrusiveSet<Mark>()
   #covered: Covered[] = []
 
@@ -101,8 +112,8 @@ export class Destination {
   }
 
   /**
-   * Our message `carrier`, which follows `last`, told it of the dependency, and stands for it from now on. Should the message be lost, what
-   * fills its place has to say it again. Of more than 64 not confirmed the oldest are forgotten.
+   * Records that our message `carrier` has replaced a dependency. If the message is lost, its gap fill must repeat the
+   * dependency. Only the latest 64 unconfirmed ones are kept.
    */
   cover(carrier: number, { kind, destination, producer, epoch, number }: Dependency): void {
     if (this.#covered.length > 0) this.#covered = this.#covered.filter((item) => item.carrier > this.confirmed)
@@ -111,7 +122,7 @@ export class Destination {
     this.#covered.push({ before, carrier, dependency: { kind, destination, producer, epoch, number } })
   }
 
-  /** What our messages after `above` and up to `number` told it. */
+  /** The dependencies replaced by our messages in (`above`, `number`]. */
   told(above: number, number: number): readonly Dependency[] {
     if (this.#covered.length === 0) return NOTHING
     const told = this.#covered.filter(({ carrier }) => carrier > above && carrier <= number)
@@ -119,8 +130,8 @@ export class Destination {
   }
 
   /**
-   * A run of messages that will not come, cut before and behind each that told something: what one of them told may wait
-   * for one before it, and as one they would wait for each other.
+   * Splits a range of lost messages around each one that carried a dependency. That dependency may itself wait for an
+   * earlier message of the range, so a single fill could deadlock.
    */
   cut(previous: number, number: number): number[] {
     const cuts = [previous]

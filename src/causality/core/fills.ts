@@ -1,26 +1,27 @@
+/** Computes a sender's answer to a receiver that reports missing messages. */
+
 import type { Destination } from './destination.ts'
 
-/** What a receiver that waits is told of our messages. */
 export interface Runs {
-  /** Pairs (previous, last): nothing after `previous` and up to `last` will come. */
+  /** Flattened pairs (previous, last]: ranges of sequence numbers that will never arrive. */
   readonly runs: readonly number[]
-  /** Some of what it waits for will. */
+  /** Some of the awaited messages will still arrive. */
   readonly coming: boolean
 }
 
 /**
- * Of our messages to a host after `passed` and up to `number`: those that will be sent again are coming, and so are those
- * that were sent since a link to it closed last, over links that are open. The rest was lost with a link, or went elsewhere.
- * `last` is our last number, wherever it went.
+ * Classifies our messages to a host in (`passed`, `number`]. Those that will be retried, or were sent since a link last
+ * closed, are still coming. The rest were lost with a link or went to other destinations. `last` is our latest sequence
+ * number overall.
  */
 export function fillFor(target: Destination | undefined, passed: number, number: number, last: number): Runs {
-  // What we have not sent yet nobody can wait for.
+  // Ignore a number that we have not assigned yet.
   if (number > last) return { runs: [], coming: false }
   if (target === undefined) return { runs: [passed, number], coming: false }
   const runs: number[] = []
   let covered = passed
-  // It was sent before the host's new life was heard of, and waits there for what its former life got.
-  // Confirmed messages do not come again either. A host that took this one for dead has forgotten that it had them.
+  // Messages sent to the host's previous incarnation will not come again, and neither will confirmed ones. A host that
+  // considered us dead has forgotten that it received them.
   const over = Math.max(target.first, target.confirmed)
   if (passed < over) {
     covered = Math.min(number, over)
@@ -37,7 +38,7 @@ export function fillFor(target: Destination | undefined, passed: number, number:
     runs.push(covered, target.severed)
     covered = target.severed
   }
-  // Nothing went to it after that, so a later number went elsewhere.
+  // Nothing later was sent to this host, so the remaining numbers went elsewhere.
   if (target.last <= covered && covered < number) runs.push(covered, number)
   return { runs, coming: marks.length > 0 || target.last > covered }
 }

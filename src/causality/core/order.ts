@@ -1,3 +1,5 @@
+/** The causal-order state machine, for direct messages and publications together. */
+
 import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, Fill, IncomingStamp, Missing, Statement } from '../../../protocols/causality/messages.ts'
 import type { Sink } from '../../base/core/machine.ts'
@@ -11,19 +13,19 @@ import { type CausalEffect, type CausalLimits, DEFAULT_CAUSAL_LIMITS } from './t
 
 export interface CausalHost {
   readonly self: string
-  /** Of this life; a later one is higher. */
+  /** Identifies this run of the host. Later runs have higher epochs. */
   readonly epoch: number
-  /** Whether somebody here subscribes to the topic. */
+  /** Whether this host subscribes to the topic. */
   wants(kind: DestinationKind, topic: string): boolean
-  /** False where the peer is known to be gone. */
+  /** False if the peer is known to be gone. */
   alive(peer: string): boolean
-  /** Whether publications for the peer's at-least-once subscriptions are kept until they are taken: nothing of them is lost. */
+  /** Whether publications are still retained for the peer's at-least-once subscriptions. */
   retained(peer: string): boolean
-  /** The first of our numbers that is kept for them and was not received; Infinity where there is none. */
+  /** The first retained sequence number that the peer has not received, or Infinity. */
   unreceived(peer: string): number
 }
 
-/** Where a publication comes from: by which ways it goes, and by which of them this copy came. */
+/** A publication's origin. `kind` gives all its delivery paths, and `way` the path of this copy. */
 export interface PublicationSource {
   readonly kind: DestinationKind
   readonly way: DeliveryPath
@@ -31,41 +33,42 @@ export interface PublicationSource {
   readonly producer: string
 }
 
-/** Inputs that are no message: what hosts say to each other about the order, and what becomes of hosts and links. */
+/** Control frames from peers, and changes to hosts and links. */
 export type CausalInput =
   | { kind: 'ask'; peer: string; statement: Statement }
   | { kind: 'passed'; peer: string; statement: Statement }
   | { kind: 'missing'; peer: string; missing: Missing }
   | { kind: 'fill'; peer: string; fill: Fill }
   | { kind: 'coming'; peer: string; epoch: number; way: DeliveryPath }
-  /** A link to the peer closed that carried messages in order. */
+  /** A link that carried ordered messages to the peer has closed. */
   | { kind: 'severed'; peer: string }
-  /** It left, or is held to be dead. */
+  /** The peer left or was declared dead. */
   | { kind: 'gone'; peer: string }
   /** The peer does not implement the causality protocol. */
   | { kind: 'unsupported'; peer: string }
   | { kind: 'tick' }
 
-/** ms of stalling after which the producer is asked what is missing; doubled at each question. As on a wide channel. */
-const ASK = 50
-const SLOWEST_ASK = 4
-/** A message that its producer says is on its way is waited for so many times as long. A guess. */
-const PATIENCE = 6
-/** Dependencies held. A guess: far more than one message may carry, so that only a host that never sends, or is lied to, has so many. */
-const MAX_HELD = 4_096
-/** Hosts that wait for an answer of ours, all numbers. A guess; who is left out asks again. */
+/** Stall time before the producer is asked about missing messages. It doubles with each request. */
+const ASK_DELAY_MS = 50
+const MAX_ASK_DOUBLINGS = 4
+/** Multiplies the gap timeout while the producer reports that the message is still coming. */
+const COMING_TIMEOUT_FACTOR = 6
+/** Far more than one message can carry. Only a host that never sends, or receives forged dependencies, reaches it. */
+const MAX_HISTORY_ENTRIES = 4_096
+/** Maximum pending confirmation requests. Dropped requests are retried by their senders. */
 const MAX_ASKERS = 4_096
 
 /**
- * Causal order among hosts, for messages to one and to many: a message is handed out at a host when all that it follows,
- * and that goes to that host, was. The agents of a host share its history.
+ * A host delivers a message after all its causal predecessors that are addressed to that host. All agents of a host
+ * share one causal history.
  *
- * Each message carries the dependencies that its destinations must have handed out (Schiper, Eggli, Sandoz 1989): for a
- * destination and a producer the last number stands for all, and a dependency goes when it is said by a later message to
- * the same destination, or known to be delivered (the two conditions of Kshemkalyani and Singhal 1998), here asked for.
- * A unicast names its predecessor to the same host, so that a receiver waits for nothing that went elsewhere. What is lost
- * is filled by its producer with an empty place that waits for what the message would have waited for; what a host knew
- * alone is lost when it crashes.
+ * Each message carries the dependencies that destinations must deliver first (Schiper, Eggli and Sandoz, 1989). For
+ * each destination and producer, the latest sequence number represents all earlier ones. A dependency is dropped once
+ * it is confirmed as delivered or implied by a later message to the same destination (Kshemkalyani and Singhal, 1998).
+ *
+ * A direct message names its predecessor to the same host, so a receiver never waits for messages sent elsewhere. A
+ * producer replaces a lost message with a placeholder that has the same dependencies. Dependencies known only to one
+ * host are lost if it crashes.
  */
 export class CausalOrder<T> {
   readonly sending: CausalSender
@@ -73,7 +76,7 @@ export class CausalOrder<T> {
   readonly #host: CausalHost
   readonly #limits: CausalLimits
   readonly #confirmations: ConfirmationTracker
-  /** What was not taken over for want of room. */
+  /** A dependency that was dropped because the history was full. The next tick reports it. */
   #unheld: Dependency | undefined
 
   constructor(host: CausalHost, limits: CausalLimits = DEFAULT_CAUSAL_LIMITS) {
@@ -95,12 +98,12 @@ export class CausalOrder<T> {
     )
   }
 
-  /** True while a `tick` is due every few ms. */
+  /** True while the machine needs ticks. */
   get active(): boolean {
     return this.sending.past.entries.length > 0 || this.arrivals.stalled.size > 0 || this.#confirmations.awaited
   }
 
-  /** A message came. True: it goes on at once, and what it lets go on afterwards is handed out by `release`. */
+  /** Handles an arriving message. If this returns true, the caller delivers it now and then calls `release`. */
   arrive(
     stamp: IncomingStamp,
     peer: string,
@@ -112,7 +115,7 @@ export class CausalOrder<T> {
     return this.#arrive(stamp, DeliveryPath.link, peer, item, bytes, now, sink)
   }
 
-  /** A publication came. As `arrive`. */
+  /** Like `arrive`, for a publication. */
   arrivePublication(
     stamp: IncomingStamp,
     { kind, way, topic, producer }: PublicationSource,
@@ -146,7 +149,7 @@ export class CausalOrder<T> {
     return false
   }
 
-  /** Hands out what can go on. */
+  /** Delivers the unblocked messages. */
   release(now: number, sink: Sink<CausalEffect<T>>): void {
     if (this.arrivals.stirred) this.arrivals.release(now, sink)
   }
@@ -193,7 +196,7 @@ export class CausalOrder<T> {
     if (entry === undefined || entry.place < 0) {
       const { kind, destination, producer } = dependency
       if (!this.#host.alive(kind === DestinationKind.host ? destination : producer)) return
-      if (past.entries.length >= MAX_HELD) {
+      if (past.entries.length >= MAX_HISTORY_ENTRIES) {
         this.#unheld = dependency
         return
       }
@@ -215,8 +218,6 @@ export class CausalOrder<T> {
       this.arrivals.wait([{ source, number }], { kind: 'asker', peer, source, number }, now)
     }
   }
-
-  // ---- gaps --------------------------------------------------------------------------------------------------------
 
   #missing(peer: string, missing: Missing, now: number, sink: Sink<CausalEffect<T>>): void {
     const { sending } = this
@@ -262,10 +263,10 @@ export class CausalOrder<T> {
       if (source.waiting.size === 0) continue
       const stalled = now - source.stalled
       const vouched = now - source.vouched < gapTimeout
-      if (stalled >= gapTimeout * (vouched ? PATIENCE : 1)) this.#force(source, 'timeout', now, sink)
+      if (stalled >= gapTimeout * (vouched ? COMING_TIMEOUT_FACTOR : 1)) this.#force(source, 'timeout', now, sink)
       else if (
         !source.over &&
-        now - Math.max(source.stalled, source.askedAt) >= ASK * 2 ** Math.min(source.asked, SLOWEST_ASK)
+        now - Math.max(source.stalled, source.askedAt) >= ASK_DELAY_MS * 2 ** Math.min(source.asked, MAX_ASK_DOUBLINGS)
       ) {
         source.askedAt = now
         source.asked++
@@ -274,8 +275,6 @@ export class CausalOrder<T> {
       }
     }
   }
-
-  // ---- hosts -------------------------------------------------------------------------------------------------------
 
   #gone(peer: string, now: number, sink: Sink<CausalEffect<T>>): void {
     const { past } = this.sending

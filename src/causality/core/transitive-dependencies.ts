@@ -1,11 +1,16 @@
+/**
+ * Evaluates the dependencies on an incoming message: which must be delivered here first, and which join this host's
+ * causal history.
+ */
+
 import { DeliveryPath, DestinationKind, deliveryPathOf, isTwofold } from '../../../protocols/causality/constants.ts'
 import type { Dependency, IncomingStamp, Keeper } from '../../../protocols/causality/messages.ts'
 import type { CausalSource, Need } from './causal-source.ts'
 
-/** What a dependency is for this host, found out once for each slot of a stream. */
+/** How a dependency relates to this host. Computed once per stream slot. */
 const Role = { unknown: 0, host: 1, topic: 2, others: 3, ours: 4, twofold: 5 } as const
 
-/** The stamp of a publication, which is in the past of its receivers as far as others get it too. */
+/** Adds a publication to its own stamp, because later messages must follow it at its other subscribers too. */
 export function publicationStamp(
   stamp: IncomingStamp,
   kind: DestinationKind,
@@ -37,27 +42,26 @@ export function publicationStamp(
   }
 }
 
-/** A dependency with what is remembered of it. */
+/** A received dependency with its cached role and source. */
 export type Told = Dependency & { role: number; source?: unknown }
 
-/** What is asked of whoever holds the past. */
+/** Callbacks into the owner of the causal history. */
 export interface TransitiveDependenciesHost {
   readonly self: string
-  /** Whether somebody here subscribes to the topic. */
+  /** Whether this host subscribes to the topic. */
   wants(kind: DestinationKind, topic: string): boolean
-  /** False where the peer is known to be gone: nothing of it is waited for. */
+  /** False if the peer is known to be gone. Its messages are then not awaited. */
   alive(peer: string): boolean
-  /** What a message that was handed out tells of others is in this host's past from now on. */
+  /** Adds a delivered message's dependency to the causal history. */
   inherit(dependency: Dependency & { entry?: unknown }, now: number): void
-  /** The keeper has more of that, which `settle` hands over: it must be asked to before the past is looked at. */
+  /** Registers deferred dependencies. `keeper.settle()` must run before the history is read. */
   later(keeper: Keeper): void
 }
 
-/** What messages tell of others: what of it must have passed here before they go on, and what is in this host's past then. */
 export class TransitiveDependencies implements Keeper {
   readonly #host: TransitiveDependenciesHost
   readonly #source: (peer: string, epoch: number, way: DeliveryPath) => CausalSource | undefined
-  /** Streams of which a repetition was passed, and not yet looked at: a host that only receives hardly ever has to. */
+  /** Repeated stamps whose merge was deferred. A host that only receives rarely needs to merge them. */
   readonly #unread: IncomingStamp[] = []
   #unreadAt = 0
 
@@ -69,7 +73,7 @@ export class TransitiveDependencies implements Keeper {
     this.#source = source
   }
 
-  /** A stamp that repeats what was inherited and concerns others only. */
+  /** Defers merging a stamp that repeats inherited dependencies addressed only to other hosts. */
   putOff(stamp: IncomingStamp, now: number): void {
     this.#unreadAt = now
     if (stamp.keeper === this) return
@@ -77,7 +81,10 @@ export class TransitiveDependencies implements Keeper {
     if (this.#unread.push(stamp) === 1) this.#host.later(this)
   }
 
-  /** Takes over what repetitions told, with that of messages that wait: too much to say does no harm, and is said a little earlier. */
+  /**
+   * Merges the deferred stamps. This may include dependencies of messages that are still held, which is early but
+   * harmless.
+   */
   settle(): void {
     for (let stamp = this.#unread.pop(); stamp !== undefined; stamp = this.#unread.pop()) {
       stamp.keeper = undefined
@@ -85,7 +92,7 @@ export class TransitiveDependencies implements Keeper {
     }
   }
 
-  /** Whether all that must have passed here has. */
+  /** Whether all dependencies addressed to this host have been delivered. */
   met(changes: readonly Told[], count: number): boolean {
     for (let i = 0; i < count; i++) {
       const heard = changes[i]!
@@ -96,18 +103,18 @@ export class TransitiveDependencies implements Keeper {
     return true
   }
 
-  /** Of a publication that goes two ways the number for at-least-once subscriptions, if this host has any. */
+  /** For a dual-path publication, returns the reliable-stream source if this host has an at-least-once subscription. */
   #neededToo({ destination, producer, epoch }: Told): CausalSource | undefined {
     if (!this.#host.wants(DestinationKind.assured, destination) || !this.#host.alive(producer)) return undefined
     return this.#source(producer, epoch, DeliveryPath.assured)
   }
 
-  /** Whether this host is still to get a copy of that publication, having had the other. */
+  /** Whether the other copy of a dual-path publication is still expected here. */
   awaits({ kind, destination, producer, epoch, number }: Dependency): boolean {
     return !this.met([{ kind, destination, producer, epoch, number, role: Role.unknown }], 1)
   }
 
-  /** Whose number it is that must pass here; undefined where it concerns others only. */
+  /** The source on which a dependency must wait, or undefined if it does not apply to this host. */
   #needed(told: Told): CausalSource | undefined {
     if (told.role === Role.unknown) told.role = this.#roleOf(told)
     if (told.role === Role.others || told.role === Role.ours) return undefined
@@ -127,7 +134,7 @@ export class TransitiveDependencies implements Keeper {
     return destination === this.#host.self ? Role.host : Role.others
   }
 
-  /** Returns true where nothing of it may concern this host itself. */
+  /** Merges dependencies into the history. Returns true if none of them can apply to this host. */
   inherit(told: readonly Told[], count: number, now: number): boolean {
     let elsewhere = true
     for (let i = 0; i < count; i++) {
@@ -140,7 +147,7 @@ export class TransitiveDependencies implements Keeper {
     return elsewhere
   }
 
-  /** What something that comes after `previous` of the source, and tells this, has to wait for. */
+  /** Lists what a message waits for: its predecessor from the same source, and its dependencies that apply here. */
   needs(source: CausalSource, previous: number, told: readonly Dependency[]): Need[] {
     const needs: Need[] = [{ source, number: previous }]
     for (const dependency of told as Told[]) {

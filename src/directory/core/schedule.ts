@@ -1,18 +1,20 @@
-/** When names are announced. All times monotonic ms. */
+/** Paces the DHT announcements of agent names, including renewals and retries. */
+
+/** All durations are in ms. */
 export interface ScheduleOptions {
-  /** From one announcement of a name to the next. */
+  /** Time between two announcements of one name. */
   renewAfter: number
-  /** From a failed announcement to the next try. */
+  /** Delay after a failed announcement. */
   retryAfter: number
-  /** Between the starts of any two announcements: what keeps ten thousand names from being a storm. */
+  /** Minimum time between the starts of any two announcements, so that many names cause no burst. */
   gap: number
-  /** Announcements under way at once. */
+  /** Maximum announcements in flight. */
   concurrency: number
 }
 
 /**
- * Which name to announce next. Every name is in exactly one of four places; each queue is ordered by when it is due
- * because each adds one constant, so no heap is needed and everything is O(1).
+ * Each name is either running or in one of three queues. Each queue has a constant delay, so insertion order is due
+ * order and every operation is O(1).
  */
 export class AnnouncementSchedule {
   readonly #options: ScheduleOptions
@@ -20,7 +22,7 @@ export class AnnouncementSchedule {
   readonly #failed = new Map<string, number>()
   readonly #later = new Map<string, number>()
   readonly #running = new Set<string>()
-  /** Names withdrawn while their announcement was under way. */
+  /** Names withdrawn while their announcement was in flight. */
   readonly #withdrawn = new Set<string>()
   #nextStart = 0
 
@@ -43,10 +45,10 @@ export class AnnouncementSchedule {
     if (this.#running.has(name)) this.#withdrawn.add(name)
   }
 
-  /** Starts the announcement of a name that is due, or says that none may start now. */
+  /** Marks the next due name as running and returns it, or undefined if none may start now. */
   take(now: number): string | undefined {
     if (now < this.#nextStart || this.#running.size >= this.#options.concurrency) return undefined
-    // What nobody can find yet goes before what is only renewed, and both before what just failed.
+    // New names come first, then renewals, then retries.
     for (const queue of [this.#fresh, this.#later, this.#failed]) {
       const [head] = queue
       if (head === undefined || head[1] > now) continue
@@ -65,7 +67,7 @@ export class AnnouncementSchedule {
     else this.#failed.set(name, now + this.#options.retryAfter)
   }
 
-  /** When `take` could next succeed; undefined while only an end of what is under way can change anything. */
+  /** When `take` can next succeed. Undefined if the queues are empty or the concurrency limit is reached. */
   nextDue(): number | undefined {
     if (this.#running.size >= this.#options.concurrency) return undefined
     const heads = [this.#fresh, this.#failed, this.#later].flatMap(([head]) => (head === undefined ? [] : [head[1]]))

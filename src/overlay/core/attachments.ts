@@ -1,27 +1,27 @@
+/** Maintains the links of overlays that are computed from the membership view: tree and client-server. */
+
 import type { Sink } from '../../base/core/machine.ts'
 import type { Topology, TopologyEffect, TopologyInput, TopologyMember } from './topology.ts'
 
-/** ms until a request that was not answered is made again. A guess: a dial, and a round trip on a slow network. */
-const PATIENCE = 5_000
+/** Delay before an unanswered request is repeated. It allows for a dial and a slow round trip. */
+const RETRY_MS = 5_000
 
-/** Whom a node attaches itself to, of those that live, itself among them. */
+/** Selects the peers to attach to from the live members, which include this node. */
 export type Attach = (members: readonly TopologyMember[]) => readonly string[]
 
 /**
- * An overlay in which the membership view decides: a node asks those whom it attaches itself to, and takes whoever asks it. So
- * nodes whose views differ for a moment are linked all the same.
- *
- * Invariant: a link that is not wanted any more goes only once every wanted one is there.
+ * A node requests links to its selected peers and accepts every request, so nodes stay linked while their views differ.
+ * Obsolete links are closed only after all wanted links exist.
  */
 export class Attachments implements Topology {
   readonly #attach: Attach
-  /** Neighbours: true for those that we asked. */
+  /** The neighbours. The value is true if this node requested the link. */
   readonly #links = new Map<string, boolean>()
   /** Monotonic ms of the last request. */
   readonly #asked = new Map<string, number>()
   #wanted: readonly string[] = []
   #leaving = false
-  /** Set by `handle` before anything else. */
+  /** Set at the start of `handle`. */
   #now = 0
   #sink: Sink<TopologyEffect> = []
 
@@ -66,7 +66,7 @@ export class Attachments implements Topology {
 
   #receive(from: string, message: Extract<TopologyInput, { kind: 'receive' }>['message']): void {
     switch (message.kind) {
-      // Whoever has another overlay by mistake is taken in all the same.
+      // Also accept a peer that is configured for HyParView by mistake.
       case 'join':
       case 'neighbour':
         this.#sink.push({
@@ -91,7 +91,7 @@ export class Attachments implements Topology {
   #ask(): void {
     for (const peer of this.#wanted) {
       if (this.#links.get(peer) === true) continue
-      if (this.#now - (this.#asked.get(peer) ?? Number.NEGATIVE_INFINITY) < PATIENCE) continue
+      if (this.#now - (this.#asked.get(peer) ?? Number.NEGATIVE_INFINITY) < RETRY_MS) continue
       this.#asked.set(peer, this.#now)
       this.#sink.push({ kind: 'send', to: peer, message: { kind: 'neighbour', room: 1, inherited: true } })
     }

@@ -1,29 +1,34 @@
+/** Implements `overlay: 'auto'`: a full mesh for few nodes, HyParView for many. */
+
 import type { Choice } from '../../base/core/choice.ts'
 import type { OverlayType } from './options.ts'
 
-/** A full mesh comes back below this share of its bound, so that one node's coming and going moves nothing. */
-const CALM = 0.7
-/** ms for which a mesh has to be too large, or small enough again, before its overlay changes. Guesses: a start, and a restart of many. */
-const GROWN = 2_000
-const SHRUNK = 30_000
+/** Hysteresis: the full mesh returns only below this fraction of its limit. */
+const SHRINK_RATIO = 0.7
+/**
+ * How long the mesh must stay too large, or small enough, before the overlay changes. The longer delay outlasts a mass
+ * restart.
+ */
+const GROW_DELAY_MS = 2_000
+const SHRINK_DELAY_MS = 30_000
 
-/** What a node sees of the mesh that its overlay follows from. */
+/** The observations on which the choice is based. */
 export interface MeshSize {
-  /** Nodes, this one included; infinite where they are more than the view holds. */
+  /** The node count including this node. Infinite if the view has been full. */
   nodes: number
-  /** Others that say they have a full mesh, and that they have another overlay. */
+  /** The numbers of other nodes that announce a full mesh, and any other overlay. */
   full: number
   sparse: number
 }
 
-/** Full mesh for the few, HyParView for the many. Between the bounds a node does as the others do. */
+/** Between the two thresholds, a node follows the majority. */
 export class OverlayChoice {
   readonly #bound: number
   #type: OverlayType = 'full-mesh'
-  /** Monotonic ms since when the other would be right. */
+  /** Since when the other overlay has been preferable, in monotonic ms. */
   #since: number | undefined
 
-  /** `bound`: nodes up to which each is connected with each. */
+  /** `bound` is the largest full mesh. */
   constructor(bound: number) {
     this.#bound = bound
   }
@@ -33,7 +38,7 @@ export class OverlayChoice {
     if (wanted === this.#type) this.#since = undefined
     else {
       this.#since ??= now
-      const wait = wanted === 'full-mesh' ? SHRUNK : size.sparse > size.full ? 0 : GROWN
+      const wait = wanted === 'full-mesh' ? SHRINK_DELAY_MS : size.sparse > size.full ? 0 : GROW_DELAY_MS
       if (now - this.#since >= wait) {
         this.#type = wanted
         this.#since = undefined
@@ -42,18 +47,19 @@ export class OverlayChoice {
     return this.#type
   }
 
-  /** What `choose` said last, and why, of a mesh of so many nodes. */
+  /** The latest choice and its reason, for a mesh of `nodes` nodes. */
   explain(nodes: number): Choice<OverlayType> {
     const count =
       nodes === Number.POSITIVE_INFINITY ? 'more nodes than the view holds' : `${nodes} node${nodes === 1 ? '' : 's'}`
-    const calm = Math.floor(this.#bound * CALM)
-    const rule = `a full mesh up to ${calm}, HyParView above ${this.#bound}, once that has lasted`
-    return { chosen: this.#type, reason: `${count}: ${rule}; between them what the others have` }
+    const lower = Math.floor(this.#bound * SHRINK_RATIO)
+    const rule = `a full mesh up to ${lower}, HyParView above ${this.#bound}, after a short delay`
+    return { chosen: this.#type, reason: `${count}: ${rule}; in between, the overlay that most peers use` }
   }
 
   #wanted({ nodes, full, sparse }: MeshSize): OverlayType {
     if (nodes > this.#bound) return 'hyparview'
-    if (nodes <= this.#bound * CALM || full === sparse) return nodes <= this.#bound * CALM ? 'full-mesh' : this.#type
+    if (nodes <= this.#bound * SHRINK_RATIO || full === sparse)
+      return nodes <= this.#bound * SHRINK_RATIO ? 'full-mesh' : this.#type
     return sparse > full ? 'hyparview' : 'full-mesh'
   }
 }

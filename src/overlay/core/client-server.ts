@@ -1,14 +1,16 @@
+/** The client-server overlay. */
+
 import { affinity, hashText } from '../../base/core/hash.ts'
 import type { Attach } from './attachments.ts'
 
 export interface ClientServerOptions {
-  /** Servers that a client is attached to. Default 10 (the specification's connection pool). */
+  /** The number of servers that each client attaches to. Default 10. */
   pool: number
 }
 
 const CLIENT_SERVER_DEFAULTS: Readonly<ClientServerOptions> = { pool: 10 }
 
-/** Servers are attached to each other, clients to a few of them, each to others. */
+/** Servers form a full mesh. Each client picks its servers by rendezvous hashing. */
 export function attachToServers(self: string, options: Partial<ClientServerOptions> = {}): Attach {
   const { pool } = { ...CLIENT_SERVER_DEFAULTS, ...options }
   return (members) => {

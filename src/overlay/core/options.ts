@@ -4,17 +4,17 @@ import type { TreeOptions } from './tree.ts'
 
 export type OverlayType = 'full-mesh' | 'hyparview' | 'client-server' | 'tree'
 
-/** One overlay and its parameters; each has the default that its own options tell. */
+/** An overlay type and its parameters. Omitted parameters take their defaults. */
 export type OverlayOptions =
   | { readonly type: 'full-mesh' }
   | ({
       readonly type: 'hyparview'
-      /** Neighbours that a broadcast is pushed to before its tree has formed. Default 6 (the specification's). */
+      /** The number of neighbours that receive eager pushes before the broadcast tree has formed. Default 6. */
       readonly fanout?: number
     } & Partial<Pick<HyParViewOptions, 'activeView' | 'passiveView' | 'activeWalk' | 'passiveWalk'>>)
   | ({
       readonly type: 'client-server'
-      /** This node serves the others. Default false. At least one has to. */
+      /** Whether this node is a server. The mesh needs at least one. Default false. */
       readonly server?: boolean
     } & Partial<ClientServerOptions>)
   | ({ readonly type: 'tree' } & Partial<TreeOptions>)

@@ -1,42 +1,42 @@
+/** The interface shared by the state machines that choose a node's overlay neighbours. */
+
 import type { HyParViewMessage } from '../../../protocols/hyparview/messages.ts'
 import type { Machine } from '../../base/core/machine.ts'
 
-/** A node as overlays need to know it. */
 export interface TopologyMember {
   readonly peer: string
-  /** When its life began, wall-clock ms of its own. */
+  /** The member's start time on its own wall clock, in ms. */
   readonly incarnation: number
-  /** It serves others, in the overlay that tells servers from clients. */
+  /** Whether it is a server in the client-server overlay. */
   readonly server: boolean
 }
 
-/** What a node hears of the world by which it chooses its neighbours. */
 export type TopologyInput =
   | { kind: 'receive'; from: string; message: HyParViewMessage }
-  /** Neighbours that the node has from another overlay: the first input, if any. */
+  /** Neighbours carried over from the previous overlay. If present, this is the first input. */
   | { kind: 'adopt'; peers: readonly string[] }
-  /** The peer is connected, and may be the way into the overlay. */
+  /** Join the overlay through this connected peer. */
   | { kind: 'join'; contact: string }
   /** The peer could not be reached, or its connection was lost. */
   | { kind: 'unreachable'; peer: string }
-  /** Who lives, as far as the membership view knows, this node among them. */
+  /** The live members, including this node. */
   | { kind: 'members'; members: readonly TopologyMember[] }
-  /** The peer came back from beyond a partition of the network: its side has an overlay of its own. */
+  /** The peer is back after a partition, during which its side formed a separate overlay. */
   | { kind: 'reunited'; peer: string }
-  /** Once in `TICK`. */
+  /** The periodic timer. */
   | { kind: 'tick' }
   | { kind: 'leave' }
 
 export type TopologyEffect =
-  /** Dials where there is no connection. */
+  /** The driver dials the peer if necessary. */
   | { kind: 'send'; to: string; message: HyParViewMessage }
   | { kind: 'neighbour-up'; peer: string }
   | { kind: 'neighbour-down'; peer: string }
 
-/** ms between two ticks. */
+/** The tick period in ms. */
 export const TICK = 1_000
 
-/** An overlay as one node sees it: the neighbours that broadcasts go through, and whose connections it keeps. */
+/** One node's part of an overlay: the neighbours that it stays connected to and broadcasts through. */
 export interface Topology extends Machine<TopologyInput, TopologyEffect> {
   readonly neighbours: Iterable<string>
 }

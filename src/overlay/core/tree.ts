@@ -1,20 +1,22 @@
+/** The tree overlay, which each node computes from the membership view. */
+
 import { hashText } from '../../base/core/hash.ts'
 import type { Attach } from './attachments.ts'
 import type { TopologyMember } from './topology.ts'
 
 export interface TreeOptions {
-  /** Children of a node. Default 4 (the specification's). */
+  /** Children per node. Default 4. */
   fanout: number
-  /** Levels below the root; nodes that find no place there hang on the last one's, beyond its fanout. Default 6 (the specification's). */
+  /** Maximum levels below the root. Excess nodes join the last level, exceeding the fanout. Default 6. */
   depth: number
 }
 
 const TREE_DEFAULTS: Readonly<TreeOptions> = { fanout: 4, depth: 6 }
 
 /**
- * A k-ary tree that follows from who lives: the eldest is its root, and a node's hash says digit by digit which branch it
- * belongs to, below the eldest of that branch. So a newcomer is a leaf and moves nobody, and where a node dies one node of each
- * level below takes its elder's place: nothing has to be agreed, and it heals as fast as its death is known.
+ * Selects a node's parent in a k-ary tree. The oldest member is the root. At each level a node's hash selects a branch,
+ * headed by that branch's oldest member. A new node is therefore a leaf and moves no other node. When a node dies, one
+ * node per level moves up, without coordination, as soon as the failure is detected.
  */
 export function attachToTree(self: string, options: Partial<TreeOptions> = {}): Attach {
   const { fanout, depth } = { ...TREE_DEFAULTS, ...options }
@@ -37,7 +39,7 @@ function byAge(a: TopologyMember, b: TopologyMember): number {
   return a.incarnation - b.incarnation || (a.peer < b.peer ? -1 : 1)
 }
 
-/** Another hash for each level: one has not digits enough for every fanout. */
+/** Each level has its own hash, because one hash has too few digits for large fanouts. */
 function digitOf(peer: string, level: number, fanout: number): number {
   return hashText(`${level} ${peer}`) % fanout
 }

@@ -1,10 +1,12 @@
+/** The pipeline state machine: item order, stage concurrency, retries and backpressure. */
+
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
 import { createStageChain, type Item, type Stage, type StageChain, statusOf } from './stage.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan, StageStatus } from './types.ts'
 
 export interface PipelineMachineOptions {
   stages: readonly StagePlan[]
-  /** Items between entry and release, at most. */
+  /** Maximum items between entry and release. */
   highWatermark: number
   random: Random
 }
@@ -12,18 +14,18 @@ export interface PipelineMachineOptions {
 type Effects = Sink<PipelineEffect>
 
 /**
- * A pipeline without its calls. Items enter, start at each stage and leave in one order; at most `highWatermark` are
- * held, from entry until their result is released, so a slow taker slows the source.
+ * Items start each stage and leave in the order in which they entered. An item counts against `highWatermark` until its
+ * result is released, so a slow consumer slows the source.
  *
- * Reconfiguration opens a new line of stages. It starts to work when the line before has finished, so that an agent
- * that is in both never gets a later item before an earlier one, nor more calls than its concurrency.
+ * Reconfiguration creates a new chain of stages, which starts when the previous chain has finished. An agent in both
+ * chains therefore sees items in order and within its concurrency.
  */
 export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   readonly #highWatermark: number
   readonly #random: Random
-  /** Items from entry until they leave, by number. */
+  /** The items in the pipeline, by sequence number. */
   readonly #items = new Map<number, Item>()
-  /** The line at work first, the one that takes new items last. */
+  /** The first chain is running, and the last accepts new items. */
   #lines: [StageChain, ...StageChain[]]
   #next = 0
   /** The number of the item that leaves next. */
@@ -45,12 +47,12 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     return this.#highWatermark - this.#held
   }
 
-  /** True when nothing is in flight; results may still wait to be taken. */
+  /** True if nothing is in flight. Results may still await release. */
   get idle(): boolean {
     return this.#items.size === 0
   }
 
-  /** True while the stages of before the last `reconfigure` still work. */
+  /** True while a previous configuration still has items. */
   get changing(): boolean {
     return this.#lines.length > 1
   }
@@ -59,7 +61,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     return this.#lines.at(-1)!.stages.map(statusOf)
   }
 
-  /** The items whose end is not told yet, in order. */
+  /** The sequence numbers of items whose outcome has not been reported, in order. */
   unfinished(): number[] {
     return [...this.#items.values()].filter((item) => item.state !== 'dropped').map((item) => item.sequence)
   }
@@ -97,14 +99,14 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     if (!idle && this.idle) effects.push({ kind: 'idle' })
   }
 
-  /** An answer counts only for the attempt under way: what was cancelled or restarted may still answer. */
+  /** Returns the item only if `attempt` is current, because cancelled attempts may still reply. */
   #running({ sequence, attempt }: { sequence: number; attempt: number }): Item | undefined {
     const item = this.#items.get(sequence)
     return item?.state === 'running' && item.attempts === attempt ? item : undefined
   }
 
   #enter(value: unknown, effects: Effects): void {
-    if (this.room <= 0) throw new RangeError('an item entered a full pipeline')
+    if (this.room <= 0) throw new RangeError('An item entered a full pipeline.')
     const line = this.#lines.at(-1)!
     const sequence = this.#next++
     const item: Item = { sequence, line, original: value, value, stage: 0, state: 'waiting', attempts: 0, crashes: 0 }
@@ -121,7 +123,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     this.#startWaiting(item.line, item.stage, effects)
   }
 
-  /** Starts what may start at a stage: in order, as far as slots reach. */
+  /** Starts a stage's waiting items in order, up to its concurrency. */
   #startWaiting(line: StageChain, index: number, effects: Effects): void {
     if (line !== this.#lines[0]) return
     const stage = line.stages[index]!
@@ -130,7 +132,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     while (stage.running < stage.plan.concurrency && stage.next < this.#next) {
       const item = this.#items.get(stage.next)
       if (item !== undefined && item.line !== line) return
-      // One that left, or was dropped upstream, will never come here.
+      // Skip items that have left or were dropped upstream.
       if (item === undefined || item.state === 'dropped') {
         stage.next++
         continue
@@ -231,7 +233,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   #withdraw(item: Item | undefined, effects: Effects): void {
     if (item === undefined || item.state === 'dropped') return
     if (item.state === 'finished') {
-      // It waits for its turn to leave, and now leaves without a result.
+      // It is waiting for earlier items, and will now leave without a result.
       item.state = 'dropped'
       return
     }
@@ -239,7 +241,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     this.#drop(item, effects)
   }
 
-  /** Takes an item off its stage for good; those that waited for it go on. */
+  /** Drops an item and unblocks the items behind it. */
   #drop(item: Item, effects: Effects): void {
     const { line, stage: index } = item
     leaveStage(item)
@@ -254,7 +256,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     this.#shiftLines(effects)
   }
 
-  /** Lets go, in order, of those at the head that are done. */
+  /** Emits the completed items at the head, in order. */
   #leave(effects: Effects): void {
     for (;;) {
       const item = this.#items.get(this.#head)
@@ -265,7 +267,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     }
   }
 
-  /** A line that has finished and takes no new items makes way for the next. */
+  /** Retires drained chains and starts the next one. */
   #shiftLines(effects: Effects): void {
     while (this.#lines.length > 1 && this.#lines[0].unfinished === 0) {
       this.#lines.shift()

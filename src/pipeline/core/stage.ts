@@ -1,14 +1,16 @@
+/** The runtime state of pipeline items and stages. */
+
 import type { StageCounters, StagePlan, StageStatus } from './types.ts'
 
-/** `waiting` for its turn at `stage`; `running` there; `pausing` before a retry; `finished` with a result; `dropped` without. */
+/** `pausing` is the delay before a retry. `finished` has a result, and `dropped` has none. */
 export type ItemState = 'waiting' | 'running' | 'pausing' | 'finished' | 'dropped'
 
 export interface Item {
   readonly sequence: number
   readonly line: StageChain
-  /** As it entered. */
+  /** The value that entered the pipeline. */
   readonly original: unknown
-  /** What the stage at `stage` gets, or the result. */
+  /** The current stage's input, or the final result. */
   value: unknown
   /** Index into `line.stages`. */
   stage: number
@@ -19,11 +21,11 @@ export interface Item {
   crashes: number
 }
 
-/** A stage at work. Items start here in the order that they entered the pipeline, whatever the concurrency before it. */
+/** Items start a stage in entry order, whatever the concurrency of earlier stages. */
 export interface Stage {
   readonly plan: StagePlan
   readonly counters: StageCounters
-  /** The number of the item that starts next; all before it have started here or will never come. */
+  /** The sequence number of the next item to start. Earlier items have started or were dropped. */
   next: number
   /** At most `plan.concurrency`. A pause before a retry keeps the slot, or a later item would overtake. */
   running: number
@@ -36,7 +38,7 @@ export interface Stage {
   isolated: boolean
 }
 
-/** The stages of one configuration, and what is on them. */
+/** The stages of one configuration. */
 export interface StageChain {
   readonly stages: Stage[]
   /** Items that are neither finished nor dropped. */

@@ -1,33 +1,35 @@
-/** What happens when a stage has failed for good, which is after `retries` further attempts. */
+/** Configuration, inputs and effects of the pipeline state machine. */
+
+/** What happens to an item that has failed and has no retries left. */
 export type OnError = 'stop' | 'skip' | 'retry' | 'dead-letter'
 
 export interface StagePlan {
-  /** The type of the requests that its agent gets; unique in its pipeline. */
+  /** The request type sent to the stage's agent. Unique within the pipeline. */
   name: string
   agent: string
-  /** Calls at a time. */
+  /** Maximum concurrent calls. */
   concurrency: number
   onError: OnError
   /** Attempts after the first. */
   retries: number
-  /** ms; a retry waits a random part of this, doubled with each attempt (full jitter). */
+  /** Base of the exponential backoff with full jitter, in ms. */
   retryDelay: number
-  /** ms that the doubling ends at. */
+  /** Cap on the backoff, in ms. */
   maxRetryDelay: number
   /** An item is given up once this many workers were lost during its attempts, even if it has retries left. */
   maxCrashes: number
-  /** ms that one attempt may take; the caller of stages holds to it. */
+  /** Timeout per attempt in ms. The driver enforces it. */
   timeout: number
 }
 
 export interface StageCounters {
   /** Items that reached the stage. */
   in: number
-  /** Items that it answered. */
+  /** Items that the stage completed. */
   out: number
   /** Attempts that failed. */
   failed: number
-  /** Attempts that were made again. */
+  /** Retries started. */
   retried: number
   skipped: number
   deadLettered: number
@@ -36,23 +38,23 @@ export interface StageCounters {
 export interface StageStatus extends StageCounters {
   name: string
   agent: string
-  /** Items that wait for their turn. */
+  /** Items waiting to start. */
   queued: number
-  /** Items that the stage works on, those that wait for a retry included. */
+  /** Items in progress, including those waiting for a retry. */
   running: number
 }
 
 export type PipelineInput =
-  /** An item: it gets the number that `nextSequence` told. Only while `room` is above 0. */
+  /** Adds an item with the number `nextSequence`. Allowed only while `room` is above 0. */
   | { kind: 'enter'; value: unknown }
   | { kind: 'succeeded'; sequence: number; attempt: number; value: unknown }
   /** `crashed`: the worker was lost while it may have been running the item. */
   | { kind: 'failed'; sequence: number; attempt: number; error: unknown; crashed?: boolean }
-  /** The timer asked for under this number fired. */
+  /** The item's retry timer fired. */
   | { kind: 'timer'; sequence: number }
-  /** Whoever got the result has taken it: there is room for another item. */
+  /** A result was consumed, which frees a slot. */
   | { kind: 'release' }
-  /** Nobody wants the item any more. */
+  /** Cancels an item. */
   | { kind: 'withdraw'; sequence: number }
   /** Items that enter from now on take these stages. */
   | { kind: 'reconfigure'; stages: readonly StagePlan[] }
@@ -63,9 +65,9 @@ export type PipelineInput =
 export interface Loss {
   sequence: number
   stage: StagePlan
-  /** As it entered the pipeline. */
+  /** The value that entered the pipeline. */
   item: unknown
-  /** As it entered the stage. */
+  /** The failed stage's input. */
   input: unknown
   error: unknown
   attempts: number
@@ -73,7 +75,7 @@ export interface Loss {
 
 export type PipelineEffect =
   | { kind: 'call'; sequence: number; attempt: number; stage: StagePlan; value: unknown }
-  /** The call under way for this item is of no use any more. */
+  /** Cancel the item's current call. */
   | { kind: 'cancel'; sequence: number }
   | { kind: 'set-timer'; sequence: number; delay: number }
   | { kind: 'cancel-timer'; sequence: number }
@@ -82,11 +84,13 @@ export type PipelineEffect =
   | { kind: 'skipped' | 'dead-lettered'; loss: Loss }
   /** Keep a dead letter of an item that reached `maxCrashes`. The effect of the stage's own policy follows. */
   | { kind: 'poisoned'; loss: Loss }
-  /** A stage failed for good under 'stop' or 'retry'. `unfinished`: everything that was in flight, the culprit included. */
+  /**
+   * An item exhausted its attempts under 'stop' or 'retry'. `unfinished` lists all items in flight, including that one.
+   */
   | { kind: 'stopped'; loss: Loss; unfinished: number[] }
-  /** The pipeline was full and is not any more. */
+  /** The pipeline is no longer full. */
   | { kind: 'room' }
-  /** No item is on the stages of before the last `reconfigure` any more. */
+  /** All previous configurations have drained. */
   | { kind: 'reconfigured' }
   /** Nothing is in flight. */
   | { kind: 'idle' }

@@ -1,33 +1,34 @@
+/** Decides whether to compress a payload, and with which algorithm. */
+
 import { MAX_COMPRESSIBLE } from '../../../protocols/envelope/constants.ts'
 import type { Compression } from '../../../protocols/envelope/message.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { Distance } from './distance.ts'
 
-/** The fastest first, which is also the one that makes least of records: at 64 KB zstd took 0.13 ms, brotli 0.22, gzip 0.39 (measured). */
+/** Fastest first. zstd also compresses structured data best. */
 const BEST: readonly Compression[] = ['zstd', 'brotli', 'gzip']
 
-/** Bytes below which nothing is compressed, wherever it goes: who writes a message need not ask. */
+/** Smaller payloads are never compressed, so senders can skip the decision. */
 export const MIN_COMPRESS_BYTES = 2_048
 
 /**
- * Bytes from which it is worth its time. Near by that is the processor's, which encryption and system calls have to save: text that
- * became a fifth took 1.16 times as long with 16,000 bytes, 0.89 with 64,000 and 0.79 with 256,000 (measured, both ends). The
- * farther, the more the bytes themselves take: guesses, 100 Mbit/s for the farthest.
+ * The payload size in bytes from which compression pays off. For a nearby peer it must save more CPU time in encryption
+ * and system calls than it costs. For distant peers transfer time dominates; `far` assumes 100 Mbit/s.
  */
 export const WORTH: Readonly<Record<Distance, number>> = { near: 65_536, region: 16_384, far: MIN_COMPRESS_BYTES }
 
-/** Media types that are compressed as they are. */
+/** Media types that are already compressed. */
 const PACKED =
   /^(?:image\/(?!svg|bmp|x-ms-bmp)|audio\/|video\/|font\/woff|application\/(?:zip|gzip|zstd|x-(?:7z|bzip|xz|rar)|vnd\.rar|pdf|java-archive|.*\+zip))/i
 
 export interface CompressionInput {
-  /** Bytes of the data as written. */
+  /** The encoded payload's size in bytes. */
   readonly size: number
   readonly datacontenttype: string | undefined
-  /** What both ends know; none where it is switched off. */
+  /** Algorithms that both ends support. Empty if compression is disabled. */
   readonly offered: readonly Compression[]
   readonly distance: Distance
-  /** Whether what its conversation sent lately became smaller. */
+  /** Whether recent payloads with the same attributes compressed well. */
   readonly shrinks: boolean
 }
 
@@ -36,33 +37,38 @@ export function chooseCompression(question: CompressionInput): Choice<Compressio
   const none = (reason: string) => ({ chosen: 'none' as const, reason })
   const best = BEST.find((one) => offered.includes(one))
   if (size < WORTH[distance])
-    return none(`${size} bytes: below ${WORTH[distance]} it takes longer than it saves, ${PLACES[distance]}`)
+    return none(
+      `${size} bytes: below ${WORTH[distance]} compression takes longer than it saves, ${DISTANCE_TEXT[distance]}`
+    )
   if (size > MAX_COMPRESSIBLE)
-    return none(`${size} bytes would hold up everything else; a stream's parts are compressed`)
-  if (best === undefined) return none('this node and the peer have none in common')
+    return none(`${size} bytes: compressing would block the event loop; send a stream to compress it in parts`)
+  if (best === undefined) return none('this node and the peer have no compression algorithm in common')
   if (datacontenttype !== undefined && PACKED.test(datacontenttype))
-    return none(`${datacontenttype} is compressed already`)
-  if (!shrinks) return none('what was sent lately with these attributes did not become smaller')
-  return { chosen: best, reason: `${size} bytes ${PLACES[distance]}: of what both ends know the fastest` }
+    return none(`${datacontenttype} is already compressed`)
+  if (!shrinks) return none('recent messages with these attributes did not become smaller')
+  return {
+    chosen: best,
+    reason: `${size} bytes ${DISTANCE_TEXT[distance]}: the fastest algorithm that both ends support`
+  }
 }
 
-const PLACES: Readonly<Record<Distance, string>> = {
-  near: 'to a peer near by',
+const DISTANCE_TEXT: Readonly<Record<Distance, string>> = {
+  near: 'to a nearby peer',
   region: 'within a region',
-  far: 'to a peer far away'
+  far: 'to a distant peer'
 }
 
-/** Share of its size that data must lose to be worth the receiver's time. A guess. */
-const GAIN = 0.1
-/** Messages for which nothing is tried, at most. */
-const LONGEST_PAUSE = 1_024
+/** The fraction of bytes that compression must save to justify decompressing. */
+const MIN_SAVING = 0.1
+/** Maximum messages skipped between two attempts. */
+const MAX_SKIPPED = 1_024
 
-/** What compressing did for one conversation: where it does nothing it is tried less and less. */
+/** Backs off exponentially from compressing a flow of messages that do not shrink. */
 export class CompressionStats {
   #pause = 0
   #left = 0
 
-  /** Whether to try; counts the message. */
+  /** Counts a message and returns whether to try compressing it. */
   next(): boolean {
     if (this.#left === 0) return true
     this.#left--
@@ -73,10 +79,10 @@ export class CompressionStats {
     return this.#left === 0
   }
 
-  /** Returns whether it was worth it. */
+  /** Records an attempt and returns whether it saved enough. */
   tried(before: number, after: number): boolean {
-    const worth = after <= before * (1 - GAIN)
-    this.#pause = worth ? 0 : Math.min(LONGEST_PAUSE, 2 * this.#pause + 1)
+    const worth = after <= before * (1 - MIN_SAVING)
+    this.#pause = worth ? 0 : Math.min(MAX_SKIPPED, 2 * this.#pause + 1)
     this.#left = this.#pause
     return worth
   }

@@ -1,19 +1,21 @@
+/** A bounded log of transport changes and their reasons, so that `explain` can answer for earlier messages. */
+
 import type { Selection } from './selector.ts'
 
-/** Changes remembered for each peer. A guess: more than an hour has, where nothing is broken. */
-const REMEMBERED = 32
-/** Peers, those for which something changed last: as many as a node remembers messages. */
-const MAX = 1_024
+/** A healthy path has fewer changes than this in an hour. */
+const MAX_PER_PEER = 32
+/** The least recently changed peer is evicted. Equals the number of sent messages that a node remembers. */
+const MAX_PEERS = 1_024
 
 interface Decision {
   readonly at: number
-  /** Undefined: all. */
+  /** Undefined applies to all traffic. */
   readonly traffic: string | undefined
-  /** Undefined: from then on nothing was chosen. */
+  /** Undefined marks the end of measurement. */
   readonly selection: Selection | undefined
 }
 
-/** What was chosen lately, each with the reasons of its moment: why earlier messages went as they did. Times are wall-clock ms. */
+/** Times are wall-clock ms. */
 export class DecisionLog {
   /** By peer, the oldest first. */
   readonly #all = new Map<string, Decision[]>()
@@ -22,17 +24,17 @@ export class DecisionLog {
     this.#add(peer, { at, traffic, selection })
   }
 
-  /** Nothing is known of its paths any more. */
+  /** Records that the peer's paths are no longer measured. */
   end(peer: string, at: number): void {
     if (this.#all.has(peer)) this.#add(peer, { at, traffic: undefined, selection: undefined })
   }
 
-  /** Whether nothing has changed since. */
+  /** Whether the choice is unchanged since `time`. */
   holdsSince(peer: string, traffic: string, time: number): boolean {
     return this.#of(peer, traffic).every(({ at }) => at <= time)
   }
 
-  /** What held then; undefined before the first that is remembered. */
+  /** The choice in force at `time`, or undefined if the log does not cover it. */
   at(peer: string, traffic: string, time: number): Selection | undefined {
     return this.#of(peer, traffic).findLast(({ at }) => at <= time)?.selection
   }
@@ -45,9 +47,9 @@ export class DecisionLog {
   #add(peer: string, decision: Decision): void {
     const all = this.#all.get(peer) ?? []
     all.push(decision)
-    if (all.length > REMEMBERED) all.shift()
+    if (all.length > MAX_PER_PEER) all.shift()
     this.#all.delete(peer)
     this.#all.set(peer, all)
-    if (this.#all.size > MAX) this.#all.delete(this.#all.keys().next().value!)
+    if (this.#all.size > MAX_PEERS) this.#all.delete(this.#all.keys().next().value!)
   }
 }

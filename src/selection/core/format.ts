@@ -1,18 +1,23 @@
+/** Chooses the serialisation format of a payload. */
+
 import type { Format } from '../../../protocols/envelope/message.ts'
 import type { Choice } from '../../base/core/choice.ts'
 
-/** The specification's cases, each with the format that is written there; undefined: the first that this node speaks. */
+/**
+ * The format for each situation. Where a rule is unset, the first of this node's formats that the peer supports is
+ * used.
+ */
 export interface FormatRules {
-  /** The data names its schema (`dataschema`), by which it will change. */
+  /** The message has a `dataschema`, so its schema may evolve. */
   readonly schemaEvolution?: Format | undefined
   /** The node is in debug mode. */
   readonly debugging?: Format | undefined
-  /** The peer is written in what this node is written in. */
+  /** The peer has the same runtime as this node. */
   readonly sameRuntime?: Format | undefined
   readonly otherLanguage?: Format | undefined
 }
 
-/** What a peer said of itself, as far as it matters here. */
+/** The formats and runtime that a node advertises. */
 export interface Reader {
   readonly formats: readonly Format[]
   readonly runtime: string | undefined
@@ -25,40 +30,41 @@ export interface FormatInput {
   readonly evolving: boolean
   /** This node: its formats, the preferred first. */
   readonly self: Reader
-  /** Undefined before it was heard, and for what many are to read. */
+  /** Undefined before the handshake, and for messages with several receivers. */
   readonly peer: Reader | undefined
 }
 
-/** What every node reads. */
+/** Formats that every node can decode. */
 const COMMON: readonly Format[] = ['messagepack', 'json']
 
 /**
- * The format of a message's data. What its sender or this node's operator says comes before what the peer is: the specification asks
- * for the peer first, and would never get to schemas and debugging, since every peer is of the same runtime or of another.
+ * The debug and schema rules come before the runtime rules. One runtime rule always matches, so the opposite order
+ * would make them unreachable.
  */
 export function chooseFormat({ rules, debug, evolving, self, peer }: FormatInput): Choice<Format> {
   const known = peer?.formats ?? COMMON
   const usable = (format: Format | undefined): format is Format =>
     format !== undefined && self.formats.includes(format) && known.includes(format)
-  if (debug && usable(rules.debugging)) return { chosen: rules.debugging, reason: 'debug mode: a capture can be read' }
+  if (debug && usable(rules.debugging))
+    return { chosen: rules.debugging, reason: 'debug mode uses a human-readable format' }
   if (evolving && usable(rules.schemaEvolution)) {
-    return { chosen: rules.schemaEvolution, reason: 'the data names its schema, which may change' }
+    return { chosen: rules.schemaEvolution, reason: 'the message has a dataschema, so its schema may evolve' }
   }
   if (peer === undefined) {
     const chosen = self.formats.find(usable)
-    if (chosen !== undefined) return { chosen, reason: 'what every node reads: no single reader is known yet' }
+    if (chosen !== undefined) return { chosen, reason: 'every node can decode it, and no single receiver is known yet' }
   } else {
     const same = peer.runtime !== undefined && peer.runtime === self.runtime
     const rule = same ? rules.sameRuntime : rules.otherLanguage
-    const what = same ? `the peer runs on ${peer.runtime} as well` : 'the peer is of another runtime'
+    const what = same ? `the peer runs on ${peer.runtime} as well` : 'the peer uses another runtime'
     if (usable(rule)) return { chosen: rule, reason: what }
     const chosen = self.formats.find(usable)
     if (chosen !== undefined)
-      return { chosen, reason: `${what}, and knows this one, the first of this node's formats that it does` }
+      return { chosen, reason: `${what}, and this is the first of this node's formats that it supports` }
   }
-  // Each node reads one of these, and may be sent either.
+  // Every node decodes both of these, even if it does not advertise them.
   return {
     chosen: known.includes('messagepack') ? 'messagepack' : 'json',
-    reason: 'the peer speaks none of the formats of this node'
+    reason: "the peer supports none of this node's formats"
   }
 }

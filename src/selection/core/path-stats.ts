@@ -1,23 +1,22 @@
-/** Round trips remembered of one transport to one peer. At the pace of the prober half a minute; a power of two. */
-const WINDOW = 32
-/** Fewer say nothing. A guess: with one packet in twenty lost, three in four windows of eight have met none. */
-const ENOUGH = 8
-/**
- * ms by which a lone packet that was lost makes a round trip longer, at least, over TCP: Linux's least retransmission time-out
- * is 200 (RFC 6298 has 1,000). A busy event loop is seldom late by as much.
- */
-const RETRANSMISSION = 150
-/** ms at the beginning of a load that say nothing of throughput: buffers fill, and a connection finds its pace. */
-const SETTLING = 1_000
-/** ms without load after which another begins. */
-const PAUSE = 500
-/** ms after which nothing is known of a transport's throughput any more. A guess: networks change by the hour, and at once. */
-const STALE = 600_000
+/** Recent round-trip and throughput measurements of one transport to one peer. */
 
+/** Round-trip samples kept: about half a minute of probes. */
+const WINDOW = 32
+/** Samples needed before the statistics are used. */
+const MIN_SAMPLES = 8
 /**
- * Bursts of which the slowest counts. One of half a mebibyte takes a few ms: on two busy processors it showed between 15 and 172 MB/s
- * of a transport that carried 80 (measured).
+ * Extra delay that indicates a TCP retransmission. Linux's minimum timeout is 200 ms (RFC 6298: 1,000), and event-loop
+ * lag is rarely this large.
  */
+const RETRANSMISSION_MS = 150
+/** The start of a load period is ignored, because buffers fill and the congestion window grows. */
+const WARM_UP_MS = 1_000
+/** An idle time longer than this starts a new load period. */
+const IDLE_MS = 500
+/** A throughput measurement expires after this time. */
+const STALE_MS = 600_000
+
+/** Bandwidth probes per measurement. The slowest counts, because short bursts vary widely on a busy machine. */
 const BURSTS = 3
 
 export interface Estimate {
@@ -26,40 +25,39 @@ export interface Estimate {
   readonly error: number
 }
 
-/** What one transport to one peer has done lately. */
 export class PathStats {
   readonly #trips = new Float64Array(WINDOW)
   #count = 0
   /** Exponentially weighted, in bytes per ms. */
   #throughput: number | undefined
-  /** Bytes per ms of those sent since that was last known. */
+  /** Rates of the current measurement's probes, in bytes per ms. */
   #bursts: number[] = []
-  /** Monotonic ms: when it was last under load, and since when that counts. */
+  /** When the path was last saturated, and when its warm-up ends, in monotonic ms. */
   #loadedAt = Number.NEGATIVE_INFINITY
   #settledAt = 0
 
   get proven(): boolean {
-    return this.#count >= ENOUGH
+    return this.#count >= MIN_SAMPLES
   }
 
-  /** A round trip in ms, whatever delayed it. */
+  /** Records a round-trip time in ms. */
   tripped(ms: number): void {
     this.#trips[this.#count++ % WINDOW] = ms
   }
 
-  /** `bytes` that took the last `ms`, while more waited all the time. */
+  /** Records that the saturated path carried `bytes` during the last `ms`. */
   carried(bytes: number, ms: number, now: number): void {
     const since = now - ms
-    if (since - this.#loadedAt > PAUSE) this.#settledAt = since + SETTLING
+    if (since - this.#loadedAt > IDLE_MS) this.#settledAt = since + WARM_UP_MS
     this.#loadedAt = now
     if (since < this.#settledAt) return
     const rate = bytes / Math.max(ms, 0.001)
     this.#throughput = this.#throughput === undefined ? rate : this.#throughput + (rate - this.#throughput) / 4
   }
 
-  /** `bytes` that took `ms` and were sent to learn that: after so many bursts, and until there is load, the best that is known. */
+  /** Records a bandwidth probe. A complete series sets the estimate, which real load then updates. */
   weighed(bytes: number, ms: number, now: number): void {
-    if (now - this.#loadedAt > STALE) {
+    if (now - this.#loadedAt > STALE_MS) {
       this.#throughput = undefined
       this.#bursts = []
     }
@@ -70,12 +68,12 @@ export class PathStats {
     this.#bursts = []
   }
 
-  /** Bytes per ms; undefined until much went this way, and when that is long ago. */
+  /** Bytes per ms, or undefined if there is no recent measurement. */
   throughput(now: number): number | undefined {
-    return now - this.#loadedAt > STALE ? undefined : this.#throughput
+    return now - this.#loadedAt > STALE_MS ? undefined : this.#throughput
   }
 
-  /** Mean ms of a round trip, what retransmission cost included: what a message has to expect. Undefined until proven. */
+  /** The mean round-trip time in ms, including retransmissions. Undefined until there are enough samples. */
   get expected(): Estimate | undefined {
     if (!this.proven) return undefined
     const trips = this.#window
@@ -91,7 +89,7 @@ export class PathStats {
   get delayed(): number {
     if (!this.proven) return 0
     const trips = this.#window.toSorted()
-    const limit = trips[trips.length >> 1]! + RETRANSMISSION
+    const limit = trips[trips.length >> 1]! + RETRANSMISSION_MS
     return trips.filter((trip) => trip > limit).length / trips.length
   }
 

@@ -1,12 +1,14 @@
+/** Schedules the round-trip probes on each transport to a peer. */
+
 import type { Transport } from './scenario.ts'
 
-/** ms between two probes: of a path that is new, and of one that is known. Guesses: known within two seconds, then hardly any traffic. */
-const FIRST = 250
-const LATER = 1_000
-/** Probes at the first pace. */
-const EARLY = 8
-/** ms without an answer after which a path has failed. A guess: TCP has sent a lost packet again three times by then. */
-const LOST = 3_000
+/** Probe intervals for a new path and for a known one. A path is measured within two seconds, and then costs little. */
+const INITIAL_INTERVAL_MS = 250
+const INTERVAL_MS = 1_000
+/** Probes sent at the initial interval. */
+const INITIAL_PROBES = 8
+/** A path has failed if a probe goes unanswered this long. TCP has retransmitted three times by then. */
+const TIMEOUT_MS = 3_000
 
 interface Path {
   sent: number
@@ -15,16 +17,16 @@ interface Path {
   waiting: boolean
 }
 
-/** When each path to a peer is measured: one probe at a time, so that no answer is taken for another's. */
+/** Each path has at most one probe in flight, so replies cannot be confused. */
 export class ProbeScheduler {
   readonly #paths = new Map<Transport, Path>()
 
-  /** Whether to send one now, or whether the last is lost. */
+  /** Returns `send` if a probe is due, or `lost` if the last one has timed out. */
   due(transport: Transport, now: number): 'send' | 'lost' | undefined {
     const path = this.#paths.get(transport)
     if (path === undefined) return 'send'
-    if (path.waiting) return now - path.at > LOST ? 'lost' : undefined
-    return now - path.at >= (path.sent < EARLY ? FIRST : LATER) ? 'send' : undefined
+    if (path.waiting) return now - path.at > TIMEOUT_MS ? 'lost' : undefined
+    return now - path.at >= (path.sent < INITIAL_PROBES ? INITIAL_INTERVAL_MS : INTERVAL_MS) ? 'send' : undefined
   }
 
   sent(transport: Transport, now: number): void {
@@ -32,7 +34,7 @@ export class ProbeScheduler {
     this.#paths.set(transport, { sent: sent + 1, at: now, waiting: true })
   }
 
-  /** It was answered, or is not waited for any more. */
+  /** Ends the outstanding probe, whether answered or abandoned. */
   over(transport: Transport): void {
     const path = this.#paths.get(transport)
     if (path !== undefined) path.waiting = false

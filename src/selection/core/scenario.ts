@@ -1,51 +1,54 @@
+/** The selection matrix: candidate transports by kind of traffic and network path. */
+
 import type { Consistency } from '../../../protocols/envelope/message.ts'
 import type { Distance } from './distance.ts'
 
-/** What carries bytes between two nodes of the mesh, where both have it. */
 export type Transport = 'tcp' | 'quic' | 'datagram'
 
-/** A message, as far as its way depends on it. */
+/** The properties of a message that affect the choice of transport. */
 export interface Traffic {
-  /** Bytes of data as written. */
+  /** The encoded payload's size in bytes. */
   readonly size: number
   readonly latency: 'realtime' | 'interactive' | 'batch'
   readonly consistency: Consistency
 }
 
-/** A peer, as far as the way to it matters. */
+/** The properties of the network path to a peer. */
 export interface Path {
   readonly distance: Distance
-  /** Packets are lost on the way, so that a stream stands still now and then. */
+  /** Packet loss occasionally stalls streams. */
   readonly lossy: boolean
 }
 
-/** Bytes that fit a datagram on any path of the Internet beside its headers (RFC 9000, 14.1, has 1,200 for all of it). */
+/**
+ * The largest payload that fits a datagram on any Internet path. RFC 9000, section 14.1, allows 1,200 bytes including
+ * headers.
+ */
 export const SMALL = 1_100
-/** Bytes from which throughput counts and not the round trip: one batch of a link. */
+/** Above this size, throughput matters more than latency. It equals one link batch. */
 export const LARGE = 65_536
 
-/** A row of the matrix. Every criterion that it names has to hold. */
+/** A row of the matrix. All the criteria that it sets must match. */
 export interface Scenario {
   readonly name: 'real-time' | 'bulk' | 'edge' | 'distant' | 'cluster'
-  /** Bytes: more than, and at most. */
+  /** Size range in bytes: `above` is exclusive and `upTo` inclusive. */
   readonly above?: number
   readonly upTo?: number
   readonly latency?: Traffic['latency']
   readonly distances?: readonly Distance[]
   readonly lossy?: true
-  /** The strongest consistency that may go this way. */
+  /** The strongest consistency that this row allows. */
   readonly strongest?: Consistency
-  /** The preferred first; what was measured overrules it. */
+  /** In order of preference. Measurements can override the order. */
   readonly transports: readonly Transport[]
-  /** What it is, and why the first is preferred. */
+  /** Texts for `explain`: when the row applies, and why its first transport is preferred. */
   readonly when: string
   readonly why: string
 }
 
 /**
- * The specification's selection matrix between two nodes; the first row that holds decides. Its "Distributed Erlang" and
- * "Partisan" are the links over TCP, under one overlay or another; its HTTP/2 joins meshes, not nodes of one (`ARCHITECTURE.md`
- * has the table).
+ * The first matching row applies. HTTP/2 and Erlang distribution are absent because they connect external systems, not
+ * nodes of one mesh.
  */
 export const SCENARIOS: readonly Scenario[] = [
   {
@@ -54,26 +57,26 @@ export const SCENARIOS: readonly Scenario[] = [
     upTo: SMALL,
     strongest: 'causal',
     transports: ['datagram', 'quic', 'tcp'],
-    when: 'small and in real time',
-    why: 'nothing that was lost before holds it up'
+    when: 'small real-time message',
+    why: 'an earlier packet loss cannot delay it'
   },
-  { name: 'bulk', above: LARGE, transports: ['tcp', 'quic'], when: 'large', why: 'what carries most bytes a second' },
+  { name: 'bulk', above: LARGE, transports: ['tcp', 'quic'], when: 'large', why: 'highest throughput' },
   {
     name: 'edge',
     lossy: true,
     upTo: LARGE,
     transports: ['quic', 'tcp'],
-    when: 'packets are lost on the way',
-    why: 'a lost one holds up its own stream only'
+    when: 'lossy path',
+    why: 'a lost packet delays only its own stream'
   },
   {
     name: 'distant',
     distances: ['far'],
     transports: ['quic', 'tcp'],
-    when: 'far away',
-    why: 'a lost packet holds up its own stream only'
+    when: 'distant peer',
+    why: 'a lost packet delays only its own stream'
   },
-  { name: 'cluster', transports: ['tcp', 'quic'], when: 'near by', why: 'TCP costs the processor least' }
+  { name: 'cluster', transports: ['tcp', 'quic'], when: 'nearby peer', why: 'TCP uses the least CPU' }
 ]
 
 const STRENGTH: readonly Consistency[] = ['eventual', 'causal', 'strong']

@@ -1,15 +1,20 @@
+/** Chooses the transport to one peer from the selection matrix and from measurements. */
+
 import { type Estimate, PathStats } from './path-stats.ts'
 import { type Path, SCENARIOS, type Scenario, scenarioOf, type Traffic, type Transport } from './scenario.ts'
 
 export interface SelectorSettings {
-  /** Share of its cost that another transport must save to be worth a change. 0.2: a guess, twice what windows of one transport differ by. */
+  /**
+   * The fraction of cost that another transport must save to justify a switch. Default 0.2, about twice the measurement
+   * noise.
+   */
   gain: number
-  /** ms between two changes of one scenario's transport. 5,000: a guess. */
+  /** Minimum time between two switches in one scenario, in ms. Default 5,000. */
   dwell: number
-  /** ms for which a transport that failed is not taken, doubling with each failure in a row up to the most. Guesses. */
+  /** How long a failed transport is avoided, in ms. It doubles with each consecutive failure, up to the maximum. */
   barred: number
   mostBarred: number
-  /** Bytes carried for each that is spent on finding out what carries more. 16: a guess. */
+  /** Bytes of real traffic required per byte of bandwidth probing. Default 16. */
   share: number
 }
 
@@ -21,17 +26,17 @@ const SELECTOR_DEFAULTS: SelectorSettings = {
   share: 16
 }
 
-/** What speaks for or against one transport. */
+/** A transport that was not chosen, with the reason. */
 export interface Candidate {
   readonly transport: Transport
-  /** Expected ms: of a round trip, or of a mebibyte where much is to be carried; undefined where it was never measured. */
+  /** Expected ms per round trip, or per MiB for bulk traffic. Undefined if not measured. */
   readonly cost: number | undefined
   readonly reason: string
 }
 
 export interface Selection {
   readonly scenario: Scenario['name']
-  /** Undefined while nothing that the scenario would take is proven: then it is whatever connection is open. */
+  /** Undefined until a candidate has been measured. The open connection is used meanwhile. */
   readonly transport: Transport | undefined
   readonly reason: string
   readonly runnersUp: readonly Candidate[]
@@ -39,11 +44,11 @@ export interface Selection {
 
 interface Offer {
   readonly experience: PathStats
-  /** In a row: less than `FORGIVEN` answers came between two. */
+  /** Recent failures. A long enough run of answered probes resets the count. */
   failures: number
-  /** Since the last failure. */
+  /** Probes answered since the last failure. */
   answers: number
-  /** Monotonic ms until which it is not taken. */
+  /** The transport is avoided until this monotonic time. */
   barredUntil: number
 }
 
@@ -54,28 +59,28 @@ interface Incumbent {
 
 const MEBIBYTE = 2 ** 20
 const BULK = SCENARIOS.find(({ name }) => name === 'bulk')!
-/** Answers after which a failure counts for nothing. A guess: half a minute of probes. */
-const FORGIVEN = 32
-/** Standard errors by which two means have to differ: what scatters changes nothing. A guess: chance alone gives as much once in 700 looks. */
-const CERTAIN = 3
+/** About half a minute of probes. */
+const ANSWERS_TO_RESET = 32
+/** Standard errors by which two means must differ. Noise alone exceeds this about once in 700 comparisons. */
+const MIN_STANDARD_ERRORS = 3
 
 /**
- * Which transport messages take to one peer. The matrix says which there are to choose from and which is first; what was
- * measured overrules it. Invariants: only what has proved that it carries something is chosen; what is in use is left only for
- * one that is better by `gain`, or when it failed, and for a better one not twice within `dwell`.
+ * Only a transport that has answered probes is chosen. The current one is replaced if it fails or if another is better
+ * by `gain`. The matrix's first choice returns once it is nearly as good. Except after a failure, switches are at least
+ * `dwell` apart.
  */
 export class TransportSelector {
   readonly #settings: SelectorSettings
   readonly #offers = new Map<Transport, Offer>()
   readonly #incumbents = new Map<Scenario['name'], Incumbent>()
-  /** Bytes that were carried under load since a throughput was last worth measuring. */
+  /** Bytes carried under load since the last bandwidth probe. */
   #carried = 0
 
   constructor(settings: Partial<SelectorSettings> = {}) {
     this.#settings = { ...SELECTOR_DEFAULTS, ...settings }
   }
 
-  /** The peer can be reached that way. */
+  /** Makes a transport available for this peer. */
   offer(transport: Transport): void {
     if (!this.#offers.has(transport)) {
       const experience = new PathStats()
@@ -90,24 +95,24 @@ export class TransportSelector {
   tripped(transport: Transport, ms: number): void {
     const offer = this.#offers.get(transport)
     if (offer === undefined) return
-    if (++offer.answers === FORGIVEN) offer.failures = 0
+    if (++offer.answers === ANSWERS_TO_RESET) offer.failures = 0
     offer.experience.tripped(ms)
   }
 
-  /** `bytes` that took the last `ms`, while more waited all the time. */
+  /** Records that the saturated transport carried `bytes` during the last `ms`. */
   carried(transport: Transport, bytes: number, ms: number, now: number): void {
     this.#offers.get(transport)?.experience.carried(bytes, ms, now)
     this.#carried += bytes
   }
 
-  /** So many bytes were sent that way to see how long that takes. */
+  /** Records a bandwidth probe. */
   weighed(transport: Transport, bytes: number, ms: number, now: number): void {
     this.#offers.get(transport)?.experience.weighed(bytes, ms, now)
   }
 
   /**
-   * What may carry more than that which large data takes, and nobody knows; undefined while not `share` times the `bytes` were
-   * carried that it would take to find out. Asked once, it is to be measured.
+   * Returns a bulk transport with unknown throughput, once `share` times the probe size `bytes` has been carried. This
+   * spends the probing budget, so the caller should probe it.
    */
   unweighed(bytes: number, now: number): Transport | undefined {
     if (this.#carried < bytes * this.#settings.share) return undefined
@@ -119,7 +124,7 @@ export class TransportSelector {
     return unknown
   }
 
-  /** It did not carry what it was given: others are taken for a while. */
+  /** Records a failure and avoids the transport for a while. */
   failed(transport: Transport, now: number): void {
     const offer = this.#offers.get(transport)
     if (offer === undefined) return
@@ -128,17 +133,17 @@ export class TransportSelector {
     offer.barredUntil = now + Math.min(mostBarred, barred * 2 ** Math.min(offer.failures++, 16))
   }
 
-  /** It has failed, and is not to be tried yet. */
+  /** Whether the transport is in backoff after a failure. */
   isBarred(transport: Transport, now: number): boolean {
     return now < (this.#offers.get(transport)?.barredUntil ?? 0)
   }
 
-  /** Expected ms of a round trip; undefined until proven. */
+  /** The mean round-trip time in ms, or undefined until there are enough samples. */
   roundTrip(transport: string | undefined): number | undefined {
     return this.#offers.get(transport as Transport)?.experience.expected?.mean
   }
 
-  /** Whether streams to the peer wait for retransmissions: one in thirty-two round trips did, on any of them. */
+  /** Whether at least one in 32 round trips on any stream transport waited for a retransmission. */
   get lossy(): boolean {
     for (const [transport, { experience }] of this.#offers) {
       if (transport !== 'datagram' && experience.delayed >= 1 / 32) return true
@@ -159,7 +164,7 @@ export class TransportSelector {
     return best
   }
 
-  /** What `choose` would say now, and why. Changes nothing. */
+  /** Returns what `choose` would select and why, without changing state. */
   explain(traffic: Traffic, path: Path, now: number): Selection {
     const scenario = scenarioOf(traffic, path)
     const transport = this.#best(scenario, now)
@@ -184,14 +189,17 @@ export class TransportSelector {
     return best === transport && this.#equals(open[0]!, transport, scenario, now) ? open[0] : best
   }
 
-  /** Whether the matrix decides: the one that it prefers is hardly worse. Half of what it takes to leave that one, so that nothing flaps. */
+  /**
+   * Whether the preferred transport is nearly as good as the current one. The margin is half of `gain`, which prevents
+   * flapping.
+   */
   #equals(preferred: Transport, present: Transport, scenario: Scenario, now: number): boolean {
     const [there, here] = [this.#cost(preferred, scenario, now), this.#cost(present, scenario, now)]
     if (there === undefined || here === undefined) return false
     return there.mean <= here.mean * (1 + this.#settings.gain / 2)
   }
 
-  /** `present`, unless another is known to be better by enough. */
+  /** Returns `present` unless another transport is significantly better. */
   #cheapest(
     open: readonly Transport[],
     present: Transport | undefined,
@@ -213,7 +221,10 @@ export class TransportSelector {
 
   #beats(cost: Estimate, present: Estimate): boolean {
     const gained = present.mean - cost.mean
-    return gained > present.mean * this.#settings.gain && gained > CERTAIN * Math.hypot(cost.error, present.error)
+    return (
+      gained > present.mean * this.#settings.gain &&
+      gained > MIN_STANDARD_ERRORS * Math.hypot(cost.error, present.error)
+    )
   }
 
   #cost(transport: Transport, { name }: Scenario, now: number): Estimate | undefined {
@@ -234,12 +245,12 @@ export class TransportSelector {
     const cost = this.#cost(transport, scenario, now)?.mean
     if (offer === undefined) return { transport, cost, reason: 'not offered by both sides' }
     if (now < offer.barredUntil) {
-      return { transport, cost, reason: `failed, tried again in ${Math.ceil(offer.barredUntil - now)} ms` }
+      return { transport, cost, reason: `failed, next attempt in ${Math.ceil(offer.barredUntil - now)} ms` }
     }
     if (offer.failures > 0 && offer.answers === 0)
-      return { transport, cost, reason: 'failed, and no answer came since' }
+      return { transport, cost, reason: 'failed, and has not answered since' }
     if (!offer.experience.proven || cost === undefined) return { transport, cost, reason: 'not measured yet' }
-    return { transport, cost, reason: `${shown(cost, scenario)}: not better by enough` }
+    return { transport, cost, reason: `${shown(cost, scenario)}: not enough gain to switch` }
   }
 }
 

@@ -20,7 +20,7 @@ describe('how a node writes data', () => {
     await mesh.advance(5_000)
     const cases = [
       [plain, 'agent-1', {}, 'messagepack', /first of this node's formats/],
-      [plain, 'agent-2', {}, 'json', /first of this node's formats that it does/],
+      [plain, 'agent-2', {}, 'json', /first of this node's formats that it supports/],
       [plain, 'agent-1', { dataschema: 'https://example.com/s' }, 'protobuf', /schema/],
       [plain, 'agent-0', {}, 'none', /on this node/],
       [debugging, 'agent-0', {}, 'json', /debug/],
@@ -32,7 +32,7 @@ describe('how a node writes data', () => {
       assert.match(explained.format.reason, reason)
     }
     assert.equal(plain!.explain({ data: records }, 'agent-1').compression.chosen, 'zstd')
-    assert.match(plain!.explain({ data: records }, 'agent-3').compression.reason, /none in common/)
+    assert.match(plain!.explain({ data: records }, 'agent-3').compression.reason, /no compression algorithm in common/)
     assert.match(plain!.explain({ data: 1 }, 'agent-1').compression.reason, /longer than it saves/)
   })
 

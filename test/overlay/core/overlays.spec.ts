@@ -79,7 +79,8 @@ describe('the choice of an overlay', () => {
       choice.choose(size(nodes), now)
       return choice.explain(nodes)
     }
-    const rule = 'a full mesh up to 35, HyParView above 50, once that has lasted; between them what the others have'
+    const rule =
+      'a full mesh up to 35, HyParView above 50, after a short delay; in between, the overlay that most peers use'
     assert.deepEqual(said(30, 0), { chosen: 'full-mesh', reason: `30 nodes: ${rule}` })
     said(51, 1_000)
     assert.deepEqual(said(51, 3_000), { chosen: 'hyparview', reason: `51 nodes: ${rule}` })

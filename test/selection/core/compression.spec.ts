@@ -13,16 +13,16 @@ const question: CompressionInput = {
 describe('selection: compression', () => {
   it('is the best that both know, unless one thing speaks against it, which it names', () => {
     const cases: [Partial<CompressionInput>, string, RegExp][] = [
-      [{}, 'zstd', /70000 bytes to a peer near by/],
+      [{}, 'zstd', /70000 bytes to a nearby peer/],
       [{ offered: ['gzip', 'brotli'] }, 'brotli', /fastest/],
       [{ offered: [] }, 'none', /in common/],
       [{ size: 40_000 }, 'none', /below 65536/],
       [{ size: 40_000, distance: 'region' }, 'zstd', /within a region/],
       [{ size: 10_000, distance: 'region' }, 'none', /below 16384/],
-      [{ size: 10_000, distance: 'far' }, 'zstd', /far away/],
+      [{ size: 10_000, distance: 'far' }, 'zstd', /distant peer/],
       [{ size: 2_000, distance: 'far' }, 'none', /below 2048/],
       [{ size: MAX_COMPRESSIBLE + 1 }, 'none', /stream/],
-      [{ datacontenttype: 'image/png' }, 'none', /compressed already/],
+      [{ datacontenttype: 'image/png' }, 'none', /already compressed/],
       [{ datacontenttype: 'image/svg+xml' }, 'zstd', /fastest/],
       [{ shrinks: false }, 'none', /did not become smaller/]
     ]

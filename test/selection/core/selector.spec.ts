@@ -161,12 +161,12 @@ describe('core/selection: the transport selector', () => {
     at.failed('quic', 0)
     assert.equal(at.choose(traffic, near, 0), 'tcp')
     assert.equal(at.choose(traffic, near, 6_000), 'tcp')
-    assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /no answer/)
+    assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /has not answered/)
     at.tripped('quic', 1)
     assert.equal(at.choose(traffic, near, 1_999), 'tcp')
     assert.equal(at.choose(traffic, near, 6_000), 'quic')
     at.failed('quic', 6_000)
-    assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /failed, tried again in 4000 ms/)
+    assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /failed, next attempt in 4000 ms/)
   })
 
   it('notices by its round trips that a path loses packets', () => {

@@ -8,12 +8,12 @@ import type { Sample } from './sample.ts'
 import { Views } from './views.ts'
 
 /**
- * HyParView (Leitão, Pereira, Rodrigues, DSN 2007): a small active view of neighbours, the same from both ends, and a larger
- * passive one of peers to replace them.
+ * The HyParView overlay (Leitão, Pereira and Rodrigues, DSN 2007): a small symmetric active view of neighbours, and a
+ * larger passive view of replacements.
  *
- * Invariant, beyond the paper: without failures no link goes but where a path takes its place. Whoever is full takes a peer in
- * by splitting a link: the neighbour that has to go is handed over to the peer as its heir's neighbour, and keeps as many as it
- * had. So however many join at once, nobody is cut off; the paper drops a random neighbour, and leaves islands now and then.
+ * The paper drops a random neighbour when a view is full, which occasionally splits the overlay. Here, unless a node
+ * fails, a link is removed only if a path replaces it. A full node admits a peer by splitting a link: the displaced
+ * neighbour is told to connect to the new peer, called its heir. Concurrent joins therefore disconnect no node.
  *
  * @example
  * const overlay = new HyParView(self, {}, random)
@@ -26,15 +26,15 @@ export class HyParView implements Topology {
   readonly #active: Sample
   readonly #passive: PassiveView
   readonly #requests: NeighbourRequests
-  /** Who lives, as far as the membership view knows. */
+  /** The live members of the membership view. */
   #members: readonly TopologyMember[] = []
-  /** Who was told of to others, since the last shuffle. */
+  /** Peers whose join was forwarded since the last shuffle. */
   readonly #announced = new Set<string>()
   #shuffleAt: number | undefined
-  /** Monotonic ms of the last link to another side of a partition. */
+  /** When a link across a healed partition was last requested, in monotonic ms. */
   #reunitedAt = Number.NEGATIVE_INFINITY
   #leaving = false
-  /** Set by `handle` before anything else. */
+  /** Set at the start of `handle`. */
   #now = 0
   #sink: Sink<TopologyEffect> = []
   readonly #random: Random
@@ -53,7 +53,7 @@ export class HyParView implements Topology {
     return this.#active
   }
 
-  /** Peers to replace them. */
+  /** The passive view. */
   get backups(): Iterable<string> {
     return this.#passive
   }
@@ -77,7 +77,7 @@ export class HyParView implements Topology {
         break
       case 'members':
         this.#members = input.members
-        // The membership view is as good as a passive one, if drawn from by lot: else all would ask whoever came last.
+        // Refill the passive view from a random sample of members. Otherwise every node would ask the newest member.
         if (this.#active.size < this.#options.activeView) this.#passive.remember(this.#draw(this.#options.passiveView))
         break
       case 'reunited':
@@ -132,16 +132,14 @@ export class HyParView implements Topology {
     return Array.from({ length: count }, () => members[Math.floor(this.#random() * members.length)]!.peer)
   }
 
-  // ---- joining -----------------------------------------------------------------------------------------------------
-
   #join(contact: string): void {
     if (contact === this.#self || this.#active.has(contact) || this.#requests.isAsked(contact)) return
     this.#requests.join(contact, this.#now)
   }
 
   /**
-   * Whoever joins again and again is taken in each time, and sets others to work once. Each that takes a newcomer in by splitting a
-   * link brings it two, so half as many as it needs are enough, we among them; the paper sends all neighbours, and most come for nothing.
+   * Accepts a join, and forwards it once per shuffle interval. Each split link gives the new peer two neighbours, so
+   * half a view's worth of nodes, including this one, is enough. The paper forwards to all neighbours, mostly in vain.
    */
   #welcome(peer: string): void {
     this.#requests.accept(peer)
@@ -153,7 +151,7 @@ export class HyParView implements Topology {
     this.#views.add(peer)
   }
 
-  /** Where the walk ends the newcomer is offered a link. */
+  /** One step of a forward-join random walk. The last node offers the new peer a link. */
   #walk(from: string, peer: string, steps: number): void {
     if (peer === this.#self) return
     const ttl = Math.min(steps, this.#options.activeWalk)
@@ -170,16 +168,14 @@ export class HyParView implements Topology {
     this.#views.drop(from)
     if (alive) this.#passive.remember([from])
     else this.#passive.delete(from)
-    // Also from who is no neighbour any more: where both let go of each other at once, both leave an heir.
+    // Honour the heir even from a former neighbour: if both sides disconnect at once, each names one.
     if (heir !== undefined && heir !== this.#self && !this.#active.has(heir)) this.#requests.ask(heir, true, this.#now)
     else this.#requests.heal(this.#now)
   }
 
-  // ---- keeping it together -----------------------------------------------------------------------------------------
-
   #tick(): void {
     this.#requests.expire(this.#now)
-    // Nodes that start together do not shuffle together.
+    // Jitter keeps nodes that start together from shuffling together.
     this.#shuffleAt ??= this.#now + this.#random() * this.#options.shuffleInterval
     if (this.#now >= this.#shuffleAt) {
       this.#shuffleAt = this.#now + (0.75 + 0.5 * this.#random()) * this.#options.shuffleInterval
@@ -187,13 +183,16 @@ export class HyParView implements Topology {
       this.#announced.clear()
       this.#passive.shuffle()
     }
-    // Heirs of several at once, and servers that are none any more, have more than they should.
+    // Shrink an oversized view, as held by a former server or by the heir of several nodes.
     const surplus = this.#active.size - this.#options.activeView
     for (let count = Math.ceil((surplus - 1) / 4); count > 0; count--) this.#views.handOver()
     this.#requests.heal(this.#now)
   }
 
-  /** Full views would never meet: neighbours are made each other's, which leaves room for two. One link for each interval. */
+  /**
+   * Links to a peer across a healed partition, at a limited rate. Two full views would never connect, so two neighbours
+   * are first paired with each other to free two slots.
+   */
   #reunite(peer: string): void {
     if (this.#active.has(peer) || this.#requests.isAsked(peer)) return
     this.#passive.remember([peer])
@@ -204,8 +203,8 @@ export class HyParView implements Topology {
   }
 
   /**
-   * A few who are only each other's neighbours have room for one each or none, and nobody else has any: whoever hands neighbours
-   * over to another until there is room for two is refused by nobody. Where all who live are few it means nothing.
+   * Escapes from a possible island whose views are nearly full. Hands over neighbours until two slots are free, because
+   * such a request is never refused. A full node in a small mesh skips this, since dead-end walks are normal there.
    */
   #escape(): void {
     if (!this.#requests.idle) return

@@ -1,22 +1,24 @@
+/** HyParView's neighbour handshake, in which two peers agree on a link based on their free slots. */
+
 import type { HyParViewMessage, NeighbourReply, NeighbourRequest } from '../../../../protocols/hyparview/messages.ts'
 import type { HyParViewOptions } from './options.ts'
 import { Reservations } from './reservations.ts'
 import type { Views } from './views.ts'
 
-/** Peers that may refuse before a node with more than half of its neighbours waits for the next shuffle. A guess. */
+/** After this many refusals, a node whose view is more than half full waits for the next shuffle. */
 const REFUSALS = 2
 
-/** How two peers agree on a link, by what room both have. `now`: monotonic ms. */
+/** All times are monotonic ms. */
 export class NeighbourRequests {
   readonly #options: HyParViewOptions
   readonly #views: Views
   readonly #send: (to: string, message: HyParViewMessage) => void
   readonly #reserved: Reservations
-  /** Who had no room, since the last shuffle. */
+  /** Peers that have refused since the last shuffle. */
   readonly #refused = new Set<string>()
-  /** Whom we asked to let us in. */
+  /** The peer that received our join request. */
   #contact = ''
-  /** Monotonic ms until which those are on their way whom a full contact has told of us. */
+  /** Until this time, links are expected from the peers to which a full contact forwarded our join. */
   #awaited = Number.NEGATIVE_INFINITY
 
   constructor(options: HyParViewOptions, views: Views, send: (to: string, message: HyParViewMessage) => void) {
@@ -26,12 +28,12 @@ export class NeighbourRequests {
     this.#reserved = new Reservations(options.requestTimeout)
   }
 
-  /** Neighbours that there is room for besides those that were asked and those that are to be inherited. */
+  /** Free slots in the active view, excluding reserved ones. */
   get room(): number {
     return Math.max(0, this.#options.activeView - this.#views.active.size - this.#reserved.size)
   }
 
-  /** Nobody was asked, and nobody is to be inherited. */
+  /** True if no slot is reserved. */
   get idle(): boolean {
     return this.#reserved.size === 0
   }
@@ -47,7 +49,7 @@ export class NeighbourRequests {
   }
 
   ask(peer: string, inherited: boolean, now: number): void {
-    // However many are named to us.
+    // Bound the outstanding requests, however many peers are referred to us.
     if (this.#reserved.asked.size >= 2 * this.#options.activeView) {
       this.#views.passive.remember([peer])
       return
@@ -58,8 +60,8 @@ export class NeighbourRequests {
   }
 
   /**
-   * A link is added where both have room, or into another link of the one that has none if the other has room for two. An heir
-   * takes everybody who is left to it, up to twice its view: what is too much goes with the next who is taken in.
+   * Accepts a link if both sides have a free slot, or if one has two so that the other can split a link. Handed-over
+   * neighbours are accepted up to twice the view size, and the excess is shed later.
    */
   requested(from: string, { room: theirs, inherited }: NeighbourRequest, now: number): void {
     const { active, passive } = this.#views
@@ -99,19 +101,19 @@ export class NeighbourRequests {
     this.heal(now)
   }
 
-  /** Nothing comes from the peer any more. Returns whether anything was to. */
+  /** Releases an unreachable peer's reservation. Returns whether it had one. */
   lose(peer: string): boolean {
     return this.#reserved.release(peer)
   }
 
   /**
-   * Asks backups for as many links as are missing: of those with room for two each may bring another. Where hardly anybody has room
-   * whoever lacks one neighbour would dial everybody, so that one who has most of them asks a few between two shuffles.
+   * Requests links from the passive view to fill the free slots. A mostly full node stops after a few refusals, because
+   * it would otherwise dial every peer when all views are full.
    */
   heal(now: number): void {
     const { active, passive } = this.#views
     const { asked } = this.#reserved
-    // Whoever lets us in knows who has room, or makes some.
+    // Wait for a join in progress: the contact will provide neighbours.
     if (active.size === 0 ? asked.has(this.#contact) : now < this.#awaited) return
     while (asked.size < this.room) {
       if (2 * active.size > this.#options.activeView && this.#refused.size >= REFUSALS) return
@@ -125,7 +127,7 @@ export class NeighbourRequests {
     this.#reserved.expire(now)
   }
 
-  /** Whoever had no room may be asked again. */
+  /** Allows peers that refused to be asked again. */
   forgive(): void {
     this.#refused.clear()
   }

@@ -1,19 +1,19 @@
-/** Times in ms. Pages are those of the paper (Leitão, Pereira, Rodrigues, DSN 2007). */
+/** HyParView parameters. Times are in ms. Section numbers refer to Leitão, Pereira and Rodrigues, DSN 2007. */
 export interface HyParViewOptions {
-  /** Neighbours. Default 6 (the specification's; the paper has 5 for ten thousand nodes, section 5.1). */
+  /** The number of neighbours. Default 6; the paper uses 5 for 10,000 nodes (section 5.1). */
   activeView: number
-  /** Peers remembered to replace them. Default 30 (the specification's and the paper's, section 5.1). */
+  /** The number of peers kept as replacements. Default 30 (section 5.1). */
   passiveView: number
-  /** Steps of a newcomer's and of a shuffle's random walk. Default 6 (ARWL, section 5.1). */
+  /** Length of the random walks for joins and shuffles. Default 6 (ARWL, section 5.1). */
   activeWalk: number
-  /** Steps that are left where a newcomer enters a passive view. Default 3 (PRWL, section 5.1). */
+  /** The remaining walk length at which a joining peer enters the passive view. Default 3 (PRWL, section 5.1). */
   passiveWalk: number
-  /** Neighbours and backups in a shuffle. Default 3 and 4 (section 5.1). */
+  /** The numbers of active and passive peers in a shuffle. Defaults 3 and 4 (section 5.1). */
   shuffleActive: number
   shufflePassive: number
-  /** Between two shuffles. Default 10,000 (a guess: the paper counts in cycles). */
+  /** Time between shuffles. Default 10,000. */
   shuffleInterval: number
-  /** How long a request may stay unanswered. Default 10,000 (libp2p's bound on a dial, which two busy machines may need). */
+  /** Timeout of a neighbour request. Default 10,000, equal to libp2p's dial timeout. */
   requestTimeout: number
 }
 

@@ -3,14 +3,17 @@ import type { Random } from '../../../base/core/machine.ts'
 import type { HyParViewOptions } from './options.ts'
 import { Sample } from './sample.ts'
 
-/** Peers to replace neighbours, and the shuffles by which they stay a sample of the whole. Never holds a neighbour. */
+/**
+ * HyParView's passive view: replacement peers, kept a random sample of the mesh by shuffles. It never contains a
+ * neighbour.
+ */
 export class PassiveView {
   readonly #self: string
   readonly #options: HyParViewOptions
   readonly #active: Sample
   readonly #send: (to: string, message: HyParViewMessage) => void
   readonly #peers: Sample
-  /** What the last shuffle offered: the first to make room for its answer. Undefined once that has come. */
+  /** The peers sent in the outstanding shuffle. They are evicted first when the reply arrives. */
   #offered: readonly string[] | undefined
 
   constructor(
@@ -27,7 +30,7 @@ export class PassiveView {
     this.#peers = new Sample(random)
   }
 
-  /** One of those that are not excluded. */
+  /** A random peer that is not excluded. */
   pick(excluded: readonly string[]): string | undefined {
     return this.#peers.pick(...excluded)
   }
@@ -36,7 +39,7 @@ export class PassiveView {
     this.#peers.delete(peer)
   }
 
-  /** In the place of what was given away first. */
+  /** Adds peers. If the view is full, evicts those in `given` first. */
   remember(peers: readonly string[], given: readonly string[] = []): void {
     const spare = [...given]
     for (const peer of peers) {
@@ -56,7 +59,10 @@ export class PassiveView {
     this.#send(to, { kind: 'shuffle', path: [this.#self], ttl: activeWalk, peers })
   }
 
-  /** A walk takes no more steps than ours do, whatever it says: its path would outgrow the next one's patience with us. */
+  /**
+   * Forwards or answers a shuffle. Our own walk length caps it whatever its TTL, because the next peer would blame us
+   * for an overlong path.
+   */
   shuffled(from: string, { path, ttl, peers }: Shuffle): void {
     const next = ttl > 1 && path.length < this.#options.activeWalk ? this.#active.pick(from, ...path) : undefined
     if (next !== undefined) {
@@ -69,7 +75,7 @@ export class PassiveView {
     this.remember(peers, answer)
   }
 
-  /** Returns true where it was our shuffle, and may have been through an island. */
+  /** Handles a shuffle reply. Returns true if our own walk hit a dead end, which suggests an island. */
   exchanged({ path, alone, peers }: ShuffleReply): boolean {
     const next = path.at(-1)
     if (next === undefined) {
@@ -79,7 +85,7 @@ export class PassiveView {
       this.remember(peers, offered)
       return alone
     }
-    // Who was a neighbour when the shuffle came by may be none now: then the answer is lost, and the next one is not.
+    // Drop the reply if the previous hop is no longer a neighbour. The next shuffle makes up for it.
     if (this.#active.has(next)) this.#send(next, { kind: 'shuffle-reply', path: path.slice(0, -1), alone, peers })
     return false
   }

@@ -1,22 +1,20 @@
-/** Places among the neighbours that are kept: for who was asked, and for who is to be inherited. Times are monotonic ms. */
+/** Active-view slots reserved for outstanding neighbour requests and expected handovers. Times are monotonic ms. */
 export class Reservations {
   readonly #timeout: number
-  /** Whom we asked, and when each is given up. */
+  /** The deadline of each outstanding request, by peer. */
   readonly #asked = new Map<string, number>()
-  /** When each that is to be inherited is given up, the earliest first. */
+  /** The deadlines of expected handovers, earliest first. */
   readonly #inherited: number[] = []
 
-  /** `timeout`: ms for which a place is kept. */
+  /** `timeout` is a reservation's lifetime in ms. */
   constructor(timeout: number) {
     this.#timeout = timeout
   }
 
-  /** Places that are kept. */
   get size(): number {
     return this.#asked.size + this.#inherited.length
   }
 
-  /** Whose answers are awaited. */
   get asked(): ReadonlyMap<string, number> {
     return this.#asked
   }
@@ -25,7 +23,7 @@ export class Reservations {
     this.#asked.set(peer, now + this.#timeout)
   }
 
-  /** Returns false for who was not asked. */
+  /** Returns false if the peer had no reservation. */
   release(peer: string): boolean {
     return this.#asked.delete(peer)
   }
@@ -34,7 +32,7 @@ export class Reservations {
     this.#inherited.push(now + this.#timeout)
   }
 
-  /** One of them has come, whoever it is. */
+  /** Consumes the oldest handover reservation, whichever peer has arrived. */
   inherited(): void {
     this.#inherited.shift()
   }

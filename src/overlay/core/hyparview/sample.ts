@@ -1,6 +1,9 @@
 import type { Random } from '../../../base/core/machine.ts'
 
-/** A small set, the oldest first, that is drawn from by lot: views have a few dozen peers, which an array searches as fast as a table. */
+/**
+ * A small insertion-ordered set of peers with random sampling. For a few dozen peers, an array is as fast as a hash
+ * table.
+ */
 export class Sample {
   readonly #random: Random
   readonly #peers: string[] = []
@@ -33,13 +36,13 @@ export class Sample {
     return [this.#peers[0]!, this.#peers.at(-1)!]
   }
 
-  /** One of those that are not excluded. */
+  /** A random peer that is not excluded. */
   pick(...excluded: readonly (string | undefined)[]): string | undefined {
     const pool = excluded.length === 0 ? this.#peers : this.#peers.filter((peer) => !excluded.includes(peer))
     return pool[Math.floor(this.#random() * pool.length)]
   }
 
-  /** As many as there are, `count` at most. */
+  /** Up to `count` distinct random peers. */
   draw(count: number, excluded?: string): string[] {
     const pool = this.#peers.filter((peer) => peer !== excluded)
     const drawn: string[] = []

@@ -6,8 +6,8 @@ import { PassiveView } from './passive-view.ts'
 import { Sample } from './sample.ts'
 
 /**
- * The neighbours, the peers to replace them, and how one becomes the other. Each link that ends leaves an heir: two neighbours
- * become each other's in our place, so that whoever was reached by way of us still is.
+ * HyParView's active and passive views, and the moves between them. A dropped neighbour is given an heir to connect to
+ * instead, which preserves connectivity.
  */
 export class Views {
   readonly active: Sample
@@ -25,7 +25,7 @@ export class Views {
     this.passive = new PassiveView(self, options, random, this.active, send)
   }
 
-  /** Whoever is too many is left to the new neighbour. `spare`: nobody is. */
+  /** Adds a neighbour. If the view overflows, hands another neighbour over to it, unless `spare` is set. */
   add(peer: string, spare = false): void {
     if (peer === this.#self || this.active.has(peer)) return
     this.active.add(peer)
@@ -34,7 +34,7 @@ export class Views {
     if (!spare && this.active.size > this.#options.activeView) this.part(this.active.pick(peer)!, peer)
   }
 
-  /** Lets go of a neighbour, who is told whose it is to be instead. */
+  /** Drops a neighbour and tells it to connect to `heir`. */
   part(peer: string, heir: string | undefined): void {
     this.drop(peer)
     this.passive.remember([peer])
@@ -45,22 +45,22 @@ export class Views {
     if (this.active.delete(peer)) this.#tell({ kind: 'neighbour-down', peer })
   }
 
-  /** False for who believes to be a neighbour and is none: it is told so. */
+  /** Checks that the sender is a neighbour, and sends it a disconnect if it is not. */
   isNeighbour(from: string): boolean {
     if (this.active.has(from)) return true
     this.#disconnect(from, true, undefined)
     return false
   }
 
-  /** One neighbour goes to another that stays: it is still reached by way of that one. */
+  /** Hands one neighbour over to another, through which it stays reachable. */
   handOver(): void {
     const [one, other] = this.active.draw(2)
     this.part(one!, other)
   }
 
   /**
-   * Makes two neighbours each other's in our place: the reverse of splitting a link. The oldest and the newest, or a split that has
-   * just joined two sides would be undone.
+   * Drops two neighbours and links them to each other, the reverse of a split. It picks the oldest and the newest, so
+   * that it cannot undo a split that has just healed a partition.
    */
   pair(): void {
     const [one, other] = this.active.ends
@@ -68,7 +68,7 @@ export class Views {
     this.part(other, one)
   }
 
-  /** Neighbours are made each other's, in pairs: we leave. */
+  /** Leaves the overlay, pairing up the neighbours. */
   dissolve(): void {
     const all = this.active.draw(this.active.size)
     for (const [i, peer] of all.entries()) {

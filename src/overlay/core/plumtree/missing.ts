@@ -1,10 +1,12 @@
+/** Tracks Plumtree payloads that were announced but have not arrived, and which peer to ask for each. */
+
 import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
 
-/** Payloads announced that have not come, at most. Whatever is beyond is announced again by others. */
+/** Announcements beyond this limit are dropped. Other neighbours will repeat them. */
 const MAX_MISSING = 16_384
-/** And those of them that one peer was the first to announce: whoever announces what nobody has leaves room for the rest. A guess. */
-const MAX_EACH = 2_048
-/** Neighbours remembered for each: an active view has fewer. */
+/** Limit per first announcer, so that one peer's bogus announcements cannot fill the table. */
+const MAX_PER_PEER = 2_048
+/** More than a default active view has. */
 const MAX_ANNOUNCERS = 16
 
 export interface Announcer {
@@ -16,17 +18,16 @@ interface Missing {
   /** Monotonic ms when the next announcer is asked. */
   due: number
   readonly first: string
-  /** Who is still to be asked, the first first, nobody twice. */
+  /** Distinct announcers that have not been asked yet, in arrival order. */
   announcers: Announcer[]
 }
 
-/** The payloads that others have announced and nobody has pushed yet. */
 export class MissingPayloads {
   readonly #missing = new Map<string, Missing>()
-  /** How many of them each peer was the first to announce. */
+  /** The number of missing payloads by first announcer. */
   readonly #counts = new Map<string, number>()
 
-  /** Monotonic ms when the first of them is to be asked for. */
+  /** When the next request is due, in monotonic ms. */
   get due(): number {
     let due = Number.POSITIVE_INFINITY
     for (const missing of this.#missing.values()) due = Math.min(due, missing.due)
@@ -42,12 +43,12 @@ export class MissingPayloads {
       return
     }
     const count = this.#counts.get(peer) ?? 0
-    if (count >= MAX_EACH || this.#missing.size >= MAX_MISSING) return
+    if (count >= MAX_PER_PEER || this.#missing.size >= MAX_MISSING) return
     this.#counts.set(peer, count + 1)
     this.#missing.set(id, { due, first: peer, announcers: [{ peer, hops }] })
   }
 
-  /** The payload came. Returns who had announced it. */
+  /** Records a payload's arrival and returns its announcers. */
   received(id: string): readonly Announcer[] {
     const missing = this.#missing.get(id)
     if (missing === undefined) return NOBODY
@@ -55,12 +56,12 @@ export class MissingPayloads {
     return missing.announcers
   }
 
-  /** Whom to ask for what now; what nobody is left to be asked for is given up. */
-  *take(now: number, patience: number): Generator<{ id: string; peer: string }> {
+  /** Yields the requests that are due. Abandons a payload once all its announcers have been asked. */
+  *take(now: number, timeout: number): Generator<{ id: string; peer: string }> {
     for (const [id, missing] of this.#missing) {
       if (missing.due > now) continue
       const next = missing.announcers.shift()
-      missing.due = now + patience
+      missing.due = now + timeout
       if (next === undefined) this.#forget(id, missing)
       else yield { id, peer: next.peer }
     }

@@ -1,25 +1,25 @@
-/** Times in ms. */
+/** Plumtree parameters. Times are in ms. */
 export interface PlumtreeOptions {
   /**
-   * How long a payload may be missing after the first announcement of it, until it is asked for. Default 500 (a guess: SRDS 2007, section
-   * 3.4, asks for the overlay's diameter in round trips, which is 10 hops of up to 50 ms here).
+   * Delay from a payload's first announcement until it is requested. It should cover the overlay's diameter (SRDS 2007,
+   * section 3.4). Default 500, or 10 hops of 50 ms.
    */
   missingTimeout: number
-  /** How long whoever was asked has, until the next is. Default 250 (a guess: the paper has one round trip to a neighbour). */
+  /** How long to wait for one announcer before asking the next. Default 250. */
   graftTimeout: number
-  /** How long announcements are gathered into one. Default 50 (a guess: a tenth of what a receiver waits for the payload). */
+  /** How long announcements are batched. Default 50. */
   announceInterval: number
-  /** A path replaces one that is longer by so many hops. Default 7 (the paper's experiments, section 4). */
+  /** The hops that a path must save to replace the current one. Default 7 (section 4). */
   optimisationThreshold: number
-  /** Hops after which a payload is handed on no further. Default 64 (a guess: six times what ten thousand nodes need). */
+  /** A payload is not forwarded beyond this many hops. Default 64. */
   maxHops: number
-  /** Payloads are kept for so long, at least, for whoever missed them, unless `keptBytes` are too few. Default 10,000 (a guess: many timeouts). */
+  /** Minimum time for which payloads are kept for repair, within `keptBytes`. Default 10,000. */
   retention: number
-  /** Bytes of payloads kept, at most twice. Default 16 MiB. */
+  /** Payload bytes in each of the two cache generations. Default 16 MiB. */
   keptBytes: number
-  /** What was received is known again for so long, at least, unless there are more than `keptIds`. Default 60,000 (a guess). */
+  /** Minimum time for which duplicates are recognised, within `keptIds`. Default 60,000. */
   memory: number
-  /** Ids remembered, at most twice. Default 65,536. */
+  /** Ids in each of the two cache generations. Default 65,536. */
   keptIds: number
 }
 

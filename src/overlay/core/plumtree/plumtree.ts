@@ -1,3 +1,5 @@
+/** The Plumtree broadcast state machine (Leitão, Pereira and Rodrigues, "Epidemic Broadcast Trees", SRDS 2007). */
+
 import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
 import { GenerationalCache } from '../../../base/core/generational-cache.ts'
 import type { Machine, Sink } from '../../../base/core/machine.ts'
@@ -6,38 +8,38 @@ import { PLUMTREE_DEFAULTS, type PlumtreeOptions } from './options.ts'
 
 export type PlumtreeInput<P> =
   | { kind: 'publish'; id: string; payload: P }
-  /** `hops`: from the origin to us, 1 from a neighbour that published it. */
+  /** `hops` is the distance from the origin: 1 if the neighbour published it. */
   | { kind: 'gossip'; from: string; id: string; hops: number; payload: P }
   | { kind: 'have'; from: string; items: readonly Announcement[] }
-  /** `id` undefined asks for what comes only, not for a payload. */
+  /** Without an `id`, it makes the link eager but requests no payload. */
   | { kind: 'graft'; from: string; id: string | undefined }
   | { kind: 'prune'; from: string }
-  /** `fanout`: neighbours that payloads are pushed to before a tree has formed; those beyond are told of them. Default: all. */
+  /** A new neighbour starts lazy if there are already `fanout` eager ones. Default: no limit. */
   | { kind: 'neighbour-up'; peer: string; fanout?: number }
   | { kind: 'neighbour-down'; peer: string }
   | { kind: 'wake' }
 
 export type PlumtreeEffect<P> =
-  /** One payload for several, so that it is encoded once. */
+  /** Lists all recipients, so that the payload is encoded once. */
   | { kind: 'push'; to: readonly string[]; id: string; hops: number; payload: P }
   | { kind: 'announce'; to: readonly string[]; items: readonly Announcement[] }
   | { kind: 'graft'; to: string; id: string | undefined }
   | { kind: 'prune'; to: string }
-  /** Once for each payload of another's. */
+  /** Emitted once for each payload from another node. */
   | { kind: 'deliver'; id: string; hops: number; payload: P }
 
-/** Announcements that a new neighbour is told of: what was broadcast while it had another one in our place. */
-const RECENT = 256
-/** ms for which the last of them counts as lately: an exchange of neighbours takes a dial. A guess. */
-const LATELY = 2_000
+/** Maximum recent announcements replayed to a new neighbour. */
+const MAX_RECENT = 256
+/** They are replayed only if the latest is younger than this, which allows for a dial. */
+const RECENT_MS = 2_000
 
 /**
- * Plumtree (Leitão, Pereira, Rodrigues, "Epidemic Broadcast Trees", SRDS 2007): payloads are pushed along a spanning tree that
- * the first broadcast cuts out of the overlay, and announced on its other links, by which the tree is mended.
+ * Payloads are pushed along a spanning tree that the first broadcast forms. Their ids are announced on the remaining
+ * links, which repairs the tree. Each link is either eager or lazy, and both ends agree once no control message is in
+ * flight.
  *
- * Invariant: each neighbour is either eager or lazy; both ends of a link agree on it but for what is under way.
- *
- * Beyond the paper: a new neighbour is told what was broadcast lately, since overlays exchange neighbours while payloads travel.
+ * Unlike in the paper, a new neighbour receives recent announcements, because neighbours change while payloads are in
+ * flight.
  *
  * @example
  * const tree = new Plumtree<Uint8Array>()
@@ -53,13 +55,13 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   readonly #kept: GenerationalCache<{ payload: P; hops: number }>
   /** To be announced with the next batch. */
   #announcements: Announcement[] = []
-  /** Monotonic ms when that leaves. */
+  /** When the batch is due, in monotonic ms. */
   #announceAt = Number.POSITIVE_INFINITY
-  /** Announced lately, the newest last; monotonic ms of the last time. */
+  /** Recent announcements, newest last. `#announcedAt` is the time of the last batch. */
   #recent: readonly Announcement[] = []
   #announcedAt = 0
   #due = Number.POSITIVE_INFINITY
-  /** Set by `handle` before anything else. */
+  /** Set at the start of `handle`. */
   #now = 0
   #sink: Sink<PlumtreeEffect<P>> = []
 
@@ -79,7 +81,7 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     return this.#lazy
   }
 
-  /** Monotonic ms when `wake` is to be handed in; Infinity: there is nothing to wait for. One that comes early does no harm. */
+  /** When the next `wake` input is due, in monotonic ms, or Infinity. An early wake is harmless. */
   get due(): number {
     return this.#due
   }
@@ -129,7 +131,7 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     this.#optimise(id, hops, from)
   }
 
-  /** Pushes to the eager at once, announces to the lazy with the next batch. */
+  /** Pushes to eager neighbours now, and queues an announcement for lazy ones. */
   #spread(id: string, hops: number, payload: P, from: string | undefined): void {
     this.#seen.set(id, true, 1, this.#now)
     this.#kept.set(id, { payload, hops }, payload.length, this.#now)
@@ -143,12 +145,12 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     this.#due = Math.min(this.#due, this.#announceAt)
   }
 
-  /** Whoever announced it from so much nearer to its origin takes the sender's place in the tree. */
+  /** Replaces the sender in the tree with an announcer that is much closer to the origin. */
   #optimise(id: string, hops: number, from: string): void {
     const announcers = this.#missing.received(id)
     if (announcers.length === 0) return
     const nearest = announcers.reduce((best, next) => (next.hops < best.hops ? next : best))
-    // The announcer's hops end at the announcer: by it the payload would have taken one more.
+    // Add the hop from the announcer to this node.
     if (nearest.peer === from || hops - (nearest.hops + 1) < this.#options.optimisationThreshold) return
     this.#graft(nearest.peer)
     this.#prune(from)
@@ -167,7 +169,7 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     if (missing) this.#due = Math.min(this.#due, due)
   }
 
-  /** The tree reaches the asker through us from now on. */
+  /** Makes the link eager and sends the requested payload if it is still cached. */
   #grafted(from: string, id: string | undefined): void {
     this.#graft(from)
     const kept = id === undefined ? undefined : this.#kept.get(id)
@@ -178,12 +180,12 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
   #up(peer: string, fanout: number): void {
     if (this.#eager.has(peer) || this.#lazy.has(peer)) return
     ;(this.#eager.size < fanout ? this.#eager : this.#lazy).add(peer)
-    const recent = this.#now - this.#announcedAt < LATELY ? this.#recent : []
-    const items = [...recent, ...this.#announcements].slice(-RECENT)
+    const recent = this.#now - this.#announcedAt < RECENT_MS ? this.#recent : []
+    const items = [...recent, ...this.#announcements].slice(-MAX_RECENT)
     if (items.length > 0) this.#sink.push({ kind: 'announce', to: [peer], items })
   }
 
-  /** Only neighbours have a place in the tree. */
+  /** Has no effect on a peer that is not a neighbour. */
   #graft(peer: string): void {
     if (this.#lazy.delete(peer)) this.#eager.add(peer)
   }
@@ -206,7 +208,8 @@ export class Plumtree<P extends { readonly length: number }> implements Machine<
     this.#announcements = []
     this.#announceAt = Number.POSITIVE_INFINITY
     this.#announcedAt = this.#now
-    this.#recent = items.length >= RECENT ? items.slice(-RECENT) : [...this.#recent, ...items].slice(-RECENT)
+    this.#recent =
+      items.length >= MAX_RECENT ? items.slice(-MAX_RECENT) : [...this.#recent, ...items].slice(-MAX_RECENT)
     if (this.#lazy.size > 0) this.#sink.push({ kind: 'announce', to: [...this.#lazy], items })
   }
 }
