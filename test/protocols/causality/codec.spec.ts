@@ -22,7 +22,7 @@ const bare = ({ kind, destination, producer, epoch, number }: Dependency): Depen
 })
 
 describe('causality codec', () => {
-  it('carries stamps on a stream, telling each dependency when it changes', () => {
+  it('round-trips stamps and sends each dependency only when it changes', () => {
     const step = fc.record({
       number: whole,
       back: fc.nat(1_000),

@@ -63,7 +63,7 @@ function refusalOf(decode: () => unknown): string {
 }
 
 describe('protocols/consensus', () => {
-  it('reads what it writes', () => {
+  it('round-trips every message', () => {
     fc.assert(
       fc.property(fc.string({ minLength: 1, maxLength: 60 }), calls, answers, (group, drawn, given) => {
         assert.deepEqual(decodeCalls(encodeCalls({ group, calls: drawn })), { group, calls: plain(drawn) })
@@ -73,7 +73,7 @@ describe('protocols/consensus', () => {
     fc.assert(fc.property(fc.array(number), (ids) => assert.deepEqual(decodeCancel(encodeCancel(ids)), ids)))
   })
 
-  it('refuses everything else with a code, whatever the bytes are', () => {
+  it('rejects invalid bytes with an error code', () => {
     const noise = fc.oneof(
       fc.uint8Array({ maxLength: 60 }),
       fc.anything({ maxDepth: 3 }).map((value) => {
@@ -93,7 +93,7 @@ describe('protocols/consensus', () => {
     )
   })
 
-  it('keeps to its limits', () => {
+  it('enforces its limits', () => {
     const call = (...fields: unknown[]) => pack(['group', [[1, ...fields]]])
     const cases: Record<string, Uint8Array> = {
       'no group': pack(['', []]),

@@ -51,8 +51,8 @@ function damaged(frame: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
   })
 }
 
-describe('consensus frames of the usual kinds', () => {
-  it('are the MessagePack that any other encoder writes, and come back', () => {
+describe('the fast consensus codec', () => {
+  it('matches the general encoder and round-trips', () => {
     fc.assert(
       fc.property(text, calls, answers, (name, someCalls, someAnswers) => {
         const group = name === '' ? 'g' : name
@@ -66,7 +66,7 @@ describe('consensus frames of the usual kinds', () => {
     )
   })
 
-  it('are read as any other decoder reads them, or left to it', () => {
+  it('matches the general decoder or falls back to it', () => {
     const frames = fc.tuple(text, calls).map(([group, some]) => encodeCalls({ group, calls: some }))
     fc.assert(
       fc.property(damaged(frames), (frame) => {

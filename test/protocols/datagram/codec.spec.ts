@@ -31,7 +31,7 @@ describe('protocols/datagram/codec', () => {
     )
   })
 
-  it('refuses what is no offer and no answer', () => {
+  it('rejects malformed offers and answers', () => {
     const good = new Uint8Array(32)
     for (const offer of [[], [1], [1, good, 2], [-1, good], [2 ** 32, good], [1, good.subarray(1)], ['1', good]]) {
       assert.throws(() => decodeOffer(pack(offer)), malformed, JSON.stringify(offer))
@@ -49,7 +49,7 @@ describe('protocols/datagram/codec', () => {
     }
   })
 
-  it('keeps a header of 48 bits of number, and knows what is too short to be a datagram', () => {
+  it('round-trips 48-bit numbers and detects short datagrams', () => {
     fc.assert(
       fc.property(session, fc.nat({ max: 2 ** 48 - 1 }), (given, number) => {
         const out = Buffer.alloc(HEADER_BYTES + 1)
@@ -60,7 +60,7 @@ describe('protocols/datagram/codec', () => {
     assert.equal(readHeader(Buffer.alloc(HEADER_BYTES)), undefined)
   })
 
-  it('keeps an acknowledgement, its delay to 8 µs', () => {
+  it('round-trips an acknowledgement with 8 µs precision', () => {
     const ack = fc.record({
       largest: fc.nat({ max: 2 ** 48 - 1 }),
       delay: fc.double({ min: 0, max: 10_000, noNaN: true }),

@@ -17,7 +17,7 @@ const grant: fc.Arbitrary<Grant> = fc.record(
 const sign = (input: Uint8Array): Uint8Array => Uint8Array.of(input.length & 255, input.at(-1)!)
 
 describe('protocols/delegation', () => {
-  it('reads what it writes, and whose signature each grant has to have', () => {
+  it('round-trips a token and identifies each signer', () => {
     fc.assert(
       fc.property(name, name, fc.array(grant, { minLength: 1, maxLength: 4 }), (peer, agent, grants) => {
         let text: string | undefined

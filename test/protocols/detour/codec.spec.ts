@@ -5,13 +5,13 @@ describe('a detour’s request', () => {
   const request = { target: 'there', ttl: 2, path: ['origin', 'relay'] }
   const bytes = encodeRequest(request)
 
-  it('is read once it is whole, however it comes', () => {
+  it('is decoded once complete, regardless of chunking', () => {
     for (let length = 0; length < bytes.length; length++)
       assert.equal(decodeRequest(bytes.subarray(0, length)), undefined)
     assert.deepEqual(decodeRequest(bytes), request)
   })
 
-  it('is refused where it is too long, has something behind it, or leads over too many', () => {
+  it('is rejected for excess length, trailing bytes or too many relays', () => {
     const malformed = { code: 'ERR_MALFORMED' }
     assert.throws(() => decodeRequest(Uint8Array.of(255, 255)), malformed)
     assert.throws(() => decodeRequest(Uint8Array.of(...bytes, 0)), malformed)

@@ -37,7 +37,7 @@ describe('host records', () => {
     assert.deepEqual(await readHostRecord(hostKey(record.peer), await blobOf(), NOW, verify), record)
   })
 
-  it('are refused under another key, expired, immortal, or with one bit turned', async () => {
+  it('are rejected for a wrong key, an invalid expiry or a flipped bit', async () => {
     const key = hostKey(record.peer)
     const untrusted = { code: 'ERR_UNTRUSTED' }
     await assert.rejects(readHostRecord(hostKey('12D3KooWother'), await blobOf(), NOW, verify), untrusted)
@@ -56,7 +56,7 @@ describe('host records', () => {
     )
   })
 
-  it('are malformed as arbitrary bytes', async () => {
+  it('reject arbitrary bytes as malformed', async () => {
     await fc.assert(
       fc.asyncProperty(fc.uint8Array({ maxLength: 300 }), async (bytes) => {
         await assert.rejects(readHostRecord('/phoenix-host/x', bytes, NOW, verify), { code: 'ERR_MALFORMED' })
@@ -67,7 +67,7 @@ describe('host records', () => {
     })
   })
 
-  it('give way to a later life, then to a later expiry; garbage never wins', async () => {
+  it('are ranked by incarnation, then expiry, ignoring invalid records', async () => {
     const [old, longer, reborn] = [
       await blobOf(),
       await blobOf({ expires: NOW + 2_000 }),

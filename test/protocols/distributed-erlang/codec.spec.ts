@@ -20,8 +20,8 @@ import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { TermOutput } from '../../../protocols/envelope/erlang-term/output.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
 
-describe('distributed Erlang: bytes', () => {
-  it('ask the port mapper, and read what it answers', () => {
+describe('the Erlang distribution codec', () => {
+  it('encodes port mapper requests and decodes replies', () => {
     assert.equal(Buffer.from(encodePortPlease('shop')).toString('hex'), '00057a73686f70')
     const alive = Buffer.from(encodeAlive({ name: 'a', port: 258 }))
     assert.equal(alive.toString('hex'), '000e780102480000060006000161' + '0000')
@@ -40,7 +40,7 @@ describe('distributed Erlang: bytes', () => {
     ])
   })
 
-  it('carry each message of the handshake', () => {
+  it('round-trips handshake messages', () => {
     const identity = { node: 'phoenix@127.0.0.1', flags: OURS, creation: 0xdead_beef }
     const digest = Buffer.alloc(16, 7)
     const messages: [HandshakeMessage, challenged: boolean][] = [
@@ -61,7 +61,7 @@ describe('distributed Erlang: bytes', () => {
     }
   })
 
-  it('are cut into frames, whatever they arrive in', () => {
+  it('splits frames regardless of chunking', () => {
     const stream = Buffer.from('00000001aa' + '00000000' + '00000003bbbbbb', 'hex')
     for (let size = 1; size <= stream.length; size++) {
       const frames: string[] = []
@@ -77,7 +77,7 @@ describe('distributed Erlang: bytes', () => {
   })
 
   // The example of OTP's own description, `erl_ext_dist`, “Distribution Header for fragmented messages”.
-  it('name atoms by number, also in later messages', () => {
+  it('resolves cached atoms across messages', () => {
     const cache = new AtomCache()
     const read = (...bytes: number[]) => cache.read(new TermInput(Uint8Array.from(bytes)))
     assert.throws(() => read(1, 0, 10), { code: 'ERR_MALFORMED' })
@@ -89,7 +89,7 @@ describe('distributed Erlang: bytes', () => {
     assert.throws(() => read(1, 0x08, 7, 1, 0xff), { code: 'ERR_MALFORMED' })
   })
 
-  it('are signals, of which any beginning alone is refused', () => {
+  it('decodes signals and rejects truncated ones', () => {
     const pid = new Pid('a@b', 1, 0, 1)
     const input = (bytes: Uint8Array): TermInput => new TermInput(bytes)
     const control = encodeTerm(new Tuple([6, pid, new Atom(''), new Atom('planner')]))
@@ -102,7 +102,7 @@ describe('distributed Erlang: bytes', () => {
     }
   })
 
-  it('say what was asked as gen_server does', () => {
+  it('follows the gen_server message conventions', () => {
     const mail = (term: Term) => readMail(new TermInput(encodeTerm(term).subarray(1)))
     const cast = (said: Term) => mail(new Tuple([new Atom('$gen_cast'), said]))
     assert.deepEqual(cast(new Tuple([new Atom('order.placed'), 5])), { kind: 'cast', type: 'order.placed', data: 5 })
@@ -114,7 +114,7 @@ describe('distributed Erlang: bytes', () => {
     assert.throws(() => mail(new Tuple([new Atom('$gen_call'), 1, 2])), { code: 'ERR_MALFORMED' })
   })
 
-  it('tell answers to a node from messages that look like them', () => {
+  it('distinguishes replies from similar messages', () => {
     const reference = new Reference('a@b', 1, [1, 2, 3])
     const mail = (asker?: string) => readMail(new TermInput(encodeTerm(new Tuple([reference, 5])).subarray(1)), asker)
     assert.deepEqual(mail('a@b'), { kind: 'reply', reference, data: 5 })
@@ -123,7 +123,7 @@ describe('distributed Erlang: bytes', () => {
     }
   })
 
-  it('carry atoms, tuples, pids and maps that data has no kind for', () => {
+  it('encodes marked atoms, tuples, pids and maps', () => {
     const term = (value: unknown): Term => {
       const out = new TermOutput(undefined, 0, writeMarked)
       out.begin()
@@ -149,7 +149,7 @@ describe('distributed Erlang: bytes', () => {
         [2, bytes('x')]
       ])
     )
-    // equal keys would be no term at all, and cost the connection
+    // Duplicate keys would make the term invalid and close the connection.
     const twice = new Map<unknown, unknown>([
       [atom('true'), 1],
       [true, 2]

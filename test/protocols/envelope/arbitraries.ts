@@ -38,7 +38,7 @@ const date = fc.oneof(
   fc.constantFrom(8.64e15, -8.64e15, 2 ** 32 * 1000, 2 ** 32 * 1000 - 1, 2 ** 34 * 1000 + 7).map((ms) => new Date(ms))
 )
 
-/** Anything of the API's list, nested. */
+/** Any supported value, nested. */
 export const data: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { depthSize: 'small', withCrossShrink: true },
@@ -106,7 +106,7 @@ const extensions = fc.dictionary(
   { minKeys: 1, maxKeys: 3, noNullPrototype: true }
 )
 
-/** Any valid message: with every attribute, and with none that may be missing. */
+/** Valid messages, with and without optional attributes. */
 export const message: fc.Arbitrary<Message> = fc
   .record({
     specversion: fc.constant('1.0'),

@@ -10,7 +10,7 @@ const strict = (event: object) => new CloudEvent(event as never, true)
 const plain = { specversion: '1.0', id: '1', source: '/a', type: 't', time: '2026-01-01T00:00:00Z' }
 
 describe('envelope: CloudEvents', () => {
-  it('gives what the SDK accepts strictly, and comes back equal by every way', () => {
+  it('passes strict SDK validation and round-trips', () => {
     fc.assert(
       fc.property(message, (original) => {
         const event = toCloudEvent(original)
@@ -22,7 +22,7 @@ describe('envelope: CloudEvents', () => {
     )
   })
 
-  it('takes back what the SDK has written and read again, bytes included', () => {
+  it('accepts events serialized by the SDK, including bytes', () => {
     for (const data of [new Uint8Array([1, 2, 255]), 'text', { at: new Date(0), big: 2n ** 70n }]) {
       const original = createMessage(data)
       const read = HTTP.toEvent(HTTP.structured(strict(toCloudEvent(original)))) as CloudEvent
@@ -43,7 +43,7 @@ describe('envelope: CloudEvents', () => {
     assert.equal(event['phoenixcausality'], '{"clock":{"a":1}}')
   })
 
-  it('leaves JSON data as it is, and says so where it could not', () => {
+  it('preserves JSON data and flags tagged data', () => {
     const set = toCloudEvent(createMessage({ $ref: '#/a' }))
     assert.deepEqual([set.data, set['phoenixdata']], [{ $ref: '#/a' }, undefined])
     const tagged = toCloudEvent(createMessage({ at: new Date(0) }))
@@ -52,7 +52,7 @@ describe('envelope: CloudEvents', () => {
     assert.deepEqual([bytes.data, bytes.data_base64], [undefined, 'AQI='])
   })
 
-  it('takes no other system’s object for a tag', () => {
+  it('does not interpret foreign objects as tags', () => {
     assert.deepEqual(fromCloudEvent({ ...plain, data: { $set: { a: 1 } } }).data, { $set: { a: 1 } })
   })
 
@@ -62,7 +62,7 @@ describe('envelope: CloudEvents', () => {
     assert.deepEqual(event.data, { a: { $set: [1] } })
   })
 
-  it('takes events of other systems', () => {
+  it('accepts events from other systems', () => {
     const foreign = {
       ...plain,
       datacontenttype: 'application/json; charset=UTF-8',
@@ -93,7 +93,7 @@ describe('envelope: CloudEvents', () => {
     assert.equal(fromCloudEvent(plain).data, undefined)
   })
 
-  it('refuses what is no CloudEvent 1.0, naming the attribute', () => {
+  it('rejects invalid events and names the attribute', () => {
     const bad: [string, object][] = [
       ['specversion', { specversion: '1.0.2' }],
       ['specversion', { specversion: '0.3' }],

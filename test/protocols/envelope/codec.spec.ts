@@ -11,12 +11,12 @@ import { schema } from './protobuf/schema.ts'
 
 const FORMATS = ['messagepack', 'json', 'protobuf', 'erlang-term'] as const
 
-/** In errors. */
+/** The path of the data in errors. */
 const NAMES = { messagepack: 'MessagePack', json: 'JSON', protobuf: 'Protobuf', 'erlang-term': 'an Erlang term' }
 /** The same for attributes that an event has as JSON. */
 const IN_EVENTS = { ...NAMES, protobuf: 'JSON' }
 
-/** Bytes of what may be no message. */
+/** Encodes a possibly invalid message. */
 const WRITERS = {
   messagepack: pack,
   json: (given: unknown) => Buffer.from(JSON.stringify(given)),
@@ -26,7 +26,7 @@ const WRITERS = {
 
 describe('envelope: whole messages', () => {
   for (const format of FORMATS) {
-    it(`${format} brings back an equal message`, () => {
+    it(`${format} round-trips a message`, () => {
       let refused = 0
       fc.assert(
         fc.property(message, (original) => {
@@ -70,7 +70,7 @@ describe('envelope: whole messages', () => {
       )
     })
 
-    it(`${format} refuses a message that is none, both ways`, () => {
+    it(`${format} rejects invalid messages when encoding and decoding`, () => {
       const good = createMessage(1)
       for (const change of [
         { id: '' },
@@ -87,7 +87,7 @@ describe('envelope: whole messages', () => {
       }
     })
 
-    it(`${format} drops no attribute that is none, and changes no bytes of a class`, () => {
+    it(`${format} does not silently drop unknown attributes or convert byte subclasses`, () => {
       const details = { attribute: 'colour' }
       const bad = { ...createMessage(1), colour: 'red' }
       assert.throws(() => encode(bad, format), { code: 'ERR_INVALID_MESSAGE', details })
@@ -95,7 +95,7 @@ describe('envelope: whole messages', () => {
       assert.throws(() => encode(createMessage(new Pixels(3)), format), { code: 'ERR_UNREPRESENTABLE' })
     })
 
-    it(`${format} says where in the message a value cannot be carried`, () => {
+    it(`${format} reports the path of an unsupported value`, () => {
       const at = (change: object) => () => encode({ ...createMessage({}), ...change }, format)
       const details = (path: string, by = NAMES[format]) => ({
         code: 'ERR_UNREPRESENTABLE',
@@ -139,7 +139,7 @@ describe('envelope: whole messages', () => {
     for (const format of FORMATS) assert.deepStrictEqual(decode(encode(new Lazy(), format), format), plain)
   })
 
-  it('names a format that is not built', () => {
+  it('names an unsupported format', () => {
     for (const format of ['xml', 'yaml'] as unknown as Format[]) {
       assert.throws(() => encode(createMessage(1), format), { code: 'ERR_UNSUPPORTED', details: { format } })
       assert.throws(() => decode(new Uint8Array(1), format), { code: 'ERR_UNSUPPORTED', details: { format } })
@@ -147,7 +147,7 @@ describe('envelope: whole messages', () => {
   })
 })
 
-/** The attributes as they are, all but the four with fields of their own as text. */
+/** Encodes attributes without validation. All but the four required ones become strings. */
 function protobufEvent(given: unknown): Uint8Array {
   const { id, source, specversion: spec_version, type, data: _, ...rest } = Object(given) as Record<string, unknown>
   const texts = Object.entries(rest).filter(([, value]) => typeof value === 'string')

@@ -12,7 +12,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 const ALL = ['gzip', 'brotli', 'zstd'] as const
 const CODECS = { gzip: gzipSync, brotli: brotliCompressSync, zstd: zstdCompressSync }
 
-/** As a peer might write it: `length` is what it says. */
+/** Builds compressed data with an arbitrary declared length. */
 function claim(length: number, body: Uint8Array): Uint8Array {
   const out = new Uint8Array(8 + body.length)
   const at = writeVarint(out, 0, length)
@@ -20,7 +20,7 @@ function claim(length: number, body: Uint8Array): Uint8Array {
   return out.subarray(0, at + body.length)
 }
 
-/** A message with data as it stands, through the header of a stream whose reader takes `most` bytes inside. */
+/** Passes raw data through a header decoder with the given decompression limit. */
 function arrive(code: number, data: Uint8Array, most?: number) {
   const encoder = new HeaderEncoder()
   const none = { time: undefined, trace: undefined, extra: undefined }
@@ -31,7 +31,7 @@ function arrive(code: number, data: Uint8Array, most?: number) {
 }
 
 describe('envelope: compressed data', () => {
-  it('comes back as it was, of any size, by every codec', () => {
+  it('round-trips at any size with every algorithm', () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 5_000 }),
       fc
@@ -51,7 +51,7 @@ describe('envelope: compressed data', () => {
     assert.deepEqual(inflate(compress(zeros, 'gzip')!, 'gzip'), zeros)
   })
 
-  it('travels in the header of a message, and is written on as it came', () => {
+  it('is flagged in the header and forwarded unchanged', () => {
     const text = Buffer.from(JSON.stringify(new Array(200).fill('again and again')))
     for (const how of ALL) {
       const message = arrive(CompressionCode[how] | DataCode.json, compress(text, how)!)
@@ -61,7 +61,7 @@ describe('envelope: compressed data', () => {
     }
   })
 
-  it('is not held by a message that waits where it is much larger than what came', () => {
+  it('stays compressed in a queued message if it would expand greatly', () => {
     const text = JSON.stringify(`${'0'.repeat(100_000)}${Array.from({ length: 5_000 }, (_, i) => i).join(' ')}`)
     const message = arrive(CompressionCode.zstd | DataCode.json, compress(Buffer.from(text), 'zstd')!)
     const first = message.data
@@ -69,7 +69,7 @@ describe('envelope: compressed data', () => {
     assert.ok(message.byteLength * 8 < text.length)
   })
 
-  it('is refused at the door where it says that it holds more than it may, or than it can', () => {
+  it('is rejected before decompression if the declared size is excessive', () => {
     const bomb = gzipSync(new Uint8Array(5_000_000), { level: 9 })
     const code = CompressionCode.gzip | DataCode.bytes
     const tooLarge = { code: 'ERR_MESSAGE_TOO_LARGE' }
@@ -79,7 +79,7 @@ describe('envelope: compressed data', () => {
     assert.throws(() => inflatedLength(new Uint8Array(0)), { code: 'ERR_MALFORMED' })
   })
 
-  it('is refused where it holds other than it says, no more of it being made', () => {
+  it('stops decompressing and fails if the declared size is wrong', () => {
     for (const how of ALL) {
       const bomb = CODECS[how](new Uint8Array(900_000))
       for (const length of [0, 1, 1_000]) {
@@ -89,7 +89,7 @@ describe('envelope: compressed data', () => {
     }
   })
 
-  it('is refused where it is none, and in a form that nobody knows', () => {
+  it('is rejected if corrupt or of an unknown algorithm', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.integer({ min: 0, max: 255 }), (body, code) => {
         try {

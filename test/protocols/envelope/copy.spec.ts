@@ -8,7 +8,7 @@ describe('small copies', () => {
     'of what came over the wire': (bytes: Uint8Array) => copyFrom(bytes, 0)
   }
   for (const [which, copy] of Object.entries(ways)) {
-    it(`${which} are given to a worker by copying: to transfer them would take other receivers' along`, () => {
+    it(`${which} are copied to a worker, because a transfer would detach shared memory`, () => {
       const [one, other] = [[1, 2], [3]].map((bytes) => copy(Uint8Array.from(bytes)) as Uint8Array) as [
         Uint8Array,
         Uint8Array

@@ -3,7 +3,7 @@ import { createMessage, type MessageAttributes } from '../../../protocols/envelo
 import type { MeshError } from '../../../protocols/errors.ts'
 
 describe('envelope: createMessage', () => {
-  it('fills in what is left out', () => {
+  it('fills in defaults', () => {
     const { id, ...message } = createMessage({ x: 1 }, {}, Date.UTC(2026, 0, 2, 3, 4, 5, 6))
     assert.match(id, /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
     assert.deepStrictEqual(message, {
@@ -18,7 +18,7 @@ describe('envelope: createMessage', () => {
     })
   })
 
-  it('lets the caller win over the type, and leaves no undefined behind', () => {
+  it('prefers explicit options to type defaults and omits undefined members', () => {
     const message = createMessage(undefined, {
       type: 'phoenix.cluster.node.join',
       subject: undefined,
@@ -33,12 +33,12 @@ describe('envelope: createMessage', () => {
     assert.ok('data' in message)
   })
 
-  it('keeps the data itself, whatever it is', () => {
+  it('does not copy the data', () => {
     const data = new Map([[1, 2]])
     assert.equal(createMessage(data).data, data)
   })
 
-  it('makes ids that rise', () => {
+  it('generates increasing ids', () => {
     const ids = Array.from({ length: 1_000 }, () => createMessage(1).id)
     assert.deepEqual(ids, ids.toSorted())
     assert.equal(new Set(ids).size, ids.length)

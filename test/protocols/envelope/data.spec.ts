@@ -20,7 +20,7 @@ function encoded(value: unknown, format: (typeof FORMATS)[number]): Uint8Array |
 
 describe('envelope: data formats', () => {
   for (const format of FORMATS) {
-    it(`${format} brings back whatever it takes`, () => {
+    it(`${format} round-trips every accepted value`, () => {
       let refused = 0
       const runs = 4_000
       fc.assert(
@@ -35,7 +35,7 @@ describe('envelope: data formats', () => {
       assert.ok(format === 'json' ? refused === 0 : refused < runs / 4, `${refused} of ${runs} refused`)
     })
 
-    it(`${format} writes a message as it came for the plain object that it stands for, and refuses what is beside it`, () => {
+    it(`${format} encodes a received message as a plain object and still validates its siblings`, () => {
       const plain = { id: '1', data: [1, new Date(5)] }
       const message = { [PLAIN_FORM]: () => plain, hidden: () => 1 }
       const value = { first: 1, list: [message, { message }], map: new Map([[message, new Set([message])]]) }
@@ -55,7 +55,7 @@ describe('envelope: data formats', () => {
       }
     })
 
-    it(`${format} written into a buffer is the same bytes, or -1 where there is no room`, () => {
+    it(`${format} writes identical bytes into a buffer, or returns -1 if it is too small`, () => {
       fc.assert(
         fc.property(data, fc.nat(40), (value, at) => {
           const bytes = encoded(value, format)
@@ -104,7 +104,7 @@ describe('envelope: data formats', () => {
       )
     })
 
-    it(`${format} refuses what it cannot carry, and says where`, () => {
+    it(`${format} rejects unsupported values with their path`, () => {
       const circle: Record<string, unknown> = { name: 'x' }
       circle['self'] = { circle }
       class Point {
@@ -126,7 +126,7 @@ describe('envelope: data formats', () => {
         [{ p: Promise.resolve() }, '$.p'],
         [{ n: Object(1) }, '$.n'],
         [{ list: Array(2) }, '$.list'],
-        // found without a look at each of its places
+        // Detected without visiting every index.
         [{ list: Array(2 ** 32 - 1) }, '$.list'],
         [{ list: new (class extends Array {})() }, '$.list'],
         [circle, '$.self.circle'],
@@ -176,7 +176,7 @@ describe('envelope: data formats', () => {
     })
   }
 
-  it('is not led astray by members that libraries look for', () => {
+  it('ignores property names that are special to libraries', () => {
     const members = { constructor: 1, toJSON: 2, hasOwnProperty: 3, length: 4, toString: 6, valueOf: 7 }
     for (const format of FORMATS) {
       assert.deepStrictEqual(decodeData(encodeData(members, format), format), members)
@@ -185,7 +185,7 @@ describe('envelope: data formats', () => {
     }
   })
 
-  it('asks no toJSON that is no part of the data', () => {
+  it('does not call a toJSON outside the data', () => {
     const hidden = Object.defineProperty({ a: 1 }, 'toJSON', { value: () => 'other' })
     const named = Object.assign([1], { toJSON: () => 'other' })
     for (const format of FORMATS) {
@@ -224,7 +224,7 @@ describe('envelope: data formats', () => {
     assert.equal(Buffer.from(encodeData(new Set([1]), 'json')).toString(), '{"$set":[1]}')
   })
 
-  it('refuses a tag with something else in it', () => {
+  it('rejects a tag with an invalid value', () => {
     const bodies = ['{"$set":{}}', '{"$map":[[1]]}', '{"$map":1}', '{"$bytes":"A"}', '{"$bytes":"AA"}', '{"$bytes":7}']
     bodies.push('{"$bigint":"12"}', '{"$bigint":"0x"}', '{"$date":"2020"}', '{"$date":7}', '{"$number":"1"}')
     bodies.push('{"$number":"toString"}', '{"$undefined":false}', '{"$object":[[1,2]]}', '[{"$set":"x"}]')
@@ -236,7 +236,7 @@ describe('envelope: data formats', () => {
     }
   })
 
-  it('carries bytes as they are, and nothing as nothing', () => {
+  it('preserves raw bytes and absent data', () => {
     const bytes = new Uint8Array([1, 2, 3])
     assert.equal(decodeData(encodeData(bytes, 'bytes'), 'bytes'), bytes)
     assert.deepStrictEqual(decodeData(Buffer.from(bytes), 'bytes'), bytes)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { parseText } from '../../../protocols/envelope/json.ts'
 
-/** Names that look alike as text: with backslashes, with what has to be escaped, with what looks like a stand-in. */
+/** Easily confused keys: backslashes, escapes and placeholder lookalikes. */
 const name = fc
   .array(fc.constantFrom('\\', 'n', 'u', '0', '"', '\n', '\ud800', '@', 'a', ' ', ':'), { maxLength: 4 })
   .map((parts) => parts.join(''))
@@ -13,7 +13,7 @@ const value = fc.letrec((tie) => ({
 })).object
 
 describe('envelope: names with escapes in JSON', () => {
-  it('are their own after an object with a name like their text', () => {
+  it('are not confused with a similar key parsed earlier', () => {
     parseText('{"a":1,"\\\\":2}')
     for (const text of ['{"a":1,"\\n":2}', '{"a":1,"\\ud800":2}', '[{"a":1,"\\u0041":2}]', '{"a":1,"\\"":2}']) {
       const [read] = [parseText(text)].flat() as [Record<string, number>]
@@ -21,7 +21,7 @@ describe('envelope: names with escapes in JSON', () => {
     }
   })
 
-  it('come back, whatever was read before', () => {
+  it('round-trip regardless of earlier input', () => {
     fc.assert(
       fc.property(fc.array(value, { minLength: 1, maxLength: 5 }), (values) => {
         for (const each of values) assert.deepStrictEqual(parseText(JSON.stringify(each)), each)
@@ -30,14 +30,14 @@ describe('envelope: names with escapes in JSON', () => {
     )
   })
 
-  it('count once, the later for the earlier, and __proto__ is one as any other', () => {
+  it('keep the last duplicate and treat __proto__ as an ordinary key', () => {
     assert.deepEqual(JSON.stringify(parseText('{"\\n":1,"a":2,"\\u000a":3}')), '{"\\n":3,"a":2}')
     assert.deepEqual(JSON.stringify(parseText('{"\\u0061":1,"b":2,"a":3}')), '{"a":3,"b":2}')
     assert.deepEqual(Object.keys(parseText('{"\\u005f_proto__":{"\\n":1}}') as object), ['__proto__'])
     assert.deepEqual(JSON.stringify(parseText('{"__proto__":{"\\n":1}}')), '{"__proto__":{"\\n":1}}')
   })
 
-  it('are found at any depth, and in texts that end in the middle of one nothing is', () => {
+  it('are found at any depth, but not in a truncated key', () => {
     const deep = 50_000
     const text = `${'['.repeat(deep)}{"\\n":1}${']'.repeat(deep)}`
     let read = parseText(text)

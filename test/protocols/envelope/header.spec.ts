@@ -107,7 +107,7 @@ function check(read: ReturnType<HeaderDecoder['read']>, sent: Outgoing): void {
   if (sent.trace !== undefined) {
     const { traceparent, tracestate } = sent.trace
     const good = receivedTrace(traceparent, tracestate)
-    // What cannot be read is no trace: the message starts its own then.
+    // An invalid trace is ignored, and the message starts a new one.
     if (good === undefined) assert.notEqual(read.trace?.traceparent, traceparent)
     else assert.deepEqual(read.trace, good)
   }
@@ -117,7 +117,7 @@ function check(read: ReturnType<HeaderDecoder['read']>, sent: Outgoing): void {
 }
 
 describe('envelope: the binary header', () => {
-  it('brings sequences of messages back, through evictions of the table', () => {
+  it('round-trips message sequences across table evictions', () => {
     fc.assert(
       fc.property(fc.array(message, { minLength: 1, maxLength: 400 }), (given) => {
         const sets = new Map<number, AttributeSet>()
@@ -134,7 +134,7 @@ describe('envelope: the binary header', () => {
     )
   })
 
-  it('brings back whatever arrives of messages that are lost, doubled and overtaken', () => {
+  it('decodes despite loss, duplication and reordering', () => {
     const fate = fc.record({ one: message, after: fc.nat(40), copies: fc.nat(2) })
     fc.assert(
       fc.property(fc.array(fate, { minLength: 1, maxLength: 300 }), (given) => {
@@ -203,7 +203,7 @@ describe('envelope: the binary header', () => {
     assert.ok(size <= 128 + 15, `${size} bytes`)
   })
 
-  it('starts a trace where there is none, named by the message itself', () => {
+  it('derives a missing trace from the message id', () => {
     const decoder = new StandaloneDecoder()
     ids.next(now)
     const sent = {
@@ -222,7 +222,7 @@ describe('envelope: the binary header', () => {
     assert.match(read.trace?.traceparent ?? '', /^00-[0-9a-f]{32}-[0-9a-f]{16}-00$/)
   })
 
-  it('refers to nothing that another message told, its place in the order included', () => {
+  it('can be self-contained, including the causal stamp', () => {
     const dependency = {
       kind: DestinationKind.host,
       destination: 'd',
@@ -248,7 +248,7 @@ describe('envelope: the binary header', () => {
     assert.deepEqual(Buffer.from(encodeStandalone(sent)), bytes)
   })
 
-  it('refuses an id that is no text: two that differ would be read as one', () => {
+  it('rejects ill-formed ids, which could collide after decoding', () => {
     const set = { source: 's', type: 't', lineage: undefined }
     const none = { time: undefined, trace: undefined, extra: undefined, code: DataCode.none, data: new Uint8Array(0) }
     const bytes = Buffer.from(encodeStandalone({ attributes: set, id: 'abcd', ms: 0, counter: 0, ...none }))
@@ -271,7 +271,7 @@ describe('envelope: the binary header', () => {
           try {
             const read = new StandaloneDecoder().decode(bytes.subarray(0, Math.max(0, bytes.length - cut)))
             void read.data
-            // Whatever comes through is a message that may be passed on.
+            // Any accepted message must be valid for forwarding.
             validateMessage(read.toJSON())
           } catch (error) {
             assert.ok(error instanceof MeshError && error.code === 'ERR_MALFORMED', String(error))

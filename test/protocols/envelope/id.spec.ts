@@ -5,7 +5,7 @@ import { formatId, IdSource, newId, parseId } from '../../../protocols/envelope/
 const entropy = (n: number) => Uint8Array.from({ length: 8 }, (_, i) => (n * 31 + i * 7) & 0xff)
 
 describe('envelope: ids', () => {
-  it('are UUIDv7 whose text sorts by time and order of making', () => {
+  it('are UUIDv7 and sort in creation order', () => {
     const source = new IdSource(entropy(1))
     const ids: string[] = []
     for (let now = 1_700_000_000_000; now < 1_700_000_000_100; now++) {
@@ -19,7 +19,7 @@ describe('envelope: ids', () => {
     for (const id of ids) assert.match(id, /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
   })
 
-  it('rise although the clock steps back and the counter wraps', () => {
+  it('increase when the clock steps back or the counter wraps', () => {
     const source = new IdSource(entropy(2))
     source.next(1000)
     source.counter = 0xffff_fffe
@@ -30,7 +30,7 @@ describe('envelope: ids', () => {
     assert.deepEqual([...ids].sort(), ids)
   })
 
-  it('come back from their text', () => {
+  it('round-trip through strings', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 2 ** 48 - 1 }),

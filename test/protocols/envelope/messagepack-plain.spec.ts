@@ -3,12 +3,12 @@ import fc from 'fast-check'
 import { pack, packInto, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { data } from './arbitraries.ts'
 
-/** Whatever holds it is not plain, all of it. */
+/** Forces any enclosing value onto the general codec. */
 const OTHER = 1n
 const OTHER_BYTES = pack(OTHER)
 
 const key = fc.stringMatching(/^[a-z$_]{0,12}$/)
-/** Mostly plain, at its bounds, and with some that is not. */
+/** Mostly plain values, including boundary cases. */
 const plain: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
   value: fc.oneof(
     { depthSize: 'medium', withCrossShrink: true },
@@ -41,13 +41,13 @@ const plain: fc.Arbitrary<unknown> = fc.letrec<{ value: unknown }>((tie) => ({
   )
 })).value
 
-/** What the other encoder makes of it: it stands between the head of an array and what makes the array not plain. */
+/** Encodes with the general codec by wrapping the value in a non-plain array. */
 function otherwise(value: unknown): Uint8Array {
   const bytes = pack([value, OTHER])
   return bytes.subarray(1, bytes.length - OTHER_BYTES.length)
 }
 
-/** What the other decoder makes of it, or that it refuses. */
+/** The general decoder's result or rejection. */
 function readOtherwise(bytes: Uint8Array): unknown {
   return (unpack(Buffer.concat([Uint8Array.of(0x92), bytes, OTHER_BYTES])) as unknown[])[0]
 }
@@ -65,7 +65,7 @@ describe('envelope: plain MessagePack', () => {
     ['plain data', plain],
     ['any data', data]
   ] as const) {
-    it(`is what the other encoder writes and the other decoder reads: ${name}`, () => {
+    it(`matches the general codec: ${name}`, () => {
       fc.assert(
         fc.property(values, (value) => {
           const bytes = outcome(() => pack(value))
@@ -86,7 +86,7 @@ describe('envelope: plain MessagePack', () => {
     })
   }
 
-  it('reads whatever bytes as the other decoder does, or refuses them as it does', () => {
+  it('accepts and rejects the same bytes as the general decoder', () => {
     const damaged = fc.tuple(plain, fc.nat(), fc.nat({ max: 255 })).map(([value, at, byte]) => {
       const bytes = new Uint8Array(outcome(() => pack(value)) instanceof Object ? pack(value) : [0xc0])
       bytes[at % bytes.length] = byte
@@ -96,7 +96,7 @@ describe('envelope: plain MessagePack', () => {
       fc.property(fc.oneof(damaged, fc.uint8Array({ minLength: 1, maxLength: 24 })), (bytes) => {
         const read = outcome(() => unpack(bytes))
         const whole = outcome(() => readOtherwise(bytes))
-        // Two values, or less than one, are refused here, and shift what follows there.
+        // Extra or incomplete values are rejected here, but would shift the wrapper array's elements.
         if (typeof read === 'string') return
         assert.deepEqual(read, whole)
       }),
@@ -104,7 +104,7 @@ describe('envelope: plain MessagePack', () => {
     )
   })
 
-  it('is not mixed up with what a getter packs meanwhile', () => {
+  it('is reentrant when a getter encodes another value', () => {
     const inner: Uint8Array[] = []
     const value = {
       before: 1,
@@ -120,12 +120,12 @@ describe('envelope: plain MessagePack', () => {
       assert.deepEqual(unpack(bytes), i % 2 === 0 ? { inner: 'x'.repeat(20) } : new Uint8Array(6_000))
   })
 
-  it('gives each its own bytes', () => {
+  it('returns independent bytes for each call', () => {
     const all = Array.from({ length: 5_000 }, (_, i) => pack({ key: `key ${i}`, value: i }))
     for (const [i, bytes] of all.entries()) assert.deepEqual(unpack(bytes), { key: `key ${i}`, value: i })
   })
 
-  it('gives bytes as a plain Uint8Array, also out of a Buffer', () => {
+  it('returns plain Uint8Arrays for Buffer input', () => {
     const value = unpack(Buffer.from(pack({ value: Buffer.from('abc') }))) as { value: Uint8Array }
     assert.equal(Object.getPrototypeOf(value.value), Uint8Array.prototype)
     assert.deepEqual(value.value, new Uint8Array([0x61, 0x62, 0x63]))

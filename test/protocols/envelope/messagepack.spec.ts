@@ -10,7 +10,7 @@ function refuses(hex: string, why: string): void {
 }
 
 describe('envelope: hostile MessagePack', () => {
-  it('never believes a length', () => {
+  it('validates declared lengths', () => {
     refuses('dd ffffffff', 'array of four billion')
     refuses('df ffffffff', 'map of four billion')
     refuses('c6 ffffffff 00', 'bytes of four gigabytes')
@@ -36,7 +36,7 @@ describe('envelope: hostile MessagePack', () => {
     refuses('d4 05 00', 'an extension of nobody')
   })
 
-  it('refuses keys that are no text or would change', () => {
+  it('rejects non-string keys and keys that would be renamed', () => {
     refuses('81 01 02', 'number')
     refuses('81 c0 02', 'nil')
     refuses('81 90 02', 'array')
@@ -45,7 +45,7 @@ describe('envelope: hostile MessagePack', () => {
     refuses('81 c4 09 5f5f70726f746f5f5f 80', '__proto__ as bytes')
   })
 
-  it('refuses text that is no UTF-8', () => {
+  it('rejects invalid UTF-8', () => {
     refuses('a1 ff', 'no lead byte')
     refuses('a3 eda080', 'surrogate')
     refuses('a2 c080', 'overlong')
@@ -53,7 +53,7 @@ describe('envelope: hostile MessagePack', () => {
     refuses('d9 40' + 'ff'.repeat(64), 'long text')
   })
 
-  it('refuses what nests deeper than it promises', () => {
+  it('rejects excessive nesting', () => {
     const within = new Uint8Array(387).fill(0x91)
     within[386] = 0x01
     assert.doesNotThrow(() => decodeData(within, 'messagepack'))
@@ -62,7 +62,7 @@ describe('envelope: hostile MessagePack', () => {
     refuses('81a161'.repeat(387) + '01', 'maps')
   })
 
-  it('reads timestamps of any writer, and refuses those that no Date holds', () => {
+  it('reads all timestamp forms and rejects out-of-range dates', () => {
     const read = (hex: string) => decodeData(Buffer.from(hex.replaceAll(' ', ''), 'hex'), 'messagepack')
     assert.deepEqual(read('d6 ff 00000001'), new Date(1000))
     assert.deepEqual(read('d7 ff 003d0900 00000001'), new Date(1001))
@@ -76,12 +76,12 @@ describe('envelope: hostile MessagePack', () => {
     refuses('d5 ff 0000', 'two bytes')
   })
 
-  it('reads 64-bit integers as bigint, whoever wrote them', () => {
+  it('always reads 64-bit integers as bigint', () => {
     assert.equal(decodeData(Buffer.from('cfffffffffffffffff', 'hex'), 'messagepack'), 2n ** 64n - 1n)
     assert.equal(decodeData(Buffer.from('d3ffffffffffffffff', 'hex'), 'messagepack'), -1n)
   })
 
-  it('leaves the array that it reads as it was', () => {
+  it('does not modify its input', () => {
     const bytes = encodeData({ a: [1, new Uint8Array([9, 9])] }, 'messagepack').slice()
     const before = bytes.slice()
     decodeData(bytes, 'messagepack')
@@ -95,14 +95,14 @@ describe('envelope: hostile JSON', () => {
       code: 'ERR_MALFORMED'
     })
 
-  it('refuses what is no JSON, no UTF-8 or too deep', () => {
+  it('rejects invalid JSON, invalid UTF-8 and excessive nesting', () => {
     for (const text of ['', '{', 'undefined', 'NaN', '{"a":1}x', "{'a':1}", '\ufeff1']) refusesJson(text)
     refusesJson(new Uint8Array([0x22, 0xff, 0x22]))
     refusesJson('['.repeat(500) + ']'.repeat(500))
     refusesJson('['.repeat(1_000_000) + ']'.repeat(1_000_000))
   })
 
-  it('keeps a key __proto__ a key', () => {
+  it('preserves __proto__ as an own key', () => {
     const value = decodeData(Buffer.from('{"__proto__":{"$set":[1]}}'), 'json') as object
     assert.equal(Object.getPrototypeOf(value), Object.prototype)
     assert.deepEqual(Object.getOwnPropertyDescriptor(value, '__proto__')?.value, new Set([1]))

@@ -12,8 +12,8 @@ const sdkTakes = (attributes: object): boolean => {
   }
 }
 
-describe('envelope: the texts of CloudEvents', () => {
-  it('knows a URI reference (RFC 3986)', () => {
+describe('envelope: CloudEvents string syntax', () => {
+  it('validates URI references (RFC 3986)', () => {
     for (const good of [
       '/a',
       'a/b',
@@ -90,13 +90,13 @@ describe('envelope: the texts of CloudEvents', () => {
     assert.ok(accepted > 300, `${accepted} accepted`)
   })
 
-  it('takes no long time over a long text', () => {
+  it('handles long input quickly', () => {
     assert.ok(!isUriReference(`${'a'.repeat(100_000)} `))
     assert.ok(!isUriReference(`//${'a@:'.repeat(20_000)} `))
     assert.ok(!isMediaType(`a/b${';c="'.repeat(20_000)}é`))
   }).timeout(2_000)
 
-  it('knows a time (RFC 3339)', () => {
+  it('validates times (RFC 3339)', () => {
     for (const good of [
       '2024-02-29T00:00:00Z',
       '1985-04-12t23:20:50.52z',
@@ -124,7 +124,7 @@ describe('envelope: the texts of CloudEvents', () => {
     for (const text of bad) assert.ok(!isTimestamp(text), text)
   })
 
-  it('knows a media type (RFC 2046), in either case', () => {
+  it('validates media types case-insensitively (RFC 2046)', () => {
     for (const good of [
       'application/json',
       'application/cloudevents+json',

@@ -10,7 +10,7 @@ const PLAIN: Characteristics = {
 }
 
 describe('envelope: message types', () => {
-  it('knows the whole taxonomy of the specification', () => {
+  it('defines all built-in types', () => {
     assert.equal(messageTypes.controlPlane.length, 7)
     assert.equal(messageTypes.dataPlane.length, 6)
     assert.equal(messageTypes.observability.length, 5)
@@ -35,7 +35,7 @@ describe('envelope: message types', () => {
     assert.ok(messageTypes.observability.includes('phoenix.performance.measurement'))
   })
 
-  it('takes a type that nobody registered for a plain one', () => {
+  it('uses defaults for unregistered types', () => {
     for (const type of ['com.example.unheard', '', 'constructor']) assert.deepEqual(characteristicsOf(type), PLAIN)
   })
 
@@ -50,12 +50,12 @@ describe('envelope: message types', () => {
     messageTypes.register('phoenix.telemetry.log.entry', characteristicsOf('phoenix.telemetry.log.entry'))
   })
 
-  it('takes what is left out for that of a plain type', () => {
+  it('uses defaults for omitted characteristics', () => {
     messageTypes.register('com.example.partly', { priority: 'low' })
     assert.deepEqual(characteristicsOf('com.example.partly'), { ...PLAIN, priority: 'low' })
   })
 
-  it('refuses characteristics that are none', () => {
+  it('rejects invalid characteristics', () => {
     const bad: [string, unknown][] = [
       ['', PLAIN],
       ['t', undefined],

@@ -22,7 +22,7 @@ describe('envelope: trace context (W3C)', () => {
     assert.equal(formatTraceparent(parseTraceparent(PARENT)!), PARENT)
   })
 
-  it('refuses what is none (§3.2.2)', () => {
+  it('rejects an invalid traceparent (§3.2.2)', () => {
     const bad = ['', 'x', PARENT.toUpperCase(), `ff-${TRACE}-${SPAN}-01`, `00-${'0'.repeat(32)}-${SPAN}-01`]
     bad.push(
       `00-${TRACE}-${'0'.repeat(16)}-01`,
@@ -34,7 +34,7 @@ describe('envelope: trace context (W3C)', () => {
     for (const text of bad) assert.equal(parseTraceparent(text), undefined, text)
   })
 
-  it('reads what it knows of a later version (§3.2.4), and only the flags it knows', () => {
+  it('reads the known fields and flags of a later version (§3.2.4)', () => {
     assert.deepEqual(parseTraceparent(`cc-${TRACE}-${SPAN}-01-what-comes`), { traceId: TRACE, spanId: SPAN, flags: 1 })
     assert.equal(parseTraceparent(`cc-${TRACE}-${SPAN}-01what`), undefined)
     assert.equal(parseTraceparent(`00-${TRACE}-${SPAN}-ff`)?.flags, TraceFlag.sampled | TraceFlag.random)
@@ -76,21 +76,21 @@ describe('envelope: trace context (W3C)', () => {
     assert.equal(formatTracestate([long]), `long=${'v'.repeat(200)}`)
   })
 
-  it('drops a received trace that cannot be read, and a state alone', () => {
+  it('drops an invalid trace, or just an invalid tracestate', () => {
     assert.deepEqual(receivedTrace(PARENT, 'a=1'), { traceparent: PARENT, tracestate: 'a=1' })
     assert.deepEqual(receivedTrace(PARENT, 'a'), { traceparent: PARENT })
     assert.equal(receivedTrace('x', 'a=1'), undefined)
     fc.assert(fc.property(fc.anything(), fc.anything(), (parent, state) => receivedTrace(parent, state) === undefined))
   })
 
-  it('goes on in the trace with a span of its own, as version 00, with the flags that it knows', () => {
+  it('continues a trace with a new span, version 00 and the known flags', () => {
     const child = { traceparent: `00-${TRACE}-${NEXT}-01`, tracestate: 'a=1' }
     for (const traceparent of [PARENT, `cc-${TRACE}-${SPAN}-01-x`, `00-${TRACE}-${SPAN}-f1`]) {
       assert.deepEqual(continueTrace({ traceparent, tracestate: 'a=1' }, NEXT), child)
     }
   })
 
-  it('goes on with as much of the state as everybody passes on', () => {
+  it('truncates the propagated tracestate', () => {
     const long = `long=${'v'.repeat(200)}`
     const tracestate = [long, ...Array.from({ length: 20 }, (_, i) => `k${i}=${'v'.repeat(20)}`)].join(',')
     const child = continueTrace({ traceparent: PARENT, tracestate }, NEXT)

@@ -48,7 +48,7 @@ describe('envelope: vector clocks', () => {
     fc.assert(fc.property(clock, (a) => a.tick('a').compare(a.tick('b')) === 'concurrent'))
   })
 
-  it('prune keeps what it is told to, and never comes after the whole', () => {
+  it('prune keeps the selected producers and never advances the clock', () => {
     fc.assert(
       fc.property(clock, fc.subarray(PRODUCERS), (a, kept) => {
         const pruned = a.prune((name) => kept.includes(name))
@@ -64,7 +64,7 @@ describe('envelope: vector clocks', () => {
     )
   })
 
-  it('is a value: nothing changes it', () => {
+  it('is immutable', () => {
     const record = { a: 1 }
     const value = vectorClock(record)
     record.a = 7
@@ -76,13 +76,13 @@ describe('envelope: vector clocks', () => {
     assert.equal(value.size, 1)
   })
 
-  it('comes back from its record, without zeros', () => {
+  it('round-trips through a record without zeros', () => {
     fc.assert(fc.property(clock, (a) => same(vectorClock(a.toRecord()), a)))
     assert.equal(vectorClock({ a: 0 }).size, 0)
     assert.equal(vectorClock({ a: 0 }).compare(vectorClock()), 'equal')
   })
 
-  it('refuses what counts nothing, and the end of counting', () => {
+  it('rejects invalid counters and overflow', () => {
     for (const bad of [-1, 0.5, NaN, Infinity, 2 ** 53, '1' as never]) {
       assert.throws(() => vectorClock({ a: bad }), { code: 'ERR_INVALID_MESSAGE' })
     }

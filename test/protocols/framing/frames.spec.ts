@@ -42,7 +42,7 @@ const frame = fc.record(
 )
 
 describe('framing: frames', () => {
-  it('come back whole, whatever the batches and the chunks', () => {
+  it('round-trip regardless of batching and chunking', () => {
     fc.assert(
       fc.property(
         fc.array(frame, { maxLength: 20 }),
@@ -63,7 +63,7 @@ describe('framing: frames', () => {
     )
   })
 
-  it('come back when the stream is cut at every byte', () => {
+  it('round-trip when split at every byte', () => {
     const frames = [
       { kind: 1, body: [1, 2, 3] },
       { kind: 2, body: [] },
@@ -76,7 +76,7 @@ describe('framing: frames', () => {
     }
   })
 
-  it('are copied a few times at most while none can leave, however many they are', () => {
+  it('are copied a bounded number of times while blocked', () => {
     let slabs = 0
     const writer = new FrameWriter(4_096, () => slabs++)
     for (let i = 0; i < 10_000; i++) writer.end(writer.begin(1, 50) + 50)
@@ -106,7 +106,7 @@ describe('framing: frames', () => {
     }
   })
 
-  it('never make the reader hold more than came', () => {
+  it('never buffer more bytes than were received', () => {
     const reader = new FrameReader(1 << 24, () => assert.fail('no frame is whole'))
     reader.push(Uint8Array.of(0xff, 0xff, 0xff, 0x07, 1))
     assert.equal(reader.held, 5)

@@ -11,8 +11,8 @@ function frame(body: Uint8Array): Uint8Array {
   return writer.seal()
 }
 
-describe('a frame that comes in crumbs', () => {
-  it('is whole, and never held in many pieces', () => {
+describe('a frame received in tiny chunks', () => {
+  it('is reassembled with a bounded number of buffers', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 0, max: 100_000 }), (size, length) => {
         const body = Uint8Array.from({ length }, (_, i) => i * 31)

@@ -70,7 +70,7 @@ const message: fc.Arbitrary<GossipMessage> = fc.oneof(
 )
 
 describe('the gossip codec', () => {
-  it('brings every frame back as it was', () => {
+  it('round-trips every frame', () => {
     fc.assert(
       fc.property(message, (sent) => {
         const { kind, body } = encodeGossip(sent)
@@ -80,7 +80,7 @@ describe('the gossip codec', () => {
     )
   })
 
-  it('brings packets back with their rumours, compressed where that saves something', () => {
+  it('round-trips packets and compresses them when worthwhile', () => {
     const like = Buffer.from('the same again and again, '.repeat(20))
     const rumours = Array.from({ length: 50 }, (_, i) => [`config.${i % 3}`, Uint8Array.from(like)] as const)
     const bytes = packetOf(rumours)
@@ -95,7 +95,7 @@ describe('the gossip codec', () => {
     assert.deepEqual(rumoursOf(openPacket(packetOf(few))), few)
   })
 
-  it('refuses whatever is no frame with ERR_MALFORMED or ERR_PROTOCOL, and nothing else', () => {
+  it('rejects invalid frames only with ERR_MALFORMED or ERR_PROTOCOL', () => {
     const refusal = /^ERR_(MALFORMED|PROTOCOL)$/
     const kinds = fc.constantFrom(...Object.values(FRAME), 0x6f)
     const read = (kind: number, body: Uint8Array): void => {
@@ -119,14 +119,14 @@ describe('the gossip codec', () => {
     )
   })
 
-  it('refuses a census that names a bucket twice: each costs a look at all that stands there', () => {
+  it('rejects a census with a duplicate bucket', () => {
     const bucket = { bucket: 7, dots: [] }
     const census = { kind: 'map-census', map: 'm', seen: [], whole: true, buckets: [bucket, bucket] } as const
     const { kind, body } = encodeGossip(census)
     assert.throws(() => decodeGossip(kind, body), { code: 'ERR_MALFORMED' })
   })
 
-  it('refuses a batch that grows beyond its bound', () => {
+  it('rejects a batch that decompresses beyond its limit', () => {
     const bomb = compress(Buffer.concat(new Array(100).fill(randomBytes(1_000))), 'zstd')!
     const writer = new ByteWriter().text('peer').number(7).number(3).number(2).number(1_000).number(1_000).number(3)
     const packet = openPacket(sealPacket(writer.number(1).bytes(bomb).finish(), signature))

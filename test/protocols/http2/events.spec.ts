@@ -13,7 +13,7 @@ function read({ headers, body }: EventContent): Message {
 }
 
 describe('messages over HTTP', () => {
-  it('come back from either mode as they were, whatever kinds their data has', () => {
+  it('round-trip any data in both modes', () => {
     const messages = [
       createMessage(
         { at: new Date(5), big: 2n ** 70n, bytes: new Uint8Array([1]) },
@@ -30,13 +30,13 @@ describe('messages over HTTP', () => {
         const { datacontenttype: type, extensions: own, ...here } = message
         assert.deepEqual(there, here)
         assert.ok(datacontenttype === type || mode === 'binary')
-        // A header has no numbers.
+        // Header values are always strings.
         assert.deepEqual(Object.entries(extensions ?? {}).map(String), Object.entries(own ?? {}).map(String))
       }
     }
   })
 
-  it('take the short way where they can, to the same end', () => {
+  it('decode identically on the fast path', () => {
     const short = fromHttp({ ...EVENT, 'content-type': 'application/json' }, Buffer.from('{"a":1}'), NOW)
     const long = fromHttp({ ...EVENT, 'content-type': 'application/json', 'ce-x': 'y' }, Buffer.from('{"a":1}'), NOW)
     assert.deepEqual([{ ...short[0], extensions: { x: 'y' } }], long)
@@ -48,7 +48,7 @@ describe('messages over HTTP', () => {
     })
   })
 
-  it('say in a reply who answers, and its trace to whoever sent one', () => {
+  it('identify the responder and return a trace only if the request had one', () => {
     const trace = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }
     const reply = createMessage(
       { a: 1 },
@@ -69,7 +69,7 @@ describe('messages over HTTP', () => {
     assert.equal(replyToHttp(reply, false).headers['traceparent'], undefined)
   })
 
-  it('are refused where they are no events', () => {
+  it('are rejected if they are not valid events', () => {
     const refused = (headers: object, body: string, code: string) =>
       assert.throws(() => fromHttp(headers as Record<string, string>, Buffer.from(body), NOW), { code })
     const structured = { 'content-type': 'application/cloudevents+json; charset=utf-8' }
@@ -91,7 +91,7 @@ describe('messages over HTTP', () => {
 })
 
 describe('attributes as header values', () => {
-  it('are printable ASCII, and come back', () => {
+  it('are printable ASCII and round-trip', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), (text) => {
         const value = toHeaderValue(text)

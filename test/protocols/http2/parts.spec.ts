@@ -16,7 +16,7 @@ const VALUES = [
   [2n ** 65n]
 ]
 
-/** What comes of the chunks, however they are cut. */
+/** Decodes the chunks after splitting them again. */
 function readAll(reader: PartReader, bytes: Uint8Array, cuts: readonly number[]): unknown[] {
   const values: unknown[] = []
   let from = 0
@@ -34,7 +34,7 @@ describe('a stream of values as a body', () => {
     [Media.parts, VALUES],
     [Media.lines, [null, 1, 'a\nb', { a: [1] }]]
   ] as const) {
-    it(`comes back from ${medium} wherever it is cut`, () => {
+    it(`round-trips as ${medium} regardless of chunking`, () => {
       const writer = writerFor(medium, values[0])
       const bytes = Buffer.concat(values.flatMap((value) => writer.write(value)))
       fc.assert(
@@ -45,14 +45,14 @@ describe('a stream of values as a body', () => {
     })
   }
 
-  it('is bytes where it begins with bytes, and nothing else then', () => {
+  it('allows only bytes after starting with bytes', () => {
     const writer = writerFor('*/*', new Uint8Array(1))
     assert.equal(writer.type, 'application/octet-stream')
     assert.throws(() => writer.write('text'), { code: 'ERR_UNREPRESENTABLE' })
     assert.equal(writer.fail(problemOf(new Error('broken'))), undefined)
   })
 
-  it('tells what broke it, by its code', () => {
+  it('reports the code of a stream error', () => {
     const writer = writerFor(Media.parts, 1)
     const [error] = [new RemoteError({ name: 'Own', code: 'E_OWN', message: 'not now', retryable: true, thrown: true })]
     const reader = readerFor(Media.parts, 1_000)
@@ -64,7 +64,7 @@ describe('a stream of values as a body', () => {
     })
   })
 
-  it('refuses what is too large, cut short or unknown', () => {
+  it('rejects oversized, truncated and unknown parts', () => {
     assert.throws(() => readerFor(Media.parts, 10).push(Buffer.from([100, 1])), { code: 'ERR_MESSAGE_TOO_LARGE' })
     assert.throws(() => readerFor(Media.lines, 10).push(Buffer.alloc(11, 0x20)), { code: 'ERR_MESSAGE_TOO_LARGE' })
     assert.throws(() => readerFor(Media.parts, 10).push(Buffer.from([1, 0x44])), { code: 'ERR_PROTOCOL' })
@@ -88,14 +88,14 @@ describe('a failure as a body', () => {
     assert.deepEqual([error.name, error.code, error.message], ['RoutingError', 'ERR_NO_RESPONDERS', 'nobody'])
   })
 
-  it('is ERR_HTTP with its status where no node has spoken', () => {
+  it('is ERR_HTTP with the status if problem details are missing', () => {
     for (const body of ['', '<html>', '[]', 'null', '{"code":1}']) {
       const { code, details } = errorOf(502, Buffer.from(body))
       assert.deepEqual([code, details], ['ERR_HTTP', { status: 502 }])
     }
   })
 
-  it('of a handler is 500, whatever its code says', () => {
+  it('has status 500 for any handler error', () => {
     const thrown = new RemoteError({ name: 'E', code: 'ERR_NO_RESPONDERS', message: '', retryable: true, thrown: true })
     assert.equal(problemOf(thrown).status, 500)
   })

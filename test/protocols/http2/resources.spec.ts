@@ -31,7 +31,7 @@ describe('paths', () => {
 })
 
 describe('the id of a server-sent event', () => {
-  it('says how far its reader is with each publisher', () => {
+  it('holds an offset for each publisher', () => {
     const progress = {
       since: 1_767_323_045_678,
       places: [
@@ -42,7 +42,7 @@ describe('the id of a server-sent event', () => {
     assert.deepEqual(parseProgress(formatProgress(progress)), progress)
   })
 
-  it('is refused where it is another’s', () => {
+  it('is rejected if it has a foreign format', () => {
     const many = `1${',a.1.1'.repeat(MAX_PLACES + 1)}`
     for (const id of ['', '!', '1,', '1,a', '1,a.1', '1,a.1.1.1', '1,a.zzzzzzzzzzz.1', many]) {
       assert.throws(() => parseProgress(id), { code: 'ERR_MALFORMED' }, id)

@@ -3,7 +3,7 @@ import { STATUS } from '../../../protocols/http2/status.ts'
 import { readRepositoryFile, rows } from '../../kit/markdown.ts'
 
 describe('the statuses of HTTP/2', () => {
-  it('are those of the page', () => {
+  it('match the documentation', () => {
     const table = rows(readRepositoryFile('protocols/http2/README.md'), /^\d{3}$/)
     const documented = table.flatMap(([status, codes]) =>
       Array.from(codes!.matchAll(/`(\w+)`/g), ([, code]) => [code!, Number(status)])

@@ -17,7 +17,7 @@ const messages: HyParViewMessage[] = [
 
 describe('hyparview frames', () => {
   for (const message of messages) {
-    it(`carry a ${message.kind}, and where those that it names can be dialled`, () => {
+    it(`round-trip a ${message.kind} with its peer addresses`, () => {
       const learnt: string[] = []
       const { kind, body } = encodeHyParView(message, 'self', (peer) => [`/memory/${peer}`])
       const decoded = decodeHyParView(kind, body, (peer, addresses) => learnt.push(`${peer} ${addresses}`))

@@ -23,17 +23,17 @@ const message: fc.Arbitrary<KeysMessage> = fc.oneof(
   fc.record({ kind: fc.constant('revocations' as const), blobs: fc.array(blob, { maxLength: MAX_REVOCATIONS }) }, plain)
 )
 
-/** Stands for a signature: the reader has only to give back what was signed. */
+/** A placeholder signature. The parser does not verify it. */
 const sign = (input: Uint8Array): Uint8Array => new Uint8Array(64).fill(input.length % 256)
 
 describe('the codec of keys', () => {
-  it('gives back each message', () => {
+  it('round-trips every message', () => {
     fc.assert(
       fc.property(message, (one) => assert.deepEqual(decodeKeysMessage(Kind[one.kind], encodeKeysMessage(one)), one))
     )
   })
 
-  it('gives back what hosts say, and over which bytes they signed it', () => {
+  it('returns each statement and its signed bytes', () => {
     const certificate: fc.Arbitrary<Certificate> = fc.record(
       {
         peer,
@@ -60,12 +60,12 @@ describe('the codec of keys', () => {
     )
   })
 
-  it('does not take one statement for the other', () => {
+  it('does not confuse certificates and revocations', () => {
     const revoked = signRevocation({ issuer: 'a', peer: 'a', key: undefined, at: 1, until: 2 }, sign)
     assert.throws(() => readCertificate(revoked), { code: 'ERR_MALFORMED' })
   })
 
-  it('refuses garbage by its code, whatever it is', () => {
+  it('rejects invalid bytes with an error code', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.constantFrom(...Object.values(Kind)), (body, kind) => {
         for (const read of [

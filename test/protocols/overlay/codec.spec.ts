@@ -10,7 +10,7 @@ import { decodeSignedRecord, encodeRecord, encodeSignedRecord } from '../../../p
 const count = fc.maxSafeNat()
 const peer = fc.string({ minLength: 1, maxLength: 60 })
 const state = fc.constantFrom('alive' as const, 'suspect' as const, 'dead' as const, 'left' as const)
-/** msgpackr reads a member of that name under another, which no announced value has. */
+/** msgpackr renames this key. No announced value uses it. */
 const value = fc
   .jsonValue({ maxDepth: 4 })
   .map((json) => JSON.stringify(json))
@@ -122,7 +122,7 @@ describe('overlay codec', () => {
     )
   })
 
-  it('believes no length before it has seen the bytes', () => {
+  it('validates declared lengths', () => {
     for (const head of [0xdd, 0xdf, 0xc6, 0xdb, 0xc9]) {
       assert.equal(decodeOrCode(KIND.delta, Uint8Array.of(head, 0x7f, 0xff, 0xff, 0xff)), 'ERR_MALFORMED')
     }
@@ -179,7 +179,7 @@ describe('overlay codec', () => {
     }
   })
 
-  it('neither sends nor takes a frame above the bound', () => {
+  it('rejects oversized frames in both directions', () => {
     const items = Array.from({ length: 768 }, () => ({
       peer: 'p'.repeat(100),
       incarnation: 1,

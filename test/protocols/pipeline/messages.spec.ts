@@ -7,7 +7,7 @@ const error = { name: 'HandlerError', code: 'ERR_HANDLER', message: 'broken', re
 const lost = { status: 'lost', sequence: 3, reason: 'skipped', stage: 'parse', attempts: 1, error }
 
 describe('protocols/pipeline: messages', () => {
-  it('takes both kinds of reply', () => {
+  it('accepts both kinds of reply', () => {
     assert.deepEqual(parseProcessReply({ status: 'done', sequence: 0, result: [1] }), {
       status: 'done',
       sequence: 0,
@@ -16,7 +16,7 @@ describe('protocols/pipeline: messages', () => {
     assert.deepEqual(parseProcessReply(lost), lost)
   })
 
-  it('names the path of what is wrong', () => {
+  it('reports the path of an invalid field', () => {
     for (const [data, path] of [
       [{ ...lost, error: { ...error, code: 5 } }, 'error.code'],
       [{ ...lost, sequence: -1 }, 'sequence'],

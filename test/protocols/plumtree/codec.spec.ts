@@ -21,7 +21,7 @@ describe('plumtree frames', () => {
     assert.deepEqual(Uint8Array.from(Buffer.from(gossip.id, 'latin1')), idBytes)
   })
 
-  it('carry announcements, and what is asked for', () => {
+  it('carry announcements and grafts', () => {
     const { id } = new Gossip(encodeGossip('a', payload, 1))
     const items = [
       { id, hops: 0 },

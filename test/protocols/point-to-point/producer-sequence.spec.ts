@@ -9,8 +9,8 @@ import {
 
 const positive = fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
 
-describe('the place of a numbered message', () => {
-  it('comes back as it was written, whatever its numbers are', () => {
+describe('a producer sequence', () => {
+  it('round-trips', () => {
     fc.assert(
       fc.property(positive, positive, positive, (epoch, one, other) => {
         const place = { epoch, number: Math.max(one, other), floor: Math.min(one, other) }
@@ -23,7 +23,7 @@ describe('the place of a numbered message', () => {
     )
   })
 
-  it('is refused where its floor is below 1', () => {
+  it('is rejected if its floor is below 1', () => {
     for (const bytes of [
       [1, 0, 0],
       [1, 5, 5],
@@ -33,7 +33,7 @@ describe('the place of a numbered message', () => {
     }
   })
 
-  it('is refused where it ends too early', () => {
+  it('is rejected if truncated', () => {
     assert.throws(() => readProducerSequence(new Cursor().open(Uint8Array.from([1, 5]))), { code: 'ERR_MALFORMED' })
   })
 })

@@ -44,8 +44,8 @@ const outgoing: fc.Arbitrary<Outgoing> = fc
   .map((own) => ({ ...own, time: own.id === undefined ? own.time : (own.time ?? '2026-01-01T00:00:00.000Z') }))
   .map((own) => ({ ...own, attributes: sender, trace: undefined, code: DataCode.bytes }))
 
-describe('what proves one message', () => {
-  it('is of the same statement at both ends of a link', () => {
+describe('a message proof', () => {
+  it('has the same statement at both ends of a link', () => {
     fc.assert(
       fc.property(outgoing, (message) => {
         const encoder = new HeaderEncoder()
@@ -59,7 +59,7 @@ describe('what proves one message', () => {
     )
   })
 
-  it('differs for another type, id, time, key or data, and not for other hops', () => {
+  it('depends on type, id, time, key and data, but not on hops', () => {
     const data = encodeData({ total: 1 }, 'messagepack')
     const base = { attributes: sender, ms: 1_000, counter: 1, time: undefined, trace: undefined, code: 2, data }
     const message: Outgoing = { ...base, id: undefined, extra: undefined }
@@ -81,7 +81,7 @@ describe('what proves one message', () => {
     assert.deepEqual(leafOfMessage({ ...message, extra: { hops: 3 } }), leafOfMessage(message))
   })
 
-  it('leads from the message to what was signed, with its data or beside it', () => {
+  it('reconstructs the signed bytes with embedded or separate data', () => {
     const messages = fc.sample(outgoing, 40)
     const leaves = Buffer.concat(messages.map(leafOfMessage))
     const context = randomBytes(20)

@@ -17,7 +17,7 @@ describe('the hash tree of messages', () => {
     assert.deepEqual(Buffer.from(rootOf(leaves)), node(Buffer.concat(below)))
   })
 
-  it('is found again from each leaf and its branch, and from no other leaf, place or branch', () => {
+  it('yields its root only for the correct leaf, index and branch', () => {
     const sizes = fc.integer({ min: 1, max: 700 })
     fc.assert(
       fc.property(sizes, fc.nat(), fc.nat(), (size, wanted, flipped) => {

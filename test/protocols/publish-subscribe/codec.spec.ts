@@ -9,7 +9,7 @@ const plain = { noNullPrototype: true } as const
 const text = fc.string({ minLength: 1, maxLength: 40 })
 const range = fc.record({ epoch: count, channel: fc.nat(63), from: fc.nat(2 ** 40), more: fc.nat(63) })
 
-/** A reader of bytes from outside either understands them or says ERR_MALFORMED. */
+/** A decoder must either succeed or throw ERR_MALFORMED. */
 function survives(read: () => unknown): void {
   try {
     read()
@@ -80,7 +80,7 @@ describe('publish-subscribe codec', () => {
     )
   })
 
-  it('carries numbered batches, and how far their receiver is', () => {
+  it('carries numbered batches and their acknowledgements', () => {
     const span = { before: fc.constant(7), last: fc.integer({ min: 7 }), numbers: bytes }
     const place = { log: count, began: count, interest: count, ...span }
     const numbered = fc.record(

@@ -15,7 +15,7 @@ const bytes = fc.uint8Array({ maxLength: 100 })
 const topic = fc.constantFrom('a', 'a.b', 'ü.b')
 
 describe('the codec of logs', () => {
-  it('reads what it writes', () => {
+  it('round-trips every message', () => {
     const beginnings: StartPosition[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
     const parts = {
       reader: number,
@@ -50,7 +50,7 @@ describe('the codec of logs', () => {
     )
   })
 
-  it('refuses what says nothing, and lets nothing else out', () => {
+  it('rejects invalid input without unexpected errors', () => {
     fc.assert(
       fc.property(bytes, (body) => {
         for (const decode of [decodeFetch, decodeEntries, (bytes: Uint8Array) => decodeRecord(1, bytes)]) {

@@ -107,7 +107,7 @@ function frameOf(drawn: GroupMessage | Heartbeat[] | HeartbeatReply[]): Frame {
 }
 
 describe('protocols/raft', () => {
-  it('reads what it writes', () => {
+  it('round-trips every message', () => {
     fc.assert(
       fc.property(fc.oneof(messages, heartbeats, replies), (drawn) => {
         const { kind, body } = frameOf(drawn)
@@ -117,7 +117,7 @@ describe('protocols/raft', () => {
     )
   })
 
-  it('refuses everything else with a code, whatever the bytes are', () => {
+  it('rejects invalid bytes with an error code', () => {
     const spoilt = fc
       .tuple(
         fc.oneof(messages, heartbeats, replies),
@@ -146,7 +146,7 @@ describe('protocols/raft', () => {
     )
   })
 
-  it('holds the longest frame of heartbeats in what the smallest node takes', () => {
+  it('fits the largest heartbeat frame within the smallest frame limit', () => {
     const beat: Heartbeat = {
       kind: 'heartbeat',
       group: 'g'.repeat(MAX_GROUP_BYTES),
@@ -155,7 +155,7 @@ describe('protocols/raft', () => {
       round: MAX_NUMBER
     }
     const { body } = encodeHeartbeats(new Array(MAX_BEATS).fill(beat))
-    // `limits.messageBytes` of 1,024 is a frame of so many.
+    // The frame limit when `limits.messageBytes` is 1,024.
     assert.ok(body.byteLength < 66_560)
   })
 
@@ -265,7 +265,7 @@ describe('protocols/raft', () => {
     })
   }
 
-  it('refuses a kind that nobody knows', () => {
+  it('rejects an unknown kind', () => {
     assert.throws(() => decodeMessages(0x19, head().finish()), { code: 'ERR_PROTOCOL' })
   })
 })

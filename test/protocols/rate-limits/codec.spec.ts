@@ -35,7 +35,7 @@ const messages: fc.Arbitrary<RateMessage> = fc.oneof(
 )
 
 describe('protocols/rate-limits', () => {
-  it('reads what it writes', () => {
+  it('round-trips every message', () => {
     fc.assert(
       fc.property(messages, (drawn) => {
         const message = { ...drawn }
@@ -46,7 +46,7 @@ describe('protocols/rate-limits', () => {
     )
   })
 
-  it('refuses everything else with a code, whatever the bytes are', () => {
+  it('rejects invalid bytes with an error code', () => {
     const kinds = fc.constantFrom(...Object.values(Kind))
     const bodies = fc.oneof(
       fc.uint8Array({ maxLength: 60 }),
@@ -89,12 +89,12 @@ describe('protocols/rate-limits', () => {
     })
   }
 
-  it('refuses a kind that nobody knows, and a frame that is too long', () => {
+  it('rejects unknown kinds and oversized frames', () => {
     assert.throws(() => decodeRateMessage(0x14, pack(['a', 1])), { code: 'ERR_PROTOCOL' })
     assert.throws(() => decodeRateMessage(Kind.call, new Uint8Array(MAX_FRAME_BYTES + 1)), { code: 'ERR_MALFORMED' })
   })
 
-  it('ignores an entry that makes no sense', () => {
+  it('ignores an invalid entry', () => {
     const entry = { capacity: 10, refillRate: 0.5, burst: 0, life: 7 }
     assert.deepEqual(readRateEntry(entry), entry)
     assert.deepEqual(readRateEntry({ ...entry, among: 9 }), { ...entry, among: 9 })

@@ -106,7 +106,7 @@ describe('Erlang terms and a real Erlang system', () => {
 
   before(async () => {
     beam = await startBeam()
-    // made apart, since a fun that is evaluated holds all variables around it
+    // Created separately, because an evaluated fun captures all surrounding variables.
     const Funs = await beam.run('[fun(Y) -> {X, Y} end || X <- [1, abc, #{}]]')
     await beam.run(`${RANDOM}, persistent_term:put(terms, [Random(3) || _ <- lists:seq(1, 2000)])`, { Funs })
   })
@@ -145,7 +145,7 @@ describe('Erlang terms and a real Erlang system', () => {
     }
   })
 
-  it('means the same by each value', async () => {
+  it('agrees with Erlang on each value', async () => {
     const same = `X =:= {1, 1.0, 1.5, -1, 1 bsl 70, true, ok, <<"text é"/utf8>>, <<1, 2>>, <<5:3>>, [1, 2], [a | b], #{k => []},
       "abc", fun lists:map/2}`
     const X = new Tuple([
@@ -156,7 +156,7 @@ describe('Erlang terms and a real Erlang system', () => {
     assert.equal(await beam.run(same, { X }), true)
   })
 
-  it('gives funs, pids and references back as they were', async () => {
+  it('round-trips funs, pids and references', async () => {
     const held = await beam.run('X = 41, {fun() -> X + 1 end, self(), make_ref()}')
     assert.equal(
       await beam.run('{F, P, R} = Held, is_pid(P) andalso is_reference(R) andalso F() =:= 42', { Held: held }),

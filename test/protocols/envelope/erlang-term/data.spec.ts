@@ -25,7 +25,7 @@ function refuses(hex: string, why: string): void {
 }
 
 describe('envelope: Erlang terms', () => {
-  it('bring back any message', () => {
+  it('round-trip any message', () => {
     fc.assert(
       fc.property(message, (value) => {
         if (!isWellFormed(value)) return
@@ -35,7 +35,7 @@ describe('envelope: Erlang terms', () => {
     )
   })
 
-  it('are read as terms whatever the data is', () => {
+  it('are valid for any data', () => {
     fc.assert(
       fc.property(data, (value) => {
         if (isWellFormed(value)) decodeTerm(encodeData(value, 'erlang-term'))
@@ -44,7 +44,7 @@ describe('envelope: Erlang terms', () => {
     )
   })
 
-  it('of others come as what is nearest', () => {
+  it('from Erlang map to the closest JavaScript value', () => {
     const atom = new Atom('ok')
     assert.deepStrictEqual(read(new Tuple([atom, 5, 2n ** 60n, new Atom('null')])), ['ok', 5, 2n ** 60n, null])
     assert.deepStrictEqual(read([104, 105]), [104, 105])
@@ -81,7 +81,7 @@ describe('envelope: Erlang terms', () => {
     assert.deepStrictEqual(read(new Pid('shop@host.example', 85, 0, 7)), { $pid: '<shop@host.example.85.0.7>' })
   })
 
-  it('that mean nothing elsewhere come as they are, wherever they stand', () => {
+  it('without an equivalent stay opaque at any depth', () => {
     const odd = [
       new Reference('a@b', 1, [1, 2, 3]),
       new BitString(new Uint8Array([0x80]), 1),
@@ -95,7 +95,7 @@ describe('envelope: Erlang terms', () => {
     )
   })
 
-  it('of a message that an Erlang system wrote are a message', () => {
+  it('written by Erlang decode as a message', () => {
     const { id, source, type, time } = createMessage(1)
     const attributes = { specversion: '1.0', id, source, type, time, data: new Tuple([new Atom('ok'), 'text']) }
     const map = new Map(Object.entries(attributes).map(([name, value]) => [new Atom(name), value] as [Term, Term]))
@@ -127,7 +127,7 @@ describe('envelope: Erlang terms', () => {
     refuses('83' + '6801'.repeat(1_000_000) + '6a', 'a million levels')
   })
 
-  it('that unfold to more than they may, or than they say, are refused', () => {
+  it('are rejected if they decompress beyond the limit or the declared size', () => {
     const bomb = (says: number, holds: number) => {
       const folded = deflateSync(
         Buffer.concat([bytes('6d'), bytes((holds - 5).toString(16).padStart(8, '0')), Buffer.alloc(holds - 5)])

@@ -12,14 +12,14 @@ const CloudEvent = schema('io.cloudevents.v1.CloudEvent')
 const VALUE = 'type.googleapis.com/phoenix.envelope.v1.Value'
 const plain = { id: '1', source: '/a', spec_version: '1.0', type: 't' }
 
-/** What another implementation reads of a message. */
+/** Decodes a message with an independent implementation. */
 const read = (data: unknown, attributes: MessageAttributes = {}) =>
   CloudEvent.decode(encode(createMessage(data, attributes), 'protobuf')) as Record<string, unknown> & {
     attributes: Record<string, object>
   }
 
 describe('envelope: CloudEvents in Protobuf', () => {
-  it('are the bytes that a Protobuf library writes of the published schema', () => {
+  it('match the output of a Protobuf library', () => {
     fc.assert(
       fc.property(message, (original) => {
         let bytes: Uint8Array
@@ -35,7 +35,7 @@ describe('envelope: CloudEvents in Protobuf', () => {
     )
   })
 
-  it('have each attribute in the type that the specification gives it', () => {
+  it('use the CloudEvents attribute types', () => {
     const { attributes, ...event } = read(1, {
       id: '7',
       source: '/a',
@@ -63,7 +63,7 @@ describe('envelope: CloudEvents in Protobuf', () => {
     })
   })
 
-  it('have data in the field where everybody looks for it', () => {
+  it('put data in the standard field', () => {
     const json = { datacontenttype: 'application/json' }
     assert.equal(read('text')['text_data'], 'text')
     assert.equal(read('text', json)['text_data'], '"text"')
@@ -82,7 +82,7 @@ describe('envelope: CloudEvents in Protobuf', () => {
     }
   })
 
-  it('come from any other writer', () => {
+  it('can be read from other writers', () => {
     const given = {
       ...plain,
       attributes: {
@@ -101,7 +101,7 @@ describe('envelope: CloudEvents in Protobuf', () => {
     assert.deepEqual(event.data, { a: 1 })
     const extensions = { where: '/x', raw: 'AQI=', at: '1969-12-31T23:59:59.000Z', count: -2147483648 }
     assert.deepEqual(event.extensions, extensions)
-    // types that an extension here has not are none the less what they were, where nobody changed the value
+    // Unchanged values keep their original attribute types.
     const again = { ...event, extensions: { ...extensions, where: '/y' } }
     const { attributes } = JSON.parse(JSON.stringify(CloudEvent.decode(encode(again, 'protobuf'))))
     assert.deepEqual(attributes.where, { ce_string: '/y' })
@@ -109,13 +109,13 @@ describe('envelope: CloudEvents in Protobuf', () => {
     assert.deepEqual(Object.keys(attributes.raw), ['ce_bytes'])
   })
 
-  it('refuse garbage as such', () => {
+  it('reject malformed input', () => {
     const whole = encode(createMessage({ a: [1, 'two'] }, { datacontenttype: 'application/json' }), 'protobuf')
     const cut = fc.nat(whole.length - 1).map((length) => whole.subarray(0, length))
     fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), cut), (bytes) => {
         try {
-          // what ends with a field may be a message
+          // Truncation at a field boundary may leave a valid message.
           assert.ok(decode(bytes, 'protobuf').id)
         } catch (error) {
           assert.ok(error instanceof MeshError, String(error))
@@ -143,7 +143,7 @@ describe('envelope: Protobuf between two versions of a schema', () => {
   const Later = schemaOf(later, 'io.cloudevents.v1.CloudEvent')
   const additions = { checksum: 77, parts: [{ name: 'a' }, { name: 'b' }] }
 
-  it('old reads new, new reads old, and what a relay of the old one passes on is whole', () => {
+  it('is compatible in both directions and preserves unknown fields', () => {
     const given = {
       ...plain,
       attributes: { weight: { ce_double: 0.5 }, word: { ce_string: 'w' } },
@@ -160,7 +160,7 @@ describe('envelope: Protobuf between two versions of a schema', () => {
     assert.equal(Later.decode(encode(createMessage('y'), 'protobuf'))['text_data'], 'y')
   })
 
-  it('data of somebody’s own schema travels as its bytes, so that agents of either version understand each other', () => {
+  it('carries data with an application schema as opaque bytes', () => {
     const old = schemaOf('syntax = "proto3"; message Order { string id = 1; int32 total = 2; }', 'Order')
     const text = 'syntax = "proto3"; message Order { string id = 1; int32 total = 2; string currency = 3; }'
     const later = schemaOf(text, 'Order')

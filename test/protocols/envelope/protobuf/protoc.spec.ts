@@ -8,7 +8,7 @@ import { temporaryFolder } from '../../../kit/folder.ts'
 
 const SCHEMAS = join(import.meta.dirname, '../../../../protocols/envelope/protobuf')
 
-/** What Google publishes and Debian has in a package of headers. */
+/** Google's well-known types, which Debian packages separately. */
 const GOOGLE = {
   any: 'message Any { string type_url = 1; bytes value = 2; }',
   timestamp: 'message Timestamp { int64 seconds = 1; int32 nanos = 2; }'
@@ -37,7 +37,7 @@ describe('envelope: messages in Protobuf, to protoc', () => {
     return stdout
   }
 
-  it('are CloudEvents with all that they say', () => {
+  it('decode as complete CloudEvents', () => {
     const message = createMessage({ a: 1 }, { id: '7', source: '/a', type: 't', subject: 's', extensions: { n: -5 } })
     const text = protoc('decode', 'io.cloudevents.v1.CloudEvent', encode(message, 'protobuf')).toString()
     assert.match(text, /^id: "7"\nsource: "\/a"\nspec_version: "1.0"\ntype: "t"\n/)
@@ -46,7 +46,7 @@ describe('envelope: messages in Protobuf, to protoc', () => {
     assert.match(text, /proto_data \{\s+type_url: "type.googleapis.com\/phoenix.envelope.v1.Value"/)
   })
 
-  it('carry values of the published schema, and come from it', () => {
+  it('round-trip values of the published schema', () => {
     const text = 'object { names: "when" names: "list" values { date: 5 } values { numbers { items: 1 items: 0.5 } } }'
     const value = protoc('encode', 'phoenix.envelope.v1.Value', text)
     const hex = [...value].map((byte) => `\\x${byte.toString(16).padStart(2, '0')}`).join('')

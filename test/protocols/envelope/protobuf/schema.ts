@@ -3,7 +3,7 @@ import protobuf from 'protobufjs'
 
 const FOLDER = join(import.meta.dirname, '../../../../protocols/envelope/protobuf')
 
-/** A message type of the published schemas as somebody else's library reads them. */
+/** Loads a type of the published schemas with an independent library. */
 export interface Schema {
   encode(message: object): Uint8Array
   decode(bytes: Uint8Array): Record<string, unknown>
@@ -13,13 +13,13 @@ export function schema(type: string): Schema {
   return schemaIn(published, type)
 }
 
-/** The same of a schema's text. */
+/** Loads a type from schema source text. */
 export function schemaOf(text: string, type: string): Schema {
   return schemaIn(protobuf.parse(text, { keepCase: true }).root, type)
 }
 
 const published = new protobuf.Root()
-// what Google publishes comes with the library
+// The library bundles Google's well-known types.
 published.resolvePath = (_, target) => target
 published.loadSync([join(FOLDER, 'cloudevents.proto'), join(FOLDER, 'value.proto')], { keepCase: true })
 

@@ -12,7 +12,7 @@ const Value = schema('phoenix.envelope.v1.Value')
 const carried = data.filter((value) => (survey(value) & 1024) === 0)
 
 describe('envelope: protobuf values', () => {
-  it('come back equal, from the bytes that a Protobuf library writes of the published schema', () => {
+  it('round-trip and match the output of a Protobuf library', () => {
     fc.assert(
       fc.property(carried, (value) => {
         const bytes = encodeValue(value)
@@ -23,7 +23,7 @@ describe('envelope: protobuf values', () => {
     )
   })
 
-  it('come back equal where they are longer than a writer has room for', () => {
+  it('round-trip when they exceed the initial buffer', () => {
     const records = Array.from({ length: 5_000 }, (_, i) => ({ i, name: `record ${i}`, text: 'é'.repeat(i % 300) }))
     assert.deepStrictEqual(decodeValue(encodeValue(records)), records)
     const large = {
@@ -35,7 +35,7 @@ describe('envelope: protobuf values', () => {
     assert.deepStrictEqual(decodeValue(encodeValue(1)), 1)
   })
 
-  it('are the kinds of the schema, by name', () => {
+  it('use the kinds named in the schema', () => {
     const kinds: [unknown, object][] = [
       [null, { null: true }],
       [-3, { integer: -3 }],
@@ -65,13 +65,13 @@ describe('envelope: protobuf values', () => {
     }
   })
 
-  it('are read where a number is longer than it need be, and where a list of numbers is no packed one', () => {
+  it('accept padded varints and unpacked lists', () => {
     const hex = (text: string) => decodeValue(Buffer.from(text.replaceAll(' ', ''), 'hex'))
     assert.equal(hex('18 82 80 80 80 00'), 1)
     assert.deepEqual(hex('3a 08 0a 02 18 02 0a 02 18 04'), [1, 2])
   })
 
-  it('say where they cannot be carried, also below a getter that has others written', () => {
+  it('report the path of an unsupported value, even under a reentrant getter', () => {
     const cycle: unknown[] = [1]
     cycle.push({ cycle })
     const refused = (path: string) => ({ code: 'ERR_UNREPRESENTABLE', details: { path, format: 'Protobuf' } })
@@ -88,7 +88,7 @@ describe('envelope: protobuf values', () => {
     assert.deepStrictEqual(decodeValue(encodeValue(nested)), { ...nested })
   })
 
-  it('are refused with ERR_MALFORMED where bytes are none, of a kind to come, or nested deeper than they may be', () => {
+  it('fail with ERR_MALFORMED for invalid bytes, unknown kinds and excessive nesting', () => {
     const values = fc.tuple(carried, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 }))
     const garbage = fc.oneof(
       fc.uint8Array({ maxLength: 60 }),
