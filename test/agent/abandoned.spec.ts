@@ -6,8 +6,8 @@ const ACKNOWLEDGED = { delivery: 'at-least-once', maxRetries: 0 } as const
 const ONCE = { delivery: 'at-most-once' } as const
 const reasonOf = ({ signal }: Context): unknown => signal.reason?.code
 
-describe('the signal of a message being handled', () => {
-  it('aborts when the sender dies, also of what still waits, and only where it waited', async () => {
+describe('ctx.signal of a message', () => {
+  it('aborts for running and queued messages when a sender that awaits them dies', async () => {
     await withMesh({ nodes: 3 }, async (mesh) => {
       const contexts = new Map<string, Context>()
       const held = gate()
@@ -38,7 +38,7 @@ describe('the signal of a message being handled', () => {
     })
   })
 
-  it('aborts when its node stops and drains no longer, whoever sent it', async () => {
+  it('aborts when the drain of a stopping node ends, for any sender', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const contexts: Context[] = []
       const receive = async (_: unknown, context: Context): Promise<void> => {

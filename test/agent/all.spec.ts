@@ -4,7 +4,7 @@ import { withMesh } from './fixtures.ts'
 
 const ACKNOWLEDGED = { delivery: 'at-least-once', to: 'all' } as const
 
-describe('a message to all of a name', () => {
+describe("send with to: 'all'", () => {
   it('reaches each member, with a receipt for each', async () => {
     await withMesh({ nodes: 3 }, async (mesh) => {
       const handled: string[] = []
@@ -24,7 +24,7 @@ describe('a message to all of a name', () => {
     })
   })
 
-  it('reaches those that only the directory knows, by an instance that their host chooses', async () => {
+  it('reaches one instance on each node known only through the directory', async () => {
     const limits = { members: 2, fullMesh: 2 }
     await withMesh({ nodes: Array.from({ length: 6 }, () => ({ limits })) }, async (mesh) => {
       const handled: unknown[] = []
@@ -44,7 +44,7 @@ describe('a message to all of a name', () => {
     })
   })
 
-  it('tells of those that took it where others refused it', async () => {
+  it('reports the successful sends after a partial failure', async () => {
     await withMesh({ nodes: 3 }, async (mesh) => {
       for (const i of [0, 1, 2]) {
         await mesh.run(mesh.nodes[i]!.agent('worker', { receive: (_, ctx) => i === 1 && ctx.term('not here') }))

@@ -6,7 +6,7 @@ import { World } from '../../src/testing/world.ts'
 import { TestProducer } from '../kit/producer.ts'
 import { gate } from './fixtures.ts'
 
-/** Three hosts that agree, two of which have the agent, and a producer that reaches either of them. */
+/** Three voters, two of which host the agent, and a producer that can reach both. */
 async function ground(receive: (host: number) => Receiver) {
   const world = new World({ seed: 9, latency: [1, 1] })
   const { time } = world
@@ -27,13 +27,13 @@ async function ground(receive: (host: number) => Receiver) {
       producers.push(await time.run(producer.start([address]), 60_000))
     }
   }
-  // Somebody leads.
+  // Wait for a leader.
   await time.run(agents[0]!.state.get('total'), 60_000)
-  /** Nobody hears of the host but its producer. */
+  /** Isolates the node from everything except its producer. */
   const cut = (host: number, there = true): void => {
     for (const label of labels) if (label !== labels[host]) world[there ? 'cut' : 'heal'](labels[host]!, label)
   }
-  /** One message, whichever host it is sent to: what names it is its source and id. */
+  /** The same source and id make it one message on every node. */
   const send = (host: number, id: string, number: number, timeout = 5_000) =>
     producers[host]!.send('counter', 1, { number, id, timeout, source: 'urn:tests:sender' })
   const total = () => time.run(agents[0]!.state.get('total'), 60_000)
@@ -45,8 +45,8 @@ const add: Receiver = async ({ data }, ctx) => {
   await ctx.commit([{ type: 'put', key: 'total', value: total + data }])
 }
 
-describe('an agent that moves between hosts, coordinated', () => {
-  it('has one effect for each message, whichever host it came to and how often', async () => {
+describe('a coordinated agent', () => {
+  it('applies each message once, however many nodes receive it', async () => {
     const { time, agents, send, total } = await ground(() => add)
     const answers = [send(0, 'a', 1), send(1, 'a', 1), send(1, 'b', 2), send(0, 'b', 2), send(0, 'c', 3)]
     const told = await time.run(Promise.all(answers), 60_000)
@@ -56,7 +56,7 @@ describe('an agent that moves between hosts, coordinated', () => {
     assert.equal(await time.run(agents[1]!.state.get('total'), 60_000), 3)
   })
 
-  it('knows elsewhere what was acknowledged without a commit', async () => {
+  it('detects on another node a duplicate acknowledged without a commit', async () => {
     const runs: number[] = []
     const { time, send } = await ground((host) => async (_message, ctx) => {
       runs.push(host)
@@ -69,7 +69,7 @@ describe('an agent that moves between hosts, coordinated', () => {
     assert.deepEqual(runs, [0, 1])
   })
 
-  it('refuses what another host holds longer than an attempt may take, to be tried again', async () => {
+  it('rejects with a retryable error while another node holds the lock too long', async () => {
     const held = gate()
     const { time, send, total } = await ground((host) => async (message, ctx) => {
       if (host === 0) await held.passed
@@ -84,7 +84,7 @@ describe('an agent that moves between hosts, coordinated', () => {
     assert.equal(await total(), 1)
   })
 
-  it('has no effect from a host whose lock went to another', async () => {
+  it('rejects the commit of a node that lost its lock', async () => {
     const held = gate()
     const codes: string[] = []
     const { time, cut, send, total } = await ground((host) => async (message, ctx) => {
@@ -97,7 +97,7 @@ describe('an agent that moves between hosts, coordinated', () => {
     const first = send(0, 'a', 1)
     await time.advance(100)
     cut(0)
-    // Where host 0 led, another has to, and grants the lock's whole time again: that takes longer than one attempt waits.
+    // If node 0 was leader, its successor restarts the lock's lease, which outlasts one attempt.
     let answer = await time.run(send(1, 'a', 1), 60_000)
     if (answer === 'ERR_COORDINATION_TIMEOUT') answer = await time.run(send(1, 'a', 1), 60_000)
     assert.equal(answer, 'done')
@@ -108,7 +108,7 @@ describe('an agent that moves between hosts, coordinated', () => {
     assert.equal(await total(), 1)
   })
 
-  it('runs again where another host has changed what it read', async () => {
+  it('reruns the handler if another node changed what it read', async () => {
     const { time, world, send, total } = await ground(() => async (message, ctx) => {
       const total = (await ctx.state.get('total')) ?? 0
       await world.sleep(3)

@@ -35,8 +35,8 @@ async function ground(options: { disk?: (disk: Disk) => Disk; syncLatency?: [num
   return { world, time, node: first.node, producer, restart, conditions: world.disks.get('receiver')!.conditions }
 }
 
-describe('a handler whose delivery is exactly-once', () => {
-  it('changes the state once, however often its message comes', async () => {
+describe('an exactly-once handler', () => {
+  it('changes the state once despite duplicates', async () => {
     const { time, node, producer } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     let runs = 0
@@ -57,7 +57,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.equal(runs, 3)
   })
 
-  it('runs again by itself where what it read has changed, and nothing is lost', async () => {
+  it('reruns after a conflict without losing updates', async () => {
     const { time, node, producer } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     const contexts = new Set<unknown>()
@@ -82,7 +82,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.deepEqual([...attempts], [1])
   })
 
-  it('may mend a conflict itself; one that returns without having done so runs again', async () => {
+  it('may resolve a conflict itself, and reruns if it does not', async () => {
     const { time, node, producer } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     const codes: string[] = []
@@ -107,7 +107,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.equal(await time.run(agent.state.get('n'), 60_000), 1_002)
   })
 
-  it('has no effect where it throws, and one where it throws after its commit', async () => {
+  it('has no effect if it throws before committing, and one if it throws after', async () => {
     const { time, node, producer } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async ({ data }, ctx) => {
@@ -122,7 +122,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.equal(await time.run(producer.send('counter', 'before', { number: 1 }), 60_000), 'ERR_HANDLER', 'not done')
   })
 
-  it('records the delivery alone where it returns, or acknowledges, without a commit', async () => {
+  it('records only the delivery if it returns or acknowledges without a commit', async () => {
     const { time, node, producer } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     const runs: string[] = []
@@ -157,7 +157,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.equal(await time.run(agent.state.get('x'), 60_000), 1)
   })
 
-  it('whose time is up commits nothing any longer, and the effect of the run that follows happens once', async () => {
+  it('cannot commit after its timeout, and the retry takes effect once', async () => {
     const { world, time, node, producer } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     const codes: string[] = []
@@ -175,7 +175,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.equal(await time.run(agent.state.get('total'), 60_000), 1)
   })
 
-  it('is in order, though the next begins while a commit is on its way to disk', async () => {
+  it('keeps the order while commits are being synced', async () => {
     const { time, node, producer } = await ground({ syncLatency: [50, 50] })
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async ({ data }, ctx) => {
@@ -200,7 +200,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.equal(await time.run(agent.state.get('last'), 60_000), 40)
   })
 
-  it('runs no more at once than its concurrency, also while what has committed holds up its key', async () => {
+  it('respects its concurrency while committed runs hold their keys', async () => {
     const { world, time, node, producer } = await ground()
     const agent = await time.run(node.agent('worker'), 60_000)
     const held = gate()
@@ -224,7 +224,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.deepEqual(log, [...one('first'), ...one('long'), ...one('behind its key')])
   })
 
-  it('handles messages of one key one at a time, runs anew included', async () => {
+  it('handles one message per key at a time, including reruns', async () => {
     const { world, time, node, producer } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     const busy = new Set<string>()
@@ -321,7 +321,7 @@ describe('a handler whose delivery is exactly-once', () => {
     assert.equal(await time.run(agent.state.get('total'), 60_000), 6)
   })
 
-  it('takes messages of every guarantee, and the weaker of both holds', async () => {
+  it('accepts every guarantee and applies the weaker one', async () => {
     const { time, node } = await ground()
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async (_message, ctx) => {
@@ -336,7 +336,7 @@ describe('a handler whose delivery is exactly-once', () => {
   })
 })
 
-describe('a handler without that option', () => {
+describe('a handler without exactly-once delivery', () => {
   it('gets a numbered message until it has returned once, and never after', async () => {
     const { time, node, producer, restart } = await ground()
     const runs: number[] = []
@@ -359,7 +359,7 @@ describe('a handler without that option', () => {
     assert.deepEqual(runs, [1, 2, 2])
   })
 
-  it('may change the state, and comes to its sender’s next attempt where that met a conflict', async () => {
+  it('may commit, and relies on the sender to retry after a conflict', async () => {
     const { time, node, producer } = await ground()
     const agent = await time.run(node.agent('worker'), 60_000)
     agent.handle('bump', async (_message, ctx) => ctx.commit([{ type: 'put', key: 'n', value: 100 }]))
@@ -376,7 +376,7 @@ describe('a handler without that option', () => {
 })
 
 describe('an agent’s state', () => {
-  it('is the agent’s own, shared by its instances, and outlives the node', async () => {
+  it('is private to the agent, shared by its instances and survives restarts', async () => {
     const { time, node, restart } = await ground()
     const [one, two] = [await time.run(node.agent('a/b'), 60_000), await time.run(node.agent('a/b'), 60_000)]
     const other = await time.run(node.agent('a'), 60_000)
@@ -402,7 +402,7 @@ describe('an agent’s state', () => {
     assert.deepEqual(await all(await time.run(next.agent('a/b'), 60_000)), expected)
   })
 
-  it('shows outside of a receiving handler nothing that a crash could take back', async () => {
+  it('hides unsynced writes outside receive handlers', async () => {
     const { time, node, producer, conditions } = await ground({ syncLatency: [50, 50] })
     const agent = await time.run(node.agent('counter'), 60_000)
     agent.receive(async ({ data }, ctx) => ctx.commit([{ type: 'put', key: 'x', value: data }]), EXACTLY_ONCE)
@@ -429,7 +429,7 @@ describe('an agent’s state', () => {
     assert.deepEqual(await read(), [2, 2, [['x', 2]]])
   })
 
-  it('gives values that nobody else changes', async () => {
+  it('returns independent copies', async () => {
     const { time, node } = await ground()
     const agent = await time.run(node.agent('a'), 60_000)
     agent.handle('put', async (_message, ctx) => ctx.commit([{ type: 'put', key: 'x', value: Uint8Array.of(1) }]))
@@ -439,7 +439,7 @@ describe('an agent’s state', () => {
     assert.deepEqual(await time.run(agent.state.get('x'), 60_000), Uint8Array.of(1))
   })
 
-  it('conflicts with who has read all entries when one comes or goes, and not when another changes', async () => {
+  it('conflicts with entries() when a key is added or removed, but not on unrelated changes', async () => {
     const { time, node } = await ground()
     const agent = await time.run(node.agent('a'), 60_000)
     let next = gate()
@@ -472,7 +472,7 @@ describe('an agent’s state', () => {
     assert.equal(await during({ type: 'delete', key: 'item/1' }), 'done', 'nothing changed')
   })
 
-  it('refuses what is no change, no key and no value', async () => {
+  it('rejects invalid changes, keys and values', async () => {
     const { time, node } = await ground()
     const agent = await time.run(node.agent('a'), 60_000)
     const codes: string[] = []
@@ -497,7 +497,7 @@ describe('an agent’s state', () => {
     ])
   })
 
-  it('is no option of a handler of requests', async () => {
+  it('cannot be exactly-once in a request handler', async () => {
     const { time, node } = await ground()
     const agent = await time.run(node.agent('a'), 60_000)
     assert.throws(() => agent.handle('x', () => {}, EXACTLY_ONCE), { code: 'ERR_CONFIG' })

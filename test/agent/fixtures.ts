@@ -6,7 +6,7 @@ export async function withMesh(options: MeshOptions, work: (mesh: Mesh) => Promi
   await work(mesh)
 }
 
-/** How a promise ended, for one that may not have yet. */
+/** The outcome of a promise that may still be pending. */
 export interface Settlement<T> {
   status: 'pending' | 'fulfilled' | 'rejected'
   value?: T

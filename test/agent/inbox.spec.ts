@@ -9,7 +9,7 @@ for (const [where, sender] of [
   ['another node', 1]
 ] as const) {
   describe(`an agent without handlers, sent to from ${where}`, () => {
-    it('keeps what comes until its handlers do, in order, each kind for its own', async () => {
+    it('queues messages and requests in order until handlers are registered', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
@@ -29,7 +29,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('refuses, once it has handlers, what none of them takes: nobody waits for ever', async () => {
+    it('rejects unmatched messages once it has handlers', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
@@ -48,7 +48,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('keeps no more than its mailbox holds, and says what it dropped', async () => {
+    it('respects the mailbox limit and reports drops', async () => {
       const limits = { mailbox: { messages: 10 } }
       await withMesh({ nodes: [{ limits }, { limits }] }, async (mesh) => {
         const events = eventsOf(mesh, 0)
@@ -74,7 +74,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('refuses what waits when it closes, so that another member takes it', async () => {
+    it('rejects queued messages on close, so another instance gets them', async () => {
       await withMesh({ nodes: 3 }, async (mesh) => {
         const first = await mesh.run(mesh.nodes[0]!.agent('worker'))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))

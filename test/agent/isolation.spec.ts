@@ -22,8 +22,8 @@ function spoil(value: Order): void {
   value.when.setTime(1e12)
 }
 
-describe('a request that is asked again of another member', () => {
-  it('has the data that it had', async () => {
+describe('a request retried on another instance', () => {
+  it('keeps its original data', async () => {
     await withMesh({ nodes: 3 }, async (mesh) => {
       const asked: [node: number, value: number][] = []
       for (const i of [1, 2]) {
@@ -56,7 +56,7 @@ for (const [where, sender] of [
   ['on another node', 1]
 ] as const) {
   describe(`data between agents ${where}`, () => {
-    it('is what it was when it was sent, also where its sender had to wait', async () => {
+    it('is captured at the call, even if the send has to wait', async () => {
       const limits = { mailbox: { messages: 4, highWatermark: 2, lowWatermark: 1 } }
       await withMesh({ nodes: [{ limits }, { limits }] }, async (mesh) => {
         const got: number[] = []
@@ -79,7 +79,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('is of the same classes: a Buffer arrives as a Uint8Array', async () => {
+    it('has the same classes everywhere: a Buffer arrives as a Uint8Array', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const got: unknown[] = []
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive: ({ data }) => void got.push(data) }))
@@ -146,7 +146,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('gives each attempt what was sent, whatever the last one did to it', async () => {
+    it('is fresh for each attempt', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const got: unknown[] = []
         const receive = ({ data }: { data: Order }) => {
@@ -161,7 +161,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('is refused with its path where no message can carry it', async () => {
+    it('is rejected with the path of an unrepresentable value', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => {}, handle: { echo: ({ data }) => data } }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
@@ -178,7 +178,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('is bounded in bytes, and carried up to the bound', async () => {
+    it('is accepted up to the size limit', async () => {
       const limits = { messageBytes: 100_000 }
       await withMesh({ nodes: [{ limits }, { limits }] }, async (mesh) => {
         const handle = { size: ({ data }: { data: Uint8Array }) => data.length, large: () => new Uint8Array(100_001) }
@@ -199,7 +199,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('goes to the member asked for, or to nobody', async () => {
+    it('goes only to the requested instance', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => {}, handle: { echo: ({ data }) => data } }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
@@ -213,7 +213,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('takes what the envelope’s rules allow, and refuses the rest by name', async () => {
+    it('accepts valid attributes and names invalid ones', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => {} }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))

@@ -13,7 +13,7 @@ for (const [where, sender] of [
   ['another node', 1]
 ] as const) {
   describe(`a full mailbox, sent to from ${where}`, () => {
-    it('drop-oldest: keeps the newest, and tells how many made room', async () => {
+    it('drop-oldest: keeps the newest and reports the evictions', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const { open, handled, receive } = blockedHandler()
         const events = eventsOf(mesh, 0)
@@ -34,7 +34,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('spill-to-disk: whoever has the name next finds what was left, however soon that is', async () => {
+    it('spill-to-disk: an immediate successor gets the remaining messages', async () => {
       await withMesh({ nodes: 2, disks: true }, async (mesh) => {
         const options = { overflow: 'spill-to-disk', ...SMALL } as const
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker', { receive: blockedHandler().receive, ...options }))
@@ -72,7 +72,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('drop-newest of what is acknowledged is a refusal: its sender tries again', async () => {
+    it('drop-newest: rejects acknowledged messages, so their sender retries', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const closed = gate()
         const handled = new Set<number>()
@@ -90,7 +90,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('spill-to-disk: what does not fit waits on disk, everything in order, whoever acknowledges it', async () => {
+    it('spill-to-disk: queues the overflow on disk in order, for any guarantee', async () => {
       await withMesh({ nodes: 2, disks: true }, async (mesh) => {
         const { open, handled, receive } = blockedHandler()
         const events = eventsOf(mesh, 0)
@@ -109,13 +109,13 @@ for (const [where, sender] of [
         assert.ok(sends.every(({ status }) => status === 'fulfilled'))
         assert.ok(events.some((event) => event.kind === 'overflow'))
         assert.equal(events.filter(({ kind }) => kind === 'dropped').length, 0)
-        // Once all of it was read the mailbox is as if nothing had been.
+        // Once the spill is drained, the mailbox works from memory again.
         await mesh.run(agent.send('worker', 500, ACKNOWLEDGED))
         assert.equal(handled.at(-1), 500)
       })
     })
 
-    it('redirect: another member takes what finds no room, and its sender hears of the end', async () => {
+    it('redirect: another instance handles the overflow, and the sender gets the outcome', async () => {
       await withMesh({ nodes: 3 }, async (mesh) => {
         const closed = gate()
         const handled: [string, number][] = []
@@ -126,7 +126,7 @@ for (const [where, sender] of [
         await mesh.run(mesh.nodes[0]!.agent('worker', { receive, overflow: 'redirect', ...SMALL }))
         const agent = await mesh.run(mesh.nodes[sender]!.agent('sender'))
         const sends = numbers(40).map((i) => settlementOf(agent.send('worker', i, i % 2 ? ACKNOWLEDGED : ONCE)))
-        // Nobody else yet: they wait as they would without a strategy.
+        // With no other instance yet, backpressure applies.
         await mesh.advance(500)
         await mesh.run(mesh.nodes[2]!.agent('worker', { receive: ({ data }) => void handled.push(['other', data]) }))
         const more = numbers(40, 40).map((i) =>
@@ -143,7 +143,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('redirect: a named agent takes what finds no room, from the one that had none', async () => {
+    it('redirect: a named agent receives the overflow from the full one', async () => {
       await withMesh({ nodes: 3 }, async (mesh) => {
         const never = new Promise(() => {})
         const taken: [number, string, string][] = []
@@ -166,7 +166,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('redirect: one instance of a name gets all of it where it was named', async () => {
+    it('redirect: a named instance gets all the overflow', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const taken: [string, number][] = []
         const spares = []
@@ -189,7 +189,7 @@ for (const [where, sender] of [
         assert.ok(sends.slice(11).every(({ status }) => status === 'fulfilled'))
       })
     })
-    it('redirect: agents that point at each other slow their senders in the end', async () => {
+    it('redirect: a loop of full agents ends in backpressure', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const { open, handled, receive } = blockedHandler()
         await mesh.run(mesh.nodes[0]!.agent('left', { receive, overflow: 'redirect', redirect: 'right', ...SMALL }))
@@ -230,7 +230,7 @@ describe('a mailbox that spills', () => {
       const odd = handled.filter((i) => i % 2 === 1)
       const even = handled.filter((i) => i % 2 === 0)
       assert.equal(odd.length, 100)
-      // What was in memory is gone, and was nobody's to keep: the handler's, and the queue of ten.
+      // The at-most-once messages in memory are lost: one running and ten queued.
       assert.deepEqual(
         even,
         numbers(100)
@@ -243,7 +243,7 @@ describe('a mailbox that spills', () => {
     })
   })
 
-  it('is refused without a data folder, and other combinations that cannot be kept', async () => {
+  it('rejects a missing dataDir and other invalid options', async () => {
     await withMesh({ nodes: 1 }, async (mesh) => {
       const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
       assert.throws(() => worker.receive(() => {}, { overflow: 'spill-to-disk' }), { code: 'ERR_NO_DATA_DIR' })
@@ -257,7 +257,7 @@ describe('a mailbox that spills', () => {
       ] as [HandlerOptions, string][]) {
         assert.throws(() => worker.receive(() => {}, options), { code: 'ERR_CONFIG', details: { key } }, key)
       }
-      // None of them took the place of a handler.
+      // None of the failed calls registered a handler.
       worker.receive(() => {}, { overflow: 'drop-oldest' })
       assert.throws(() => worker.handle('x', () => 1, { overflow: 'reject' }), { code: 'ERR_CONFIG' })
     })
@@ -265,7 +265,7 @@ describe('a mailbox that spills', () => {
 })
 
 describe('a burst in one turn between two agents of one node', () => {
-  it('loses nothing, slows who awaits, and tells who sends on in the end', async () => {
+  it('loses nothing, slows senders that await and eventually rejects those that do not', async () => {
     await withMesh({ nodes: 1 }, async (mesh) => {
       const closed = gate()
       const handled: number[] = []

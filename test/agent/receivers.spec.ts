@@ -33,7 +33,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('is given all that wants an acknowledgement, however much of it comes at once', async () => {
+    it('receives every acknowledged message of a large burst', async () => {
       const limits = { mailbox: { messages: 4, highWatermark: 2, lowWatermark: 1 } }
       await withMesh({ nodes: [{ limits }, { limits }] }, async (mesh) => {
         const handled: number[] = []
@@ -48,7 +48,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('is given a message again whose handler threw, whatever code it threw', async () => {
+    it('gets a retry after throwing any error code', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const attempts: number[] = []
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
@@ -62,7 +62,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('handles several at once where asked to, but never two with one key', async () => {
+    it('handles messages concurrently, but never two with one key', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         const gates = new Map<number, Gate>()
@@ -93,7 +93,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('asks for what its handler threw at again, and gives up what never succeeds', async () => {
+    it('gets retries until the limit is reached', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const attempts: number[] = []
         const receive = (_: unknown, { attempt }: Context) => {
@@ -110,7 +110,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('obeys the handler’s word: ack, nak, term and working', async () => {
+    it('supports ack, nak, term and working', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const log: string[] = []
         const never = new Promise(() => {})
@@ -160,7 +160,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('is not given again what it works at or what waits behind that, however impatient its sender is', async () => {
+    it('gets no duplicates of running or queued messages despite a short timeout', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const attempts: number[] = []
         const receive = async (_: unknown, ctx: Context) => {
@@ -182,7 +182,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('times out a handler that never returns, tells it, and ignores what it says later', async () => {
+    it('times out and aborts a hanging handler, and ignores its late result', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const held = gate()
         const contexts: Context[] = []
@@ -209,7 +209,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('stops its senders at the high watermark and lets them go on at the low one, in bounded memory', async () => {
+    it('pauses senders at the high watermark and resumes them at the low one', async () => {
       const mailbox = { messages: 100, highWatermark: 40, lowWatermark: 10 }
       const nodes = [{ limits: { mailbox, atMostOnceTimeout: 500 } }, { limits: { mailbox, atMostOnceTimeout: 500 } }]
       await withMesh({ nodes }, async (mesh) => {
@@ -240,7 +240,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('stops the senders of the type whose queue is full, and of no other', async () => {
+    it('pauses only the type whose queue is full', async () => {
       const mailbox = { messages: 100, highWatermark: 40, lowWatermark: 10 }
       const nodes = [{ limits: { mailbox, atMostOnceTimeout: 500 } }, { limits: { mailbox, atMostOnceTimeout: 500 } }]
       await withMesh({ nodes }, async (mesh) => {
@@ -278,7 +278,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('handles nothing that has outlived its time, and its sender hears no later than then', async () => {
+    it('skips expired messages, whose sends fail by their ttl', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const held = gate()
         const handled: unknown[] = []
@@ -302,7 +302,7 @@ for (const [where, sender] of [
       })
     })
 
-    it('bounds its caller’s wait by timeout and signal, and nothing else', async () => {
+    it('is unaffected when timeout or signal ends the wait of its caller', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const held = gate()
         const handled: unknown[] = []

@@ -16,7 +16,7 @@ for (const [where, caller] of [
   ['on another node', 1]
 ] as const) {
   describe(`a responder whose caller is ${where}`, () => {
-    it('tells a cancelled handler, and the caller at once', async () => {
+    it('aborts a cancelled handler and rejects the call at once', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const seen: AbortSignal[] = []
         const handle = {
@@ -42,7 +42,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('lets go of the stream of a request that is answered before its next item came', async () => {
+    it('closes a request body that is still pending at the reply', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const agent = await mesh.run(mesh.nodes[caller]!.agent('caller'))
         let left = 0
@@ -86,7 +86,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('closes a stream whose caller left before the handler came with it', async () => {
+    it('closes a stream returned after its caller left', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const held = gate()
         const calls: string[] = []
@@ -112,7 +112,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('does a request once, whatever code its handler throws', async () => {
+    it('runs a request once, whatever code its handler throws', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         let begun = 0
         for (const node of mesh.nodes) {
@@ -155,7 +155,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('gives whoever asks after its call has ended well a signal that is aborted', async () => {
+    it('returns an aborted signal after the call has completed', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const contexts: Context[] = []
         const handle = {
@@ -173,7 +173,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('answers many at once, each with its own', async () => {
+    it('matches concurrent replies to their requests', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const handle = { echo: async ({ data }: { data: number }) => data }
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
@@ -199,7 +199,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('keeps to its concurrency, whatever becomes of the calls', async () => {
+    it('respects its concurrency for every outcome', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         let running = 0
@@ -237,7 +237,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('answers a stream from one value, and survives a caller who left before', async () => {
+    it('streams a single value, even if the caller has left', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const held = gate()
         const handle = {
@@ -320,7 +320,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('lets go of a caller who leaves while the next part does not come', async () => {
+    it('releases a caller that leaves while waiting for a part', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const signals: AbortSignal[] = []
         const handle = {
@@ -345,7 +345,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('reads the stream that a request is, no faster than it wants, and fails with its source', async () => {
+    it('reads a streamed request body with backpressure, and fails with its source', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         let made = 0
         let finished = 0
@@ -397,7 +397,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('says what a handler answers that no message can carry', async () => {
+    it('reports an unrepresentable reply', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const handle = { bad: () => ({ list: [1, () => 2] }) }
         await mesh.run(mesh.nodes[0]!.agent('worker', { handle }))
@@ -406,7 +406,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('fails a stream behind what it gave', async () => {
+    it('delivers earlier parts before a stream error', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const handle = {
           async *broken() {
@@ -430,7 +430,7 @@ for (const [where, caller] of [
 }
 
 describe('calls whose link is lost', () => {
-  it('end on both sides; what may run twice is tried again', async () => {
+  it('end on both sides, and idempotent ones are retried', async () => {
     await withMesh({ nodes: 3, timeout: 1_000 }, async (mesh) => {
       const signals: AbortSignal[] = []
       const handle = {
@@ -481,7 +481,7 @@ describe('calls whose link is lost', () => {
 })
 
 describe('requests for a handler whose queue never drains', () => {
-  it('are shed by their priority, low first, and told so; what is critical never', async () => {
+  it('are shed with an error, lowest priority first and never if critical', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const waits: (() => void)[] = []
       const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
@@ -505,11 +505,11 @@ describe('requests for a handler whose queue never drains', () => {
       assert.equal(mesh.nodes[0]!.counters().shed, 2)
       await proceed(60)
       assert.ok(first.every(({ status }) => status === 'fulfilled'))
-      // Nothing waits any more: nothing is shed.
+      // Shedding stops once the queue is empty.
       const last = ask('low')
       await proceed(2)
       assert.equal(last.status, 'fulfilled')
-      // Nor of a burst that comes much later, though the last that was seen of the queue is that it was bad.
+      // A much later burst is not shed either, although the last sample showed overload.
       await mesh.advance(60_000)
       const later = Array.from({ length: 10 }, () => ask('low'))
       await proceed(20)

@@ -7,7 +7,7 @@ import { withMesh } from './fixtures.ts'
 const traceOf = (message: Message): string => message.trace!.traceparent.split('-')[1]!
 const spanOf = (message: Message): string => message.trace!.traceparent.split('-')[2]!
 
-/** a on node 0 starts; b on node 1 passes it on in every way there is; c on node 2 hears it all. */
+/** Agent a on node 0 starts, b on node 1 forwards with every pattern, and c on node 2 receives. */
 describe('the trace of a message', () => {
   const ways: Record<string, (b: Agent) => void> = {
     'a plain handler': (b) => void b.receive('go', (message) => void b.send('c', message.data)),
@@ -96,7 +96,7 @@ describe('the trace of a message', () => {
 
   const PARENT = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', tracestate: 'rojo=1' }
 
-  it('goes on with the one that its sender names, by every way, and tells others that it is sampled', async () => {
+  it('continues an explicit parent in every pattern and propagates the sampled flag', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const heard: Message[] = []
       const keep = (message: Message) => void heard.push(message)
@@ -113,7 +113,7 @@ describe('the trace of a message', () => {
       await mesh.run(a.publish('news', 0, named))
       for await (const message of run(mesh, news)) {
         heard.push(message)
-        // a loop over a subscription is no handler: it says itself what its messages follow from
+        // A subscription loop is not a handler, so it must pass the parent trace explicitly.
         await mesh.run(a.send('c', 0, { trace: message.trace }))
         break
       }
@@ -135,7 +135,7 @@ describe('the trace of a message', () => {
     })
   })
 
-  it('is the usual one where a tracer had no span open, and what is no trace is refused', async () => {
+  it('ignores an empty carrier and rejects an invalid one', async () => {
     await withMesh({ nodes: 1 }, async (mesh) => {
       const heard: Message[] = []
       const a = await mesh.run(mesh.nodes[0]!.agent('a', { receive: (message) => void heard.push(message) }))
@@ -149,7 +149,7 @@ describe('the trace of a message', () => {
     })
   })
 
-  it('is one for an item at all stages and attempts of a pipeline, and that of the message whose handler feeds it', async () => {
+  it('covers all stages and attempts of a pipeline item, and the handler that fed it', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const heard: Message[] = []
       const one = (message: Message) => {
@@ -177,7 +177,7 @@ describe('the trace of a message', () => {
     })
   })
 
-  it('ends with its handler: what is sent afterwards begins one of its own', async () => {
+  it('ends with its handler, so later messages start a new trace', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const heard: Message[] = []
       await mesh.run(mesh.nodes[1]!.agent('c', { receive: (message) => void heard.push(message) }))

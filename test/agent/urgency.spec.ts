@@ -4,7 +4,7 @@ import { numbers } from '../kit/numbers.ts'
 import { gate, withMesh } from './fixtures.ts'
 
 const LIMITS = { mailbox: { messages: 8, highWatermark: 4, lowWatermark: 1 } }
-/** More than may be under way to an agent of which nothing is known. */
+/** More than the initial concurrency limit. */
 const MANY = 1_100
 
 /** The handler is busy with the first of many when something urgent comes. */
@@ -12,9 +12,9 @@ for (const [where, sender] of [
   ['on the same node', 0],
   ['on another node', 1]
 ] as const) {
-  describe(`what is urgent, from ${where}`, () => {
+  describe(`urgent work from ${where}`, () => {
     for (const delivery of ['at-least-once', 'at-most-once'] as const) {
-      it(`goes before all that waits, here and there (${delivery})`, async () => {
+      it(`overtakes the queues of sender and receiver (${delivery})`, async () => {
         await withMesh({ nodes: [{ limits: LIMITS }, {}] }, async (mesh) => {
           const handled: unknown[] = []
           const { open, passed } = gate()
@@ -45,7 +45,7 @@ for (const [where, sender] of [
       })
     }
 
-    it('is asked before all that waits', async () => {
+    it('overtakes queued requests', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const handled: unknown[] = []
         const { open, passed } = gate()
@@ -70,8 +70,8 @@ for (const [where, sender] of [
   })
 }
 
-describe('what is urgent', () => {
-  it('is bounded too: its senders wait once too much of it does, and nothing is lost', async () => {
+describe('urgent messages', () => {
+  it('are subject to backpressure, without loss', async () => {
     await withMesh({ nodes: [{ limits: LIMITS }, {}] }, async (mesh) => {
       const handled: unknown[] = []
       const { open, passed } = gate()

@@ -5,7 +5,7 @@ import { FlushScheduler } from '../../src/links/flush-scheduler.ts'
 import { LocalBus } from '../../src/messaging/local-bus.ts'
 import { systemClock } from '../../src/system/clock.ts'
 
-/** A clock whose callbacks are run by hand: what they throw is what the process would hear of. */
+/** A manual clock. Errors thrown by its callbacks would be uncaught in production. */
 class Clockwork implements Clock {
   time = 0
   due: (() => void)[] = []
@@ -29,8 +29,8 @@ class Clockwork implements Clock {
 
 const broken = new Error('broken')
 
-describe('one of several that throws', () => {
-  it('at the end of a turn loses no other link its flush, and is heard of', () => {
+describe('a throwing callback in a batch', () => {
+  it('is rethrown without skipping other link flushes', () => {
     const clock = new Clockwork()
     const turn = new FlushScheduler(clock)
     const flushed: number[] = []
@@ -48,7 +48,7 @@ describe('one of several that throws', () => {
     assert.equal(clock.due.length, 1, 'the next turn ends too')
   })
 
-  it('at a deadline loses no other its own, now or later; of several all are heard of', () => {
+  it('is rethrown with all other errors, without skipping any deadline', () => {
     const clock = new Clockwork()
     const late: number[] = []
     const alarm = new TimerQueue<{ at: number; slot: number }>(clock, ({ at }) => {
@@ -66,7 +66,7 @@ describe('one of several that throws', () => {
     assert.deepEqual(late, [1, 2, 3, 1_000])
   })
 
-  it('on a node’s own way loses no other message', async () => {
+  it('does not lose other local messages', async () => {
     const bus = new LocalBus(systemClock)
     const delivered: number[] = []
     const heard = Promise.withResolvers<unknown>()

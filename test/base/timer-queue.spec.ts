@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { TimerQueue } from '../../src/base/timer-queue.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
-/** Two are due after a second, for all of which but 400 ms the node stood still. */
+/** Two deadlines are due after a second, of which the node was stalled for all but 400 ms. */
 async function awoken(heard: boolean) {
   const time = new VirtualTime()
   const clock = time.clock()
@@ -20,12 +20,12 @@ async function awoken(heard: boolean) {
   return late
 }
 
-describe('deadlines after the node itself has stood still', () => {
-  it('wait until it has read what came meanwhile', async () => {
+describe('deadlines after a local stall', () => {
+  it('wait until pending input has been read', async () => {
     assert.deepEqual(await awoken(true), ['silent'])
   })
 
-  it('are over at once where no word could meet them', async () => {
+  it('fire at once if no input could meet them', async () => {
     assert.deepEqual(await awoken(false), ['answered', 'silent'])
   })
 })

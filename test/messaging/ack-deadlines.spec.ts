@@ -5,8 +5,8 @@ import { AckDeadlines } from '../../src/messaging/ack-deadlines.ts'
 import { LinkState } from '../../src/messaging/link-state.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
-describe('what was sent and not acknowledged', () => {
-  it('has its time without that for which this node itself stood still', async () => {
+describe('an acknowledgement timeout', () => {
+  it('excludes the time for which this node was stalled', async () => {
     const time = new VirtualTime()
     const clock = time.clock()
     const life = new AckDeadlines(clock)

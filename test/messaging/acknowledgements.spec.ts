@@ -46,7 +46,7 @@ describe('acknowledgements', () => {
     )
   })
 
-  it('of a row are one range', () => {
+  it('of consecutive messages form one range', () => {
     const { acks, bodies } = batch()
     for (let i = 1_000; i < 100_000; i++) acks.add(i)
     acks.flush()
@@ -54,7 +54,7 @@ describe('acknowledgements', () => {
     assert.ok(bodies[0]!.length < 8)
   })
 
-  it('leave in several frames where they have many gaps', () => {
+  it('are split into frames if they have many gaps', () => {
     const { acks, bodies, decoded } = batch()
     for (let i = 0; i < 2 * MAX_RANGES; i++) acks.add(2 * i)
     acks.flush()
@@ -62,7 +62,7 @@ describe('acknowledgements', () => {
     assert.equal(decoded(4 * MAX_RANGES).length, 2 * MAX_RANGES)
   })
 
-  it('say nothing over a link that is closed', () => {
+  it('are not sent on a closed link', () => {
     const { acks, bodies, link } = batch()
     acks.add(1)
     link.closed = true
@@ -70,7 +70,7 @@ describe('acknowledgements', () => {
     assert.deepEqual(bodies, [])
   })
 
-  it('of what was never sent are refused, and of what was settled long ago cost nothing', () => {
+  it('are rejected for unsent messages and cheap for settled ones', () => {
     assert.throws(() => decodeAck(encodeAck([0, 10]), 10, () => {}), { code: 'ERR_PROTOCOL' })
     const ranges: [number, number][] = []
     decodeAck(encodeAck([0, 2 ** 40]), 2 ** 40 + 1, (first, last) => ranges.push([first, last]))

@@ -85,7 +85,7 @@ class Chaos {
     }
   }
 
-  /** Only what was begun on a node that lives to the end can be held to its promise. */
+  /** Only calls from nodes that survive the run must settle. */
   #undertake(): void {
     const sender = this.#senders[this.#pick()]
     if (sender === undefined) return
@@ -112,11 +112,11 @@ class Chaos {
   }
 }
 
-describe('delivery in disorder', () => {
+describe('delivery under random faults', () => {
   const only = process.env['SEED']
   const seeds = only === undefined ? Array.from({ length: 12 }, (_, i) => `${i + 1}`) : [only]
   for (const seed of seeds) {
-    it(`brings every send and request of a node that lives to its end (SEED=${seed})`, async () => {
+    it(`settles every send and request of a surviving node (SEED=${seed})`, async () => {
       const conditions = { latency: [1, 30], loss: 0.02, timeout: 1_500 } as const
       const mesh = await createMesh({ nodes: NODES, seed: Number(seed), ...conditions })
       await new Chaos(mesh, seed).run()

@@ -15,7 +15,7 @@ function draft(data: Uint8Array, code: number = DataCode.json): Draft {
 }
 
 describe('delivery: compression', () => {
-  it('makes data smaller for a peer that can read it, and leaves what is small, or would not fit a frame', () => {
+  it('compresses for capable peers, except small or oversized data', () => {
     const compressor = new Compressor(() => 'near')
     const sent = draft(text)
     compressor.compress(sent, 'b', writing)
@@ -37,13 +37,13 @@ describe('delivery: compression', () => {
     assert.equal(small.code, CompressionCode.zstd | DataCode.json)
   })
 
-  it('takes gzip for what shrinks by more than a reader believes', () => {
+  it('falls back to gzip above the ratio that readers accept', () => {
     const sent = draft(new Uint8Array(1_000_000), DataCode.bytes)
     new Compressor(() => 'near').compress(sent, 'b', writing)
     assert.equal(sent.code, CompressionCode.gzip | DataCode.bytes)
   })
 
-  it('sends what does not shrink as it is, and soon tries no more', () => {
+  it('sends incompressible data unchanged and soon stops trying', () => {
     const compressor = new Compressor(() => 'near')
     const noise = randomBytes(70_000)
     for (let i = 0; i < 5; i++) {

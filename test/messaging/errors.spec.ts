@@ -20,7 +20,7 @@ const THROWN: Record<string, unknown> = {
   'a long text whose cut falls into a pair': new Error(`${'x'.repeat(2_046)}😀 and more`)
 }
 
-describe('errors as they cross', () => {
+describe('remote errors', () => {
   for (const [name, thrown] of Object.entries(THROWN)) {
     it(`carry ${name}`, () => {
       const shape = toRemoteShape(thrown)
@@ -35,7 +35,7 @@ describe('errors as they cross', () => {
     })
   }
 
-  it('keep class, code, message and whether to try again', () => {
+  it('keep class, code, message and retryability', () => {
     assert.deepEqual(toRemoteShape(Object.assign(new RangeError('r'), { code: 'E_OWN', retryable: true })), {
       name: 'RangeError',
       code: 'E_OWN',

@@ -20,7 +20,7 @@ import type { Node } from '../../src/node/node.ts'
 import { World } from '../../src/testing/world.ts'
 import { framed, hello } from '../links/fixtures.ts'
 
-/** A node with an agent, and a peer next to it that is no node. */
+/** A node with an agent, and a raw peer. */
 async function victim(seed = 1) {
   const world = new World({ seed, latency: [1, 1] })
   const { time } = world
@@ -62,7 +62,7 @@ async function victim(seed = 1) {
   return { time, node, attack, refusals, works }
 }
 
-/** A message whose data is `body`, which is said to have so many bytes inside. */
+/** A message with the compressed payload `body` and a claimed original size. */
 function compressed(length: number, body: Uint8Array): Uint8Array {
   const data = new Uint8Array(4 + body.length)
   data.set(body, writeVarint(data, 0, length))
@@ -73,7 +73,7 @@ function compressed(length: number, body: Uint8Array): Uint8Array {
 
 const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values)
 
-describe('garbage on the streams of delivery', () => {
+describe('malformed input on delivery streams', () => {
   const P = pointToPoint.Kind
   const R = requestResponse.Kind
   const offences: Record<string, [protocol: string, kind: number, body: Uint8Array]> = {
@@ -100,7 +100,7 @@ describe('garbage on the streams of delivery', () => {
     'half a grant': [requestResponse.PROTOCOL, R.more, bytes(1)],
     'an unknown kind of call': [requestResponse.PROTOCOL, 0x1f, bytes(1)]
   }
-  it('costs the peer its stream, is counted, and harms nothing else', async () => {
+  it('resets only that stream and is counted', async () => {
     const { attack, refusals, works } = await victim()
     for (const [name, [protocol, kind, body]] of Object.entries(offences)) {
       assert.equal(await attack(protocol, [kind, body]), 'reset', name)
@@ -110,7 +110,7 @@ describe('garbage on the streams of delivery', () => {
     await works()
   })
 
-  it('costs the peer its stream where there is more in compressed data than there may be, can be, or is said to be', async () => {
+  it('resets the stream if the decompressed size is excessive or misstated', async () => {
     const { attack, refusals, works } = await victim()
     const zeros = gzipSync(new Uint8Array(5_000_000), { level: 9 })
     const bombs: [length: number, body: Uint8Array, code: string][] = [
@@ -125,7 +125,7 @@ describe('garbage on the streams of delivery', () => {
     await works()
   })
 
-  it('costs the peer its stream when what must cost credit does not, in every protocol', async () => {
+  it('resets the stream if a frame evades credit, in every protocol', async () => {
     const { attack, refusals, works } = await victim()
     const { kind, body } = encodeMessage({ kind: 'digest', reply: false, complete: true, closed: true, items: [] })
     const free: [protocol: string, kind: number, body: Uint8Array][] = [
@@ -142,7 +142,7 @@ describe('garbage on the streams of delivery', () => {
     await works()
   })
 
-  it('costs the peer the link on which datagrams are agreed', async () => {
+  it('resets the datagram negotiation link', async () => {
     const { attack, refusals, works } = await victim()
     const { Kind, Content, PROTOCOL, MAX_BYTES } = datagram
     const offer = (key: number): [number, Uint8Array] => [
@@ -170,7 +170,7 @@ describe('garbage on the streams of delivery', () => {
     await works()
   })
 
-  it('does no more than that, whatever it is', async () => {
+  it('has no other effect, for arbitrary bytes', async () => {
     const kinds = fc.oneof(fc.integer({ min: 0x10, max: 0x18 }), fc.integer({ min: 0x90, max: 0x98 }))
     const frames = fc.array(fc.tuple(kinds, fc.uint8Array({ maxLength: 60 })), { minLength: 1, maxLength: 6 })
     const protocols = fc.constantFrom(pointToPoint.PROTOCOL, requestResponse.PROTOCOL, datagram.PROTOCOL)

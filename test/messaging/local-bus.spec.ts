@@ -4,7 +4,7 @@ import { LocalBus } from '../../src/messaging/local-bus.ts'
 import { systemClock } from '../../src/system/clock.ts'
 
 describe('delivery between agents of one node', () => {
-  it('keeps the order of sending, and is never in the call that sends', async () => {
+  it('is asynchronous and ordered', async () => {
     const bus = new LocalBus(systemClock)
     const ran: number[] = []
     for (let i = 0; i < 1_000; i++) {
@@ -27,7 +27,7 @@ describe('delivery between agents of one node', () => {
     )
   })
 
-  it('lets others run beside two that answer each other without end', async () => {
+  it('yields while two agents reply to each other forever', async () => {
     const bus = new LocalBus(systemClock)
     let going = true
     const again = (): void => {
@@ -38,7 +38,7 @@ describe('delivery between agents of one node', () => {
     going = false
   })
 
-  it('waits for the end of the turn the more often, the longer what it runs takes, many at a time or one', async () => {
+  it('yields more often for slower tasks, batched or not', async () => {
     const endsFor = async (ms: number, together: number): Promise<number> => {
       let now = 0
       let ends = 0

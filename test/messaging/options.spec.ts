@@ -3,8 +3,8 @@ import { createMesh } from '../../src/testing/index.ts'
 
 const LONGEST = 2 ** 40
 
-describe('what a caller says of a call', () => {
-  it('is refused by the name of the key where nobody knows it', async () => {
+describe('call options', () => {
+  it('are rejected by name if unknown', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     await mesh.nodes[1]!.agent('worker', {
       receive: () => {},
@@ -38,7 +38,7 @@ describe('what a caller says of a call', () => {
     }
   })
 
-  it('may take for a target what the node tells of an agent, or the agent itself', async () => {
+  it('accept an agent or its location as the target', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const worker = await mesh.nodes[1]!.agent('worker', { receive: () => {} })
     const caller = await mesh.nodes[0]!.agent('caller')
@@ -48,7 +48,7 @@ describe('what a caller says of a call', () => {
     }
   })
 
-  it('is a time that has a number, on links too', async () => {
+  it('accept only durations that fit the wire format', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const naps: unknown[] = []
     for (const node of mesh.nodes)

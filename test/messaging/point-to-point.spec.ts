@@ -5,7 +5,7 @@ import { numbers } from '../kit/numbers.ts'
 const ACKNOWLEDGED = { delivery: 'at-least-once' } as const
 
 describe('messages between nodes', () => {
-  it('wait in the receiver’s queue longer than an attempt may take: nothing is sent twice', async () => {
+  it('are not resent while queued beyond the attempt timeout', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const handled: [number, number][] = []
       let next = gate()
@@ -65,7 +65,7 @@ describe('messages between nodes', () => {
     })
   })
 
-  it('go to one agent whatever another on the same node does', async () => {
+  it('are not blocked by another agent on the same node', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       await mesh.run(mesh.nodes[0]!.agent('stuck', { receive: () => new Promise(() => {}) }))
       const heard: number[] = []
@@ -81,7 +81,7 @@ describe('messages between nodes', () => {
     })
   })
 
-  it('that nobody acknowledges are counted when their link is lost with them', async () => {
+  it('are counted as lost with their link if unacknowledged', async () => {
     await withMesh({ nodes: 2, timeout: 500 }, async (mesh) => {
       const events = eventsOf(mesh, 1)
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: () => {} }))
@@ -95,7 +95,7 @@ describe('messages between nodes', () => {
     })
   })
 
-  it('leave before their node stops, and none is left without an end', async () => {
+  it('are flushed and settled when their node stops', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const heard: number[] = []
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: ({ data }) => void heard.push(data) }))
@@ -149,7 +149,7 @@ describe('messages between nodes', () => {
 })
 
 describe('watching a node', () => {
-  it('sees agents come and go from the call on, though nobody reads yet', async () => {
+  it('buffers agent events before the first read', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const monitor = mesh.nodes[1]!.monitor('worker')
       const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
@@ -167,7 +167,7 @@ describe('watching a node', () => {
     })
   })
 
-  it('leaves no agent behind whose registration its caller gave up', async () => {
+  it('leaves no agent after an aborted registration', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const signal = AbortSignal.abort()
       const made = mesh.nodes[0]!.agent('worker', {}, { signal })

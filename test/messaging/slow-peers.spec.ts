@@ -76,27 +76,27 @@ async function besieged(type: string, flags = 0) {
   return { works, answered: () => answered, ended: () => ended, node, time }
 }
 
-describe('a client that asks and takes no answers', () => {
-  it('holds up itself: its requests wait, and what was answered is bounded', async () => {
+describe('a client that does not read replies', () => {
+  it('blocks only its own requests, in bounded memory', async () => {
     const { works, answered } = await besieged('large')
     assert.ok(answered() <= 256 + 100, `${answered()} replies of 100 kB made`)
     await works()
   })
 
-  it('holds up itself with parts too', async () => {
+  it('blocks only its own streams', async () => {
     const { works, answered } = await besieged('large', RequestFlag.stream)
     assert.ok(answered() <= 256 + 100, `${answered()} parts of 100 kB made`)
     await works()
   })
 
-  it('costs its stream at most where everything fails', async () => {
+  it('loses at most its stream if every request fails', async () => {
     const { works } = await besieged('fail')
     await works()
   })
 })
 
 describe('a peer that stops reading', () => {
-  it('fails its callers in their own time, and brings down nobody', async () => {
+  it('times out its callers without other effects', async () => {
     await withMesh({ nodes: 2, timeout: 600_000 }, async (mesh) => {
       const never = () => new Promise(() => {})
       await mesh.run(mesh.nodes[0]!.agent('worker', { handle: { wait: never } }))
@@ -108,7 +108,7 @@ describe('a peer that stops reading', () => {
         settlementOf(agent.request('worker', data, { type: 'wait', timeout: 1_000 }))
       )
       await mesh.advance(1_500)
-      // A queue of ours that is full says nothing about the peer: it opens no circuit.
+      // A full local queue says nothing about the peer, so it opens no circuit.
       assert.deepEqual(new Set(fates.map(({ code }) => code)), new Set(['ERR_TIMEOUT', 'ERR_QUEUE_FULL']))
       assert.equal((await mesh.run(agent.request('caller', 7, { type: 'echo' }))).data, 7)
     })

@@ -6,8 +6,8 @@ import type { SendOptions } from '../../src/messaging/types.ts'
 const templates = () =>
   new Templates('phoenix://peer/me', '0011223344556677', 'point-to-point', { deliveryTimeout: 5_000, maxRetries: 3 })
 
-describe('what messages to one target have in common', () => {
-  it('is what the caller says, then what the type implies, then the specification’s plain message', () => {
+describe('a message template', () => {
+  it('prefers explicit options, then the type, then the defaults', () => {
     const all = templates()
     const plain = all.for('worker', {})
     assert.deepEqual(
@@ -22,7 +22,7 @@ describe('what messages to one target have in common', () => {
     assert.deepEqual(own.policy, { strategy: 'fixed', maxRetries: 9 })
   })
 
-  it('has the order that its type implies, but where that would cost messages sent in real time at most once', () => {
+  it('uses the order of its type, except for real-time at-most-once messages', () => {
     const all = templates()
     const options = { latency: 'realtime', delivery: 'at-most-once' } as const
     assert.equal(all.for('worker', { delivery: 'at-most-once' }).ordering, 'causal')
@@ -31,7 +31,7 @@ describe('what messages to one target have in common', () => {
     assert.equal(all.for('worker', { ...options, ordering: 'causal' }).ordering, 'causal')
   })
 
-  it('is worked out once for equal options, and anew for each that differs', () => {
+  it('is cached by option values', () => {
     const all = templates()
     const base: SendOptions = { type: 'a' }
     assert.equal(all.for('worker', base), all.for('worker', { type: 'a', timeout: 5, key: 'k' }))
@@ -51,7 +51,7 @@ describe('what messages to one target have in common', () => {
     assert.equal(seen.size, 2 + different.length)
   })
 
-  it('is worked out once for equal targets, and anew for each that differs', () => {
+  it('is cached by target', () => {
     const all = templates()
     assert.equal(all.for({ name: 'worker' }, {}), all.for('worker', {}))
     const there = { name: 'worker', peer: { toString: () => 'p' }, instance: 'i' }
@@ -68,7 +68,7 @@ describe('what messages to one target have in common', () => {
     assert.equal(seen.size, 2 + different.length)
   })
 
-  it('does not change with the object that its options came in', () => {
+  it('is unaffected by later changes to the options object', () => {
     const all = templates()
     const options: SendOptions = { type: 'a' }
     const first = all.for('worker', options)
@@ -77,7 +77,7 @@ describe('what messages to one target have in common', () => {
     assert.equal(all.for('worker', { type: 'a' }), first)
   })
 
-  it('is kept for few of many names and options', () => {
+  it('is kept in a bounded cache', () => {
     const all = templates()
     const first = all.for('worker', { subject: '0' })
     for (let i = 1; i <= 32; i++) all.for('worker', { subject: `${i}` })
@@ -110,7 +110,7 @@ describe('what messages to one target have in common', () => {
 })
 
 describe('an agent as a source', () => {
-  it('comes back whatever its name is', () => {
+  it('round-trips any name', () => {
     for (const name of ['worker', 'a/b', 'mit Leerzeichen', '100%', '名前']) {
       assert.equal(agentOf(sourceOf('12D3', name)), name)
     }

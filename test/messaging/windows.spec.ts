@@ -10,13 +10,13 @@ import { PausedSenders } from '../../src/messaging/paused-senders.ts'
 import { RemoteInbound } from '../../src/messaging/remote-inbound.ts'
 import { SentWindow } from '../../src/messaging/sent-window.ts'
 
-describe('the window of what was sent', () => {
+describe('SentWindow', () => {
   const range = fc
     .tuple(fc.nat(3_000), fc.nat(3_000))
     .map(([a, b]): [number, number] => [Math.min(a, b), Math.max(a, b)])
   const step = fc.oneof(fc.constant('push' as const), fc.nat(3_000), range)
 
-  it('is a map by number, whatever is settled in whatever order', () => {
+  it('matches a Map for any settlement order', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 400 }), fc.constantFrom(4, 64, 100_000), (steps, sparse) => {
         const window = new SentWindow<string>(sparse)
@@ -51,7 +51,7 @@ describe('the window of what was sent', () => {
     )
   })
 
-  it('is held by its oldest entries no longer than they take themselves, nor is a forged range', () => {
+  it('stays cheap with stragglers and forged ranges', () => {
     const window = new SentWindow<number>(1_000)
     const held = new Set([0, 1, 70_000, 200_001])
     for (let i = 0; i < 1_000_000; i++) {
@@ -112,7 +112,7 @@ describe('a stream of parts', () => {
     assert.equal((await reader.next()).done, true)
   })
 
-  it('cancels when its reader leaves early, once, and lets go of whoever waits', async () => {
+  it('cancels once and releases pending reads when its reader leaves', async () => {
     const { reader, cancelled } = open()
     const waiting = reader.next()
     await reader.return()
@@ -125,7 +125,7 @@ describe('a stream of parts', () => {
     assert.equal(never(), 0)
   })
 
-  it('stops its sender until there is room, and ends its wait when it is closed', async () => {
+  it('blocks its sender until there is credit or it closes', async () => {
     const window = new PartWindow()
     for (let i = 0; i < PART_WINDOW.parts; i++) window.spend(1)
     assert.equal(window.open, false)
@@ -139,7 +139,7 @@ describe('a stream of parts', () => {
     await assert.rejects(window.wait(), /over/)
   })
 
-  it('lets nobody wait for a call that ended well', async () => {
+  it('does not block after the call has completed', async () => {
     const window = new PartWindow()
     for (let i = 0; i < PART_WINDOW.parts; i++) window.spend(1)
     const closed = window.wait()
@@ -150,7 +150,7 @@ describe('a stream of parts', () => {
 })
 
 describe('a message that comes to a full queue', () => {
-  it('pauses its flow once over each link, and again when another queue there had it resumed', () => {
+  it('pauses its flow once per link, and again after another queue resumes it', () => {
     const sent: string[] = []
     const link = { closed: false, send: (kind: number) => void sent.push(kind === Kind.pause ? 'pause' : 'resume') }
     const come = (type: string, queue: PausedSenders, priority?: string): void => {
@@ -172,7 +172,7 @@ describe('a message that comes to a full queue', () => {
 })
 
 describe('paused flows', () => {
-  it('hold back their own senders, until whoever paused them resumes or is forgotten', async () => {
+  it('block their senders until the holder resumes or closes', async () => {
     const paused = new PausedFlows()
     const [lane, other] = [{}, {}]
     paused.pause('a', 'x y', lane)
@@ -191,7 +191,7 @@ describe('paused flows', () => {
     assert.equal(paused.size, 0)
   })
 
-  it('let those who wait go on at once, in their order: what is sent in the same turn came later', () => {
+  it('resume waiting sends synchronously and in order', () => {
     const paused = new PausedFlows()
     const lane = {}
     const sent: number[] = []
@@ -202,7 +202,7 @@ describe('paused flows', () => {
     assert.deepEqual(sent, [1, 2, 3, 4])
   })
 
-  it('wait for each of those who paused them, as often as each did', () => {
+  it('stay paused until every holder has resumed', () => {
     const paused = new PausedFlows()
     const [lane, other, stranger] = [{}, {}, {}]
     for (const holder of [lane, other, lane]) paused.pause('a', 'x', holder)

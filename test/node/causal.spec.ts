@@ -40,7 +40,7 @@ describe('causal order in a mesh', () => {
   }
 
   for (const delivery of ['at-most-once', 'at-least-once'] as const) {
-    it(`is what the reader of a subscription sees beside its agent's handler: ${delivery}`, async () => {
+    it(`holds between a subscription and the handler of its agent: ${delivery}`, async () => {
       await withMesh({ nodes: 3, seed: 3, latency: [1, 200], loss: 0.05 }, async (mesh) => {
         const [first, second, last] = await mesh.run(Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`))))
         const seen: string[] = []
@@ -63,7 +63,7 @@ describe('causal order in a mesh', () => {
     })
   }
 
-  it('goes on after links were lost, with what was sent at most once on them, and without a gap', async () => {
+  it('continues without a gap after links lose at-most-once messages', async () => {
     await withMesh({ nodes: 3, seed: 3, latency: [1, 20] }, async (mesh) => {
       const events = eventsOf(mesh, 1)
       const got: number[] = []
@@ -87,7 +87,7 @@ describe('causal order in a mesh', () => {
   })
 
   for (const delivery of ['at-most-once', 'at-least-once'] as const) {
-    it(`publishes to more topics than one message can speak of: ${delivery}`, async () => {
+    it(`handles more topics than fit in one stamp: ${delivery}`, async () => {
       await withMesh({ nodes: 2, seed: 4 }, async (mesh) => {
         const source = await mesh.run(mesh.nodes[0]!.agent('source'))
         const sink = await mesh.run(mesh.nodes[1]!.agent('sink'))
@@ -106,7 +106,7 @@ describe('causal order in a mesh', () => {
     })
   }
 
-  it('says which message it does not wait for any longer, and whose it is', async () => {
+  it('reports a skipped dependency and its sender', async () => {
     const limits = { causalGapTimeout: 700, failureTimeout: 20_000 }
     await withMesh({ nodes: Array.from({ length: 3 }, () => ({ limits })), seed: 5, latency: [1, 5] }, async (mesh) => {
       const [first, second, last] = mesh.nodes
@@ -137,8 +137,8 @@ describe('causal order in a mesh', () => {
   })
 })
 
-describe('a host that is back at once', () => {
-  it('is not waited for with what its former life had got', async () => {
+describe('a node that restarts immediately', () => {
+  it('does not wait for messages that its previous process received', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const never = () => new Promise<void>(() => {})
       const handled = new Set<unknown>()
@@ -147,7 +147,7 @@ describe('a host that is back at once', () => {
       const options = { delivery: 'at-least-once', ordering: 'causal', maxRetries: 20 } as const
       for (const i of numbers(10))
         await mesh.run(agent.send('worker', i, { delivery: 'at-most-once', ordering: 'causal' }))
-      // Some are sent again before it is known that the host lives anew.
+      // Some are resent before the restart is detected.
       const sends = numbers(100, 10).map((i) => settlementOf(agent.send('worker', i, options)))
       await mesh.advance(100)
       mesh.crash(0)

@@ -6,12 +6,12 @@ import { World } from '../../src/testing/world.ts'
 
 const HOUR = 3_600_000
 
-describe('a host whose clock was put right, two hours back, before it was started anew', () => {
+describe('a node restarted with its clock set back two hours', () => {
   for (const [directFanout, path] of [
     [32, 'direct'],
     [0, 'gossip']
   ] as const) {
-    it(`is heard at once by all who subscribe (${path})`, async () => {
+    it(`reaches all subscribers at once (${path})`, async () => {
       const world = new World({ seed: 3 })
       const run = <T>(promise: Promise<T>) => world.time.run(promise, 60_000)
       const nodes: Node[] = []
@@ -30,7 +30,7 @@ describe('a host whose clock was put right, two hours back, before it was starte
         read.push(dataOf(subscription))
         await run(subscription.ready)
       }
-      // Gossip is relied on where more than one hears it.
+      // Gossip is used only with more than one subscriber.
       const other = await start('other', 0, [address])
       await run((await run(other.node.agent('other'))).subscribe('orders').ready)
       for (const [life, ahead] of [2 * HOUR, 0].entries()) {

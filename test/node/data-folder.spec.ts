@@ -49,13 +49,13 @@ describe('the data folder of a node', () => {
     await starting
   })
 
-  it('is the command’s and its node’s together', async () => {
+  it('is shared by the CLI and its node', async () => {
     await using folder = await temporaryFolder()
     await using _door = await openControlSocket(folder.path)
     await using _node = await createNode({ dataDir: folder.path })
   })
 
-  it('may have a long path as long as it is near: a socket may not', async () => {
+  it('may have a path too long for a socket if its relative path is short', async () => {
     await using folder = await temporaryFolder()
     const deep = join(folder.path, 'x'.repeat(100))
     const there = process.cwd()
@@ -68,7 +68,7 @@ describe('the data folder of a node', () => {
     }
   })
 
-  it('is named where it cannot be written, and nothing of it is touched', async () => {
+  it('is named in the error and left unchanged if it is not writable', async () => {
     await using folder = await temporaryFolder()
     await (await createNode({ dataDir: folder.path })).stop()
     const before = await readdir(join(folder.path, 'store'))
@@ -79,14 +79,14 @@ describe('the data folder of a node', () => {
     assert.deepEqual(await readdir(join(folder.path, 'store')), before)
   })
 
-  it('is named where its store is a file', async () => {
+  it('is named in the error if its store is a file', async () => {
     await using folder = await temporaryFolder()
     await writeFile(join(folder.path, 'store'), 'not a folder')
     await assert.rejects(createNode({ dataDir: folder.path }), { code: 'ERR_STORAGE' })
     assert.equal(await readFile(join(folder.path, 'store'), 'utf8'), 'not a folder')
   })
 
-  it('keeps beside its store what tells that the store was lost, or is an older copy, to a member of a group', async () => {
+  it('has markers that reveal a lost or rolled-back store to a group member', async () => {
     await using folder = await temporaryFolder()
     const store = join(folder.path, 'store')
     const life = async (deed: (group: KeyValueGroup) => Promise<unknown> = async () => {}): Promise<void> => {
@@ -113,7 +113,7 @@ describe('the data folder of a node', () => {
   })
 })
 
-/** As the operating system refuses: no file can be made in it. */
+/** The operating system refuses to create files in it. */
 function refusingDisk(disk: Disk, code: string): Disk {
   return {
     list: () => disk.list(),

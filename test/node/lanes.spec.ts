@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Agent } from '../../src/index.ts'
 import { withMesh } from '../agent/fixtures.ts'
 
-/** A little less than the least that goes on the bulk lane, and a little more, as it is written. */
+/** Encoded sizes just below and above the bulk threshold. */
 const SMALL = { text: 'x'.repeat(65_000) }
 const LARGE = { text: 'x'.repeat(66_000) }
 
@@ -14,7 +14,7 @@ const WAYS: Record<string, (sender: Agent, data: unknown) => Promise<unknown>> =
 
 describe('the lane of a message', () => {
   for (const [way, send] of Object.entries(WAYS)) {
-    it(`is that of its size as it is written, whatever it is made of, as explain says: ${way}`, async () => {
+    it(`depends on its encoded size and matches explain: ${way}`, async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         await mesh.run(mesh.nodes[1]!.agent('worker', { receive: () => {}, handle: { ask: () => 1 } }))
         const sender = await mesh.run(mesh.nodes[0]!.agent('sender'))

@@ -7,7 +7,7 @@ import { numbers } from '../kit/numbers.ts'
 const never = (): Promise<void> => new Promise(() => {})
 const SPILLS = { overflow: 'spill-to-disk', ...SMALL } as const
 
-/** Messages for a name whose instances take nothing: most wait on disk. Returns how many. */
+/** Sends to blocked instances so that most messages spill. Returns how many. */
 async function fill(mesh: Mesh): Promise<number> {
   const [node] = mesh.nodes
   const sender = await mesh.run(node!.agent('sender'))
@@ -16,8 +16,8 @@ async function fill(mesh: Mesh): Promise<number> {
   return node!.counters().spilled
 }
 
-describe('what instances of an agent have left on disk', () => {
-  it('goes to the one that is there in the next life', async () => {
+describe('the spill of a closed instance', () => {
+  it('goes to its successor after a restart', async () => {
     await withMesh({ nodes: 1, disks: true }, async (mesh) => {
       for (const _ of numbers(3)) await mesh.run(mesh.nodes[0]!.agent('worker', { receive: never, ...SPILLS }))
       const spilled = await fill(mesh)
@@ -25,7 +25,7 @@ describe('what instances of an agent have left on disk', () => {
       const handled: number[] = []
       await mesh.run(mesh.nodes[0]!.agent('worker', { receive: ({ data }) => void handled.push(data), ...SPILLS }))
       await mesh.advance(30_000)
-      // What was in memory has gone with the first life.
+      // Messages in memory were lost in the restart.
       assert.ok(handled.length >= spilled - 3 * 11, `${handled.length} of ${spilled}`)
       assert.equal(new Set(handled).size, handled.length)
       assert.equal(mesh.nodes[0]!.counters().reclaimed, handled.length)
@@ -48,7 +48,7 @@ describe('what instances of an agent have left on disk', () => {
     })
   })
 
-  it('is its own again where it comes back soon', async () => {
+  it('is reclaimed if the instance returns soon', async () => {
     await withMesh({ nodes: 1, disks: true }, async (mesh) => {
       for (const _ of numbers(2)) await mesh.run(mesh.nodes[0]!.agent('worker', { receive: never, ...SPILLS }))
       const spilled = await fill(mesh)

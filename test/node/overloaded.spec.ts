@@ -5,12 +5,11 @@ import { assemble } from '../../src/node/assemble.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { World } from '../../src/testing/world.ts'
 
-/** ms by which the event loop of an overloaded node is late: more than `OVERLOAD` lets pass. */
+/** The simulated event-loop lag in ms, above the `OVERLOAD` target. */
 const LATE = 700
 
 /**
- * Two nodes; the timers of the receiver fire late while `load.late` is set, as on an event loop that cannot keep up, or, where
- * it is `idle`, on a machine that others keep busy.
+ * Two nodes. The receiver's timers fire late while `load.late` is set. With `idle`, the lag comes from other processes.
  */
 async function ground({ idle = false } = {}) {
   const world = new World({ seed: 7, latency: [1, 1], disks: { syncLatency: [1, 1] } })
@@ -34,8 +33,8 @@ async function ground({ idle = false } = {}) {
   return { time, receiver, sender, load }
 }
 
-describe('a node that is overloaded', () => {
-  it('is none that is late with nothing to do: it takes everything', async () => {
+describe('load shedding', () => {
+  it('does not apply to an idle node with late timers', async () => {
     const { time, receiver, sender, load } = await ground({ idle: true })
     await time.run(receiver.agent('worker', { handle: { double: ({ data }) => 2 * data } }), 60_000)
     const agent = await time.run(sender.agent('sender'), 60_000)
@@ -46,7 +45,7 @@ describe('a node that is overloaded', () => {
     await time.run(Promise.all([sender.stop(), receiver.stop()]), 60_000)
   })
 
-  it('costs a durable message no attempt: it waits until the node takes it, and is no dead letter', async () => {
+  it('delays a durable message without using up its retries', async () => {
     const { time, receiver, sender, load } = await ground()
     const heard: unknown[] = []
     await time.run(receiver.agent('worker', { receive: ({ data }) => void heard.push(data) }), 60_000)

@@ -7,7 +7,7 @@ const never = (): Promise<void> => new Promise(() => {})
 const TIGHT = { limits: { mailbox: { messages: 1, highWatermark: 1, lowWatermark: 0 } } }
 const FULL = 5
 
-/** Hosts 0 to 4 have a worker with one request in hand and one that waits, which is all that they take; the caller is at host 6. */
+/** Nodes 0 to 4 each have a full worker, with one request running and one queued. The caller is on node 6. */
 async function fill(mesh: Mesh): Promise<void> {
   for (const host of numbers(FULL)) {
     const handle = { work: [never, { concurrency: 1 }] } as const
@@ -19,8 +19,8 @@ async function fill(mesh: Mesh): Promise<void> {
   await mesh.advance(100)
 }
 
-describe('a request for which its target has no room', () => {
-  it('is answered by the one instance that has some, however many refuse it', async () => {
+describe('a request rejected for capacity', () => {
+  it('reaches the only instance that has capacity', async () => {
     await withMesh({ nodes: numbers(7).map(() => TIGHT) }, async (mesh) => {
       await fill(mesh)
       await mesh.run(mesh.nodes[5]!.agent('worker', { handle: { work: ({ data }) => data } }))
@@ -39,7 +39,7 @@ describe('a request for which its target has no room', () => {
     })
   })
 
-  it('is refused once each of them has refused it, which asks nobody twice', async () => {
+  it('fails after trying each instance once', async () => {
     await withMesh({ nodes: numbers(7).map(() => TIGHT) }, async (mesh) => {
       await fill(mesh)
       const agent = await mesh.run(mesh.nodes[6]!.agent('caller'))
@@ -54,9 +54,9 @@ describe('a request for which its target has no room', () => {
   })
 })
 
-describe('an acknowledged message for which its target has no room', () => {
+describe('an acknowledged message rejected for capacity', () => {
   for (const durable of [false, true]) {
-    it(`goes at once to the one instance that has some${durable ? ', also from disk' : ''}`, async () => {
+    it(`goes at once to the only instance with capacity${durable ? ', also from disk' : ''}`, async () => {
       await withMesh({ nodes: 7, disks: durable }, async (mesh) => {
         const { nodes } = mesh
         const small = { overflow: 'drop-newest', maxQueue: { messages: 1 }, highWatermark: 1, lowWatermark: 0 } as const

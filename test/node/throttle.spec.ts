@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { settlementOf, withMesh } from '../agent/fixtures.ts'
 
-describe('a burst of requests beyond what their agent answers', () => {
+describe('a burst of requests beyond the capacity of an agent', () => {
   for (const [where, caller] of [
     ['on the same node', 0],
     ['on another node', 1]
   ] as const) {
-    it(`waits where it comes from, ${where}: nobody is refused, and none overtakes another`, async () => {
+    it(`waits at the sender, ${where}, in order and without rejections`, async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
         const asked: number[] = []
@@ -36,7 +36,7 @@ describe('a burst of requests beyond what their agent answers', () => {
     })
   }
 
-  it('waits no longer than its caller, and is forgotten with it', async () => {
+  it('leaves the queue when its callers give up', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const never = () => new Promise(() => {})
       await mesh.run(mesh.nodes[0]!.agent('worker', { handle: { stuck: never, well: ({ data }) => data } }))
@@ -44,13 +44,13 @@ describe('a burst of requests beyond what their agent answers', () => {
       const fates = Array.from({ length: 3_000 }, (_, i) => settlementOf(agent.request('worker', i, { type: 'stuck' })))
       await mesh.advance(5_100)
       assert.ok(fates.every(({ code }) => code === 'ERR_TIMEOUT'))
-      // The circuit is open now, which is another matter; once it lets a probe through, all is well.
+      // The timeouts opened the circuit. It recovers at the next probe.
       await mesh.advance(60_000)
       assert.equal((await mesh.run(agent.request('worker', 7, { type: 'well' }))).data, 7)
     })
   })
 
-  it('holds up nothing else that its agent does', async () => {
+  it('does not block other message types', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
       let done = 0
@@ -79,8 +79,8 @@ describe('a burst of requests beyond what their agent answers', () => {
   })
 })
 
-describe('streams that go on for long', () => {
-  it('use up nobody’s room, however many they are', async () => {
+describe('long-lived streams', () => {
+  it('do not hold concurrency slots', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const worker = await mesh.run(mesh.nodes[0]!.agent('worker'))
       const watch = async function* (_message: unknown, { signal }: { signal: AbortSignal }) {
@@ -103,7 +103,7 @@ describe('streams that go on for long', () => {
     })
   })
 
-  it('are told when their reader leaves at the first part', async () => {
+  it('are cancelled when their reader leaves at the first part', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const ended: string[] = []
       const count = async function* (_message: unknown, { signal }: { signal: AbortSignal }) {

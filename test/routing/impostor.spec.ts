@@ -8,15 +8,15 @@ import { World } from '../../src/testing/world.ts'
 
 const LIMIT = 60_000
 
-describe('a host that claims a name in the table and speaks none of our protocols', () => {
-  it('is nobody, and keeps no request from who has it', async () => {
+describe('a peer that claims a name in the DHT without supporting the mesh protocols', () => {
+  it('is ignored, and requests reach the real agent', async () => {
     const world = new World({ seed: 3 })
     const { time } = world
     const nodes: Node[] = []
     const bootstrap: string[] = []
     for (const name of ['a', 'b', 'c', 'd', 'e']) {
       const { address, ...place } = await world.place(name)
-      // Whoever knows two others has to ask the table.
+      // A view of two peers forces directory lookups.
       const config = resolveConfig({ name, bootstrap: [...bootstrap], limits: { members: 2 } })
       nodes.push(await time.run(assemble(config, place), LIMIT))
       bootstrap.push(address)

@@ -29,7 +29,7 @@ describe('a name beyond a partial view', () => {
   const host = (node: Node, name = 'worker') => mesh.run(node.agent(name, { handle: { who: () => node.name } }))
   const asker = () => mesh.run(caller.agent('asker'))
 
-  it('is found by the directory, and nobody is nobody', async () => {
+  it('is found through the directory if it exists', async () => {
     assert.equal(caller.peers().length, members)
     await host(strangers[0])
     assert.deepEqual(caller.agents('worker'), [])
@@ -42,7 +42,7 @@ describe('a name beyond a partial view', () => {
     await assert.rejects(mesh.run(agent.request('nobody', 0, who)), { code: 'ERR_NO_RESPONDERS', retryable: true })
   })
 
-  it('is nobody’s where its host may not have it, whatever the directory says', async () => {
+  it('is not found on a node that may not host it', async () => {
     await host(strangers[0])
     const agent = await asker()
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
@@ -53,7 +53,7 @@ describe('a name beyond a partial view', () => {
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
   })
 
-  it('that was withdrawn is nobody’s, and is found again when it is back', async () => {
+  it('is not found while withdrawn, and is found again when it returns', async () => {
     const agent = await asker()
     const worker = await host(strangers[0])
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
@@ -70,7 +70,7 @@ describe('a name beyond a partial view', () => {
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
     await mesh.run(worker.close())
     await host(strangers[1])
-    // What others hold of the former host stays for its lifetime, and is not believed twice.
+    // The stale DHT record remains until it expires, but is not used twice.
     for (let i = 0; i < 5; i++) {
       assert.equal((await mesh.run(agent.request('worker', i, who))).data, strangers[1].name)
       await mesh.advance(1_000)
@@ -91,7 +91,7 @@ describe('a name beyond a partial view', () => {
     assert.deepEqual(await mesh.run(stream()), [strangers[1].name])
   })
 
-  it('is asked of another host where the one that was found has died', async () => {
+  it('fails over if the node that was found has died', async () => {
     const agent = await asker()
     await host(strangers[0])
     assert.equal((await mesh.run(agent.request('worker', 0, who))).data, strangers[0].name)
@@ -101,7 +101,7 @@ describe('a name beyond a partial view', () => {
     for (let i = 0; i < 5; i++) assert.equal((await mesh.run(agent.request('worker', i, who))).data, strangers[1].name)
   })
 
-  it('is asked of the very host that was named', async () => {
+  it('resolves to an explicitly named node', async () => {
     for (const node of strangers) await host(node)
     const agent = await asker()
     for (const node of [...strangers, ...strangers]) {
@@ -112,14 +112,14 @@ describe('a name beyond a partial view', () => {
   })
 })
 
-describe('a name that news is on its way of', () => {
-  it('is waited for where an overlay connects each with a few, and one that nobody has for no longer than that', async () => {
+describe('a name whose announcement is still spreading', () => {
+  it('is awaited in a sparse overlay, up to the resolve timeout', async () => {
     const limits = { fullMesh: 2 }
     const mesh = await createMesh({ nodes: Array.from({ length: 5 }, () => ({ limits })), seed: 5 })
     await mesh.advance(5_000)
     const [host, caller] = mesh.nodes as [Node, Node]
     const asker = await mesh.run(caller.agent('asker'))
-    // Not awaited: nobody has heard of it yet.
+    // Not awaited, so no peer knows the agent yet.
     const hosting = host.agent('late', { handle: { who: () => host.name } })
     assert.deepEqual(caller.agents('late'), [])
     assert.equal((await mesh.run(asker.request('late', 0, { type: 'who' }))).data, host.name)

@@ -5,7 +5,7 @@ import { createMesh, type Mesh } from '../../src/testing/index.ts'
 
 type AgentEvent = Extract<NodeEvent, { kind: 'agent-up' | 'agent-down' }>
 
-/** The comings and goings of agents, as a node tells them from now on: `agent-up w1`. */
+/** Collects a node's agent events as strings such as `agent-up w1`. */
 function follow(node: Node): string[] {
   const told: string[] = []
   const isWanted = (event: NodeEvent): event is AgentEvent => event.kind === 'agent-up' || event.kind === 'agent-down'
@@ -24,7 +24,7 @@ async function knows(mesh: Mesh, node: Node, instances: readonly string[]): Prom
   assert.fail(`${node.name} never knew ${instances}`)
 }
 
-describe('comings and goings of agents', () => {
+describe('agent-up and agent-down events', () => {
   let mesh: Mesh
 
   beforeEach(async () => {
@@ -33,7 +33,7 @@ describe('comings and goings of agents', () => {
 
   afterEach(() => mesh.stop())
 
-  it('are told once each to a node that returns, which hears of a host and its agents in one breath', async () => {
+  it('are emitted once by a rejoining node that learns peers and agents together', async () => {
     const first = await mesh.run(mesh.nodes[0]!.agent('worker'))
     const second = await mesh.run(mesh.nodes[1]!.agent('worker'))
     const third = await mesh.run(mesh.nodes[1]!.agent('clerk'))
@@ -44,7 +44,7 @@ describe('comings and goings of agents', () => {
     assert.deepEqual([...told].sort(), hosted.map((instance) => `agent-up ${instance}`).sort())
   })
 
-  it('are told once each by those who were there when a node died and returned', async () => {
+  it('are emitted once by peers when a node dies and returns', async () => {
     const { instance: former } = await mesh.run(mesh.nodes[2]!.agent('worker'))
     const told = [0, 1].map((i) => follow(mesh.nodes[i]!))
     mesh.crash(2)

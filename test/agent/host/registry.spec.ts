@@ -3,7 +3,7 @@ import { AgentRegistry } from '../../../src/agent/host/registry.ts'
 import type { Inbox } from '../../../src/agent/inbox.ts'
 import type { Inbound } from '../../../src/messaging/inbound.ts'
 
-/** A group of instances with so much to do each; what they get, and how often they were asked. */
+/** Instances with the given loads, which count their messages and load queries. */
 function group(pending: number[]) {
   const registry = new AgentRegistry('self', 1_000)
   const got: number[] = pending.map(() => 0)
@@ -26,8 +26,8 @@ function group(pending: number[]) {
   return { registry, agents, got, deliver, asked: () => asked }
 }
 
-describe('the agents of a node', () => {
-  it('gives a message to the instance with the least to do', () => {
+describe('AgentRegistry', () => {
+  it('picks the least busy instance', () => {
     const { got, deliver } = group([5, 3, 0, 4])
     for (let i = 0; i < 4; i++) deliver()
     assert.deepEqual(got, [0, 1, 3, 0])
@@ -39,7 +39,7 @@ describe('the agents of a node', () => {
     assert.ok(Math.min(...got) >= 3 && Math.max(...got) <= 7, `${got}`)
   })
 
-  it('asks no more of them however large the group is', () => {
+  it('compares a bounded number of instances', () => {
     const { deliver, asked } = group(Array<number>(500).fill(7))
     for (let i = 0; i < 100; i++) deliver()
     assert.ok(asked() <= 100 * 8, `${asked()}`)

@@ -18,7 +18,7 @@ async function storm(seed: number): Promise<unknown[]> {
     controlPlane: { voters: [0, 1, 2] }
   })
   let runs = 0
-  // Some handlers take longer than the lock of a host that is cut off lasts; each effect has a key of its own, so none hides another.
+  // Some handlers outlast an isolated node's lock. Each effect has its own key, so duplicates are visible.
   const book: Receiver = async ({ data }, ctx) => {
     const key = `${data} ${runs++}`
     if (below(6) === 0) await mesh.sleep(below(4_500))
@@ -45,9 +45,9 @@ async function storm(seed: number): Promise<unknown[]> {
       const host = 3 + below(2)
       mesh.crash(host, { silent: below(2) === 0 })
       await mesh.advance(below(12_000))
-      // It has to come to agree with who is there before it knows its place.
+      // It needs a quorum to learn its placement.
       await mesh.restart(host)
-      // Its life may be over before.
+      // The node may crash first.
       register(mesh.nodes[host]!).catch(() => {})
     } else if (drawn === 4) {
       const cut = below(5)
@@ -65,7 +65,7 @@ async function storm(seed: number): Promise<unknown[]> {
   return booked
 }
 
-describe('placement in a storm', () => {
+describe('placement under random faults', () => {
   for (const seed of SEEDS) {
     it(`has each effect once: PLACEMENT_SEEDS=${seed}`, async () => {
       const booked = await storm(seed)

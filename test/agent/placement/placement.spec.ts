@@ -4,7 +4,7 @@ import { createMesh, type Mesh, type MeshOptions } from '../../../src/testing/in
 
 const EXACTLY_ONCE = { delivery: 'exactly-once' } as const
 
-/** Three that agree; 3 and 4 may have the ledger, which 3 has at first; 5 sends to it. */
+/** Three voters. Nodes 3 and 4 are candidates for the ledger, which starts on 3. Node 5 sends. */
 async function ground(
   receive: (host: number, mesh: Mesh) => Receiver = () => book,
   options: Partial<MeshOptions> = {}
@@ -48,7 +48,7 @@ function onceEach(count: number): Map<string, unknown> {
   )
 }
 
-/** What several nodes tell. */
+/** Collects the events of several nodes. */
 function record(streams: AsyncIterable<NodeEvent>[]): NodeEvent[] {
   const told: NodeEvent[] = []
   for (const stream of streams)
@@ -64,7 +64,7 @@ function found(mesh: Mesh): string[] {
 }
 
 describe('placement', () => {
-  it('has an agent active where it is placed, and nowhere else', async () => {
+  it('activates an agent only on its assigned node', async () => {
     const { mesh, placement, sender } = await ground()
     await using _ = mesh
     assert.deepEqual(found(mesh), [peer(mesh, 3)])
@@ -80,10 +80,10 @@ describe('placement', () => {
     await assert.rejects(sender.send('ledger', 2, EXACTLY_ONCE), { code: 'ERR_NO_RESPONDERS' })
   })
 
-  it('places no agent anew where the rules let nobody have it', async () => {
+  it('does not reassign an agent to a node that the rules forbid', async () => {
     const { mesh } = await ground()
     await using _ = mesh
-    // It has the least to do, and says that it may have the ledger.
+    // This node is the least loaded, and announces itself as a candidate.
     await mesh.nodes[5]!.agent('ledger', { receive: book, placed: true })
     for (const node of [0, 1, 2, 4]) {
       const hosts = [3, 4].map(
@@ -132,7 +132,7 @@ describe('placement', () => {
     assert.deepEqual(await booked(ledgers[3]!), onceEach(201))
   })
 
-  it('waits for what is being handled before it is on record that the agent moved', async () => {
+  it('waits for running handlers before committing a move', async () => {
     let begun = false
     const { mesh, ledgers, placement, sender } = await ground((_host, mesh) => async (message, ctx) => {
       begun = true
@@ -176,14 +176,14 @@ describe('placement', () => {
     await mesh.run(Promise.all(settled), { limit: 300_000 })
     assert.deepEqual(await booked(ledgers[4]!), onceEach(60))
     assert.deepEqual(begun.filter((host) => host === 3).length, 31)
-    // Whoever was crashed knows its place when it comes back.
+    // A crashed node learns its placement after restarting.
     const back = await mesh.restart(3)
     await back.agent('ledger', { receive: book, placed: true })
     await mesh.advance(2_000)
     assert.deepEqual(found(mesh), [peer(mesh, 4)])
   })
 
-  it('goes on at another host that has it when its own has died and does not come back, with the state', async () => {
+  it('fails over with its state when its node is gone for good', async () => {
     const { mesh, ledgers, placement, sender } = await ground(() => book, { disks: true })
     await using _ = mesh
     const events = record(mesh.nodes.slice(0, 3).map((node) => node.events()))
@@ -202,14 +202,14 @@ describe('placement', () => {
       events.filter(({ kind }) => kind === 'placement-orphaned').map((event) => ({ ...event, at: 0 })),
       [{ ...orphaned, at: 0 }]
     )
-    // Whoever comes back does not take it back.
+    // A returning node does not reclaim the agent.
     const back = await mesh.restart(3)
     await back.agent('ledger', { receive: book, placed: true })
     await mesh.advance(15_000)
     assert.deepEqual(found(mesh), [peer(mesh, 4)])
   })
 
-  it('stays where it is when its host is started anew, and waits for one that has it where there is none', async () => {
+  it('survives a restart of its node, and waits if there is no candidate', async () => {
     const { mesh, ledgers, placement } = await ground()
     await using _ = mesh
     await mesh.nodes[3]!.stop()
@@ -227,7 +227,7 @@ describe('placement', () => {
     assert.deepEqual(found(mesh), [peer(mesh, 1)])
   })
 
-  it('spreads the agents of a host that died over those that have them', async () => {
+  it('spreads the agents of a dead node over the candidates', async () => {
     const { mesh, placement } = await ground()
     await using _ = mesh
     const names = ['a', 'b', 'c', 'd']
@@ -250,7 +250,7 @@ describe('placement', () => {
     await assert.rejects(placement.move('other', peer(mesh, 1)), { code: 'ERR_CONFLICT' })
   })
 
-  it('tells where agents are, and each change', async () => {
+  it('yields current placements, then changes', async () => {
     const { mesh, placement } = await ground()
     await using _ = mesh
     const told: unknown[] = []
@@ -263,7 +263,7 @@ describe('placement', () => {
     assert.deepEqual(told.at(-1), ['ledger', peer(mesh, 4)])
   })
 
-  it('needs a group, and one host for one agent of a name', async () => {
+  it('requires a group and at most one instance per node', async () => {
     const { mesh } = await ground()
     await using _ = mesh
     const ledger = { receive: book, placed: true }
@@ -283,7 +283,7 @@ describe('placement', () => {
 })
 
 describe('the record of members in the control plane', () => {
-  it('has who joined and who left, outlives a minority, and is told once by each of its hosts', async () => {
+  it('records joins and departures, survives a minority failure and is reported once per node', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 3, controlPlane: { voters: [0, 1, 2] } })
     const told: string[] = []
     const names = new Map(mesh.nodes.map(({ peerId, name }) => [String(peerId), name]))
@@ -299,7 +299,7 @@ describe('the record of members in the control plane', () => {
     await mesh.nodes[4]!.stop()
     await mesh.advance(3_000)
     assert.deepEqual(await recorded(), ['node-0', 'node-1', 'node-2', 'node-3'])
-    // One of three, the leader where that is not the one that listens.
+    // One voter: the leader, unless that is the observer.
     const [, one, two] = mesh.nodes
     const leads = (node: typeof one) => node!.consensusGroups()[0]!.status().role === 'leader'
     const dies = leads(two) ? 2 : 1
@@ -317,7 +317,7 @@ describe('the record of members in the control plane', () => {
       told.slice(0, -3).toSorted(),
       [0, 1, 2, 3, 4].map((i) => `node-${i} joined`)
     )
-    // Nothing is put on record that was there.
+    // Existing members are not recorded again.
     const { commit } = mesh.nodes[0]!.consensusGroups()[0]!.status()
     await mesh.advance(30_000)
     assert.equal(mesh.nodes[0]!.consensusGroups()[0]!.status().commit, commit)

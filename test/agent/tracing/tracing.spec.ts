@@ -9,7 +9,7 @@ import { Spans } from '../../kit/spans.ts'
 
 const SAMPLED = { trace: { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01', tracestate: 'a=1' } }
 
-/** Two nodes that trace, and what they have put on record once they are stopped. */
+/** Two tracing nodes, and the spans that they have exported once stopped. */
 async function traced(
   sample: number,
   work: (mesh: Mesh) => Promise<void>,
@@ -22,7 +22,7 @@ async function traced(
 }
 
 describe('a node that traces', () => {
-  it('says of what failed by which code, and of each attempt, but never why', async () => {
+  it('records error codes and attempts, but no error messages', async () => {
     const spans = await traced(1, async (mesh) => {
       const [a, b] = mesh.nodes
       let times = 0
@@ -57,7 +57,7 @@ describe('a node that traces', () => {
     assert(!JSON.stringify(spans.all.map(({ events, status }) => [events, status])).includes('secret'))
   })
 
-  it('has a handler on record that never returns, once its time is up', async () => {
+  it('ends the span of a hanging handler at its timeout', async () => {
     const spans = await traced(1, async (mesh) => {
       const stuck = () => new Promise(() => {})
       await mesh.run(mesh.nodes[1]!.agent('worker', { receive: stuck, handle: { ask: stuck } }))
@@ -72,7 +72,7 @@ describe('a node that traces', () => {
     assert(handled.every(({ status }) => status.code === SpanStatusCode.ERROR))
   })
 
-  it('goes on with what was decided where a trace began', async () => {
+  it('keeps the sampling decision of the root', async () => {
     const heard: Message[] = []
     const spans = await traced(0, async (mesh) => {
       const [a, b] = mesh.nodes
@@ -107,7 +107,7 @@ describe('a node that traces', () => {
     assert(spans.all.every((span) => span.spanContext().traceId === '0af7651916cd43dd8448eb211c80319c'))
   })
 
-  it('has a stream of replies on record until it ends, with what its parts have sent', async () => {
+  it('traces a reply stream to its end, including the messages it sends', async () => {
     const spans = await traced(1, async (mesh) => {
       const [a, b] = mesh.nodes
       const worker = await mesh.run(b!.agent('worker', { receive: () => {} }))
@@ -132,7 +132,7 @@ describe('a node that traces', () => {
     ])
   })
 
-  it('has an item of a pipeline with all its stages, wherever it was fed', async () => {
+  it('traces all stages of a pipeline item fed from any node', async () => {
     const spans = await traced(1, async (mesh) => {
       const [a, b] = mesh.nodes
       await mesh.run(b!.agent('worker', { handle: { one: ({ data }) => data, two: ({ data }) => data } }))
@@ -148,7 +148,7 @@ describe('a node that traces', () => {
     assert.equal(tree.filter((path) => path === `${fed} > ${stage}`).length, 2)
   })
 
-  it('repeats itself under a virtual clock', async () => {
+  it('is deterministic under a virtual clock', async () => {
     const lives = await Promise.all(
       [1, 2].map(async () => {
         let wire: unknown

@@ -8,7 +8,7 @@ interface Item {
   bytes: number
 }
 
-/** The queue as a plain list: what it means, without how it is done. */
+/** A reference model based on a plain list. */
 class Model {
   items: Item[] = []
   dropped: number[] = []
@@ -35,7 +35,7 @@ class Model {
     }
     while (!fits()) this.dropped.push(this.shift()!.id)
     this.items.push(item)
-    // In whole numbers: a share of the bytes would be rounded.
+    // Use integers to avoid rounding the byte watermarks.
     const isHigh = this.bytes * maxQueue.messages >= maxQueue.bytes * highWatermark
     if (this.items.length >= highWatermark || isHigh) this.pressed = true
     return true
@@ -61,7 +61,7 @@ const limits = fc
 
 describe('bounded queue', () => {
   for (const overflow of ['drop-oldest', 'drop-newest', 'reject'] as const) {
-    it(`does what its model does: ${overflow}`, () => {
+    it(`matches a reference model: ${overflow}`, () => {
       const step = fc.oneof(
         { weight: 3, arbitrary: fc.integer({ min: 0, max: 150 }) },
         { weight: 2, arbitrary: fc.constant(-1) }

@@ -10,8 +10,8 @@ const step = fc.oneof<fc.Arbitrary<Step>[]>(
   fc.record({ do: fc.constant('take' as const), now: fc.integer({ min: 0, max: 50 }) })
 )
 
-describe('deadlines', () => {
-  it('give what a sorted list would, whatever is added, removed and taken', () => {
+describe('DeadlineHeap', () => {
+  it('matches a sorted list under random operations', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const heap = new DeadlineHeap<Due>()
@@ -25,7 +25,7 @@ describe('deadlines', () => {
             held.add(item)
             heap.add(item)
           } else if (action.do === 'remove' && all.length > 0) {
-            // Also what left long ago: removing it again changes nothing.
+            // Includes items already removed, for which removal is a no-op.
             const item = all[action.pick % all.length]!
             heap.remove(item)
             held.delete(item)

@@ -9,8 +9,8 @@ const numbers = fc.oneof(
 )
 const steps = fc.array(fc.record({ add: fc.boolean(), number: numbers }), { maxLength: 400 })
 
-describe('what is open, by number', () => {
-  it('holds what a Map would hold, whatever the numbers', () => {
+describe('IdTable', () => {
+  it('matches a Map for arbitrary ids', () => {
     fc.assert(
       fc.property(fc.integer(), steps, (entropy, steps) => {
         const table = new IdTable<HasId>(entropy)

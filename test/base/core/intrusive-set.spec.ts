@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { IntrusiveSet } from '../../../src/base/core/intrusive-set.ts'
 
-describe('what is open, in no order', () => {
-  it('holds what a Set would hold', () => {
+describe('IntrusiveSet', () => {
+  it('matches a Set', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (picks) => {
         const members = Array.from({ length: 21 }, () => ({ place: -1 }))

@@ -10,7 +10,7 @@ function whole(keys = 100): KeyedBuckets {
   return buckets
 }
 
-describe('core/flow/keyed-buckets', () => {
+describe('KeyedBuckets', () => {
   it('begins with the capacity, and collects the burst only when left alone', () => {
     const buckets = whole()
     assert.equal(buckets.level('a'), 10)
@@ -25,7 +25,7 @@ describe('core/flow/keyed-buckets', () => {
     assert.equal(buckets.level('b'), 15, 'a key that never came is like one that nobody took from')
   })
 
-  it('has as much as its share, and what a loss of share cuts off is lost', () => {
+  it('scales with its share and discards the excess when that shrinks', () => {
     const buckets = whole()
     assert.equal(buckets.take('a', 1), true)
     buckets.reshare(0.5)
@@ -38,7 +38,7 @@ describe('core/flow/keyed-buckets', () => {
     assert.equal(buckets.wait('a', 1), Number.POSITIVE_INFINITY)
   })
 
-  it('lets a key go only when that gives nothing, and else has none for a new one', () => {
+  it('evicts a key only if that creates no tokens, and otherwise denies new keys', () => {
     const buckets = whole(2)
     for (const key of ['a', 'b']) assert.equal(buckets.take(key, 8), true)
     assert.equal(buckets.take('c', 1), false)
@@ -48,8 +48,8 @@ describe('core/flow/keyed-buckets', () => {
     assert.equal(buckets.size, 2)
   })
 
-  /** A plain bucket: its level, when it was that, and no cleverness. */
-  it('is a plain bucket for each key, over any run of times, shares, keys and amounts', () => {
+  /** The reference model: a level and its timestamp. */
+  it('matches one plain bucket per key under random operations', () => {
     const step = fc.record({
       after: fc.nat({ max: 3_000 }),
       key: fc.constantFrom('a', 'b', 'c', 'd'),
@@ -78,7 +78,7 @@ describe('core/flow/keyed-buckets', () => {
           assert.ok(buckets.level(key) <= most + 1e-6, `${key} holds ${buckets.level(key)}, and ${most} were right`)
           const taken = buckets.take(key, tokens)
           if (taken) plain.set(key, most - tokens)
-          // With room for all keys it is exact; with less it may only give less.
+          // It is exact if all keys fit, and otherwise may only grant less.
           if (keys >= 4) assert.equal(taken, most + 1e-6 >= tokens)
           assert.ok(buckets.size <= keys)
         }

@@ -8,7 +8,7 @@ const outranks = (a: { at: number; by: number }, b: { at: number; by: number }):
 }
 
 describe('a last-writer-wins map', () => {
-  it('holds the last write of each key, in whatever order they come, and gives back the one that lost', () => {
+  it('keeps the latest write in any arrival order, and returns the loser', () => {
     fc.assert(
       fc.property(fc.array(write), (writes) => {
         const map = new LastWriterWins<(typeof writes)[number]>(outranks)
@@ -23,7 +23,7 @@ describe('a last-writer-wins map', () => {
     )
   })
 
-  it('takes whatever comes after a key was deleted', () => {
+  it('accepts any write after a delete', () => {
     const map = new LastWriterWins<{ key: string; at: number; by: number }>(outranks)
     map.put({ key: 'a', at: 5, by: 1 })
     assert.deepEqual([map.delete('a'), map.delete('a')], [true, false])

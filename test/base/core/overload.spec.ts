@@ -4,13 +4,13 @@ import { OverloadDetector } from '../../../src/base/core/overload.ts'
 
 const SETTINGS = { target: 100, interval: 500 }
 
-/** What waits, each for the ms given, `every` ms; from `at` on for `ms`. */
+/** Feeds the given delays every `every` ms, starting at `at` and lasting `ms`. */
 function load(overload: OverloadDetector, at: number, ms: number, every: number, delay: () => number): void {
   for (let now = at; now < at + ms; now += every) overload.observe(delay(), now)
 }
 
 describe('overload', () => {
-  it('sheds low first, then normal, and never what matters more', () => {
+  it('sheds low priority first, then normal, and nothing higher', () => {
     const overload = new OverloadDetector(SETTINGS)
     load(overload, 0, 751, 50, () => 150)
     assert.equal(overload.level, 1)
@@ -25,14 +25,14 @@ describe('overload', () => {
     )
   })
 
-  it('is no overload while the queue drains now and then, however long most wait', () => {
+  it('is not detected while the queue drains occasionally', () => {
     const overload = new OverloadDetector(SETTINGS)
     let i = 0
     load(overload, 0, 60_000, 50, () => (i++ % 9 === 0 ? 0 : 5_000))
     assert.equal(overload.level, 0)
   })
 
-  it('is over when it is over, step by step, and at once where nothing waits any more', () => {
+  it('recovers one level at a time, or at once when idle', () => {
     const overload = new OverloadDetector(SETTINGS)
     load(overload, 0, 5_000, 50, () => 1_000)
     assert.equal(overload.level, 2)

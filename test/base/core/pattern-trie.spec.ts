@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { PatternTrie } from '../../../src/base/core/pattern-trie.ts'
 
-/** The definition, word by word. */
+/** A direct reference implementation. */
 function matches(pattern: string, topic: string): boolean {
   const want = pattern.split('.')
   const have = topic.split('.')

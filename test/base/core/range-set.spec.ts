@@ -16,8 +16,8 @@ function boundsOf(set: ReadonlySet<number>): number[] {
   return bounds
 }
 
-describe('ranges', () => {
-  it('are what a plain set of numbers is, in the fewest ranges', () => {
+describe('RangeSet', () => {
+  it('matches a Set, using the fewest ranges', () => {
     fc.assert(
       fc.property(steps, (list) => {
         const ranges = new RangeSet()
@@ -35,7 +35,7 @@ describe('ranges', () => {
     )
   })
 
-  it('take in many numbers at once as they would one by one', () => {
+  it('adds a range as it would each number', () => {
     const few = fc.array(number, { maxLength: 20 })
     fc.assert(
       fc.property(few, number, number, (numbers, one, other) => {
@@ -50,7 +50,7 @@ describe('ranges', () => {
     )
   })
 
-  it('of numbers in order are one range, however many came', () => {
+  it('stores consecutive numbers as one range', () => {
     const ranges = new RangeSet()
     for (let number = 1; number <= 100_000; number++) ranges.add(number)
     assert.deepEqual(ranges.bounds, [1, 100_000])

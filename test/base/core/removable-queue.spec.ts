@@ -7,15 +7,15 @@ interface Person {
   gone: boolean
 }
 
-describe('a waiting line', () => {
-  it('is a queue whose members may go away, whatever is done to it', () => {
+describe('RemovableQueue', () => {
+  it('matches a queue with removal under random operations', () => {
     const step = fc.tuple(fc.constantFrom('push', 'push', 'unshift', 'shift', 'leave', 'leave'), fc.nat(200))
     fc.assert(
       fc.property(fc.array(step, { maxLength: 600 }), (steps) => {
         const line = new RemovableQueue<Person>()
         const model: Person[] = []
         let name = 0
-        /** Nobody in it is gone: who is takes a place too, so that "behind so many" is not exact. */
+        /** No member is gone. Those still occupy slots, which would make `behind` inexact. */
         let whole = true
         for (const [what, pick] of steps) {
           const person = { name: name++, gone: false }

@@ -5,13 +5,13 @@ const delays = (strategy: 'fixed' | 'linear' | 'exponential', random: number): n
   [1, 2, 3, 4, 20, 2_000].map((attempts) => retryDelay(strategy, attempts, () => random))
 
 describe('retry delays', () => {
-  it('stay, rise by steps, or double, and never pass the most', () => {
+  it('are fixed, linear or exponential, up to the maximum', () => {
     assert.deepEqual(delays('fixed', 0.5), Array(6).fill(RETRY_BASE))
     assert.deepEqual(delays('linear', 0.5), [100, 200, 300, 400, 2_000, RETRY_MAX])
     assert.deepEqual(delays('exponential', 1), [100, 200, 400, 800, RETRY_MAX, RETRY_MAX])
   })
 
-  it('have full jitter where they double: anything from nothing up', () => {
+  it('have full jitter when exponential', () => {
     assert.deepEqual(delays('exponential', 0), [0, 0, 0, 0, 0, 0])
     assert.deepEqual(delays('exponential', 0.25), [25, 50, 100, 200, 1_250, 1_250])
   })

@@ -16,7 +16,7 @@ function deliver(deliveries: DedupWindow<DedupEntry>, number: number, floor: num
   deliveries.end(delivery)
 }
 
-/** What a sender and a receiver do, by lot: a number comes, or one that is under way ends in one of three ways. */
+/** Random operations: a number arrives, or a delivery ends in one of three ways. */
 const steps = fc.array(
   fc.record({
     deed: fc.constantFrom('come', 'come', 'come', 'record', 'fail', 'refuse', 'settle', 'renew'),
@@ -25,8 +25,8 @@ const steps = fc.array(
   { maxLength: 200 }
 )
 
-describe('deliveries of one host', () => {
-  it('say of every number what a plain set of all that ever happened says', () => {
+describe('DedupWindow', () => {
+  it('matches a set of all handled numbers', () => {
     fc.assert(
       fc.property(steps, (list) => {
         const deliveries = fresh()
@@ -75,7 +75,7 @@ describe('deliveries of one host', () => {
     )
   })
 
-  it('are not answered as done while their record is on its way to disk', () => {
+  it('does not report done while the record is being written', () => {
     const deliveries = fresh()
     const delivery = { epoch: EPOCH, number: 1 }
     deliveries.begin({ ...delivery, floor: 1 })
@@ -88,7 +88,7 @@ describe('deliveries of one host', () => {
     assert.equal(deliveries.begin({ ...delivery, floor: 1 }), 'new')
   })
 
-  it('that are settled at the sender are done, and forgotten', () => {
+  it('treats numbers below the floor as done and forgets them', () => {
     const deliveries = fresh()
     deliver(deliveries, 3, 1)
     assert.equal(deliveries.begin({ epoch: EPOCH, number: 5, floor: 5 }), 'new')
@@ -96,7 +96,7 @@ describe('deliveries of one host', () => {
     for (const number of [1, 2, 3, 4]) assert.equal(deliveries.begin({ epoch: EPOCH, number, floor: 1 }), 'done')
   })
 
-  it('of a lower epoch are fenced, and a higher one knows nothing of it', () => {
+  it('fences lower epochs and resets for a higher one', () => {
     const deliveries = fresh()
     deliver(deliveries, 1, 1)
     const old = { epoch: EPOCH, number: 2 }
@@ -105,19 +105,19 @@ describe('deliveries of one host', () => {
     deliver(deliveries, 1, 1, EPOCH + 1)
     assert.equal(deliveries.begin({ epoch: EPOCH, number: 1, floor: 1 }), 'fenced')
     assert.equal(deliveries.begin({ epoch: EPOCH, number: 9, floor: 1 }), 'fenced')
-    // What was under way ends without a mark in a numbering that is not its own.
+    // A delivery from the old epoch must not affect the new one.
     deliveries.done(old)
     deliveries.end(old)
     assert.equal(deliveries.begin({ epoch: EPOCH + 1, number: 2, floor: 1 }), 'new')
   })
 
-  it('take no more memory, however many were delivered', () => {
+  it('uses constant memory', () => {
     const deliveries = fresh()
     for (let number = 1; number <= 100_000; number++) deliver(deliveries, number, Math.max(1, number - 256))
     assert.deepEqual(deliveries.bounds, [100_000 - 256, 100_000])
   })
 
-  it('are refused where their gaps are too many, but for the one that closes gaps', () => {
+  it('rejects numbers when there are too many gaps, except at the floor', () => {
     const deliveries = fresh()
     for (let i = 0; i < MAX_RANGES; i++) deliver(deliveries, 2 * i + 2, 1)
     assert.equal(deliveries.begin({ epoch: EPOCH, number: 2 * MAX_RANGES + 2, floor: 1 }), 'full')

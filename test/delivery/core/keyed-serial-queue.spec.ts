@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { KeyedSerialQueue } from '../../../src/delivery/core/keyed-serial-queue.ts'
 
-describe('convoys', () => {
-  it('let one of each key through at a time, in the order in which they came', () => {
+describe('KeyedSerialQueue', () => {
+  it('admits one item per key at a time, in FIFO order', () => {
     const steps = fc.array(fc.record({ key: fc.constantFrom('a', 'b', 'c'), arrives: fc.boolean() }), { maxLength: 60 })
     fc.assert(
       fc.property(steps, (steps) => {
@@ -34,7 +34,7 @@ describe('convoys', () => {
     )
   })
 
-  it('are told what waited when it is let go, and a key is free once the one that held it is over', () => {
+  it('returns waiting items on clear, and frees a key when its holder ends', () => {
     const convoys = new KeyedSerialQueue<string>()
     assert.ok(convoys.enter('a', 'first'))
     assert.ok(!convoys.enter('a', 'second'))

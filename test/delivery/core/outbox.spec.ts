@@ -21,7 +21,7 @@ function letter(name: number, over: Partial<OutboxEntry> = {}): Letter {
   }
 }
 
-/** An outbox and what it has said, as text. */
+/** An outbox and its effects, as strings. */
 function bench(random = () => 0.5) {
   const outbox = new Outbox<Letter>(random)
   const effects: OutboxEffect<Letter>[] = []
@@ -46,7 +46,7 @@ describe('the outbox', () => {
     assert.equal(outbox.wakeAt, Number.POSITIVE_INFINITY)
   })
 
-  it('takes a late acknowledgement for what waits for its next attempt, and only once', () => {
+  it('accepts a late acknowledgement during backoff, once', () => {
     const { outbox, effects, take } = bench()
     const parcel = letter(1)
     outbox.handle({ kind: 'send', parcel }, 0, effects)
@@ -59,7 +59,7 @@ describe('the outbox', () => {
     assert.equal(outbox.size, 0)
   })
 
-  it('ends what nobody acknowledges at its time to live, in flight or waiting', () => {
+  it('expires entries at their ttl, in flight or waiting', () => {
     const { outbox, effects, take } = bench()
     outbox.handle({ kind: 'send', parcel: letter(1, { expires: 500 }) }, 0, effects)
     assert.equal(outbox.wakeAt, 500)
@@ -72,7 +72,7 @@ describe('the outbox', () => {
     assert.equal(outbox.size, 0)
   })
 
-  it('heeds a delay that was asked for, and takes nonsense for none', () => {
+  it('uses a requested delay and ignores an invalid one', () => {
     for (const [delay, wakeAt] of [
       [0, 0],
       [7_000, 7_000],
@@ -88,7 +88,7 @@ describe('the outbox', () => {
     }
   })
 
-  it('gives up at once what is final, and at its close what waits', () => {
+  it('gives up at once on a final error, and on close for waiting entries', () => {
     const { outbox, effects, take } = bench()
     const [final, waiting, flying] = [letter(1), letter(2), letter(3)]
     for (const parcel of [final, waiting, flying]) outbox.handle({ kind: 'send', parcel }, 0, effects)
@@ -100,7 +100,7 @@ describe('the outbox', () => {
     assert.equal(outbox.size, 1)
   })
 
-  it('tries nothing again once it is closed: what was in flight ends with its attempt, what comes later at once', () => {
+  it('retries nothing after close and rejects new entries', () => {
     const { outbox, effects, take } = bench()
     const [lost, heard, late] = [letter(1), letter(2), letter(3)]
     for (const parcel of [lost, heard]) outbox.handle({ kind: 'send', parcel }, 0, effects)
@@ -118,7 +118,7 @@ describe('the outbox', () => {
   })
 
   const only = process.env['SEED']
-  it('brings every parcel to exactly one end, over many seeds', () => {
+  it('settles every entry exactly once, over many seeds', () => {
     const seeds = only === undefined ? Array.from({ length: 300 }, (_, i) => `${i}`) : [only]
     for (const seed of seeds) {
       try {

@@ -6,12 +6,12 @@ describe('an index of pages', () => {
   it('finds each of many names on its page, and none on pages that were forgotten', () => {
     const { random } = seededRng('page-index')
     const index = new PageIndex()
-    // Dice have 32 bits; evenly spread are the low ones.
+    // The generator gives 32 bits, and only the low bits must be uniform.
     const half = (): number => Math.floor(random() * 2 ** 24)
     const names = Array.from({ length: 50_000 }, () => half() * 2 ** 24 + half())
     for (const [i, name] of names.entries()) {
       index.add(name, i >> 10)
-      // A quarter of all that ever was is remembered.
+      // A quarter of the entries are still live.
       if (i % 1_024 === 0) index.forgetBefore((i >> 10) - 12)
     }
     const first = (names.length >> 10) - 12

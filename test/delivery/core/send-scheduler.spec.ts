@@ -22,7 +22,7 @@ class Item implements ScheduledSend {
 
 const half = () => 0.5
 
-/** All that may go now. */
+/** Admits all eligible messages. */
 function taken(dispatch: SendScheduler<Item>): Item[] {
   const items: Item[] = []
   for (let item = dispatch.next(); item !== undefined; item = dispatch.next()) items.push(item)
@@ -34,8 +34,8 @@ function end(dispatch: SendScheduler<Item>, item: Item): void {
   dispatch.ended(item)
 }
 
-describe('the dispatch', () => {
-  it('lets one of each key go at a time, in order, and what has no key together', () => {
+describe('SendScheduler', () => {
+  it('serializes messages per key and sends unkeyed ones concurrently', () => {
     const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
     const [a1, a2, b1, free1, free2] = [
       new Item(1, 'x', 'a'),
@@ -50,7 +50,7 @@ describe('the dispatch', () => {
     assert.deepEqual(taken(dispatch), [a2])
   })
 
-  it('passes over what expired while it waited', () => {
+  it('skips messages that expired while queued', () => {
     const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
     const items = [1, 2, 3].map((name) => new Item(name, 'x', 'a'))
     for (const item of items) dispatch.add(item)
@@ -60,7 +60,7 @@ describe('the dispatch', () => {
     assert.deepEqual(taken(dispatch), [items[2]])
   })
 
-  it('leaves half of the places to others, and takes turns', () => {
+  it('leaves half the slots to other destinations and serves them in turn', () => {
     const dispatch = new SendScheduler<Item>({ messages: 8, bytes: 1_000 }, half)
     for (let i = 0; i < 20; i++) dispatch.add(new Item(i, 'slow'))
     assert.equal(taken(dispatch).length, 4)
@@ -74,7 +74,7 @@ describe('the dispatch', () => {
     assert.equal(dispatch.admitted, 7)
   })
 
-  it('stops at its bytes, and lets one large message through', () => {
+  it('respects the byte limit but admits one large message', () => {
     const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 10 }, half)
     for (const bytes of [4, 400, 4]) dispatch.add(new Item(bytes, 'x', undefined, bytes))
     const first = taken(dispatch)
@@ -86,7 +86,7 @@ describe('the dispatch', () => {
     assert.equal(taken(dispatch).length, 1)
   })
 
-  it('has one look for somebody in the name of all, each time later, until somebody is there', () => {
+  it('probes an unreachable destination with one message and backoff', () => {
     const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
     for (let i = 0; i < 5; i++) dispatch.add(new Item(i, 'gone'))
     const first = taken(dispatch)
@@ -108,7 +108,7 @@ describe('the dispatch', () => {
     assert.equal(dispatch.wakeAt, Number.POSITIVE_INFINITY)
   })
 
-  it('does not let one who waits for its host hold up others of the name, but its own key', () => {
+  it('lets a pinned message block its own key but not its agent', () => {
     const dispatch = new SendScheduler<Item>({ messages: 100, bytes: 100 }, half)
     const [pinned, behind, free] = [new Item(1, 'x', 'a'), new Item(2, 'x', 'a'), new Item(3, 'x', 'b')]
     for (const item of [pinned, behind, free]) dispatch.add(item)
@@ -138,7 +138,7 @@ describe('the dispatch', () => {
   })
 })
 
-/** Messages come, are sent, find nobody, expire or end by chance; agents come and go. */
+/** Messages are randomly added, sent, parked, expired or settled, while agents join and leave. */
 function simulate(seed: string): void {
   const { random } = seededRng(`dispatch/${seed}`)
   const chance = (share: number): boolean => random() < share

@@ -4,8 +4,8 @@ import { BLOCK, type Claim, SequenceAllocator } from '../../../src/delivery/core
 
 type Step = 'take' | 'settle' | 'write' | 'fail' | 'crash'
 
-describe('a numbering', () => {
-  it('never lets a number leave twice, whatever is written, fails or crashes, and its floor is below all that is open', () => {
+describe('SequenceAllocator', () => {
+  it('never reuses a number or passes an open one with its floor, despite failures and crashes', () => {
     const steps = fc.array(
       fc.tuple(
         fc.oneof(
@@ -71,7 +71,7 @@ describe('a numbering', () => {
     )
   })
 
-  it('asks for the next block while half of the last is left, and again where the write failed', () => {
+  it('reserves the next block at half capacity, and again after a failed write', () => {
     const numbering = new SequenceAllocator()
     numbering.take()
     assert.equal(numbering.reserve(), 2 + BLOCK)

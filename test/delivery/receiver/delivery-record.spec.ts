@@ -19,8 +19,8 @@ function seen({ epoch, floor, bounds }: DedupWindow<DedupEntry>): object {
   return { epoch, floor, bounds: [...bounds] }
 }
 
-describe('the record of a host’s deliveries', () => {
-  it('comes back as it was, whatever of it was written when, and failed', async () => {
+describe('DeliveryRecord', () => {
+  it('round-trips under random writes and failures', async () => {
     await fc.assert(
       fc.asyncProperty(steps, fc.integer({ min: 1, max: 6 }), async (list, mostYoung) => {
         const store = createMemoryStore()
@@ -59,7 +59,7 @@ describe('the record of a host’s deliveries', () => {
     )
   })
 
-  it('writes as much for the next delivery, whatever its sender has left unsettled', () => {
+  it('has a bounded write size, however many gaps there are', () => {
     const record = new DeliveryRecord('a', createMemoryStore())
     const deliveries = new DedupWindow<DedupEntry>(ENTROPY)
     let most = 0
@@ -83,7 +83,7 @@ describe('the record of a host’s deliveries', () => {
     assert.deepEqual(old, { key: 'inbox/a/old', value: undefined }, 'of what is settled nothing is kept')
   })
 
-  it('refuses what it cannot read', async () => {
+  it('rejects corrupt records', async () => {
     const old = { key: 'inbox/a/old', value: Uint8Array.of(1, 7, 1, 1) }
     const records = {
       'another format': [Uint8Array.of(2, 7, 1, 1)],

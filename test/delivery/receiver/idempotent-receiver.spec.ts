@@ -121,7 +121,7 @@ function receiver(store: Store, mostProducers?: number) {
 const settled = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 
 describe('the idempotent receiver', () => {
-  it('hands a message on once; it is acknowledged when that is on disk, and again whenever it comes again', async () => {
+  it('delivers once, acknowledges after the write and acknowledges duplicates', async () => {
     const store = new SlowStore()
     const { begun, arrive, endTurn } = receiver(store)
     const [first, second, third] = [new Copy('a', 1), new Copy('a', 1), new Copy('a', 1)]
@@ -137,7 +137,7 @@ describe('the idempotent receiver', () => {
     assert.equal(begun.length, 1)
   })
 
-  it('writes what was handled in one turn at once, one record for each host', async () => {
+  it('batches one iteration into one write, with one record per sender', async () => {
     const store = new SlowStore()
     const { begun, arrive, endTurn } = receiver(store)
     const copies = [1, 2, 3].flatMap((number) => [new Copy('a', number), new Copy('b', number)])
@@ -153,7 +153,7 @@ describe('the idempotent receiver', () => {
     assert.ok(copies.every(({ answers }) => answers.join() === 'done'))
   })
 
-  it('knows what it handled in a former life', async () => {
+  it('detects duplicates after a restart', async () => {
     const store = createMemoryStore()
     const before = receiver(store)
     await before.arrive(new Copy('a', 1), new Copy('a', 3))
@@ -169,7 +169,7 @@ describe('the idempotent receiver', () => {
     assert.equal(after.begun.length, 1)
   })
 
-  it('keeps what comes while a record is being read, in order', async () => {
+  it('queues messages in order while a record loads', async () => {
     const store = new SlowStore()
     const reading = Promise.withResolvers<void>()
     store.reading = reading.promise
@@ -186,7 +186,7 @@ describe('the idempotent receiver', () => {
     assert.equal(store.reads, 1)
   })
 
-  it('refuses what waits for a record that cannot be read, and reads it again for the next', async () => {
+  it('rejects queued messages if the load fails, and retries it for the next', async () => {
     const store = new SlowStore()
     store.reading = Promise.reject(new MeshError('ERR_STORAGE', 'no disk'))
     const { begun, arrive } = receiver(store)
@@ -198,7 +198,7 @@ describe('the idempotent receiver', () => {
     assert.equal(begun.length, 1)
   })
 
-  it('refuses what is no record', async () => {
+  it('rejects a corrupt record', async () => {
     const store = createMemoryStore()
     await store.write([{ key: 'inbox/a', value: Uint8Array.from([1, 5, 1, 0x80]) }])
     const { arrive } = receiver(store)
@@ -225,14 +225,14 @@ describe('the idempotent receiver', () => {
     assert.equal(begun.length, 1)
   })
 
-  it('counts nothing as done that failed, in a record that is written before anybody was told of that', async () => {
+  it('does not record a failed delivery in a write that races its rollback', async () => {
     const store = new SlowStore()
     const { begun, arrive } = receiver(store)
     const [lost, next] = [new Copy('a', 1), new Copy('a', 2)]
     await arrive(lost, next)
     const first = begun[0]!.commit!([{ key: 'state/x', value: Uint8Array.of(1) }])
     const told = assert.rejects(first, { code: 'ERR_STORAGE' })
-    // In this order: the disk fails, and a handler commits before the rejection has been heard of.
+    // The disk fails, then a handler commits before the rejection is observed.
     store.fail()
     const second = begun[1]!.commit!([{ key: 'state/x', value: Uint8Array.of(2) }])
     await assert.rejects(second, { code: 'ERR_STORAGE' })
@@ -265,7 +265,7 @@ describe('the idempotent receiver', () => {
     assert.deepEqual(copy.answers, ['done'])
   })
 
-  it('answers copies of a refused message as the first, and takes the next', async () => {
+  it('rejects concurrent duplicates with the original, and accepts the retry', async () => {
     const { begun, arrive } = receiver(createMemoryStore())
     const [first, second] = [new Copy('a', 1), new Copy('a', 1)]
     await arrive(first, second)
@@ -276,7 +276,7 @@ describe('the idempotent receiver', () => {
     assert.equal(begun.length, 2)
   })
 
-  it('fences what is of a former epoch, and finishes what it had of it under way', async () => {
+  it('fences an old epoch but finishes its running deliveries', async () => {
     const { begun, arrive, endTurn } = receiver(createMemoryStore())
     const old = new Copy('a', 1)
     await arrive(old, new Copy('a', 1, 1, EPOCH + 1))
@@ -288,7 +288,7 @@ describe('the idempotent receiver', () => {
     assert.equal(begun.length, 2)
   })
 
-  it('keeps so many hosts in memory and no more, and knows the others from the store', async () => {
+  it('bounds the sender cache and reloads evicted senders', async () => {
     const store = createMemoryStore()
     const { idempotent, begun, arrive, endTurn } = receiver(store, 10)
     for (let i = 0; i < 100; i++) {
@@ -303,7 +303,7 @@ describe('the idempotent receiver', () => {
     assert.equal(begun.length, 100)
   })
 
-  it('lets go of no host of which something is under way', async () => {
+  it('does not evict a sender with deliveries in progress', async () => {
     const { idempotent, begun, arrive, endTurn } = receiver(createMemoryStore(), 1)
     await arrive(new Copy('a', 1), new Copy('b', 1), new Copy('c', 1))
     assert.equal(idempotent.size, 3)

@@ -3,7 +3,7 @@ import { settlementOf, withMesh } from '../../agent/fixtures.ts'
 
 const ASK = { type: 'ask', timeout: 100 } as const
 
-/** The patient lives on node 0; its caller there too, or on node 1. */
+/** The failing agent is on node 0, and its caller on node 0 or 1. */
 for (const [where, caller] of [
   ['on the same node', 0],
   ['on another node', 1]
@@ -26,7 +26,7 @@ for (const [where, caller] of [
       })
     })
 
-    it('is a probe in vain where nothing can be sent, and frees its place for the next', async () => {
+    it('frees its probe slot if nothing can be sent', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         let well = false
         const handle = { ask: () => (well ? 'well' : new Promise(() => {})) }
@@ -79,8 +79,8 @@ describe('a stream whose host is gone', () => {
   }
 })
 
-describe('calls that time out after their target is well again', () => {
-  it('keep nobody from it', async () => {
+describe('calls that time out after their target has recovered', () => {
+  it('do not reopen its circuit', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       let well = false
       const handle = { ask: () => (well ? 'well' : new Promise(() => {})) }

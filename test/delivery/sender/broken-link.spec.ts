@@ -13,8 +13,8 @@ function breakLinks({ services }: Resident, protocol: string): void {
   }
 }
 
-describe('a link that breaks with much on it', () => {
-  it('is one failure of its host: what was on it goes over the next', async () => {
+describe('a link that breaks with many messages in flight', () => {
+  it('counts as one failure, and its messages use the next link', async () => {
     const ground = new KeysFixture()
     const a = await ground.start('a')
     const worker = await ground.run(a.services.agents.register('worker', {}, {}))
@@ -41,7 +41,7 @@ describe('a message to a host whose circuit is open', () => {
     ['plain', {}],
     ['numbered', { duplicateDetection: true }]
   ] as const) {
-    it(`waits until that is probed, and for the end of the probe: ${what}`, async () => {
+    it(`waits for the probe and its result: ${what}`, async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const ask = () => new Promise(() => {})
         const receive = () => mesh.sleep(2_000)

@@ -4,7 +4,7 @@ import { createMesh, type Mesh, type MeshOptions } from '../../../src/testing/in
 
 const EXACTLY_ONCE = { delivery: 'exactly-once' } as const
 
-/** Five that agree; 3 and 4 have the agent, 5 sends to it. */
+/** Five voters. Nodes 3 and 4 host the agent, and node 5 sends. */
 async function ground(receive: (host: number, mesh: Mesh) => Receiver, options: Partial<MeshOptions> = {}) {
   const mesh = await createMesh({ nodes: 6, seed: 4, controlPlane: { voters: [0, 1, 2, 3, 4] }, ...options })
   const counters: Agent[] = []
@@ -26,7 +26,7 @@ function others(host: number): number[] {
 }
 
 describe('the coordinated exactly-once mode', () => {
-  it('goes on elsewhere when a host is cut off between handling and acknowledgement, and has happened once', async () => {
+  it('fails over and takes effect once if a node is isolated before it acknowledges', async () => {
     const handled: number[] = []
     const { mesh, counters, sender } = await ground((host, mesh) => async (message, ctx) => {
       await add(message, ctx)
@@ -83,7 +83,7 @@ describe('the coordinated exactly-once mode', () => {
     while (begun.length < 2) await mesh.advance(10)
     const first = begun[1]!
     const second = first === 3 ? 4 : 3
-    // What it knows of who may have handled it survives its sender's death.
+    // The message's coordination group survives a crash of its sender.
     const restarted = mesh.restart(5)
     mesh.crash(first, { silent: true })
     await restarted
@@ -92,7 +92,7 @@ describe('the coordinated exactly-once mode', () => {
     assert.deepEqual(begun.slice(1), [first, second])
   })
 
-  it('sends a dead letter again to another host than the one that had it', async () => {
+  it('replays a dead letter to a different node', async () => {
     const failed: number[] = []
     const { mesh, counters, sender } = await ground((host) => async (message, ctx) => {
       if (message.data === 9 && failed.length === 0) {
@@ -111,7 +111,7 @@ describe('the coordinated exactly-once mode', () => {
     assert.equal(await counters[other]!.state.get('total'), 9)
   })
 
-  it('refuses with ERR_COORDINATION_TIMEOUT where three of five are gone, within the time, and goes on afterwards', async () => {
+  it('fails in time with ERR_COORDINATION_TIMEOUT without a quorum, then recovers', async () => {
     const { mesh, counters, sender } = await ground(() => add)
     await using _ = mesh
     mesh.partition([0, 1, 2], [3, 4, 5])

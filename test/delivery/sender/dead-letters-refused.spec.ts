@@ -3,7 +3,7 @@ import type { MeshError } from '../../../src/index.ts'
 import { createMesh } from '../../../src/testing/index.ts'
 
 describe('a dead letter that the disk refuses', () => {
-  it('is kept as soon as the disk takes it, and not before is its sender told', async () => {
+  it('is stored when the disk recovers, and only then fails its send', async () => {
     await using mesh = await createMesh({ nodes: 2, disks: true })
     const [here, there] = mesh.nodes
     await there!.agent('worker', {

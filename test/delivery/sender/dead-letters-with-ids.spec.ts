@@ -8,12 +8,12 @@ const outcome = (promise: Promise<Receipt | undefined>): Promise<string | undefi
     ({ code }: MeshError) => code
   )
 
-describe('a dead letter whose sender gave it its id', () => {
+describe('a dead letter with a caller-supplied id', () => {
   for (const durable of [false, true]) {
     describe(durable ? 'on disk' : 'in memory', () => {
       const order = { id: 'order-7', delivery: 'exactly-once', durable } as const
 
-      /** The letter lies there; from now on the worker does as `willing` says. */
+      /** Creates the dead letter. From then on, `willing` controls the worker. */
       async function ground(willing: boolean) {
         const mesh: Mesh = await createMesh({ nodes: 2, disks: durable })
         const [here, there] = mesh.nodes
@@ -40,7 +40,7 @@ describe('a dead letter whose sender gave it its id', () => {
       }
 
       for (const first of ['replay', 'send'] as const) {
-        it(`is handled once where it is replayed and sent at once, the ${first} before the other`, async () => {
+        it(`is handled once if replayed and resent concurrently, ${first} first`, async () => {
           const { mesh, send, replay, letters, handled } = await ground(true)
           await using _ = mesh
           const both = first === 'replay' ? [replay(), send(7)] : [send(7), replay()]
@@ -52,14 +52,14 @@ describe('a dead letter whose sender gave it its id', () => {
         })
       }
 
-      it('is one letter again where both fail', async () => {
+      it('becomes one dead letter again if both fail', async () => {
         const { mesh, send, replay, letters } = await ground(false)
         await using _ = mesh
         assert.deepEqual(await Promise.all([replay(), send(7)].map(outcome)), ['ERR_TERMINATED', 'ERR_TERMINATED'])
         assert.deepEqual(await letters(), ['order-7'])
       })
 
-      it('is told apart from other data while it is replayed', async () => {
+      it('rejects different data under its id during a replay', async () => {
         const { mesh, send, replay, handled } = await ground(true)
         await using _ = mesh
         assert.deepEqual(await Promise.all([replay(), send(8)].map(outcome)), ['delivered', 'ERR_ID_REUSED'])
@@ -68,7 +68,7 @@ describe('a dead letter whose sender gave it its id', () => {
     })
   }
 
-  it('is no other message while the disk refuses the letter', async () => {
+  it('keeps its id while the disk refuses the write', async () => {
     const order = { id: 'order-7', delivery: 'exactly-once', durable: true } as const
     await using mesh = await createMesh({ nodes: 2, disks: true })
     const handled: unknown[] = []

@@ -3,10 +3,9 @@ import { createMesh } from '../../../src/testing/index.ts'
 import { eventsOf } from '../../agent/fixtures.ts'
 
 describe('a durable message that was delivered', () => {
-  it('is no dead letter of the next life, though its node was idle until it died and its time is up', () =>
-    dyingAfter(2_000))
+  it('is not dead-lettered after an idle node crashes and its ttl passes', () => dyingAfter(2_000))
 
-  it('is none where it died before that was on disk: its receiver is asked', () => dyingAfter(10))
+  it('is confirmed with the receiver if the crash preceded its deletion', () => dyingAfter(10))
 
   async function dyingAfter(idle: number): Promise<void> {
     await using mesh = await createMesh({ nodes: 2, disks: true })
@@ -33,7 +32,7 @@ describe('a durable message that was delivered', () => {
     assert.deepEqual(handled, [7])
   }
 
-  it('is a dead letter where it was sent, and not handled in its time', async () => {
+  it('is dead-lettered if it was sent but not handled within its ttl', async () => {
     await using mesh = await createMesh({ nodes: 2, disks: true })
     const handled: unknown[] = []
     await mesh.nodes[1]!.agent('worker', { receive: () => new Promise(() => {}) })

@@ -19,15 +19,14 @@ describe('durable messages across crashes of either side, on disks that drop wha
     }
   }
 
-  it('are handled, whatever was accepted, in the order of its key', () => over({ failing: 0, receiverDies: true }))
+  it('are all handled once accepted, in key order', () => over({ failing: 0, receiverDies: true }))
 
-  it('likewise while fsync fails now and then', () => over({ failing: 0.05, receiverDies: true }))
+  it('are all handled despite intermittent fsync failures', () => over({ failing: 0.05, receiverDies: true }))
 
-  it('have one effect each in a handler that commits, whoever dies and whatever fails', () =>
+  it('take effect once in a committing handler under any fault', () =>
     over({ failing: 0.05, receiverDies: true, commits: true }))
 
-  it('are handled once where the receiver lives: the next life of their sender sends them as what they were', () =>
-    over({ failing: 0, receiverDies: false }))
+  it('are handled once if only the sender crashes', () => over({ failing: 0, receiverDies: false }))
 })
 
 interface Conditions {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../../src/testing/index.ts'
 import { eventsOf } from '../../agent/fixtures.ts'
 
-describe('what has outlived its time', () => {
-  it('is no request any more once its handler has time for it', async () => {
+describe('an expired message', () => {
+  it('is not passed to a request handler', async () => {
     for (const host of [0, 1]) {
       await using mesh = await createMesh({ nodes: 2 })
       const handled: unknown[] = []
@@ -27,7 +27,7 @@ describe('what has outlived its time', () => {
   })
 
   for (const options of [{}, { delivery: 'at-least-once' }, { filter: () => true }, { from: 'now' }] as const) {
-    it(`is not read from a subscription with ${JSON.stringify(options)}, and told`, async () => {
+    it(`is skipped and reported by a subscription with ${JSON.stringify(options)}`, async () => {
       await using mesh = await createMesh({ nodes: 2, disks: true })
       const shop = await mesh.nodes[0]!.agent('shop')
       for (const node of [0, 1]) {

@@ -15,7 +15,7 @@ async function lettersOf(mesh: Mesh, i: number, agent?: string): Promise<DeadLet
 }
 
 describe('dead letters of a node without a data folder', () => {
-  it('hold what at-least-once gave up after it was accepted, and can be sent again or dropped', async () => {
+  it('hold failed at-least-once messages for replay or deletion', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       let broken = true
       const heard: unknown[] = []
@@ -57,7 +57,7 @@ describe('dead letters of a node without a data folder', () => {
     })
   })
 
-  it('are as many as the limit says: the oldest makes room, and an event says so', async () => {
+  it('are evicted oldest first at the limit, with an event', async () => {
     await withMesh({ nodes: [{ limits: { deadLetters: 2 } }] }, async (mesh) => {
       const events = eventsOf(mesh, 0)
       const worker = await mesh.nodes[0]!.agent('worker', { receive: (_, ctx) => ctx.term('no') })
@@ -206,7 +206,7 @@ describe('guarantees in memory', () => {
     assert.equal(others, 1)
   })
 
-  it('no number leaves that is not on disk: a later life would give it to another message', async () => {
+  it('sends no number before its reservation is on disk', async () => {
     await using mesh = await createMesh({ nodes: 2, latency: [1, 1], disks: true })
     const first = await mesh.nodes[0]!.agent('sender')
     await first.send('worker', 'held', { durable: true })
@@ -225,7 +225,7 @@ describe('guarantees in memory', () => {
     assert.deepEqual(heard, ['early', 'late'])
   })
 
-  it('a dead letter lets the next of its key go', async () => {
+  it('a dead letter unblocks its key', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const heard: unknown[] = []
       await mesh.nodes[1]!.agent('worker', {
@@ -237,7 +237,7 @@ describe('guarantees in memory', () => {
     })
   })
 
-  it('a name of the sender’s own holds as long as it is remembered', async () => {
+  it('deduplicates a caller-supplied id for its retention period', async () => {
     await withMesh({ nodes: [{ limits: { idRetention: 1_000 } }, {}] }, async (mesh) => {
       const heard: unknown[] = []
       await mesh.nodes[1]!.agent('worker', { receive: ({ data }) => void heard.push(data) })

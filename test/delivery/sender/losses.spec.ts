@@ -6,14 +6,14 @@ import { numbers } from '../../kit/numbers.ts'
 
 const ONCE = { delivery: 'at-most-once' } as const
 
-describe('what is lost of messages that nobody acknowledges', () => {
+describe('lost at-most-once messages', () => {
   interface Ground {
     mesh: Mesh
     agent: Agent
     send: (key?: string) => Promise<void>
   }
 
-  /** Sends five and loses them; resolves with what the receiving node counted, and told. */
+  /** Loses five messages, and returns the receiver's counter and events. */
   async function losing(host: number, lose: (ground: Ground) => Promise<void>) {
     await using mesh = await createMesh({ nodes: 2, latency: [20, 20] })
     const events = eventsOf(mesh, host)
@@ -33,7 +33,7 @@ describe('what is lost of messages that nobody acknowledges', () => {
     ['this node', 0],
     ['another', 1]
   ] as const) {
-    it(`is counted and told where their agent on ${where} was closed before it had a handler`, async () => {
+    it(`are reported if their agent on ${where} closes without a handler`, async () => {
       const { dropped, told } = await losing(host, async ({ agent, send, mesh }) => {
         await send()
         await mesh.advance(100)
@@ -46,7 +46,7 @@ describe('what is lost of messages that nobody acknowledges', () => {
       ])
     })
 
-    it(`is counted where they wait behind a key at an agent on ${where} that is closed`, async () => {
+    it(`are counted if they wait for a key when their agent on ${where} closes`, async () => {
       const { dropped } = await losing(host, async ({ agent, send, mesh }) => {
         agent.receive(() => mesh.sleep(500), { concurrency: 2 })
         await send('one')
@@ -57,7 +57,7 @@ describe('what is lost of messages that nobody acknowledges', () => {
     })
   }
 
-  it('is counted and told where their agent is gone when they come', async () => {
+  it('are reported if their agent is gone on arrival', async () => {
     const { dropped, told } = await losing(1, async ({ agent, send }) => {
       agent.receive(() => {})
       const closed = agent.close()
@@ -71,7 +71,7 @@ describe('what is lost of messages that nobody acknowledges', () => {
     ])
   })
 
-  it('is none of what its sender hears of', async () => {
+  it('exclude messages whose sender gets an error', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const events = eventsOf(mesh, 1)
     await mesh.nodes[1]!.agent('worker', { receive: { known: () => mesh.sleep(500) } })

@@ -9,9 +9,9 @@ const WAYS: Record<string, SendOptions> = {
   'plainly, on the lane of what is urgent': { ordering: 'none', delivery: 'at-most-once', priority: 'high' }
 }
 
-describe('while messages go over from one transport to another', () => {
+describe('a change of transport', () => {
   for (const [way, options] of Object.entries(WAYS)) {
-    it(`none overtakes another: ${way}`, async () => {
+    it(`keeps messages in order: ${way}`, async () => {
       for (let seed = 1; seed <= 3; seed++) {
         await withMesh({ nodes: 2, seed, latency: [10, 40], transports: ['tcp', 'quic'] }, async (mesh) => {
           const received: number[] = []

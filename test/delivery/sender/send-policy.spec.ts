@@ -28,7 +28,7 @@ for (const [where, at] of [
   ['on another node', 1]
 ] as const) {
   describe(`a message to a target ${where} whose circuit was open`, () => {
-    it('is no probe where nobody says how it went: others go on, and the first answer closes the circuit', async () => {
+    it('does not use the probe slot if it is unacknowledged', async () => {
       await withMesh({ nodes: 2 }, async (mesh) => {
         const { sender, heard, fail } = await recovering(mesh, at)
         await fail()
@@ -38,7 +38,7 @@ for (const [where, at] of [
       })
     })
 
-    it('is no probe while it waits for a receiver that is full', async () => {
+    it('does not use the probe slot while its flow is paused', async () => {
       const mailbox = { messages: 100, highWatermark: 4, lowWatermark: 1 }
       await withMesh({ nodes: [{ limits: { mailbox } }, { limits: { mailbox } }] }, async (mesh) => {
         const { sender, heard, held, fail } = await recovering(mesh, at)

@@ -24,7 +24,7 @@ describe('total order of sends', () => {
   afterEach(() => mesh.stop())
   const total = (i: number, more: SendOptions = {}): SendOptions => ({ ordering: 'total', group: groups[i], ...more })
 
-  it('numbers what several send to one name, and hands it out in that order, without a gap', async () => {
+  it('numbers the messages of several senders and delivers them without gaps', async () => {
     await start({ nodes: 6, seed: 7, latency: [1, 60] })
     const got: [number, string][] = []
     await mesh.nodes[5]!.agent('worker', {
@@ -74,7 +74,7 @@ describe('total order of sends', () => {
     }
   })
 
-  it('hands the next out once the one before has met its end: also one that failed at first', async () => {
+  it('delivers a message after its predecessor settles, even after a retry', async () => {
     await start({ nodes: 5, seed: 9 })
     const log: string[] = []
     let failed = false
@@ -99,7 +99,7 @@ describe('total order of sends', () => {
     assert.deepEqual(log, ['begin 1', 'end 1', 'begin 2', 'begin 2', 'end 2', 'begin 3', 'end 3'])
   })
 
-  it('voids what does not come in time, says so, and gives the late message another number', async () => {
+  it('voids and reports a late number, and renumbers its message', async () => {
     const limits = { totalGapTimeout: 3_000 }
     await start({ nodes: Array.from({ length: 6 }, () => ({ limits })), seed: 10 })
     const told = eventsOf(mesh, 5)
@@ -164,7 +164,7 @@ describe('total order of sends', () => {
     }
   })
 
-  it('goes on where the receiver was started anew: what its senders know to be settled is not waited for', async () => {
+  it('continues after a receiver restart without waiting for settled numbers', async () => {
     await start({ nodes: 5, seed: 12 })
     const got: number[] = []
     const receive = (message: Message) => void got.push(numberOf(message))
@@ -181,7 +181,7 @@ describe('total order of sends', () => {
     assert.deepEqual(got, [1, 2, 3, 4])
   })
 
-  it('keeps number and place of what is durable when its sender starts anew', async () => {
+  it('keeps the numbers of durable messages across a sender restart', async () => {
     await start({ nodes: 6, seed: 13, disks: {} })
     const got: [number, string][] = []
     await mesh.nodes[5]!.agent('worker', { receive: (message) => void got.push([numberOf(message), message.data]) })

@@ -37,7 +37,7 @@ const record = (n: number) => ({
   peer: 'p'
 })
 
-describe('ids that senders gave', () => {
+describe('caller-supplied ids', () => {
   it('are found on the page that is being filled and on full ones, before and after a restart', async () => {
     const { life, add, keys, time } = ground()
     let ids = await life()
@@ -70,7 +70,7 @@ describe('ids that senders gave', () => {
     assert.deepEqual(events, [])
   })
 
-  it('are as many as the limit says, and what goes before its time is told', async () => {
+  it('are bounded, and early evictions are reported', async () => {
     const { life, add, events } = ground({ sentIds: 2_048 })
     const ids = await life()
     for (let n = 1; n <= 5_000; n++) {

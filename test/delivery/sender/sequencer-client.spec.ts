@@ -6,8 +6,8 @@ import type { Draft } from '../../../src/messaging/message-builder.ts'
 const attributes = { source: 'me', routing: { target: 'ledger' }, guarantee: { group: 'bank' } }
 const template = { group: 'bank', attributes, timeout: 1_000 }
 
-describe('a place in total order', () => {
-  it('of a sequence that its group had forgotten is waited for by nobody: all before it is said to be settled', async () => {
+describe('a total-order number', () => {
+  it('marks earlier numbers as settled if the group had forgotten the sequence', async () => {
     const results: unknown[] = [{ first: 8 }, 9, { first: 20 }]
     const groups = { find: () => ({ propose: async () => ({ value: results.shift() }) }) }
     const places = new SequencerClient(groups as unknown as OrderingGroups, () => 'nonce')

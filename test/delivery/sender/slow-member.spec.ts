@@ -5,9 +5,9 @@ import { numbers } from '../../kit/numbers.ts'
 
 const never = (): Promise<void> => new Promise(() => {})
 
-describe('a member that takes no more', () => {
+describe('a full instance', () => {
   for (const delivery of ['at-most-once', 'at-least-once'] as const) {
-    it(`holds up nothing that another could take: ${delivery}`, async () => {
+    it(`does not block messages that another can take: ${delivery}`, async () => {
       await withMesh({ nodes: 3 }, async (mesh) => {
         const handled: number[] = []
         const receive = ({ data }: { data: number }) => void handled.push(data)
@@ -28,7 +28,7 @@ describe('a member that takes no more', () => {
       })
     })
 
-    it(`holds up what waits only until another takes more, or comes: ${delivery}`, async () => {
+    it(`blocks messages only until another resumes or joins: ${delivery}`, async () => {
       await withMesh({ nodes: 4 }, async (mesh) => {
         const handled = new Set<number>()
         const receive = async ({ data }: { data: number }): Promise<void> => {

@@ -3,16 +3,16 @@ import { createMesh } from '../../../src/testing/index.ts'
 import { seeded } from '../../base/core/seeded.ts'
 import { numbers } from '../../kit/numbers.ts'
 
-/** With it so many are held back that some would be overtaken if whoever is called had to wait for a promise. */
+/** Holds back enough messages that an asynchronous wake-up would reorder some. */
 const SEED = 1
 const COUNT = 6_000
 
-describe('messages that wait until their receiver has answered others', () => {
+describe('throttled messages', () => {
   for (const [what, durable] of [
     ['in memory', false],
     ['on disk', true]
   ] as const) {
-    it(`are handled in the order of sending, although it takes now more, now less of them: ${what}`, async () => {
+    it(`stay in order while the concurrency limit changes: ${what}`, async () => {
       const random = seeded(SEED)
       await using mesh = await createMesh({ nodes: 2, disks: true, seed: SEED })
       const heard: number[] = []

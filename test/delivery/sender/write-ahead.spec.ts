@@ -6,8 +6,8 @@ import { createMesh } from '../../../src/testing/index.ts'
 const SLOW = 1_000
 
 /**
- * A sender whose numbers are reserved and whose disk has become slow, and what its receiver's handler took: what is below
- * 0 at the second attempt.
+ * A sender with reserved numbers and a slow disk, and the messages handled. Negative ones succeed on the second
+ * attempt.
  */
 async function slow(options: SendOptions) {
   const mesh = await createMesh({ nodes: 2, disks: true })
@@ -27,7 +27,7 @@ async function slow(options: SendOptions) {
 }
 
 describe('a durable message and its record', () => {
-  it('go at the same time where it is sent at least once', async () => {
+  it('are sent and written concurrently for at-least-once delivery', async () => {
     await using ground = await slow({ delivery: 'at-least-once' })
     const { mesh, handled, send } = ground
     const sent = send(1)
@@ -41,7 +41,7 @@ describe('a durable message and its record', () => {
     'was named by its sender': { delivery: 'at-least-once', id: 'mine' }
   }
   for (const [what, options] of Object.entries(waiting)) {
-    it(`go one after the other where it ${what}, and nobody overtakes it`, async () => {
+    it(`are written first and not overtaken if the message ${what}`, async () => {
       await using ground = await slow(options)
       const { mesh, handled, send } = ground
       const sent = [send(1), send(2, { delivery: 'at-least-once', id: undefined })]
@@ -63,7 +63,7 @@ describe('a durable message and its record', () => {
     assert.deepEqual(handled, [0, -1, -1])
   })
 
-  it('leave a number that nothing else has, where the record is lost in a crash', async () => {
+  it('never share their number with another message after a crash loses the record', async () => {
     await using ground = await slow({ delivery: 'at-least-once' })
     const { mesh, handled, conditions, send } = ground
     send(1).catch(() => {})
@@ -77,7 +77,7 @@ describe('a durable message and its record', () => {
     assert.deepEqual(handled, [0, 1, 2])
   })
 
-  it('end with the record where that fails, and what follows is delivered', async () => {
+  it('fail together if the write fails, and later messages are delivered', async () => {
     await using ground = await slow({ delivery: 'at-least-once' })
     const { mesh, handled, conditions, send } = ground
     mesh.partition([0], [1])

@@ -5,8 +5,8 @@ import { createMesh } from '../../../src/testing/index.ts'
 
 const records = Array.from({ length: 2_000 }, (_, id) => ({ id, text: 'a record like all others', at: new Date(id) }))
 
-describe('how a node writes data', () => {
-  it('is told by explain, each case of the specification by its reason', async () => {
+describe('payload encoding', () => {
+  it('is explained for each formatFor case', async () => {
     await using mesh = await createMesh({
       nodes: [
         {},
@@ -36,7 +36,7 @@ describe('how a node writes data', () => {
     assert.match(plain!.explain({ data: 1 }, 'agent-1').compression.reason, /longer than it saves/)
   })
 
-  it('makes large publications smaller too, in the form that everybody reads', async () => {
+  it('compresses large publications in a form that every node reads', async () => {
     await using mesh = await createMesh({ nodes: 2 })
     const [a, b] = mesh.nodes
     const reader = await b!.agent('reader')
@@ -51,7 +51,7 @@ describe('how a node writes data', () => {
     }
   })
 
-  it('makes large data of records smaller on the way, and they arrive as they were', async () => {
+  it('compresses large records without changing them', async () => {
     await using mesh = await createMesh({ nodes: [{}, {}, { compression: false }] })
     const [sender, ...others] = mesh.nodes
     const taken: number[] = []

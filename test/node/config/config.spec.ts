@@ -50,7 +50,7 @@ describe('configuration of a node', () => {
     assert.equal(resolveConfig({ limits: { mailbox: { messages: 1 } } }).limits.mailbox.highWatermark, 1)
   })
 
-  it('takes bootstrap as texts, objects, one address or a file', () => {
+  it('accepts bootstrap as strings, objects, one address or a file', () => {
     const text = `/ip4/192.0.2.5/tcp/4001/p2p/${PEER}`
     assert.deepEqual(resolveConfig({ bootstrap: [text, multiaddr(text)] }).bootstrap, [text, text])
     assert.deepEqual(resolveConfig({ bootstrap: text }).bootstrap, [text])
@@ -58,7 +58,7 @@ describe('configuration of a node', () => {
     assert.deepEqual([file.bootstrap, file.bootstrapFile], [[], '/etc/phoenix/peers'])
   })
 
-  it('listens on loopback by each transport that is on, and speaks QUIC where it is to listen by it', () => {
+  it('defaults to loopback for each transport, and enables QUIC for a QUIC address', () => {
     const transports = (options: NodeOptions) => {
       const { listen, transports } = resolveConfig(options)
       return [transports.tcp, transports.quic, ...listen]

@@ -3,7 +3,7 @@ import { resolveConfig } from '../../../src/node/config/config.ts'
 import { node as schema } from '../../../src/node/config/schema.ts'
 import { readRepositoryFile, rows } from '../../kit/markdown.ts'
 
-describe('the page of configuration', () => {
+describe('the configuration reference', () => {
   const table = rows(readRepositoryFile('docs/configuration.md'), /^`[\w.]+`/)
   const documented = new Map(table.flatMap(([keys, value]) => keyTexts(keys!).map((key) => [key, value!])))
 
@@ -25,7 +25,7 @@ interface Schema {
   wrapped?: object
 }
 
-/** The leaves of a schema, as paths; `isWhole`: what is below that key has a page of its own. */
+/** The paths of a schema's leaves. `isWhole` marks subtrees that have their own page. */
 function keysOf(schema: object, isWhole: (key: string) => boolean, prefix = ''): string[] {
   const { entries, wrapped } = schema as Schema
   if (isWhole(prefix)) return [prefix]
@@ -35,7 +35,7 @@ function keysOf(schema: object, isWhole: (key: string) => boolean, prefix = ''):
   return Object.entries(entries).flatMap(([key, inner]) => keysOf(inner, isWhole, below(key)))
 }
 
-/** What is under a key that is left out has defaults too. */
+/** Keys below an omitted key also have defaults. */
 const DEFAULTS = resolveConfig({ transports: { http2: {}, erlang: {} }, observability: { tracing: {} } })
 
 /** A key's default as the table has it: `16 MiB`, `5,000 ms`, `true`, or `none`. */
@@ -50,7 +50,7 @@ function described(key: string): string {
   return `${value.toLocaleString('en')} ${unit === 'milliseconds' ? 'ms' : unit}`.trimEnd()
 }
 
-/** The unit is in what a value out of all bounds is refused with. */
+/** The unit comes from the error for an out-of-range value. */
 function unitOf(key: string): string {
   const options = key.split('.').reduceRight<unknown>((inner, step) => ({ [step]: inner }), -1)
   try {

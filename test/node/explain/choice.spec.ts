@@ -8,7 +8,7 @@ const BOTH: MeshOptions = { nodes: 2, latency: [0.2, 0.4], transports: ['tcp', '
 const NEAR: MeshOptions = { ...BOTH, datagrams: true }
 const RECORDS = Array.from({ length: 20_000 }, (_, i) => `record ${i}`)
 
-/** Half a minute of talk between the first two nodes, in which the paths are measured. */
+/** Exchanges messages between the first two nodes for 30 s, so that their paths are measured. */
 async function acquainted(mesh: Mesh): Promise<Node> {
   const [near, far] = mesh.nodes
   await far!.agent('worker', { receive: () => {} })
@@ -25,8 +25,8 @@ const transport = ({ transport }: Explanation): string => transport.chosen
 const compression = ({ compression }: Explanation): string => compression.chosen
 const format = ({ format }: Explanation): string => format.chosen
 
-describe('one thing alone changes the choice', () => {
-  describe('of a message', () => {
+describe('changing a single input changes the choice', () => {
+  describe('message properties', () => {
     const tick: Question = { data: 'tick', type: 'game.tick', qos: { latency: 'realtime' } }
     const many: Question = { data: RECORDS }
     const cases: [what: string, of: (told: Explanation) => string, Question, string, Partial<Message>, string][] = [
@@ -73,7 +73,7 @@ describe('one thing alone changes the choice', () => {
     }
   })
 
-  it('of a message: where its receiver is, since what stays here takes no lane for its size', async () => {
+  it('receiver location: local messages do not use the bulk lane for size', async () => {
     await withMesh(NEAR, async (mesh) => {
       const node = await acquainted(mesh)
       const lanes = ['worker', 'sender'].map((name) => node.explain({ data: RECORDS }, name).lane.chosen)
@@ -81,7 +81,7 @@ describe('one thing alone changes the choice', () => {
     })
   })
 
-  describe('of what lies between', () => {
+  describe('network properties', () => {
     const message: Question = { data: RECORDS.slice(0, 2_000) }
     const inZones = (...zones: string[]) => ({ nodes: zones.map((zone) => ({ region: 'eu', zone })) })
     const cases: [
@@ -138,7 +138,7 @@ describe('one thing alone changes the choice', () => {
     }
   })
 
-  it('of a transport: what it has cost', async () => {
+  it('measured transport cost', async () => {
     for (const [times, expected] of [
       [1, 'quic'],
       [3, 'tcp']
@@ -150,7 +150,7 @@ describe('one thing alone changes the choice', () => {
     }
   })
 
-  it('of the mesh: its size, which is the overlay’s', async () => {
+  it('mesh size, which selects the overlay', async () => {
     const limits = { fullMesh: 3 }
     for (const [size, type] of [
       [3, 'full-mesh'],

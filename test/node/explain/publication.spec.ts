@@ -9,8 +9,8 @@ async function subscribe(node: Node, options = {}): Promise<void> {
   await agent.subscribe('orders.*', options).ready
 }
 
-describe('explain, of a publication', () => {
-  it('names the way that it takes then, with the other one and who wants it, and sends nothing', async () => {
+describe('explaining a publication', () => {
+  it('names the route, its alternative and the subscribers without sending', async () => {
     await withMesh({ nodes: Array.from({ length: 4 }, () => ({ limits: { directFanout: 1 } })) }, async (mesh) => {
       const [near, ...far] = mesh.nodes
       const sender = await near!.agent('sender')
@@ -32,7 +32,7 @@ describe('explain, of a publication', () => {
     })
   })
 
-  it('counts this node, and who wants it at least once', async () => {
+  it('counts this node and at-least-once subscribers', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const [near, far] = mesh.nodes
       await subscribe(near!)
@@ -55,7 +55,7 @@ describe('explain, of a publication', () => {
     })
   })
 
-  it('names the group whose log has it in total order, and who does not read that', async () => {
+  it('names the total-order group and the subscribers that have not opened it', async () => {
     await withMesh({ nodes: 4 }, async (mesh) => {
       const members = mesh.nodes.slice(0, 3)
       const voters = members.map(({ peerId }) => peerId)
@@ -76,7 +76,7 @@ describe('explain, of a publication', () => {
     })
   })
 
-  it('refuses what is no topic, and says who may not publish', async () => {
+  it('rejects invalid topics and reports forbidden publishers', async () => {
     const authority = [{ effect: 'allow', action: 'publish', from: 'seller', to: 'orders.*' }] as const
     await withMesh({ nodes: [{ authority }] }, async (mesh) => {
       const [node] = mesh.nodes

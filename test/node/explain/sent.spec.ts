@@ -4,8 +4,8 @@ import { withMesh } from '../../agent/fixtures.ts'
 
 const TEXT = Array.from({ length: 5_000 }, (_, i) => i).join(' ')
 
-describe('explain, of a message that was sent', () => {
-  it('says what happened to it, from its receipt or by its id, and why', async () => {
+describe('explaining a sent message', () => {
+  it('works by receipt or id', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const [near, far] = mesh.nodes
       await far!.agent('worker', { receive: () => {} })
@@ -25,7 +25,7 @@ describe('explain, of a message that was sent', () => {
     })
   })
 
-  it('knows the lane by the size before it was compressed, bytes by themselves, and an order that was asked for', async () => {
+  it('reports the lane by uncompressed size, raw bytes and explicit ordering', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const [near, far] = mesh.nodes
       await far!.agent('worker', { receive: () => {} })
@@ -40,7 +40,7 @@ describe('explain, of a message that was sent', () => {
     })
   })
 
-  it('knows those that went at most once, on the node itself, and to nobody yet', async () => {
+  it('covers at-most-once, local and unrouted messages', async () => {
     await withMesh({ nodes: 1, disks: true }, async (mesh) => {
       const [node] = mesh.nodes
       const sender = await node!.agent('sender', { receive: () => {} })
@@ -54,7 +54,7 @@ describe('explain, of a message that was sent', () => {
     })
   })
 
-  it('says why what is urgent took the stream', async () => {
+  it('says why a real-time message used a stream', async () => {
     const security = { policy: [{ type: 'pay.*', sign: true }] }
     await withMesh({ nodes: [{ security }, {}], datagrams: true, disks: true }, async (mesh) => {
       const [near, far] = mesh.nodes
@@ -109,7 +109,7 @@ describe('explain, of a message that was sent', () => {
     })
   })
 
-  it('knows requests, by the id that their reply answers', async () => {
+  it('finds requests by the correlation id of their reply', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const [near, far] = mesh.nodes
       const handle = { run: () => 'done' }
@@ -133,7 +133,7 @@ describe('explain, of a message that was sent', () => {
     })
   })
 
-  it('knows publications: the way that they took then, whoever wants the topic now', async () => {
+  it('reports the original route of a publication after subscribers change', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => {
       const [near, far] = mesh.nodes
       const sender = await near!.agent('sender')
@@ -159,7 +159,7 @@ describe('explain, of a message that was sent', () => {
     })
   })
 
-  it('forgets them: a thousand later there is none of that id', async () => {
+  it('forgets old messages', async () => {
     await withMesh({ nodes: 1 }, async (mesh) => {
       const [node] = mesh.nodes
       const sender = await node!.agent('sender', { receive: () => {} })

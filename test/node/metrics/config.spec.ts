@@ -5,12 +5,12 @@ import type { ObservabilityOptions } from '../../../src/node/config/observabilit
 const resolve = (observability: ObservabilityOptions) => resolveConfig({ observability }).observability
 
 describe('configuration of observability', () => {
-  it('tells nobody anything unless it is told to', () => {
+  it('exposes nothing by default', () => {
     assert.equal(resolveConfig().observability.listen, undefined)
     assert.deepEqual(resolve({ listen: 'localhost:0' }).listen, { host: 'localhost', port: 0 })
   })
 
-  it('reaches beyond this machine only with a token', () => {
+  it('requires a token beyond loopback', () => {
     for (const listen of ['0.0.0.0:9464', '[::]:9464', '192.0.2.1:9464', 'example.com:9464']) {
       assert.throws(() => resolve({ listen }), { code: 'ERR_CONFIG', details: { key: 'observability.listen' } })
       assert.ok(resolve({ listen, token: 'sixteen-letters-or-more' }))

@@ -12,7 +12,7 @@ import { until } from '../../kit/until.ts'
 const OPENMETRICS = 'application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.4'
 const listen = '127.0.0.1:0'
 
-/** Every line that is no comment, by what stands before its value. */
+/** Maps each sample's name and labels to its value. */
 async function scrape(url: string, headers: Record<string, string> = {}): Promise<Map<string, number>> {
   const response = await fetch(url, { headers })
   assert.equal(response.status, 200)
@@ -20,10 +20,10 @@ async function scrape(url: string, headers: Record<string, string> = {}): Promis
   return new Map(lines.map((line) => [line.slice(0, line.lastIndexOf(' ')), Number(line.slice(line.lastIndexOf(' ')))]))
 }
 
-describe('what a node measures', function () {
+describe('node metrics', function () {
   this.timeout(60_000)
 
-  it('is told to Prometheus: what was sent, handled and failed, how long it took, and by what it went', async () => {
+  it('expose counts, failures, durations and transports to Prometheus', async () => {
     await using mesh = await meshOf({ observability: { listen } }, { observability: { listen } })
     const [client, server] = mesh.nodes
     const fail = () => {
@@ -63,11 +63,11 @@ describe('what a node measures', function () {
     assert.equal(at('agent_failures_total{agent="worker",kind="request"}'), 1)
     assert.equal(at('handler_duration_seconds_count{kind="request"}'), 5)
     assert.ok(at('link_received_bytes_total{transport="tcp",lane="normal"}')! > 0)
-    // What OpenMetrics calls a counter is not what Prometheus' older text does.
+    // OpenMetrics and the older Prometheus text format name counters differently.
     assert.deepEqual([...(await scrape(client.endpoints[0]!)).keys()].sort(), [...sent.keys()].sort())
   })
 
-  it('is in the documentation, each with its type and its labels, and nothing else is', async () => {
+  it('match the documentation exactly', async () => {
     await using node = await createNode()
     await node.consensus('config', { voters: [node.peerId] })
     await node.agent('worker')
@@ -85,7 +85,7 @@ describe('what a node measures', function () {
     }
   })
 
-  it('counts without end, and takes the time of what comes once somebody has looked', async () => {
+  it('always count, and measure durations after the first read', async () => {
     await using node = await createNode()
     const worker = await node.agent('worker', { handle: { run: () => 1 } })
     const seen = () => {
@@ -98,7 +98,7 @@ describe('what a node measures', function () {
     assert.deepEqual(seen(), [2, 1])
   })
 
-  it('takes the time of a stream until its first part, also of one that breaks later', async () => {
+  it('time a stream until its first part, even if it fails later', async () => {
     await using node = await createNode({ observability: { listen } })
     const count = async function* ({ data }: { data: unknown }) {
       yield 1
@@ -117,10 +117,10 @@ describe('what a node measures', function () {
   })
 })
 
-describe('the door for Prometheus', function () {
+describe('the Prometheus endpoint', function () {
   this.timeout(60_000)
 
-  it('opens to whoever has the token, where there is one, and counts who has none', async () => {
+  it('requires the configured token and counts rejections', async () => {
     await using folder = await temporaryFolder()
     const tokenFile = join(folder.path, 'token')
     await writeFile(tokenFile, 'sixteen-letters-or-more\n')
@@ -135,7 +135,7 @@ describe('the door for Prometheus', function () {
     assert.equal(node.counters().outsidersRefused, 2)
   })
 
-  it('says which key is wrong where its port is taken or its file has no token', async () => {
+  it('names the option if its port is taken or its token file is invalid', async () => {
     await using folder = await temporaryFolder()
     await using node = await createNode({ observability: { listen } })
     const { port } = new URL(node.endpoints[0]!)
@@ -151,7 +151,7 @@ describe('the door for Prometheus', function () {
     await assert.rejects(createNode({ observability: { listen, tokenFile } }), refused)
   })
 
-  it('answers what it does not have, and what is no HTTP, and goes on', async () => {
+  it('survives unknown paths and malformed HTTP', async () => {
     await using node = await createNode({ observability: { listen } })
     const [url] = node.endpoints as [string]
     const { origin, port } = new URL(url)

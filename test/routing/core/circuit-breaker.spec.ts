@@ -15,7 +15,7 @@ function fail(target: CircuitBreaker, times: number, now = 0) {
   for (let i = 0; i < times; i++) target.failed(now)
 }
 
-describe('core/routing: circuit breaker', () => {
+describe('CircuitBreaker', () => {
   it('opens on consecutive failures and refuses until the cool-down is over', () => {
     const { circuit: target, events } = circuit()
     fail(target, settings.consecutiveFailures - 1)
@@ -45,7 +45,7 @@ describe('core/routing: circuit breaker', () => {
     assert.equal(target.state, 'closed')
   })
 
-  it('concludes nothing from failures of calls that began before it was last probed', () => {
+  it('ignores failures of calls that started before the last probe', () => {
     const { circuit: target } = circuit()
     fail(target, 5)
     target.enter(1_000)
@@ -58,7 +58,7 @@ describe('core/routing: circuit breaker', () => {
     assert.equal(target.state, 'open')
   })
 
-  it('takes what befell many calls at once for one failure', () => {
+  it('counts failures with a shared cause once', () => {
     const { circuit: target } = circuit()
     const cause = new Error('the link broke')
     for (let i = 0; i < 100; i++) target.failed(0, 0, cause)
@@ -122,7 +122,7 @@ describe('core/routing: circuit breaker', () => {
     assert.equal(events.length, 1)
   })
 
-  it('never has more probes under way than allowed, whatever happens', () => {
+  it('never exceeds the probe limit', () => {
     const step = fc.oneof(
       fc.constant('call' as const),
       fc.constant('success' as const),

@@ -12,8 +12,8 @@ function groupOf(size: number) {
   return { router, members }
 }
 
-describe('core/routing: refusals', () => {
-  it('lead to each other host once, and to nobody after the last', () => {
+describe('RefusedHosts', () => {
+  it('tries each other node once', () => {
     const { router } = groupOf(5)
     const refusals = new RefusedHosts()
     const asked = new Set<string>()
@@ -25,7 +25,7 @@ describe('core/routing: refusals', () => {
     }
   })
 
-  it('ask no more than 16 of a large group', () => {
+  it('tries at most 16 nodes', () => {
     const { members } = groupOf(100)
     const refusals = new RefusedHosts()
     assert.equal(
@@ -34,7 +34,7 @@ describe('core/routing: refusals', () => {
     )
   })
 
-  it('lead to nobody who is full, may not be called, or was not asked for', () => {
+  it('skips nodes that are full, unavailable or excluded', () => {
     const { router, members } = groupOf(2)
     const [first, second] = members
     const elsewhere = (constraints?: Parameters<RefusedHosts['add']>[3]) =>

@@ -15,7 +15,7 @@ const places = {
   far: { peer: 'far', region: 'us', zone: 'us-a' }
 }
 
-/** At once: nothing else goes on here. */
+/** Runs synchronously, because the test has no concurrent work. */
 const atOnce = (deed: () => void): void => deed()
 
 function setUp(settings: Partial<RoutingSettings> = {}, seed = 1, defer = atOnce) {
@@ -46,7 +46,7 @@ function trip(router: Router, member: Member, now = 0) {
   for (let i = 0; i < 5; i++) router.report(member, 'failure', now)
 }
 
-describe('core/routing: router', () => {
+describe('Router', () => {
   it('follows topology: node, zone, region, the rest', () => {
     const { router } = setUp()
     for (const peer of ['far', 'region', 'zone', 'self']) {
@@ -55,7 +55,7 @@ describe('core/routing: router', () => {
     }
   })
 
-  it('takes two nodes that named no zone or region for strangers, not neighbours', () => {
+  it('does not treat nodes without a zone or region as near', () => {
     const router = new Router({
       self: { peer: 'self', region: undefined, zone: undefined },
       random: seeded(1),
@@ -75,7 +75,7 @@ describe('core/routing: router', () => {
         router.place({ ...places.zone, peer })
         router.add('worker', peer, `w${i}`)
       }
-      // 16.27: χ² with 3 degrees of freedom, p = 0.001; the dice are seeded, so this does not flicker.
+      // 16.27 is χ² with 3 degrees of freedom at p = 0.001. The seed makes the test deterministic.
       assert.ok(chiSquared(spread(router, 10_000), 4, 10_000) < 16.27)
     })
   }
@@ -150,7 +150,7 @@ describe('core/routing: router', () => {
     )
   })
 
-  it('tells “nobody” from “all circuits open”', () => {
+  it('distinguishes an unknown name from open circuits', () => {
     const { router } = setUp()
     assert.equal(router.choose('worker', 'job', 0), undefined)
     assert.equal(router.has('worker'), false)
@@ -175,7 +175,7 @@ describe('core/routing: router', () => {
     assert.equal(router.choose('worker', 'job', 0, { avoid: a }), a, 'better the one that failed than none')
   })
 
-  it('chooses who is full only where all are, and then not the one that has just failed', () => {
+  it('chooses a full node only if all are full, avoiding the last failure', () => {
     const { router } = setUp()
     const [a, b, c] = ['a', 'b', 'c'].map((name) => router.add('worker', name, name))
     const busy = new Set(['a', 'b'])
@@ -187,7 +187,7 @@ describe('core/routing: router', () => {
     assert.equal(router.choose('worker', 'job', 0, { full, peer: 'b' }), b)
   })
 
-  it('bounds the table of circuits and forgets the target that was longest without trouble', () => {
+  it('evicts the least recently failed circuit at the limit', () => {
     const { router } = setUp({ maxCircuits: 3 })
     const members = ['a', 'b', 'c', 'd'].map((name) => router.add(name, 'zone', name))
     for (const member of members) router.report(member, 'failure', 0)
@@ -215,7 +215,7 @@ describe('core/routing: router', () => {
     assert.equal(router.group('worker')!.size, 1)
   })
 
-  it('forgets a node that nobody placed with the last agent on it, and keeps one that was placed', () => {
+  it('forgets an implicitly added node with its last agent, but keeps an explicit one', () => {
     const { router } = setUp()
     const before = router.places
     router.add('worker', 'stranger', 'a')
@@ -257,7 +257,7 @@ describe('core/routing: router', () => {
   })
 })
 
-describe('core/routing: keys', () => {
+describe('Router: keys', () => {
   function ring(members: string[]) {
     const { router } = setUp()
     for (const member of members) router.add('worker', member, member)
@@ -307,7 +307,7 @@ describe('core/routing: keys', () => {
   })
 })
 
-describe('core/routing: explain', () => {
+describe('Router: explain', () => {
   it('names the chosen one, the others, and a reason for each', () => {
     const { router } = setUp()
     router.add('worker', 'self', 'near')
@@ -341,8 +341,8 @@ describe('core/routing: explain', () => {
   })
 })
 
-describe('core/routing: outcomes', () => {
-  it('holds trouble against the target, answers never', () => {
+describe('Router: outcomes', () => {
+  it('counts transport failures against a target, but not answers', () => {
     assert.equal(outcomeOf(undefined), 'success')
     assert.equal(outcomeOf('ERR_TIMEOUT'), 'failure')
     assert.equal(outcomeOf('ERR_HANDLER'), 'success')
@@ -353,10 +353,10 @@ describe('core/routing: outcomes', () => {
   })
 })
 
-describe('core/routing: room at a target', () => {
+describe('Router: concurrency limits', () => {
   const throttle = { ...THROTTLE_DEFAULTS, initial: 16 }
 
-  it('bounds the calls under way, not what nobody answers, and calls those who wait in their order', () => {
+  it('limits only acknowledged calls, and wakes waiters in order', () => {
     const { router } = setUp({ throttle })
     router.add('worker', 'self', 'a')
     const chosen = Array.from({ length: 16 }, () => router.choose('worker', 'job', 0)!)
@@ -368,12 +368,12 @@ describe('core/routing: room at a target', () => {
     for (const i of [1, 2, 3]) router.wait('worker', 'job', undefined, () => void called.push(i), true)
     router.ended(chosen[0]!, 'job', 'success', 1)
     assert.deepEqual(called, [1])
-    // Whoever was called has the one choice that there is, and nobody else.
+    // Only the woken waiter gets the free slot.
     assert.notEqual(router.choose('worker', 'job', 1), undefined)
     assert.equal(router.choose('worker', 'job', 1), undefined)
   })
 
-  it('is for those who wait, however late in the turn they are called, and however little is left by then', () => {
+  it('keeps slots for waiters despite a late wake-up or a lower limit', () => {
     const deferred: (() => void)[] = []
     const { router } = setUp({ throttle }, 1, (deed) => void deferred.push(deed))
     const member = router.add('worker', 'self', 'a')
@@ -388,7 +388,7 @@ describe('core/routing: room at a target', () => {
     for (let i = 0; i < 40; i++) send(i)
     for (const ends of [3, 5, 16, 1, 16]) {
       for (let i = 0; i < ends; i++) router.ended(member, 'job', 'success', 0)
-      // Comes when there is room, and they have not been called yet.
+      // Arrives after a slot is freed but before the waiters are woken.
       send(40 + sent.length)
       for (const deed of deferred.splice(0)) deed()
     }
@@ -398,7 +398,7 @@ describe('core/routing: room at a target', () => {
     )
   })
 
-  it('is left to the next by whoever was called and does not want it any more', () => {
+  it('passes an unclaimed slot to the next waiter', () => {
     const { router } = setUp({ throttle })
     const member = router.add('worker', 'self', 'a')
     for (let i = 0; i < 16; i++) router.began(member, 'job')
@@ -414,26 +414,26 @@ describe('core/routing: room at a target', () => {
     assert.equal(router.choose('worker', 'job', 0), undefined)
   })
 
-  it('is no matter where the one that a key or a host leaves may not be called, be there room at others or not', () => {
+  it('does not throttle a call whose only target has an open circuit', () => {
     const { router } = setUp({ throttle })
     for (const peer of Object.keys(places)) router.add('worker', peer, peer)
     const owner = router.choose('worker', 'job', 0, { key: 'k' })!
     trip(router, owner)
     for (const constraints of [{ key: 'k' }, { peer: owner.target.place.peer }, { instance: owner.instance }]) {
       assert.equal(router.choose('worker', 'job', 0, constraints), undefined)
-      // Nothing is under way there: who waited would wait for ever.
+      // No call is in flight there, so a waiter would never be woken.
       assert.equal(router.throttled('worker', 'job', 0, constraints), false)
     }
     assert.notEqual(router.choose('worker', 'job', 0), undefined)
   })
 
-  it('leaves nobody waiting once nothing is under way, or the target is gone', () => {
+  it('wakes all waiters when the target is idle or gone', () => {
     const { router } = setUp({ throttle })
     router.add('worker', 'self', 'a')
     const chosen = Array.from({ length: 16 }, () => router.choose('worker', 'job', 0)!)
     for (const member of chosen) router.began(member, 'job')
     let called = 0
-    // Those who were called and left take nobody's turn.
+    // Woken waiters that left do not use up a slot.
     for (let i = 0; i < 100; i++) router.wait('worker', 'job', undefined, () => void called++)
     for (const member of chosen) router.ended(member, 'job', 'success', 0)
     assert.equal(called, 100)
@@ -442,7 +442,7 @@ describe('core/routing: room at a target', () => {
     assert.equal(called, 101)
   })
 
-  it('calls another member where one has no room', () => {
+  it('chooses another member if one is at its limit', () => {
     const { router } = setUp({ throttle })
     router.add('worker', 'self', 'a')
     router.add('worker', 'zone', 'b')
@@ -452,7 +452,7 @@ describe('core/routing: room at a target', () => {
     assert.equal(router.choose('worker', 'job', 0), undefined)
   })
 
-  it('holds up no call of another type, nor one to a member that has room, behind those that wait', () => {
+  it('does not block other types or free members behind waiters', () => {
     const { router } = setUp({ throttle })
     router.add('worker', 'self', 'a')
     for (let i = 0; i < 16; i++) router.began(router.choose('worker', 'job', 0)!, 'job')
@@ -465,7 +465,7 @@ describe('core/routing: room at a target', () => {
     assert.equal(router.choose('worker', 'job', 0, { peer: 'self' }), undefined)
   })
 
-  it('calls whoever came first of those who take any member and those who take one', () => {
+  it('wakes pinned and unpinned waiters in arrival order', () => {
     const { router } = setUp({ throttle })
     router.add('worker', 'self', 'a')
     router.add('worker', 'zone', 'b')
@@ -486,7 +486,7 @@ describe('core/routing: room at a target', () => {
     assert.deepEqual(called.slice(3), ['b'])
   })
 
-  it('calls those who wait when somebody new comes, and nobody who has left', () => {
+  it('wakes the remaining waiters when a member joins', () => {
     const { router } = setUp({ throttle })
     router.add('worker', 'self', 'a')
     for (let i = 0; i < 16; i++) router.began(router.choose('worker', 'job', 0)!, 'job')
@@ -504,7 +504,7 @@ describe('core/routing: room at a target', () => {
     assert.equal(router.choose('worker', 'job', 0)?.instance, 'b')
   })
 
-  it('takes a stream for answered once it gives something, however long it goes on', () => {
+  it('frees the slot of a stream at its first reply', () => {
     const { router } = setUp({ throttle })
     const member = router.add('worker', 'self', 'a')
     for (let i = 0; i < 100; i++) {
@@ -517,7 +517,7 @@ describe('core/routing: room at a target', () => {
     assert.equal(member.inFlight, 0)
   })
 
-  it('has the types beyond what an agent may have handlers for in common', () => {
+  it('shares one flow among types beyond the limit', () => {
     const { router } = setUp({ throttle })
     const member = router.add('worker', 'self', 'a')
     for (let i = 0; i < 1_000; i++) {

@@ -31,7 +31,7 @@ class Server {
   }
 }
 
-/** Callers who always have more to ask than they may. Returns the mean limit of the last half, and answers a second in it. */
+/** Saturating callers. Returns the mean limit and the replies per second of the second half. */
 function saturate(throttle: Throttle, server: Server, from: number, ms: number): { limit: number; rate: number } {
   const due: number[] = []
   let limits = 0
@@ -53,7 +53,7 @@ function saturate(throttle: Throttle, server: Server, from: number, ms: number):
     limits += throttle.limit
     ticks++
   }
-  // Whatever is still under way belongs to nobody afterwards.
+  // Discard the calls still in flight.
   while (throttle.inFlight > 0) throttle.ended(from + ms, 'unknown')
   return { limit: limits / ticks, rate: (answered * 2_000) / ms }
 }
@@ -86,13 +86,13 @@ describe('throttle', () => {
     assert.ok(again.limit > 80, `${again.limit} as before`)
   })
 
-  it('leaves a target alone that answers fast, however much is under way', () => {
+  it('does not limit a fast target', () => {
     const throttle = new Throttle()
     const { limit } = saturate(throttle, new Server(2_000, 20, seeded(3)), 0, 10_000)
     assert.ok(limit >= THROTTLE_DEFAULTS.initial)
   })
 
-  it('concludes nothing from calls that differ by orders of magnitude', () => {
+  it('is not misled by durations that vary by orders of magnitude', () => {
     const random = seeded(11)
     class Agent extends Server {
       override takes(): number {
@@ -104,7 +104,7 @@ describe('throttle', () => {
     assert.ok(limit >= 190, `${limit}`)
   })
 
-  it('asks less of a target that refuses, and no less than the floor', () => {
+  it('lowers the limit after rejections, down to the minimum', () => {
     const throttle = new Throttle()
     let now = 0
     for (let i = 0; i < 2_000; i++) {
