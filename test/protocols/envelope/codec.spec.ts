@@ -11,7 +11,7 @@ import { schema } from './protobuf/schema.ts'
 
 const FORMATS = ['messagepack', 'json', 'protobuf', 'erlang-term'] as const
 
-/** The path of the data in errors. */
+/** Format names as they appear in errors. */
 const NAMES = { messagepack: 'MessagePack', json: 'JSON', protobuf: 'Protobuf', 'erlang-term': 'an Erlang term' }
 /** The same for attributes that an event has as JSON. */
 const IN_EVENTS = { ...NAMES, protobuf: 'JSON' }
