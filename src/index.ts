@@ -121,27 +121,103 @@ export type { Metric, Sample } from './telemetry/metric.ts'
 
 // Former names, kept for compatibility.
 
+export type { Endpoint as DatagramEndpoint } from '../protocols/datagram/messages.ts'
+export type { Grant as DelegationGrant, Holder as DelegationHolder } from '../protocols/delegation/messages.ts'
+export type { CloudEventShape } from '../protocols/envelope/cloudevents.ts'
+export type { MessageAttributes } from '../protocols/envelope/create.ts'
+export type { Consistency, ExtensionValue, Payload, RetryStrategy } from '../protocols/envelope/message.ts'
+export type { MessageTypes } from '../protocols/envelope/taxonomy.ts'
+export type { Comparison as ClockComparison } from '../protocols/envelope/vector-clock.ts'
+export type { MeshErrorOptions, RemoteErrorShape } from '../protocols/errors.ts'
+export type { Lane } from '../protocols/framing/constants.ts'
+export type { SigningAlgorithm } from '../protocols/keys/messages.ts'
+export type { PipelineStats } from '../protocols/pipeline/messages.ts'
+export type { AgentEvent } from './agent/events.ts'
+export type { CloseOptions, Grouped as GroupSelector, WithOptions } from './agent/types.ts'
+export type { Choice } from './base/core/choice.ts'
+export type { GateRules } from './base/core/gate-rules.ts'
+export type { ProtectionOptions } from './base/core/protection.ts'
+export type { QueueOptions } from './base/core/queue-options.ts'
+export type { PublishPath } from './base/core/topic.ts'
+export type { MailboxLimits, RetentionLimits } from './base/limits.ts'
+export type { ConnectionTransport } from './base/ports.ts'
+export type { CausalEvent } from './causality/driver.ts'
+export type { Consistency as ReadConsistency } from './consensus/client/types.ts'
 export type {
   /** @deprecated Use `ApplyContext`. */
   ApplyContext as Applying
 } from './consensus/core/state/types.ts'
+export type { GroupEvent } from './consensus/events.ts'
+export type { ConsensusEvent, RecoveryPhase, RecoveryStatus } from './consensus/replica/types.ts'
+export type { SequencerEvent } from './consensus/total-order/sequencer.ts'
 export type {
   /** @deprecated Use `ProposeResult`. */
   ProposeResult as Proposed
 } from './consensus/types.ts'
+export type { DeliveryEvent, SchedulerEvent, SequenceResetEvent } from './delivery/events.ts'
+export type { WriteFailedEvent } from './delivery/receiver/idempotent-receiver.ts'
 export type {
   /** @deprecated Use `DeadLetter`. */
   DeadLetter as Letter
 } from './delivery/sender/dead-letters.ts'
+export type { LostItem, StageFailure } from './delivery/sender/lost-item.ts'
+export type { ErlangConfig, ErlangOptions, ErlangPeerOptions, ErlangTlsOptions } from './gateways/erlang/config.ts'
+export type { Http2Config } from './gateways/http2/config.ts'
+export type { GossipEvent, MapKind, Replicated as GossipCollection } from './gossip/types.ts'
+export type { LinkEvent } from './links/link-table.ts'
+export type { DuplicateIdentityEvent } from './membership/types.ts'
+export type { LinkFormat } from './messaging/data-formats.ts'
 export type {
   /** @deprecated Use `PublishResult`. */
   PublishResult as Evidence
 } from './messaging/types.ts'
+export type { MisbehaviourLimits } from './network/core/misbehaviour-tracker.ts'
+export type { AdmissionLimits } from './network/core/options.ts'
+export type { RelayConfig } from './network/relay.ts'
+export type { ConnectionConfig, ConnectionOptions } from './node/config/connections.ts'
+export type { ObservabilityConfig } from './node/config/observability.ts'
+export type { SecurityConfig, SecurityOptions } from './node/config/security.ts'
+export type { TracingOptions } from './node/config/tracing.ts'
+export type { NodeEventBody } from './node/events.ts'
+export type { TransportChoice } from './node/explain/transport.ts'
+export type { PublicationExplanation } from './node/explain/types.ts'
+export type { Gate } from './node/gate.ts'
+export type { ClientServerOptions } from './overlay/core/client-server.ts'
+export type { HyParViewOptions } from './overlay/core/hyparview/options.ts'
+export type { TreeOptions } from './overlay/core/tree.ts'
+export type { OverlayEvent } from './overlay/types.ts'
+export type { OnError as StageErrorPolicy } from './pipeline/core/types.ts'
+export type { CloseOptions as PipelineCloseOptions } from './pipeline/pipeline.ts'
+export type { PipelineEvent } from './pipeline/port.ts'
+export type { PipelineSource } from './pipeline/process.ts'
+export type { ItemOptions } from './pipeline/submission.ts'
+export type { WaitOptions as PipelineWaitOptions } from './pipeline/wait.ts'
+export type { Reader as SubscriberExplanation } from './pubsub/core/explain.ts'
+export type { QueueDropReason } from './pubsub/core/queue-group.ts'
+export type { OrderedEvent } from './pubsub/ordered/types.ts'
 export type {
   /** @deprecated Use `LogOffset`. */
-  LogOffset as LogPlace
+  LogOffset as LogPlace,
+  PubSubEvent,
+  RedirectTarget,
+  SubscriptionStats
 } from './pubsub/types.ts'
+export type { CircuitEvent } from './routing/core/circuit-breaker.ts'
+export type { CandidateExplanation } from './routing/core/explain.ts'
+export type { PeerEvent } from './routing/events.ts'
 export type {
   /** @deprecated Use `AccessPolicy`. */
   AccessPolicy as RulesInForce
 } from './security/authorization/access-policy.ts'
+export type { AuthorityEvent } from './security/authorization/events.ts'
+export type { PolicyRule } from './security/core/policy.ts'
+export type { KeyEvent } from './security/keys/events.ts'
+export type { ProtectionEvent } from './security/protection-gate.ts'
+export type { RefusalReason } from './security/sealed/core/refusal.ts'
+export type { FormatRules } from './selection/core/format.ts'
+export type { Transport } from './selection/core/scenario.ts'
+export type { Candidate as TransportCandidate } from './selection/core/selector.ts'
+export type { Kind as TrafficKind, PathChange } from './selection/peer-paths.ts'
+export type { StorageEvent } from './storage/types.ts'
+export type { CertificateEvent } from './system/tls/certificates.ts'
+export type { Labels as MetricLabels } from './telemetry/metric.ts'

@@ -81,7 +81,7 @@ export interface GossipMapChange<V> {
   readonly origin: string | undefined
 }
 
-interface Replicated {
+export interface Replicated {
   readonly name: string
   /**
    * Resolves once the stored state is loaded and another replica, if there is one, has been fetched. Reads and writes

@@ -17,7 +17,7 @@ export type Streamed = 'tcp' | 'quic'
 export const STREAMED = ['tcp', 'quic'] as const
 
 /** Each lane uses a single transport, which preserves its order. */
-type Kind = 'small' | 'bulk'
+export type Kind = 'small' | 'bulk'
 
 /** One kind of traffic to a peer has switched transport. */
 export interface PathChange {

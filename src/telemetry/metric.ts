@@ -2,7 +2,7 @@
 
 import { BUCKETS, type DurationHistogram } from './core/duration-histogram.ts'
 
-type Labels = Readonly<Record<string, string>>
+export type Labels = Readonly<Record<string, string>>
 
 /** One value of a metric. */
 export interface Sample {
