@@ -34,6 +34,7 @@ const DOCUMENTS = [
   'README.md',
   'ARCHITECTURE.md',
   'SECURITY.md',
+  'CONTRIBUTING.md',
   ...PAGES,
   'protocols/README.md',
   'protocols/minimal-client.md',
@@ -98,7 +99,7 @@ describe('the documents', () => {
   })
 
   it('have each page in the table of the README, which the package ships', () => {
-    const table = rows(readRepositoryFile('README.md'), /^\[\w+\]\(docs\//)
+    const table = rows(readRepositoryFile('README.md'), /^\[[^\]]+\]\(docs\//)
     assert.deepEqual(table.map(([page]) => page!.match(/\((.+)\)/)![1]).sort(), PAGES.sort())
     assert(JSON.parse(readRepositoryFile('package.json')).files.includes('docs'))
   })

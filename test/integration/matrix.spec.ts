@@ -27,7 +27,7 @@ const SCENARIOS: Record<string, Scenario> = {
   'Real-time': { options: { latency: 'realtime', delivery: 'at-most-once' }, between: { latency: [5, 6] } },
   'Bulk Transfer': { data: LARGE, between: { latency: [40, 41] } }
 }
-const TABLE = rows(readRepositoryFile('ARCHITECTURE.md'), /^\*[^*]+\*$/)
+const TABLE = rows(readRepositoryFile('docs/networking.md'), /^\*[^*]+\*$/)
 const transportIn = (cell: string | undefined): string | undefined => cell?.match(/^`(\w+)`/)?.[1]
 
 describe('the selection matrix', () => {
