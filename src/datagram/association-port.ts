@@ -15,9 +15,9 @@ export interface AssociationPort {
   /** Encodes a reply. */
   answer(kind: number, number: number, attributes: AttributeSet, data: unknown): PacketContents
   /** Sends by datagram. The caller has checked that the path accepts it. */
-  send(parcel: PacketContents): void
+  send(packet: PacketContents): void
   /** Sends by datagram or over the link. Throws if the link rejects it. */
-  say(parcel: PacketContents): void
+  say(packet: PacketContents): void
   /** Sends by datagram or over the link, and discards the content on failure. */
-  tell(parcel: PacketContents): void
+  tell(packet: PacketContents): void
 }

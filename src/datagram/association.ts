@@ -17,8 +17,7 @@ import { DatagramCalls, type DatagramCallsComponents } from './datagram-calls.ts
 import { DatagramDeliveries, type DatagramDeliveriesComponents } from './datagram-deliveries.ts'
 import { DatagramInbound } from './inbound.ts'
 import { PacketContents } from './packet-contents.ts'
-import { DatagramPath } from './path.ts'
-import type { PathComponents, PathOwner } from './path-owner.ts'
+import { DatagramPath, type PathComponents, type PathOwner } from './path.ts'
 
 export interface AssociationComponents extends PathComponents, DatagramCallsComponents, DatagramDeliveriesComponents {
   messageBuilder: MessageBuilder
@@ -96,10 +95,10 @@ export class Association implements PathOwner, AssociationPort {
       code: DataCode.none,
       data: NOTHING
     }
-    const parcel = this.#encode(Content.define, undefined, undefined, alone, true)
-    if (!this.path.takes(parcel.content.length)) return
+    const packet = this.#encode(Content.define, undefined, undefined, alone, true)
+    if (!this.path.takes(packet.content.length)) return
     this.#defining.add(attributes)
-    this.path.send(parcel)
+    this.path.send(packet)
   }
 
   /** Whether a retransmitted call is about to fall out of the receiver's deduplication window. */
@@ -144,18 +143,18 @@ export class Association implements PathOwner, AssociationPort {
     return this.#encode(kind, number, undefined, this.#components.messageBuilder.compose(attributes, data, this.link))
   }
 
-  send(parcel: PacketContents): void {
-    this.path.send(parcel)
+  send(packet: PacketContents): void {
+    this.path.send(packet)
   }
 
-  say(parcel: PacketContents): void {
-    if (this.path.takes(parcel.content.length)) this.path.send(parcel)
-    else this.#components.carry(parcel.content)
+  say(packet: PacketContents): void {
+    if (this.path.takes(packet.content.length)) this.path.send(packet)
+    else this.#components.carry(packet.content)
   }
 
-  tell(parcel: PacketContents): void {
-    if (this.path.takes(parcel.content.length)) this.path.send(parcel)
-    else this.astray(parcel)
+  tell(packet: PacketContents): void {
+    if (this.path.takes(packet.content.length)) this.path.send(packet)
+    else this.astray(packet)
   }
 
   // ---- PathOwner ---------------------------------------------------------------------------------------------------

@@ -25,7 +25,7 @@ export interface DatagramCallsComponents {
 
 class AskedCall extends ClientCall {
   /** Retransmitted until it is acknowledged. */
-  parcel: PacketContents | undefined
+  packet: PacketContents | undefined
   /** Records which transport carried the request. */
   record: Urgent | undefined
 }
@@ -56,13 +56,13 @@ export class DatagramCalls implements CallOwner, Answering {
   request(message: Draft, asker: Requester, deadline = Number.POSITIVE_INFINITY, record: Urgent): ClientCall {
     const number = this.#port.next()
     const left = timeLeft(deadline, this.#components.clock)
-    const parcel = this.#port.compose(Content.request, number, left, message)
+    const packet = this.#port.compose(Content.request, number, left, message)
     const call = new AskedCall(this, this.#port.link, number, message, deadline, asker)
-    call.parcel = parcel
+    call.packet = packet
     call.record = record
     this.#pending.add(call)
     if (left !== 0) this.#components.alarm.add(call)
-    this.#port.send(parcel)
+    this.#port.send(packet)
     return call
   }
 
@@ -100,7 +100,7 @@ export class DatagramCalls implements CallOwner, Answering {
     call.settled = true
     this.#pending.delete(call.number)
     this.#components.alarm.remove(call)
-    call.parcel!.settled = true
+    call.packet!.settled = true
     return true
   }
 

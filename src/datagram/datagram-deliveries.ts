@@ -23,7 +23,7 @@ const MIN_NOTICE_MS = 50
 export class Awaited implements Due, HasId {
   readonly number: number
   readonly entry: Tracked & Urgent
-  readonly parcel: PacketContents
+  readonly packet: PacketContents
   at: number
   slot = -1
   readonly #late: (awaited: Awaited) => void
@@ -31,13 +31,13 @@ export class Awaited implements Due, HasId {
   constructor(
     number: number,
     entry: Tracked & Urgent,
-    parcel: PacketContents,
+    packet: PacketContents,
     at: number,
     late: (awaited: Awaited) => void
   ) {
     this.number = number
     this.entry = entry
-    this.parcel = parcel
+    this.packet = packet
     this.at = at
     this.#late = late
   }
@@ -81,12 +81,12 @@ export class DatagramDeliveries implements Acknowledging {
 
   track(message: Draft, attempt: number, entry: Tracked & Urgent): void {
     const number = this.#port.next()
-    const parcel = this.#port.compose(Content.tracked, number, attempt, message)
+    const packet = this.#port.compose(Content.tracked, number, attempt, message)
     const due = this.#components.clock.monotonic() + entry.timeout
-    const awaited = new Awaited(number, entry, parcel, due, (late) => this.#late(late))
+    const awaited = new Awaited(number, entry, packet, due, (late) => this.#late(late))
     this.#sent.add(awaited)
     this.#components.waiting.add(awaited)
-    this.#port.send(parcel)
+    this.#port.send(packet)
   }
 
   /** Records that a message fell back to the link. */
@@ -130,7 +130,7 @@ export class DatagramDeliveries implements Acknowledging {
   }
 
   #settle(awaited: Awaited): void {
-    awaited.parcel.settled = true
+    awaited.packet.settled = true
     this.#sent.delete(awaited.number)
     this.#components.waiting.remove(awaited)
   }

@@ -12,6 +12,8 @@ import {
 import type { Endpoint } from '../../protocols/datagram/messages.ts'
 import { Cursor } from '../../protocols/envelope/varint.ts'
 import { encodeNumber } from '../../protocols/point-to-point/codec.ts'
+import type { Random } from '../base/core/machine.ts'
+import type { Clock, DatagramSocket } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import { AckTracker } from './core/ack-tracker.ts'
 import { CongestionController } from './core/congestion.ts'
@@ -21,7 +23,23 @@ import { PathMtu } from './core/path-mtu.ts'
 import { PathValidator } from './core/path-validator.ts'
 import type { Keys } from './packet-cipher.ts'
 import { contentsOf, type PacketContents, PROBE, SIZE_PROBE } from './packet-contents.ts'
-import type { PathComponents, PathOwner } from './path-owner.ts'
+
+export interface PathComponents {
+  clock: Clock
+  random: Random
+  socket: Pick<DatagramSocket, 'send' | 'largest'>
+}
+
+export interface PathOwner {
+  /** Handles content that starts at offset `at`. Throws if it is invalid. */
+  content(bytes: Uint8Array, at: number, number: number): void
+  /** The peer acknowledged the content. */
+  arrived(packet: PacketContents): void
+  /** Unreliable content was lost. */
+  lost(packet: PacketContents): void
+  /** Reliable content cannot be sent by datagram and must use the link. */
+  astray(packet: PacketContents): void
+}
 
 /** Shared buffer for assembling packets. */
 const scratch = Buffer.allocUnsafeSlow(MAX_BYTES)
@@ -95,13 +113,13 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
   }
 
   /** Requires that `takes` returned true. */
-  send(parcel: PacketContents): void {
-    if (parcel.certain) {
+  send(packet: PacketContents): void {
+    if (packet.certain) {
       this.#tidy()
-      this.#awaited.push(parcel)
+      this.#awaited.push(packet)
     }
     this.#now = this.#components.clock.monotonic()
-    this.#transmit(parcel)
+    this.#transmit(packet)
     this.#wakeup.arm()
   }
 
@@ -158,40 +176,40 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
   /** Sends a challenge or response once. If it is lost, the next packet triggers a new challenge. */
   #sendOnce(kind: number, token: number, to?: readonly Endpoint[]): void {
     if (!this.#loss.takes(this.#number)) return
-    const parcel = contentsOf(kind, encodeNumber(token))
-    parcel.settled = true
-    this.#transmit(parcel, to)
+    const packet = contentsOf(kind, encodeNumber(token))
+    packet.settled = true
+    this.#transmit(packet, to)
   }
 
   // ---- packet outcomes ----
 
-  arrived({ at, bytes }: SentPacket<PacketContents>, parcel: PacketContents): void {
+  arrived({ at, bytes }: SentPacket<PacketContents>, packet: PacketContents): void {
     this.#mtu.arrived(bytes)
     this.#health.arrived()
     const { latest, least } = this.#loss.roundTrip
     this.#congestion.arrived(bytes, at, this.#loss.bytes + bytes, latest - least, this.#now)
-    if (parcel === PROBE || parcel === SIZE_PROBE) return
-    parcel.settled = true
-    this.#owner.arrived(parcel)
+    if (packet === PROBE || packet === SIZE_PROBE) return
+    packet.settled = true
+    this.#owner.arrived(packet)
   }
 
-  lost({ at, bytes, number }: SentPacket<PacketContents>, parcel: PacketContents): void {
+  lost({ at, bytes, number }: SentPacket<PacketContents>, packet: PacketContents): void {
     this.#mtu.lost(bytes)
-    if (parcel === SIZE_PROBE) return
+    if (packet === SIZE_PROBE) return
     this.#congestion.lost(at, this.#now)
     if (this.#health.lost(this.#now)) this.#failed = true
-    this.#missed(parcel)
-    if (parcel.certain && !parcel.settled && parcel.number === number && !this.#failed) this.#retransmit(parcel)
+    this.#missed(packet)
+    if (packet.certain && !packet.settled && packet.number === number && !this.#failed) this.#retransmit(packet)
   }
 
-  #retransmit(parcel: PacketContents): void {
-    if (this.takes(parcel.content.length)) this.#transmit(parcel)
-    else this.#fallBack(parcel)
+  #retransmit(packet: PacketContents): void {
+    if (this.takes(packet.content.length)) this.#transmit(packet)
+    else this.#fallBack(packet)
   }
 
-  #fallBack(parcel: PacketContents): void {
-    parcel.settled = true
-    this.#owner.astray(parcel)
+  #fallBack(packet: PacketContents): void {
+    packet.settled = true
+    this.#owner.astray(packet)
   }
 
   // ---- time --------------------------------------------------------------------------------------------------------
@@ -217,10 +235,10 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
       return
     }
     const [first, second = first] = this.#awaited.filter(({ settled }) => !settled)
-    for (const parcel of [first, first !== undefined && isLarge(first) ? undefined : second]) {
+    for (const packet of [first, first !== undefined && isLarge(first) ? undefined : second]) {
       if (!this.#loss.takes(this.#number)) return
-      if (parcel === undefined) this.#probe(PROBE, 0)
-      else this.#transmit(parcel)
+      if (packet === undefined) this.#probe(PROBE, 0)
+      else this.#transmit(packet)
     }
   }
 
@@ -229,17 +247,17 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     if (!this.#failed) return
     this.#failed = false
     this.#forget()
-    for (const parcel of this.#awaited.splice(0)) if (!parcel.settled) this.#fallBack(parcel)
+    for (const packet of this.#awaited.splice(0)) if (!packet.settled) this.#fallBack(packet)
   }
 
   /** Abandons all packets in flight. */
   #forget(): void {
     this.#mtu.forget()
-    for (const parcel of this.#loss.forget()) this.#missed(parcel)
+    for (const packet of this.#loss.forget()) this.#missed(packet)
   }
 
-  #missed(parcel: PacketContents): void {
-    if (!parcel.certain && !parcel.settled && parcel !== PROBE && parcel !== SIZE_PROBE) this.#owner.lost(parcel)
+  #missed(packet: PacketContents): void {
+    if (!packet.certain && !packet.settled && packet !== PROBE && packet !== SIZE_PROBE) this.#owner.lost(packet)
   }
 
   #sendAck(): void {
@@ -254,25 +272,25 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   // ---- datagrams ---------------------------------------------------------------------------------------------------
 
-  #transmit(parcel: PacketContents, to?: readonly Endpoint[]): void {
+  #transmit(packet: PacketContents, to?: readonly Endpoint[]): void {
     const at = this.#compose()
-    scratch.set(parcel.content, at)
-    parcel.number = this.#number
-    const bytes = this.#seal(at + parcel.content.length, to)
+    scratch.set(packet.content, at)
+    packet.number = this.#number
+    const bytes = this.#seal(at + packet.content.length, to)
     // Packets to unvalidated addresses are not tracked. Otherwise spoofed sources could make the path fail.
-    if (to === undefined) this.#track(parcel, bytes)
+    if (to === undefined) this.#track(packet, bytes)
   }
 
   /** Pads the packet to at least `size` bytes. */
-  #probe(parcel: PacketContents, size: number): void {
+  #probe(packet: PacketContents, size: number): void {
     const at = this.#compose()
     const end = Math.max(at + 1, size - HEADER_BYTES - TAG_BYTES)
     scratch.fill(0, at, end)
-    this.#track(parcel, this.#seal(end))
+    this.#track(packet, this.#seal(end))
   }
 
-  #track(parcel: PacketContents, bytes: number): void {
-    this.#loss.sent(this.#number - 1, bytes, parcel, this.#now)
+  #track(packet: PacketContents, bytes: number): void {
+    this.#loss.sent(this.#number - 1, bytes, packet, this.#now)
   }
 
   /** Starts a packet with any pending acknowledgement, and returns the content offset. */
