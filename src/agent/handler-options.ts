@@ -1,3 +1,5 @@
+/** Validates the options of `receive()` and `handle()`. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption, isDuration } from '../messaging/options.ts'
 import type { HandlerOptions } from './types.ts'

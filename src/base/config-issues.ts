@@ -1,3 +1,5 @@
+/** Formats validation issues for configuration errors. */
+
 import type * as v from 'valibot'
 
 /** Formats an issue's path, such as `limits.messageBytes` or `listen[1]`. The root is `''`. */

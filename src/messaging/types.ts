@@ -1,3 +1,5 @@
+/** Public types for sending: targets, send and request options, and receipts. */
+
 import type {
   Consistency,
   Delivery,

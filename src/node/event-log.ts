@@ -1,3 +1,5 @@
+/** Writes node events to the logger, with rate limiting. */
+
 import { MeshError, propertyOf, toRemoteShape } from '../../protocols/errors.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import {

@@ -1,3 +1,5 @@
+/** The error for an agent name that cannot be routed. */
+
 import { MeshError } from '../../protocols/errors.ts'
 
 /** `unbelieved` counts the nodes that announce the agent but are not authorized to host it. */

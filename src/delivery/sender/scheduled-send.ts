@@ -1,3 +1,5 @@
+/** The state and storage key of a message that waits for its due time. */
+
 import type { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
 import type { Receipt } from '../../messaging/types.ts'
