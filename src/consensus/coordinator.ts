@@ -1,3 +1,5 @@
+/** Implements coordinated delivery and shared agent state on a consensus group. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { CoordinatedStep, Coordinator, DeliveryLock, SharedValue, WaitOptions } from '../base/ports.ts'
 import type { Consistency } from './client/types.ts'
@@ -5,15 +7,12 @@ import { lockOf } from './core/state/delivery-log.ts'
 import type { GroupComponents } from './group.ts'
 import { acquire, type LockLease } from './lock-lease.ts'
 
-/**
- * ms after which the lock of a host that is silent goes to the next: less than an attempt takes, so that one of the next
- * attempts finds it free, and more than an election. A guess.
- */
-const TTL = 2_000
-/** ms for a step or a read. A guess: an attempt's time. */
-const WAIT = 5_000
+/** Longer than an election, but shorter than a delivery attempt, so that a retry finds a dead host's lock free. */
+const LOCK_TTL_MS = 2_000
+/** Timeout for a step or a read. */
+const TIMEOUT_MS = 5_000
 
-/** The coordinator of agents' deliveries over a group: locks are in its part `locks`, all else in `deliveries`. */
+/** Uses the group's `locks` and `deliveries` parts. */
 export class GroupCoordinator implements Coordinator {
   readonly #components: Pick<GroupComponents, 'client' | 'clock' | 'nonce'>
 
@@ -25,9 +24,9 @@ export class GroupCoordinator implements Coordinator {
     const { client, clock, nonce } = this.#components
     const name = lockOf(delivery)
     return new HeldDelivery(
-      await inTime(
-        acquire({ client, clock, name, waiter: nonce(), ttl: TTL, signal, timeout }),
-        'the lock of a delivery'
+      await mapTimeout(
+        acquire({ client, clock, name, waiter: nonce(), ttl: LOCK_TTL_MS, signal, timeout }),
+        'Acquiring the delivery lock'
       )
     )
   }
@@ -43,7 +42,10 @@ export class GroupCoordinator implements Coordinator {
       reads: [...reads],
       changes: changes.map(({ key, value }) => [key, value])
     }
-    await inTime(this.#components.client.propose('deliveries', { step }, { timeout: WAIT }), 'a step of an agent')
+    await mapTimeout(
+      this.#components.client.propose('deliveries', { step }, { timeout: TIMEOUT_MS }),
+      "Committing the agent's state"
+    )
     if (delivery !== undefined) held?.recorded()
   }
 
@@ -57,14 +59,14 @@ export class GroupCoordinator implements Coordinator {
   }
 
   #ask(question: object, consistency: Consistency): Promise<unknown> {
-    return inTime(
-      this.#components.client.read('deliveries', question, consistency, { timeout: WAIT }),
-      'the shared state'
+    return mapTimeout(
+      this.#components.client.read('deliveries', question, consistency, { timeout: TIMEOUT_MS }),
+      'Reading the shared state'
     )
   }
 }
 
-/** The entry that granted the lock has been seen here, so this session's reads are not older. */
+/** A lock holder has seen the granting entry, so session reads are recent enough. */
 function consistencyFor(lock: DeliveryLock | undefined): Consistency {
   return lock === undefined ? 'strong' : 'session'
 }
@@ -80,23 +82,25 @@ class HeldDelivery implements DeliveryLock {
     return this.#holding.token
   }
 
-  /** The step that recorded the delivery has let go of the lock. */
+  /** Recording the delivery has released the lock. */
   recorded(): void {
     this.#holding.gone()
   }
 
-  /** Nobody has to wait until that is done: else its ttl ends it. */
+  /** Does not wait, because the lock expires if the release fails. */
   async release(): Promise<void> {
-    this.#holding.release({ timeout: TTL }).catch(() => {})
+    this.#holding.release({ timeout: LOCK_TTL_MS }).catch(() => {})
   }
 }
 
-/** That the group cannot decide has a word of its own here. */
-async function inTime<T>(asked: Promise<T>, what: string): Promise<T> {
+/** Converts timeouts and quorum loss to `ERR_COORDINATION_TIMEOUT`. */
+async function mapTimeout<T>(asked: Promise<T>, what: string): Promise<T> {
   try {
     return await asked
   } catch (error) {
     if (!(error instanceof MeshError) || (error.code !== 'ERR_NO_QUORUM' && error.code !== 'ERR_TIMEOUT')) throw error
-    throw new MeshError('ERR_COORDINATION_TIMEOUT', `${what} was not had in time`, { cause: error })
+    throw new MeshError('ERR_COORDINATION_TIMEOUT', `${what} timed out. Check that the consensus group has a quorum.`, {
+      cause: error
+    })
   }
 }

@@ -1,3 +1,5 @@
+/** Implements `group.elect()`: leader election among agents, built on a lock. */
+
 import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { EventHub } from '../base/event-hub.ts'
@@ -10,22 +12,21 @@ import type { Election, Leader } from './types.ts'
 export interface Candidate {
   readonly client: GroupClient
   readonly clock: Clock
-  /** As the state knows the lock of the election. */
+  /** The name of the election's lock in the replicated state. */
   readonly name: string
   readonly agent: string
-  /** PeerId of this node. */
+  /** This node's peer ID. */
   readonly peer: string
   readonly ttl: number
-  /** Of one attempt: no two are the same. */
+  /** Returns a unique ID for each attempt. */
   nonce(): string
-  /** Called when the agent is closed; what it returns is called when the candidate has resigned. */
+  /** Registers a callback for the agent's close. Returns a function that unregisters it. */
   onClosed(resign: () => void): () => void
 }
 
-/** ms before a candidate that could not ask asks again. A guess. */
-const AGAIN = 500
+const RETRY_MS = 500
 
-/** A candidacy: a place in the line for the election's lock, and a look at who has it. */
+/** Queues for the election's lock and watches its holder. */
 export class Candidacy implements Election {
   readonly #candidate: Candidate
   readonly #ending = new AbortController()
@@ -33,21 +34,21 @@ export class Candidacy implements Election {
   readonly #known = Promise.withResolvers<void>()
   readonly #leave: () => void
   #holding: LockLease | undefined
-  /** Aborts with the leadership that is held, or the next. */
+  /** Aborts when the current or next leadership ends. */
   #lost = new AbortController()
   #leader: Leader | undefined
   #resigned: Promise<void> | undefined
-  #standing: Promise<void>
+  #campaigning: Promise<void>
 
   constructor(candidate: Candidate) {
     this.#candidate = candidate
     this.#known.promise.catch(() => {})
     this.#leave = candidate.onClosed(() => void this.resign().catch(() => {}))
-    this.#standing = this.#stand()
+    this.#campaigning = this.#campaign()
     void this.#observe()
   }
 
-  /** Resolves once somebody leads. */
+  /** Resolves once a leader is known. */
   get known(): Promise<void> {
     return this.#known.promise
   }
@@ -75,7 +76,7 @@ export class Candidacy implements Election {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // Else the ttl ends it.
+    // If this fails, the lock expires.
     await this.resign().catch(() => {})
   }
 
@@ -85,16 +86,14 @@ export class Candidacy implements Election {
     this.#changes.close()
     const resigned = new MeshError('ERR_ABORTED', 'the candidate has resigned')
     this.#known.reject(resigned)
-    // What it does as the leader has to end first.
+    // Signal the loss before another candidate can take over.
     if (this.isLeader) this.#lost.abort(resigned)
-    await this.#standing
+    await this.#campaigning
     await this.#holding?.release(wait)
   }
 
-  // ---- standing ----------------------------------------------------------------------------------------------------
-
-  /** In line until it leads, and again once that is lost. */
-  async #stand(): Promise<void> {
+  /** Acquires the lock, and queues again whenever it is lost. */
+  async #campaign(): Promise<void> {
     const { client, clock, name, agent, peer, ttl, nonce } = this.#candidate
     const { signal } = this.#ending
     while (!signal.aborted && !client.closed) {
@@ -119,10 +118,8 @@ export class Candidacy implements Election {
   }
 
   #pause(): Promise<void> {
-    return new Promise((resolve) => this.#candidate.clock.after(AGAIN, resolve))
+    return new Promise((resolve) => this.#candidate.clock.after(RETRY_MS, resolve))
   }
-
-  // ---- observing ---------------------------------------------------------------------------------------------------
 
   async #observe(): Promise<void> {
     const { client, name } = this.#candidate
@@ -141,7 +138,7 @@ export class Candidacy implements Election {
     }
   }
 
-  /** What is older than what is known is news of somebody slow. */
+  /** Ignores stale updates, which have lower tokens. */
   #leads(leader: Leader): void {
     if (this.#ending.signal.aborted || leader.token <= (this.#leader?.token ?? 0)) return
     this.#leader = leader
@@ -150,7 +147,7 @@ export class Candidacy implements Election {
   }
 }
 
-/** PeerIds and nonces have no spaces. */
+/** Peer IDs and nonces contain no spaces. */
 function waiterOf({ agent, peer, nonce }: { agent: string; peer: string; nonce: string }): string {
   return `${peer} ${nonce} ${agent}`
 }

@@ -1,13 +1,15 @@
+/** Node events emitted by consensus groups. */
+
 import type { ConsensusEvent } from './replica/types.ts'
 
 export type GroupEvent =
   | ConsensusEvent
-  /** The group has on record that a host joined or left the mesh. `index`: of its log. Told by hosts that are members of the group. */
+  /** The group committed, at log `index`, that a host joined or left the mesh. Emitted on the group's members. */
   | { kind: 'member-recorded'; group: string; peer: string; change: 'joined' | 'left'; index: number }
   /**
-   * The host at which an agent is placed has left. If it is not back within ten seconds, the agent goes on at another that has it
-   * registered, as soon as there is one. Told by the host that leads the control plane.
+   * A placed agent's host has left. Unless it returns within ten seconds, the agent moves to another host that has
+   * registered it. Emitted on the control plane's leader.
    */
   | { kind: 'placement-orphaned'; group: string; agent: string; peer: string }
-  /** A host that has a part in the group has learnt who leads it: once a term. */
+  /** Emitted on each member once per term, when it learns the leader. */
   | { kind: 'consensus-leader'; group: string; term: number; leader: string }

@@ -1,3 +1,5 @@
+/** The group objects that `node.consensus()` returns. */
+
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { bounded } from '../base/bounded-wait.ts'
@@ -35,23 +37,23 @@ export interface GroupComponents {
   readonly replica: LocalReplica
   readonly clock: Clock
   nonce(): string
-  /** Throws `ERR_FORBIDDEN` where the node's own rules forbid its program that: else it would depend on who leads. */
+  /** Throws `ERR_FORBIDDEN` if local rules deny the action. Checking here makes the result independent of who leads. */
   allow(action: 'propose' | 'read' | 'lock' | 'admin'): void
-  /** Throws `ERR_CONFIG` where the agent is none of this node's. */
+  /** Throws `ERR_CONFIG` unless the agent is on this node. */
   onAgentClosed(agent: ElectionAgent, closed: () => void): () => void
 }
 
-/** What the node lets go of, though its holder did not ask for it: its signal says so first. */
+/** A lock or candidacy that the node releases on shutdown, after aborting its `lost` signal. */
 interface Held {
   letGo(timeout: number): Promise<void>
 }
 
-/** What every group has, whatever it holds. */
+/** The operations that do not depend on the state machine. */
 abstract class Group implements ConsensusGroup {
   readonly name: string
-  /** Not public. */
+  /** Internal. */
   readonly parts: GroupComponents
-  /** To be let go when the node stops. */
+  /** Released when the node stops. */
   readonly #held = new Set<Held>()
 
   constructor(components: GroupComponents) {
@@ -93,7 +95,7 @@ abstract class Group implements ConsensusGroup {
           throw lateLock(error, name)
         }
       },
-      // Else the ttl ends it.
+      // If this fails, the lock expires.
       [Symbol.asyncDispose]: () => lock.release().catch(() => {})
     }
     all.add(held)
@@ -130,7 +132,7 @@ abstract class Group implements ConsensusGroup {
     this.#held.add(held)
     try {
       const late = (): MeshError =>
-        new MeshError('ERR_NO_QUORUM', 'nobody was known to lead in time', { details: { name } })
+        new MeshError('ERR_NO_QUORUM', 'Timed out waiting for the election to have a leader.', { details: { name } })
       await bounded(candidacy.known, clock, wait, late)
     } catch (error) {
       void candidacy.resign().catch(() => {})
@@ -185,7 +187,7 @@ abstract class Group implements ConsensusGroup {
       await this.parts.client.transfer(heir, waitOf(options, 'transferLeadership'))
     } catch (error) {
       if (!(error instanceof MeshError) || error.code !== 'ERR_CONFIG' || error.details !== undefined) throw error
-      throw invalidOption('to', 'another voter than the leader')
+      throw invalidOption('to', 'a voter other than the leader')
     }
   }
 
@@ -194,7 +196,7 @@ abstract class Group implements ConsensusGroup {
     return this.parts.client.snapshot(waitOf(options, 'snapshot'))
   }
 
-  /** Lets go of what this node holds: the next in line need not wait for the ttl. Not public. */
+  /** Internal. Releases this node's locks and candidacies, so that waiters need not wait for them to expire. */
   async letGo(timeout: number): Promise<void> {
     await Promise.allSettled([...this.#held].map((held) => held.letGo(timeout)))
   }
@@ -208,7 +210,7 @@ export class KeyValues extends Group implements KeyValueGroup {
     return { ...proposedOf(asked), result: undefined }
   }
 
-  /** Not async: a promise around the client's would be three more turns of the microtask queue for each read. */
+  /** Not async, which saves three microtasks per read. */
   read(key: string, options: ReadOptions = {}): Promise<unknown> {
     try {
       checkKey(key)
@@ -248,7 +250,7 @@ export class OwnMachine extends Group implements MachineGroup {
   async read(question: unknown, options: ReadOptions = {}): Promise<unknown> {
     const { wait, consistency } = readOf(options)
     this.parts.allow('read')
-    // Its own, also where the machine is on this host.
+    // Copy the query, because a local machine would otherwise share it with the caller.
     return this.parts.client.read(MACHINE, cloneData(question), consistency, wait)
   }
 

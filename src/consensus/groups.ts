@@ -1,3 +1,5 @@
+/** Entry point of consensus: opens, tracks and stops the node's groups. */
+
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError } from '../../protocols/errors.ts'
 import { bounded } from '../base/bounded-wait.ts'
@@ -34,22 +36,22 @@ export interface GroupsComponents {
   readonly rng: RandomSource
   readonly links: Links
   readonly membership: Membership
-  /** Bytes of a frame that every node takes. */
+  /** The largest frame that every node accepts, in bytes. */
   readonly maxFrame: number
   store(): Store
-  /** Beside the store, where that outlives the process. */
+  /** The folder for markers kept outside the store. Undefined without a data folder. */
   readonly marks: Disk | undefined
   /** Whether the host may be a member of a group. */
   admits(peer: string, group: string): boolean
   refusal: ConsensusDriverComponents['refusal']
-  /** Why this node's own program may not ask that of a group. */
+  /** Returns an error if local rules deny this node the action. */
   refusalOfOwn(action: Action, group: string): MeshError | undefined
   emit(event: GroupEvent): void
-  /** Whether the host is there and has the agent registered as one that is placed. */
+  /** Whether the host is alive and has registered the agent for placement. */
   mayHave(agent: string, peer: string): boolean
-  /** Whether the instance lives on this node. */
+  /** Whether the agent is open on this node. */
   hasAgent(agent: ElectionAgent): boolean
-  /** Tells that the instance is taken off this node, until the signal aborts. */
+  /** Yields when the agent closes, until the signal aborts. */
   closings(agent: ElectionAgent, signal: AbortSignal): AsyncIterable<unknown>
 }
 
@@ -58,14 +60,12 @@ interface Opened {
   readonly group: Promise<KeyValues | OwnMachine>
 }
 
-/** The group that the configuration names. */
+/** The name of the group configured by `controlPlane`. */
 export const CONTROL_PLANE = 'control-plane'
-/** Groups of one node at most: a guess. */
 const MAX_GROUPS = 1_024
-/** ms that stopping spends on letting go of locks and of leadership. */
-const LETTING_GO = 500
+/** How long shutdown waits to release locks, and again to transfer leadership. */
+const RELEASE_TIMEOUT_MS = 500
 
-/** All groups that this node has opened. */
 export class ConsensusGroups implements OrderingGroups {
   readonly #components: GroupsComponents
   readonly #replicas: ReplicaManager
@@ -73,7 +73,7 @@ export class ConsensusGroups implements OrderingGroups {
   readonly #opened = new Map<string, Opened>()
   readonly #open = new Map<string, KeyValues | OwnMachine>()
   readonly #coordinators = new Map<string, Coordinator>()
-  readonly #keepers: LeaseExpirer[] = []
+  readonly #expirers: LeaseExpirer[] = []
   readonly #listeners: ((name: string) => void)[] = []
   #records: MemberRecords | undefined
 
@@ -87,7 +87,9 @@ export class ConsensusGroups implements OrderingGroups {
     this.#driver = new ConsensusDriver({ self, clock, rng, links, membership, claimants, refusal })
   }
 
-  /** The name of the group that gives total order, where there is one: the one given, else the control plane. `ERR_CONFIG`. */
+  /**
+   * Resolves the group for total ordering: the given one, or the control plane if there is one. Throws `ERR_CONFIG`.
+   */
   readonly groupFor: GroupFor = (group) => {
     if (group === undefined && !this.#open.has(CONTROL_PLANE)) return undefined
     return this.named(group).name
@@ -109,29 +111,29 @@ export class ConsensusGroups implements OrderingGroups {
 
   // ------------------------------------------------------------------------------------------------------------------
 
-  /** Those that are open, by their names. */
+  /** The open groups, sorted by name. */
   get all(): ConsensusGroup[] {
     return [...this.#open.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
   }
 
   /**
-   * What a call goes to that names that group, or none: then the control plane. `ERR_NO_CONSENSUS` where there is none;
-   * `ERR_CONFIG` where it is no group that is open here.
+   * Resolves a `group` option, which defaults to the control plane. Throws `ERR_NO_CONSENSUS` if there is none, or
+   * `ERR_CONFIG` if the group is not open here.
    */
   named(group: unknown): GroupComponents {
     if (group === undefined) {
       const controlPlane = this.#open.get(CONTROL_PLANE)
       if (controlPlane !== undefined) return controlPlane.parts
-      const message = 'no group is named, and the node has no control plane (controlPlane.voters)'
+      const message = 'This call needs a consensus group. Pass "group" or configure controlPlane.voters.'
       throw new MeshError('ERR_NO_CONSENSUS', message)
     }
     const name = typeof group === 'object' && group !== null && 'name' in group ? group.name : undefined
     const open = typeof name === 'string' ? this.#open.get(name) : undefined
-    if (open === undefined) throw invalidOption('group', 'a group that node.consensus of this node gave')
+    if (open === undefined) throw invalidOption('group', "a group returned by this node's consensus()")
     return open.parts
   }
 
-  /** Of that group, or of the control plane: as `named`. */
+  /** Returns the coordinator of the group that `named` resolves. */
   coordinator(group: unknown): { coordinator: Coordinator; parts: GroupComponents } {
     const parts = this.named(group)
     let coordinator = this.#coordinators.get(parts.name)
@@ -147,10 +149,11 @@ export class ConsensusGroups implements OrderingGroups {
       checkSame(name, known.settings, settings, group.status().voters)
       return group
     }
-    if (this.#opened.size >= MAX_GROUPS) throw new MeshError('ERR_LIMIT', `more than ${MAX_GROUPS} groups`)
+    if (this.#opened.size >= MAX_GROUPS)
+      throw new MeshError('ERR_LIMIT', `A node cannot open more than ${MAX_GROUPS} groups.`)
     const group = this.#begin(name, settings)
     this.#opened.set(name, { settings, group })
-    // A failure is not remembered.
+    // Allow a retry after a failure.
     group.catch(() => this.#opened.delete(name))
     return bounded(group, this.#components.clock, options)
   }
@@ -160,8 +163,8 @@ export class ConsensusGroups implements OrderingGroups {
     const state = stateOf(machine)
     const replica = await this.#replicas.open(name, { voters, learners, state })
     const client = this.#driver.open(name, { voters, learners }, replica)
-    this.#keepers.push(new LeaseExpirer(replica, clock))
-    this.#tellLeaders(name, replica)
+    this.#expirers.push(new LeaseExpirer(replica, clock))
+    this.#reportLeaders(name, replica)
     const parts: GroupComponents = {
       name,
       self,
@@ -186,7 +189,10 @@ export class ConsensusGroups implements OrderingGroups {
     return group
   }
 
-  /** Whoever publishes in its order is to know who reads that, and a client whom to ask once all members that it knew are gone. */
+  /**
+   * The announcement tells publishers who reads the group, and lets clients find members after all known ones have
+   * gone.
+   */
   #announce(group: string, client: GroupClient, replica: GroupComponents['replica']): void {
     let told: boolean | undefined
     const tell = (): void => {
@@ -198,7 +204,7 @@ export class ConsensusGroups implements OrderingGroups {
     tell()
   }
 
-  #tellLeaders(group: string, replica: GroupComponents['replica']): void {
+  #reportLeaders(group: string, replica: GroupComponents['replica']): void {
     let told = 0
     replica.onChange(() => {
       const { leader, term } = replica.status()
@@ -210,7 +216,7 @@ export class ConsensusGroups implements OrderingGroups {
 
   #onAgentClosed(agent: ElectionAgent, closed: () => void): () => void {
     const { hasAgent, closings } = this.#components
-    if (!hasAgent(agent)) throw invalidOption('agent', 'an agent of this node that is not closed')
+    if (!hasAgent(agent)) throw invalidOption('agent', 'an open agent of this node')
     const controller = new AbortController()
     const follow = async (): Promise<void> => {
       for await (const _ of closings(agent, controller.signal)) closed()
@@ -219,22 +225,24 @@ export class ConsensusGroups implements OrderingGroups {
     return () => controller.abort()
   }
 
-  /** Others need not wait for what runs out: they may have its locks, and lead. Bounded. */
+  /** Releases locks and transfers leadership, so that peers need not wait for timeouts. The wait is bounded. */
   async letGo(): Promise<void> {
-    await Promise.all([...this.#open.values()].map((group) => group.letGo(LETTING_GO)))
+    await Promise.all([...this.#open.values()].map((group) => group.letGo(RELEASE_TIMEOUT_MS)))
     const handingOver = Array.from(this.#open.keys(), async (name) => this.#replicas.get(name)?.transfer())
-    await bounded(Promise.allSettled(handingOver), this.#components.clock, { timeout: LETTING_GO }).catch(() => {})
+    await bounded(Promise.allSettled(handingOver), this.#components.clock, { timeout: RELEASE_TIMEOUT_MS }).catch(
+      () => {}
+    )
   }
 
   stop(): void {
     this.#records?.stop()
-    for (const keeper of this.#keepers) keeper.stop()
+    for (const expirer of this.#expirers) expirer.stop()
     this.#driver.stop()
     this.#replicas.stop()
   }
 }
 
-/** The parts are the same on every member, whether the group is asked for them or not. */
+/** Every member must have the same parts, whether or not it uses them. */
 function stateOf(machine: StateMachine): ReplicatedState {
   const locks = new Locks()
   const parts = { locks, deliveries: new DeliveryLog(locks), sequences: new Sequences(), members: new MemberRegistry() }
@@ -252,11 +260,15 @@ function bindToContext(machine: StateMachine): StateMachine {
   }
 }
 
-/** `voters`: who votes now, where `changeVoters` has made others of the first. */
+/** Checks the options of a repeated open. `voters` are the current voters, which may differ from the initial ones. */
 function checkSame(name: string, known: GroupSettings, given: GroupSettings, voters: readonly string[]): void {
   if (!isSame(known.voters, given.voters) && !isSame(voters, given.voters)) {
     const details = { group: name, voters, first: known.voters, given: given.voters }
-    throw new MeshError('ERR_VOTERS_MISMATCH', `the group ${name} has other voters than it is opened with`, { details })
+    throw new MeshError(
+      'ERR_VOTERS_MISMATCH',
+      `Group "${name}" has different voters. Pass its initial or current voters, and use changeVoters() to change them.`,
+      { details }
+    )
   }
   if (!isSame(known.learners, given.learners)) throw differs(name, 'learners')
   if (known.machine === given.machine || (isKeyValue(known.machine) && isKeyValue(given.machine))) return
@@ -268,7 +280,7 @@ function isSame(a: readonly string[], b: readonly string[]): boolean {
 }
 
 function differs(name: string, key: string): MeshError {
-  return new MeshError('ERR_CONFIG', `the group ${name} is open here with other ${key}`, {
+  return new MeshError('ERR_CONFIG', `Group "${name}" is already open with a different "${key}" option.`, {
     details: { key, group: name }
   })
 }

@@ -1,3 +1,5 @@
+/** Client side of distributed locks: acquiring, renewing and releasing a lease. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { GroupClient } from './client/group-client.ts'
@@ -6,18 +8,18 @@ import type { Wait } from './options.ts'
 interface Held {
   readonly client: GroupClient
   readonly clock: Clock
-  /** As the state knows it. */
+  /** The lock's name in the replicated state. */
   readonly name: string
   readonly token: number
-  /** ms. */
+  /** In ms. */
   readonly ttl: number
-  /** Monotonic ms when what granted or last renewed it was sent: its ttl runs from then on at the latest. */
+  /** When the granting request was first sent, in monotonic ms. The local TTL runs from this time. */
   readonly sentAt: number
 }
 
 /**
- * A lock of the replicated state for as long as this node has it: renewed at thirds of its ttl, and lost, by this node's clock,
- * once the ttl has passed since the last renewal that succeeded was sent. Nobody else has it sooner: the leader's time began later.
+ * A held lock, renewed every third of its TTL. It counts as lost one TTL after the last successful renewal was sent.
+ * The leader starts its timer later, so no other node gets the lock before that.
  */
 export class LockLease {
   readonly token: number
@@ -33,7 +35,7 @@ export class LockLease {
     const { token, clock, sentAt, ttl } = held
     this.token = token
     this.#until = sentAt + ttl
-    this.#ending = clock.after(this.#until - clock.monotonic(), () => this.#late())
+    this.#ending = clock.after(this.#until - clock.monotonic(), () => this.#expire())
     this.#renewing = clock.after(ttl / 3, () => this.#renew())
   }
 
@@ -41,12 +43,12 @@ export class LockLease {
     return this.#lost.signal
   }
 
-  /** A timer may be late; the clock is not. */
+  /** Checks the clock, because the timer may fire late. */
   get isHeld(): boolean {
     return !this.#over && this.#held.clock.monotonic() < this.#until
   }
 
-  /** Lets go of it. Rejects with `ERR_NO_QUORUM`, `ERR_ABORTED`: then it goes with its ttl. */
+  /** Rejects with `ERR_NO_QUORUM` or `ERR_ABORTED`, in which case the lock expires by itself. */
   async release(wait: Wait): Promise<void> {
     if (this.#over) return
     this.#end()
@@ -54,12 +56,12 @@ export class LockLease {
     await client.propose('locks', { release: name, token }, wait)
   }
 
-  /** Somebody else may have it soon, not because its holder let go of it. It is yet to be released. */
+  /** Aborts `lost` ahead of a release that the holder did not request. */
   giveUp(reason: MeshError): void {
     if (this.isHeld) this.#lost.abort(reason)
   }
 
-  /** Another command has let go of it. */
+  /** Stops renewing, because another command has released the lock. */
   gone(): void {
     this.#end()
   }
@@ -70,9 +72,9 @@ export class LockLease {
     client.propose('locks', { renew: name, token }, { timeout: ttl / 3 }).then(
       ({ value, sentAt }) => {
         if (value === true) this.#renewed(sentAt)
-        else this.#lose('it is not this node’s any more')
+        else this.#lose('this node no longer holds it')
       },
-      // The next one comes, or the ttl is over.
+      // The next renewal retries, unless the TTL runs out first.
       () => {}
     )
   }
@@ -82,10 +84,10 @@ export class LockLease {
     if (this.#over || sentAt + ttl <= this.#until) return
     this.#until = sentAt + ttl
     this.#ending.cancel()
-    this.#ending = clock.after(this.#until - clock.monotonic(), () => this.#late())
+    this.#ending = clock.after(this.#until - clock.monotonic(), () => this.#expire())
   }
 
-  #late(): void {
+  #expire(): void {
     this.#lose(`it was not renewed within ${this.#held.ttl} ms`)
   }
 
@@ -93,7 +95,7 @@ export class LockLease {
     if (this.#over) return
     this.#end()
     const { name, token } = this.#held
-    this.#lost.abort(new MeshError('ERR_LOCK_TIMEOUT', `the lock is lost: ${why}`, { details: { name, token } }))
+    this.#lost.abort(new MeshError('ERR_LOCK_TIMEOUT', `The lock was lost: ${why}.`, { details: { name, token } }))
   }
 
   #end(): void {
@@ -107,20 +109,20 @@ interface Acquiring {
   readonly client: GroupClient
   readonly clock: Clock
   readonly name: string
-  /** Of this attempt alone. */
+  /** Unique to this attempt. */
   readonly waiter: string
   readonly ttl: number
   readonly signal: AbortSignal | undefined
-  /** ms; Infinity for ever. */
+  /** In ms. May be Infinity. */
   readonly timeout: number
 }
 
-/** ms for taking back what is not wanted any more: after that its ttl does it. */
-const LEAVING = 5_000
+/** Timeout for withdrawing from the queue. If that fails, the entry expires. */
+const LEAVE_TIMEOUT_MS = 5_000
 
 /**
- * Waits in line, first come, first served, and says so at thirds of the ttl, or it would lose its place. Rejects with
- * `ERR_NO_QUORUM` at the timeout, `ERR_ABORTED`, `ERR_STOPPED`: then it does not wait any more.
+ * Waits in the lock's FIFO queue, renewing its entry every third of the TTL. Leaves the queue and rejects with
+ * `ERR_NO_QUORUM` on timeout, `ERR_ABORTED` or `ERR_STOPPED`.
  */
 export async function acquire(acquiring: Acquiring): Promise<LockLease> {
   const { client, clock, name, waiter, ttl, signal, timeout } = acquiring
@@ -133,22 +135,26 @@ export async function acquire(acquiring: Acquiring): Promise<LockLease> {
         { acquire: name, waiter, ttl },
         { signal, timeout: left() }
       )
-      // One that took so long may have been granted and be over already: it is asked again.
+      // A grant that took a whole TTL may already have expired, so it is requested again.
       if (typeof value === 'number' && clock.monotonic() < sentAt + ttl) {
         return new LockLease({ client, clock, name, token: value, ttl, sentAt })
       }
-      // A call may be answered a little after its time.
+      // The response may have arrived just after the deadline.
       if (left() === 0) throw new MeshError('ERR_NO_QUORUM', `${name} was not granted in time`, { details: { name } })
       await client.granted(name, waiter, { signal, timeout: Math.min(left(), ttl / 3) })
     }
   } catch (error) {
-    client.propose('locks', { leave: name, waiter }, { timeout: LEAVING }).catch(() => {})
+    client.propose('locks', { leave: name, waiter }, { timeout: LEAVE_TIMEOUT_MS }).catch(() => {})
     throw error
   }
 }
 
-/** A lock has its own word for it. */
+/** Converts `ERR_NO_QUORUM` to `ERR_LOCK_TIMEOUT`. */
 export function lateLock(error: unknown, name: string): unknown {
   if (!(error instanceof MeshError) || error.code !== 'ERR_NO_QUORUM') return error
-  return new MeshError('ERR_LOCK_TIMEOUT', 'the lock was not had in time', { cause: error, details: { name } })
+  return new MeshError(
+    'ERR_LOCK_TIMEOUT',
+    `Lock "${name}" timed out. Another holder has it, or the group has no quorum.`,
+    { cause: error, details: { name } }
+  )
 }

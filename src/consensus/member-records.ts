@@ -1,3 +1,5 @@
+/** Copies membership changes into the control plane's log. */
+
 import { pack } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Timer } from '../base/ports.ts'
@@ -16,24 +18,27 @@ interface MemberRecordsComponents extends Pick<GroupComponents, 'name' | 'client
 
 type Recorded = readonly [peer: string, record: { since: number; info: unknown }]
 
-/** ms between two comparisons. A guess: one round of gossip. */
-const LOOK = 1_000
-/** ms that somebody on record may be unknown here, who was not seen to go: a leader that has just come knows few. A guess: twice `limits.failureTimeout`. */
-const GRACE = 10_000
+/** About one gossip round. */
+const RECONCILE_MS = 1_000
+/**
+ * How long a recorded member may be absent from the view without a known departure. A newly started leader knows few
+ * peers.
+ */
+const GRACE_MS = 10_000
 
 /**
- * Puts on record in the group who joined and who left the mesh, as gossip told the host that leads: gossip is first, since who
- * joins reaches no leader before; the record outlives any minority, and is the same for everybody. Each host that is a member
- * of the group tells what was recorded, by the event `member-recorded`. Agents whose host has left are placed anew.
+ * The leader reconciles the records with its membership view. Gossip comes first, since a node must join before it can
+ * reach a leader; the records add durability and a common order. Each group member emits `member-recorded` for
+ * committed changes. Agents on departed hosts are reassigned.
  */
 export class MemberRecords {
   readonly #components: MemberRecordsComponents
   readonly #leave: (() => void)[]
-  /** Of those on record: monotonic ms since when they are not known here. */
+  /** When each recorded member was first missed, in monotonic ms. */
   readonly #absent = new Map<string, number>()
   readonly #orphans: PlacementFailover
   #timer: Timer | undefined
-  #looking = false
+  #reconciling = false
   #stopped = false
 
   constructor(components: MemberRecordsComponents) {
@@ -44,16 +49,16 @@ export class MemberRecords {
     this.#leave = [
       replica.onChange(() => this.#changed()),
       replica.follow(replica.applied + 1, (followed) => {
-        if ('applied' in followed) for (const applied of followed.applied) this.#tell(applied)
+        if ('applied' in followed) for (const applied of followed.applied) this.#report(applied)
       }),
       membership.subscribe((event) => {
         if (event.kind !== 'member-up' && event.kind !== 'member-down') return
         const { peer } = event.member.record
-        // That it has gone was seen: nothing is to be waited for.
+        // An observed departure needs no grace period.
         const gone = event.kind === 'member-down' && (event.reason === 'left' || event.reason === 'dead')
         if (gone) this.#absent.set(peer, Number.NEGATIVE_INFINITY)
         else this.#absent.delete(peer)
-        void this.#look()
+        void this.#reconcile()
       })
     ]
     this.#changed()
@@ -71,31 +76,31 @@ export class MemberRecords {
 
   #changed(): void {
     if (this.#leads) {
-      void this.#look()
+      void this.#reconcile()
       return
     }
     this.#absent.clear()
     this.#orphans.forget()
   }
 
-  async #look(): Promise<void> {
-    if (this.#looking || !this.#leads) return
-    this.#looking = true
+  async #reconcile(): Promise<void> {
+    if (this.#reconciling || !this.#leads) return
+    this.#reconciling = true
     this.#timer?.cancel()
     try {
       for (const command of this.#missing()) await this.#propose(command)
       for (const command of this.#orphaned()) await this.#propose(command)
     } catch (error) {
-      // Whoever leads next goes on, or the next look.
+      // The next pass or the next leader retries.
       if (!(error instanceof MeshError)) throw error
     } finally {
-      this.#looking = false
-      if (!this.#stopped) this.#timer = this.#components.clock.after(LOOK, () => void this.#look())
+      this.#reconciling = false
+      if (!this.#stopped) this.#timer = this.#components.clock.after(RECONCILE_MS, () => void this.#reconcile())
     }
   }
 
   #propose(command: object): Promise<unknown> {
-    return this.#components.client.propose('members', command, { timeout: GRACE })
+    return this.#components.client.propose('members', command, { timeout: GRACE_MS })
   }
 
   #orphaned(): object[] {
@@ -106,7 +111,7 @@ export class MemberRecords {
     return this.#orphans.look(placements, new Set(hosts))
   }
 
-  /** What the record lacks. */
+  /** Returns the commands that bring the records up to date. */
   #missing(): object[] {
     const { membership, replica, clock } = this.#components
     const recorded = new Map(replica.query('members', { members: true }) as readonly Recorded[])
@@ -123,14 +128,14 @@ export class MemberRecords {
       if (known.has(peer)) continue
       const since = this.#absent.get(peer) ?? now
       this.#absent.set(peer, since)
-      // Where not everybody can be known, who is not known proves nothing.
-      if (since === Number.NEGATIVE_INFINITY || (!membership.partial && now - since >= GRACE))
+      // Absence from a partial view proves nothing.
+      if (since === Number.NEGATIVE_INFINITY || (!membership.partial && now - since >= GRACE_MS))
         missing.push({ left: peer })
     }
     return missing
   }
 
-  #tell({ part, body, outcome, index }: Applied): void {
+  #report({ part, body, outcome, index }: Applied): void {
     if (part !== 'members' || !outcome.ok) return
     const { joined, left } = body as { joined?: string; left?: string }
     const { name: group, emit } = this.#components

@@ -1,3 +1,5 @@
+/** Validates the arguments of `node.consensus()` and of group methods. */
+
 import { MAX_GROUP_BYTES, MAX_MEMBERS } from '../../protocols/raft/constants.ts'
 import { checkWait, invalidOption, isCount } from '../messaging/options.ts'
 import type { WaitOptions } from '../messaging/types.ts'
@@ -7,13 +9,12 @@ import { keyValue } from './core/state/key-value.ts'
 import type { StateMachine } from './core/state/types.ts'
 import type { ConsensusOptions, LockOptions, ReadOptions, WatchOptions } from './types.ts'
 
-/** ms. A guess: three elections. */
-const TIMEOUT = 5_000
-/** ms. A guess. */
-const TTL = 10_000
-const MIN_TTL = 100
-const MAX_TTL = 86_400_000
-/** Bytes of the name of a lock or an election. */
+/** About three elections. */
+const DEFAULT_TIMEOUT_MS = 5_000
+const DEFAULT_TTL_MS = 10_000
+const MIN_TTL_MS = 100
+const MAX_TTL_MS = 86_400_000
+/** For the names of locks and elections. */
 const MAX_NAME_BYTES = 255
 
 export interface GroupSettings {
@@ -22,9 +23,9 @@ export interface GroupSettings {
   readonly machine: StateMachine
 }
 
-/** Throws `ERR_CONFIG` naming the key. */
+/** Throws `ERR_CONFIG` naming the invalid option. */
 export function settingsOf(group: unknown, options: ConsensusOptions): GroupSettings {
-  if (!isName(group, MAX_GROUP_BYTES)) throw invalidOption('group', `a text of 1 to ${MAX_GROUP_BYTES} bytes`)
+  if (!isName(group, MAX_GROUP_BYTES)) throw invalidOption('group', `a string of 1 to ${MAX_GROUP_BYTES} bytes`)
   checkObject(options)
   const { voters, learners = [], machine = keyValue(), signal, timeout, ...unknown } = options
   checkWait({ signal, timeout })
@@ -39,7 +40,7 @@ export function membersOf(
 ): { voters: string[]; learners: string[] } {
   const members = { voters: peersOf('voters', voters, 1), learners: peersOf('learners', learners, 0) }
   if (members.learners.some((peer) => members.voters.includes(peer)))
-    throw invalidOption('learners', 'others than the voters')
+    throw invalidOption('learners', 'distinct from the voters')
   return members
 }
 
@@ -54,7 +55,7 @@ function peersOf(key: string, peers: unknown, least: number): string[] {
 
 export function peerOf(key: string, peer: unknown): string {
   const text = typeof peer === 'object' && peer !== null ? String(peer) : peer
-  if (typeof text !== 'string' || !isPeer(text)) throw invalidOption(key, 'a PeerId, or one as text')
+  if (typeof text !== 'string' || !isPeer(text)) throw invalidOption(key, 'a PeerId or its string form')
   return text
 }
 
@@ -68,10 +69,10 @@ function checkMachine(machine: unknown): void {
 
 export type Wait = WaitOptions & { timeout: number }
 
-/** The wait that a call was given. */
+/** Validates `signal` and `timeout`, and applies the default timeout. */
 export function waitOf(options: WaitOptions, call: string): Wait {
   checkObject(options)
-  const { signal, timeout = TIMEOUT, ...unknown } = options
+  const { signal, timeout = DEFAULT_TIMEOUT_MS, ...unknown } = options
   refuseOthers(unknown, call)
   checkWait({ signal, timeout })
   return { signal, timeout }
@@ -88,9 +89,9 @@ export function readOf(options: ReadOptions): { wait: Wait; consistency: Consist
 
 export function lockOf(options: LockOptions, call: string): { wait: Wait; ttl: number } {
   checkObject(options)
-  const { ttl = TTL, ...wait } = options
-  if (!Number.isSafeInteger(ttl) || ttl < MIN_TTL || ttl > MAX_TTL) {
-    throw invalidOption('ttl', `a whole number of ms from ${MIN_TTL} to ${MAX_TTL}`)
+  const { ttl = DEFAULT_TTL_MS, ...wait } = options
+  if (!Number.isSafeInteger(ttl) || ttl < MIN_TTL_MS || ttl > MAX_TTL_MS) {
+    throw invalidOption('ttl', `an integer from ${MIN_TTL_MS} to ${MAX_TTL_MS} (ms)`)
   }
   return { wait: waitOf(wait, call), ttl }
 }
@@ -100,16 +101,16 @@ export function watchOf(options: WatchOptions): { from: number | undefined; sign
   const { from, signal, ...unknown } = options
   refuseOthers(unknown, 'watch')
   checkWait({ signal })
-  if (from !== undefined && !isCount(from)) throw invalidOption('from', 'an index: a whole number, not negative')
+  if (from !== undefined && !isCount(from)) throw invalidOption('from', 'a log index (a non-negative integer)')
   return { from, signal }
 }
 
 export function checkName(name: unknown): asserts name is string {
-  if (!isName(name, MAX_NAME_BYTES)) throw invalidOption('name', `a text of 1 to ${MAX_NAME_BYTES} bytes`)
+  if (!isName(name, MAX_NAME_BYTES)) throw invalidOption('name', `a string of 1 to ${MAX_NAME_BYTES} bytes`)
 }
 
 export function checkKey(key: unknown): asserts key is string {
-  if (typeof key !== 'string' || !key.isWellFormed()) throw invalidOption('key', 'a text')
+  if (typeof key !== 'string' || !key.isWellFormed()) throw invalidOption('key', 'a string')
 }
 
 function isName(value: unknown, limit: number): value is string {
@@ -122,6 +123,6 @@ export function checkObject(options: unknown): void {
 
 function refuseOthers(unknown: object, call: string): void {
   for (const [key, value] of Object.entries(unknown)) {
-    if (value !== undefined) throw invalidOption(key, `left out: ${call} has no such option`)
+    if (value !== undefined) throw invalidOption(key, `omitted: ${call} has no such option`)
   }
 }

@@ -1,26 +1,28 @@
+/** Reassigns placed agents whose host has left the mesh. */
+
 import type { Clock } from '../base/ports.ts'
 import type { PlacementRecord } from './placement-record.ts'
 
 export interface PlacementFailoverComponents {
   readonly clock: Clock
-  /** Whether the host is there and has the agent registered, active or not. */
+  /** Whether the host is alive and has registered the agent, active or not. */
   mayHave(agent: string, peer: string): boolean
-  /** The agent's host has left; told once. */
+  /** Called once when an agent's host has left. */
   lost(agent: string, peer: string): void
 }
 
 export type PlacementTable = readonly (readonly [agent: string, record: PlacementRecord])[]
 
-/** ms that a host may have left before its agents go on elsewhere: a restart takes less. A guess. */
-const PATIENCE = 10_000
+/** Long enough for a host to restart and keep its agents. */
+const FAILOVER_DELAY_MS = 10_000
 
 /**
- * Agents that are placed at a host which is on record no more: they go on at another that has them registered, at that with
- * the fewest agents. Whether the host is still away when the group records it, the state machine decides (`Members`).
+ * Chooses the eligible host with the fewest agents. The state machine rechecks at commit time that the old host is
+ * still absent.
  */
 export class PlacementFailover {
   readonly #components: PlacementFailoverComponents
-  /** Agents whose host has left: which, and since when by the monotonic clock, as far as this node has led since. */
+  /** Each orphan's former host, and when this leader noticed its absence (monotonic ms). */
   readonly #lost = new Map<string, { readonly at: string; readonly since: number }>()
 
   constructor(components: PlacementFailoverComponents) {
@@ -31,7 +33,7 @@ export class PlacementFailover {
     this.#lost.clear()
   }
 
-  /** What is to be put on record now. `hosts`: those on record. */
+  /** Returns the placement commands that are due. `hosts` are the recorded members. */
   look(placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
     const { clock, lost } = this.#components
     const now = clock.monotonic()
@@ -42,22 +44,22 @@ export class PlacementFailover {
     for (const [agent, { at }] of orphans) {
       const known = this.#lost.get(agent)
       if (known?.at === at) {
-        if (now - known.since >= PATIENCE) late.push(agent)
+        if (now - known.since >= FAILOVER_DELAY_MS) late.push(agent)
         continue
       }
       this.#lost.set(agent, { at, since: now })
       lost(agent, at)
     }
-    return late.length === 0 ? [] : this.#placeAnew(late, placements, hosts)
+    return late.length === 0 ? [] : this.#reassign(late, placements, hosts)
   }
 
-  /** Whoever was to have it takes it over by itself. */
+  /** If a move is in progress, a live destination completes it by itself. */
   #isOrphan(agent: string, { at, to }: PlacementRecord, hosts: ReadonlySet<string>): boolean {
     if (hosts.has(at)) return false
     return to === undefined || !hosts.has(to) || !this.#components.mayHave(agent, to)
   }
 
-  #placeAnew(agents: readonly string[], placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
+  #reassign(agents: readonly string[], placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
     const counts = new Map(Array.from(hosts, (host) => [host, 0]))
     const count = (host: string): number => counts.get(host) ?? 0
     for (const [, { at }] of placements) counts.set(at, count(at) + 1)

@@ -1,4 +1,4 @@
-/** The record of an agent's placement in a consensus group's state. */
+/** Agent placement records in the control plane. */
 
 import { unpack } from '../../protocols/envelope/messagepack.ts'
 

@@ -1,3 +1,5 @@
+/** Public types of consensus groups, locks and elections. */
+
 import type { PeerId } from '@libp2p/interface'
 import type { Payload } from '../../protocols/envelope/message.ts'
 import type { WaitOptions } from '../messaging/types.ts'
@@ -7,85 +9,94 @@ import type { StateMachine } from './core/state/types.ts'
 
 export interface ConsensusOptions<Machine extends StateMachine = StateMachine> extends WaitOptions {
   /**
-   * PeerIds of the hosts that decide, a majority of which must live; an odd number is best. Counts at the group's first start:
-   * afterwards the members are what `changeVoters` made them.
+   * The peer IDs of the initial voters, preferably an odd number. A majority must be available. After the first start,
+   * use `changeVoters` to change them.
    */
   voters: readonly (PeerId | string)[]
-  /** PeerIds of hosts that hold all that the group does and decide nothing. Default none. */
+  /** The peer IDs of members that replicate the state but do not vote. Default none. */
   learners?: readonly (PeerId | string)[] | undefined
-  /** What the group holds: the same machine on every member. Default `keyValue()`. */
+  /** The replicated state machine, which must be the same on every member. Default `keyValue()`. */
   machine?: Machine | undefined
 }
 
-/** Default timeout 5,000 ms (a guess: three elections). */
+/** The default timeout is 5,000 ms. */
 export interface ReadOptions extends WaitOptions {
   /**
-   * - `'strong'`, the default: all that was committed before the call, whoever asked for it. Needs a majority.
-   * - `'session'`: not older than what this node wrote and read before. From any replica that is as far.
-   * - `'eventual'`: what some replica has, this node's own where it is a member.
+   * - `'strong'` (default): sees every write committed before the call. Needs a majority.
+   * - `'session'`: sees everything that this node has written or read. Any replica that has caught up can answer.
+   * - `'eventual'`: reads any replica, which is the local one on a member.
    */
   consistency?: Consistency | undefined
 }
 
 export interface ProposeResult<Result = Payload> {
-  /** Of this command alone: its session and number. */
+  /** A unique command ID, made of the session and command number. */
   readonly id: string
-  /** Where it stands in the log; where its answer was lost and it was sent again, perhaps where the repetition stands, which is later. */
+  /** The log index. For a retried command, this may be the index of a later duplicate. */
   readonly index: number
   readonly term: number
-  /** What the machine gave. */
+  /** The state machine's return value. */
   readonly result: Result
 }
 
 export interface LockOptions extends WaitOptions {
-  /** ms after which the lock is another's if it was not renewed; renewed at a third of it. 100 to 86,400,000, default 10,000 (a guess). */
+  /**
+   * The lock expires after this many ms without renewal, and is renewed every third of that. 100 to 86,400,000; default
+   * 10,000.
+   */
   ttl?: number | undefined
 }
 
 /** A lock that this node holds. */
 export interface ConsensusLock extends AsyncDisposable {
   readonly name: string
-  /** A fencing token: a later holder's is greater. What the lock protects should refuse a lower one than it has seen. */
+  /**
+   * A fencing token, which is higher for each later holder. The protected resource should reject lower tokens than it
+   * has seen.
+   */
   readonly token: number
-  /** Aborts, by this node's own clock, before anybody else can have the lock, and when the node stops (`ERR_STOPPED`); not where it was released. */
+  /**
+   * Aborts before another node can acquire the lock, and when the node stops (`ERR_STOPPED`). It does not abort on
+   * `release`.
+   */
   readonly lost: AbortSignal
-  /** The next in line gets it. Once is enough. Rejects with `ERR_LOCK_TIMEOUT`: then it goes with its ttl. */
+  /** Passes the lock to the next waiter. Idempotent. After `ERR_LOCK_TIMEOUT`, the lock expires by itself. */
   release(options?: WaitOptions): Promise<void>
 }
 
 export interface Leader {
   /** Name of the agent. */
   readonly agent: string
-  /** Where it lives. */
+  /** The peer ID of the agent's node. */
   readonly peer: string
-  /** A fencing token: a later leader's is greater. */
+  /** A fencing token, which is higher for each later leader. */
   readonly token: number
 }
 
-/** A candidacy for as long as it is not resigned. */
+/** An agent's candidacy, which lasts until it resigns. */
 export interface Election extends AsyncDisposable {
-  /** Who leads, as far as this node knows; the last one known while nobody does. */
+  /** The last leader known to this node. */
   readonly leader: Leader
-  /** Whether it is this candidate; false from the moment its ttl is over, by this node's own clock. */
+  /** Whether this candidate leads. Becomes false as soon as its TTL runs out on the local clock. */
   readonly isLeader: boolean
   /**
-   * Aborts when this candidate's leadership is lost, by this node's own clock before anybody else can have it, or given up: by
-   * `resign`, with the agent or the node (`ERR_ABORTED`). A later term has another signal.
+   * Aborts when this candidate loses leadership, before another can gain it. Resigning, closing the agent or stopping
+   * the node aborts it with `ERR_ABORTED`. Each period of leadership has a new signal.
    */
   readonly lost: AbortSignal
-  /** Each new leader from now on. Ends with the candidacy, the loop or `signal`. */
+  /** Yields each new leader until the candidacy ends, the loop exits or `signal` aborts. */
   changes(options?: { signal?: AbortSignal | undefined }): AsyncIterableIterator<Leader>
-  /** The next candidate leads. Once is enough. */
+  /** Ends the candidacy and passes on any leadership. Idempotent. */
   resign(options?: WaitOptions): Promise<void>
 }
 
 export interface WatchOptions {
-  /** The index from which on: 0 for all. Default: what is applied after the call. */
+  /** The first log index to yield, or 0 for all. By default the watch starts with entries applied after the call. */
   from?: number | undefined
   signal?: AbortSignal | undefined
 }
 
-/** Stands for all that came before: the log does not have it any more. */
+/** The state at `index`, in place of entries that have been compacted. */
 export interface WatchSnapshot<State = Payload> {
   readonly kind: 'snapshot'
   readonly index: number
@@ -102,7 +113,7 @@ export interface WatchedValue {
   readonly index: number
   readonly term: number
   readonly key: string
-  /** Undefined: deleted. */
+  /** Undefined if the key was deleted. */
   readonly value: Payload
 }
 
@@ -111,24 +122,24 @@ export interface WatchedCommand {
   readonly index: number
   readonly term: number
   readonly command: Payload
-  /** What the machine gave. */
+  /** The state machine's return value. */
   readonly result: Payload
 }
 
 export interface ConsensusStatus {
-  /** `'client'`: this node is no member, or takes no part as one any more. */
+  /** `'client'` means that this node is not an active member. */
   readonly role: 'leader' | 'follower' | 'candidate' | 'learner' | 'client'
   readonly term: number
-  /** PeerId, where one is known. */
+  /** The leader's peer ID, if known. */
   readonly leader: string | undefined
-  /** Of a client: the highest index that it has seen. */
+  /** On a client, the highest index seen. */
   readonly commit: number
   readonly applied: number
   readonly voters: readonly string[]
   readonly learners: readonly string[]
   /**
-   * Why this node takes no part until it is started again, as `consensus-failed` has told: a write of its disk failed (`ERR_STORAGE`), or
-   * what it holds cannot be trusted (`ERR_CORRUPT`). Undefined while it does, or is no member.
+   * Why the local replica is out of service until a restart: a failed write (`ERR_STORAGE`) or inconsistent data
+   * (`ERR_CORRUPT`). Also reported as `consensus-failed`.
    */
   readonly ended: { readonly code: string; readonly message: string } | undefined
   /**
@@ -136,18 +147,18 @@ export interface ConsensusStatus {
    * `'fenced'`: the group was recovered on another node, and `changeVoters` has not added this one again.
    */
   readonly recovery?: 'restored' | 'fenced'
-  /** A leader's: how far the others are. */
+  /** On the leader, the replication progress of each other member. */
   readonly progress: readonly { readonly peer: string; readonly state: string; readonly match: number }[]
 }
 
 /**
- * A group of hosts that agree on one log (Raft). Every call that waits takes `signal` and `timeout`, 5,000 ms unless given; writes
- * and strong reads reject with `ERR_NO_QUORUM` at their timeout: nobody who leads has answered, and a write may still be made.
+ * A Raft group. Every asynchronous call takes `signal` and `timeout` (default 5,000 ms). Writes and strong reads reject
+ * with `ERR_NO_QUORUM` if no leader answers in time; such a write may still be applied.
  */
 export interface ConsensusGroup {
   readonly name: string
   /**
-   * Waits its turn, first come, first served, and holds the lock, renewing it, until it is released. Rejects with `ERR_LOCK_TIMEOUT`, `ERR_ABORTED`.
+   * Acquires a lock in FIFO order and renews it until it is released. Rejects with `ERR_LOCK_TIMEOUT` or `ERR_ABORTED`.
    *
    * @example
    * await using lock = await config.lock('migrate', { ttl: 10_000 })
@@ -155,8 +166,8 @@ export interface ConsensusGroup {
    */
   lock(name: string, options?: LockOptions): Promise<ConsensusLock>
   /**
-   * Stands as a candidate for an agent of this node; resolves once somebody leads. When the leader's host dies, or the leader's
-   * agent is closed, the next candidate leads by itself.
+   * Enters a local agent in an election, and resolves once it has a leader. The next candidate takes over when the
+   * leader's agent closes or its host dies.
    *
    * @example
    * await using election = await config.elect('scheduler', planner)
@@ -164,47 +175,55 @@ export interface ConsensusGroup {
    */
   elect(name: string, agent: ElectionAgent, options?: LockOptions): Promise<Election>
   /**
-   * Makes these the members, by joint consensus; a host that is new must have opened the group by `node.consensus`, and has a say
-   * once it has caught up with the others. Resolves when the change has ended. `ERR_PEER_UNREACHABLE` where a new voter does not answer
-   * for 3 s, or the others would be no majority without those that do not; `ERR_TIMEOUT` where it does not keep up: then the
-   * voters stay as they are. `ERR_NO_QUORUM` at the timeout, when the change may still go on: give it time for what a new host has to be sent.
+   * Changes the members by joint consensus, and resolves when the change is complete. A new host must have opened the
+   * group with `node.consensus()`, and votes only once it has caught up.
+   *
+   * Rejects with `ERR_PEER_UNREACHABLE` if a new voter is silent for 3 s or too few voters answer, or with
+   * `ERR_TIMEOUT` if one cannot catch up. The voters are then unchanged. After `ERR_NO_QUORUM` the change may still
+   * complete, so choose a timeout that allows for the state transfer.
    */
   changeVoters(
     voters: readonly (PeerId | string)[],
     options?: WaitOptions & { learners?: readonly (PeerId | string)[] | undefined }
   ): Promise<void>
   status(): ConsensusStatus
-  /** Hands leadership to that voter, else to the one that has most of the log. `ERR_CONFIG` where it is no other voter. */
+  /**
+   * Transfers leadership to `to`, by default the most up-to-date voter. Rejects with `ERR_CONFIG` unless that is
+   * another voter.
+   */
   transferLeadership(to?: PeerId | string, options?: WaitOptions): Promise<void>
-  /** Takes a snapshot and compacts the log: of this node, or of some member where it is none. */
+  /** Takes a snapshot and compacts the log on this node or, from a client, on one of the members. */
   snapshot(options?: WaitOptions): Promise<{ readonly index: number; readonly term: number }>
 }
 
-/** A group that holds values by key. */
+/** A group that replicates a key-value store. */
 export interface KeyValueGroup extends ConsensusGroup {
   /**
-   * Sets the key's value, or deletes it where that is undefined. Resolves once a majority has it on disk and it is applied, once,
-   * however often it was sent. `ERR_MESSAGE_TOO_LARGE` above 1 MiB, key and all: every member writes it to its log.
+   * Sets a key, or deletes it if `value` is undefined. Resolves once the write is committed and applied, which happens
+   * once despite retransmissions. Rejects with `ERR_MESSAGE_TOO_LARGE` if the encoded command exceeds 1 MiB.
    */
   propose(key: string, value: unknown, options?: WaitOptions): Promise<ProposeResult<undefined>>
   /** The value, or undefined. */
   read(key: string, options?: ReadOptions): Promise<Payload>
-  /** Sets the value where the key's is `expected`, compared as data; undefined stands for no value. Whether it did. */
+  /** Sets the key if its value deeply equals `expected`, and returns whether it did. Undefined means an absent key. */
   compareAndSet(key: string, expected: unknown, value: unknown, options?: WaitOptions): Promise<boolean>
   /**
-   * What happens to the keys, in the order of the log: none missed and none twice, across reconnection and changes of leader. Where
-   * the log has forgotten what is asked for, first a snapshot. Reads ahead by some 100 KB and no more. Ends with the node, the loop or `signal`.
+   * Yields each change once, in log order, across reconnections and leader changes. A snapshot replaces compacted
+   * entries. Reads at most one batch ahead. Ends when the node stops, the loop exits or `signal` aborts.
    */
   watch(options?: WatchOptions): AsyncIterableIterator<WatchedValue | WatchSnapshot<ReadonlyMap<string, Payload>>>
 }
 
-/** A group that holds a machine of the user's own. */
+/** A group that replicates an application-defined state machine. */
 export interface MachineGroup extends ConsensusGroup {
-  /** Resolves with what the machine gave; rejects with the code and message of what it threw. Else as `KeyValueGroup.propose`. */
+  /**
+   * Like `KeyValueGroup.propose`. Resolves with the machine's result, or rejects with the code and message that it
+   * threw.
+   */
   propose(command: unknown, options?: WaitOptions): Promise<ProposeResult>
-  /** Asks the machine's `query`. */
+  /** Calls the machine's `query`. */
   read(question: unknown, options?: ReadOptions): Promise<Payload>
-  /** The commands that it took, with what it gave. As `KeyValueGroup.watch`. */
+  /** Like `KeyValueGroup.watch`, but yields the successful commands and their results. */
   watch(options?: WatchOptions): AsyncIterableIterator<WatchedCommand | WatchSnapshot>
 }
 

@@ -1,10 +1,12 @@
+/** Implements `group.watch()`. */
+
 import type { FollowValue } from '../../protocols/consensus/messages.ts'
 import { unpack } from '../../protocols/envelope/messagepack.ts'
 import type { GroupClient } from './client/group-client.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
 import type { WatchedCommand, WatchedValue, WatchSnapshot } from './types.ts'
 
-/** What a machine was told and what it gave, as the watcher gets it; undefined where that changed nothing. */
+/** Converts a command and its result to a watch item. Returns undefined if it changed nothing. */
 type Shown<Item> = (index: number, term: number, command: unknown, result: unknown) => Item | undefined
 
 interface Watching<Item, State> {
@@ -15,16 +17,16 @@ interface Watching<Item, State> {
   state: (state: unknown) => State
 }
 
-/** The log, in its order, from `from` on; one batch is read ahead. Ends with the client, the loop or the signal. */
+/** Follows the log from `from`, one batch ahead. Ends when the client closes, the loop exits or the signal aborts. */
 export function watch<Item, State>(
   watching: Watching<Item, State>
 ): AsyncIterableIterator<Item | WatchSnapshot<State>> {
   const { client, signal } = watching
   const left = new AbortController()
   const ends = signal === undefined ? left.signal : AbortSignal.any([left.signal, signal])
-  // What is applied from now on is not missed, whenever the first item is asked for.
+  // Fix the start now, so that entries applied before the first `next()` are included.
   const from = watching.from ?? client.next ?? client.index({ signal: ends }).then((index) => index + 1)
-  // Whoever never asks for an item is not told.
+  // The error surfaces on the first `next()`.
   Promise.resolve(from).catch(() => {})
   const items = follow(watching, from, ends)
   return {
@@ -50,7 +52,7 @@ async function* follow<Item, State>(
       const { next, value } = await ahead
       at = next
       ahead = client.follow(MACHINE, at, { signal })
-      // It is awaited in the next round, if there is one.
+      // Awaited in the next iteration, if there is one.
       ahead.catch(() => {})
       yield* itemsOf(value, shown, state)
     }
@@ -89,7 +91,7 @@ export function toWatchedValue(
   return typeof compare === 'string' && result === true ? { index, term, key: compare, value } : undefined
 }
 
-/** A key-value machine's snapshot: `[key, value, key, value …]`. */
+/** Converts a key-value snapshot, `[key, value, key, value, ...]`, to a map. */
 export function valuesOf(state: unknown): ReadonlyMap<string, unknown> {
   const flat = state as readonly unknown[]
   const values = new Map<string, unknown>()

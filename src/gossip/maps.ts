@@ -1,5 +1,6 @@
 /** Manages the node's open gossip maps and replicates their changes. */
 
+import { unpack } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../protocols/gossip/constants.ts'
 import { decodeChanges, encodeChanges } from '../../protocols/gossip/map-codec.ts'
@@ -7,11 +8,11 @@ import type { MapChange, MapMessage } from '../../protocols/gossip/messages.ts'
 import type { Timer } from '../base/ports.ts'
 import type { Link } from '../links/types.ts'
 import type { ReceivedRumour } from './listener.ts'
+import { elementOf } from './observed-remove-set.ts'
 import { randomIncarnation } from './outbox.ts'
-import { checkReadable } from './readable.ts'
 import { sendAll } from './sender.ts'
 import { SharedMap } from './shared-map.ts'
-import type { GossipComponents } from './types.ts'
+import type { GossipComponents, MapKind } from './types.ts'
 
 export interface MapsComponents
   extends Pick<GossipComponents, 'host' | 'links' | 'membership' | 'clock' | 'rng' | 'store' | 'options' | 'admits'> {
@@ -243,4 +244,19 @@ function sizeOf({ key, cell, over }: MapChange): number {
 /** Strips the kind prefix from a map's ID. */
 export function mapName(id: string): string {
   return id.slice(id.indexOf('/') + 1)
+}
+
+const SET: MapKind = 'observed-remove-set'
+
+/**
+ * Validates incoming map changes. Throws `ERR_MALFORMED` for an undecodable value or set element, which would otherwise
+ * spread to every replica and make reads throw.
+ */
+function checkReadable(map: string, changes: readonly MapChange[]): void {
+  const isSet = map.startsWith(`${SET}/`)
+  for (const { key, cell } of changes) {
+    if (cell === undefined) continue
+    if (isSet) elementOf(key)
+    else unpack(cell.value)
+  }
 }

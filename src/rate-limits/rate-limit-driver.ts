@@ -1,3 +1,5 @@
+/** Manages the node's rate limits and handles `protocols/rate-limits`. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { decodeRateMessage, encodeRateMessage, readRateEntry } from '../../protocols/rate-limits/codec.ts'
 import { ENTRY_PREFIX, Kind, RATE_LIMITS } from '../../protocols/rate-limits/constants.ts'
@@ -13,27 +15,26 @@ export interface RateLimitDriverComponents {
   clock: Clock
   links: Links
   membership: Membership
-  /** Nobody was named through whom to join: who is not in the view is not there. */
+  /** The node has no bootstrap peers, so an empty view means that it is alone. */
   first: boolean
 }
 
-/** Limits of one node at most: a guess. A shared one is an entry of the membership view. */
+/** Each distributed limit takes one entry in the membership view. */
 const MAX_LIMITS = 1_000
 
-/** The driver of `protocols/rate-limits`, and all limits of a node. */
 export class RateLimitDriver implements LinkHandler {
   readonly protocol = RATE_LIMITS
   readonly lanes = ['control'] as const
   readonly #components: RateLimitDriverComponents
   readonly #limits = new Map<string, RateLimiter>()
-  /** The stream that each peer opened to us: what goes back uses it. */
+  /** Inbound links by peer, reused for replies. */
   readonly #inbound = new Map<string, Link>()
   readonly #leave: () => void
 
   constructor(components: RateLimitDriverComponents) {
     this.#components = components
     components.links.register(this)
-    this.#leave = components.membership.subscribe((event) => this.#told(event))
+    this.#leave = components.membership.subscribe((event) => this.#onMembership(event))
   }
 
   create(definition: Omit<RateLimit, 'ready'>): RateLimit {
@@ -44,7 +45,8 @@ export class RateLimitDriver implements LinkHandler {
         throw differs(id, 'here')
       return asRateLimit(known)
     }
-    if (this.#limits.size >= MAX_LIMITS) throw new MeshError('ERR_LIMIT', `more than ${MAX_LIMITS} rate limits`)
+    if (this.#limits.size >= MAX_LIMITS)
+      throw new MeshError('ERR_LIMIT', `A node cannot have more than ${MAX_LIMITS} rate limits.`)
     const { membership } = this.#components
     const members = distributed ? [...membership.members()] : []
     for (const member of members) {
@@ -62,10 +64,10 @@ export class RateLimitDriver implements LinkHandler {
 
   acquire(id: string, tokens: number, options: AcquireOptions): Promise<Acquired> {
     const limit = this.#limits.get(id)
-    if (limit === undefined) return Promise.reject(noSuch(id))
+    if (limit === undefined) return Promise.reject(unknownLimit(id))
     const { capacity, burst } = limit.definition
     if (tokens > capacity + burst) {
-      const text = `${tokens} tokens of ${id}, which holds ${capacity + burst} at most`
+      const text = `Requested ${tokens} tokens, but rate limit "${id}" holds at most ${capacity + burst}.`
       return Promise.reject(new MeshError('ERR_LIMIT', text, { details: { id, most: capacity + burst } }))
     }
     return limit.acquire(tokens, options)
@@ -80,7 +82,7 @@ export class RateLimitDriver implements LinkHandler {
     const limit = this.#limits.get(id)
     if (limit === undefined) return false
     this.#limits.delete(id)
-    limit.close(noSuch(id))
+    limit.close(unknownLimit(id))
     if (limit.definition.distributed) this.#components.membership.delete(ENTRY_PREFIX + id)
     return true
   }
@@ -104,9 +106,7 @@ export class RateLimitDriver implements LinkHandler {
     )
   }
 
-  // ---- who takes part ----------------------------------------------------------------------------------------------
-
-  #told(event: MembershipEvent): void {
+  #onMembership(event: MembershipEvent): void {
     if (event.kind === 'entry') {
       const { key, value } = event.entry
       if (!key.startsWith(ENTRY_PREFIX)) return
@@ -118,7 +118,7 @@ export class RateLimitDriver implements LinkHandler {
     }
   }
 
-  /** Who has it with other options shares another limit. */
+  /** A peer with different options is not a participant. */
   #entry(limit: RateLimiter, peer: string, entry: RateEntry | undefined): void {
     const { definition } = limit
     if (!definition.distributed || peer === this.#components.membership.self.peer) return
@@ -145,7 +145,7 @@ export class RateLimitDriver implements LinkHandler {
       const link = this.#inbound.get(to) ?? this.#components.links.to(to, RATE_LIMITS, 'control')
       link.send(Kind[message.kind], encodeRateMessage(message), false)
     } catch (error) {
-      // It is said again, or not worth saying.
+      // Messages that matter are repeated.
       if (!(error instanceof MeshError)) throw error
     }
   }
@@ -166,9 +166,15 @@ function asRateLimit({ definition, ready }: RateLimiter): RateLimit {
 }
 
 function differs(id: string, where: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${id} exists ${where} with other options`, { details: { key: 'options', id } })
+  return new MeshError('ERR_CONFIG', `Rate limit "${id}" already exists ${where} with different options.`, {
+    details: { key: 'options', id }
+  })
 }
 
-function noSuch(id: string): MeshError {
-  return new MeshError('ERR_NO_SUCH_BUCKET', `there is no rate limit ${id} on this node`, { details: { id } })
+function unknownLimit(id: string): MeshError {
+  return new MeshError(
+    'ERR_NO_SUCH_BUCKET',
+    `This node has no rate limit "${id}". Create it with rateLimits.create().`,
+    { details: { id } }
+  )
 }

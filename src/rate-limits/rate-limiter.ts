@@ -1,3 +1,5 @@
+/** Drives one rate limit: connects its state machine to timers and `acquire()` promises. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import { PROMISE } from '../../protocols/rate-limits/constants.ts'
 import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
@@ -11,7 +13,7 @@ export interface RateLimiterComponents {
   self: string
   clock: Clock
   send: (to: string, message: RateMessage) => void
-  /** Tells the mesh that this node takes part; resolves once everybody who lives knows. */
+  /** Announces this node's participation. Resolves once all live members have it. */
   announce: (id: string, entry: RateEntry) => Promise<void>
 }
 
@@ -26,22 +28,21 @@ interface Waiting {
 
 type Definition = Omit<RateLimit, 'ready'>
 
-/** Keys of one limit, and requests that wait for it, at most. Guesses: some MB. */
-const MAX = 10_000
-/** ms for which a node that was lost may only be cut off. A guess: most partitions are over by then. */
-const FORGET_AFTER = 600_000
+/** Limit on both keys and waiting requests. */
+const MAX_ENTRIES = 10_000
+/** How long a failed node keeps its share. Most partitions heal sooner. */
+const FORGET_AFTER_MS = 600_000
 
-/** The driver of one limit: the machine's timer, and a promise for each ticket. */
 export class RateLimiter {
   readonly definition: Definition
   readonly ready: Promise<void>
   readonly #components: RateLimiterComponents
   readonly #machine: LeaseBucket
-  /** No former life of this node had the same, whatever was lost with it. */
-  readonly #life: number
+  /** The creation time, which distinguishes this run from earlier ones without stored state. */
+  readonly #incarnation: number
   readonly #waiting = new Map<number, Waiting>()
   readonly #ready = Promise.withResolvers<void>()
-  /** What is asked before the others know of this node: "nothing is left" would be no answer. Undefined from then on. */
+  /** Non-waiting requests deferred until `ready`, which would otherwise be refused wrongly. Undefined afterwards. */
   #early: (() => void)[] | undefined
   #ticket = 0
   readonly #wakeup: Wakeup
@@ -52,13 +53,16 @@ export class RateLimiter {
     this.#components = components
     this.definition = definition
     this.ready = this.#ready.promise
-    // Who never looks at it need not care.
+    // Awaiting `ready` is optional.
     this.ready.catch(() => {})
     const { id, distributed: shared } = definition
     const { self, clock } = components
-    const bounds = { keys: MAX, waiting: MAX, forgetAfter: FORGET_AFTER }
-    this.#life = Math.floor(clock.now())
-    this.#machine = new LeaseBucket({ self, life: this.#life, id, definition, shared, ...bounds }, clock.monotonic())
+    const bounds = { keys: MAX_ENTRIES, waiting: MAX_ENTRIES, forgetAfter: FORGET_AFTER_MS }
+    this.#incarnation = Math.floor(clock.now())
+    this.#machine = new LeaseBucket(
+      { self, life: this.#incarnation, id, definition, shared, ...bounds },
+      clock.monotonic()
+    )
     this.#wakeup = new Wakeup(
       clock,
       () => this.#machine.wakeAt,
@@ -68,11 +72,11 @@ export class RateLimiter {
     else this.#ready.resolve()
   }
 
-  /** Begins to take part. `alone`: there is nobody who would have to be told. */
+  /** Joins a distributed limit. `alone` means that the mesh has no other node. */
   join(alone: boolean): void {
     const announced = this.#announce()
     if (alone) {
-      // Nobody waits for it: a node that stops before must not end the process.
+      // Avoid an unhandled rejection if the node stops first.
       announced.catch(() => {})
       this.#settle()
       return
@@ -80,7 +84,7 @@ export class RateLimiter {
     const { clock } = this.#components
     announced.then(
       () => {
-        // What a former life of this node pledged has lapsed by then, and what the others pledged before they knew of us.
+        // Wait out the pledges of this node's previous run, and those made before peers knew of it.
         if (!this.#closed) this.#settling = clock.after(PROMISE, () => this.#settle())
       },
       () => {}
@@ -97,7 +101,7 @@ export class RateLimiter {
 
   #announce(pledged?: { among: number }): Promise<void> {
     const { id, capacity, refillRate, burst } = this.definition
-    return this.#components.announce(id, { capacity, refillRate, burst, life: this.#life, ...pledged })
+    return this.#components.announce(id, { capacity, refillRate, burst, life: this.#incarnation, ...pledged })
   }
 
   acquire(tokens: number, { key = '', wait = false, signal, timeout }: AcquireOptions): Promise<Acquired> {
@@ -113,7 +117,11 @@ export class RateLimiter {
     else this.#askLater(ticket, () => this.handle({ kind: 'acquire', ticket, key, tokens, wait }))
     if (!this.#waiting.has(ticket)) return promise
     if (timeout !== undefined && timeout < Number.POSITIVE_INFINITY) {
-      const late = (): void => this.#giveUp(ticket, new MeshError('ERR_TIMEOUT', `no tokens within ${timeout} ms`))
+      const late = (): void =>
+        this.#giveUp(
+          ticket,
+          new MeshError('ERR_TIMEOUT', `Timed out after ${timeout} ms waiting for rate-limit tokens.`)
+        )
       waiting.timer = this.#components.clock.after(timeout, late)
     }
     if (signal !== undefined) {
@@ -124,7 +132,7 @@ export class RateLimiter {
   }
 
   #askLater(ticket: number, ask: () => void): void {
-    if (this.#early!.length >= MAX) this.#apply({ kind: 'full', ticket })
+    if (this.#early!.length >= MAX_ENTRIES) this.#apply({ kind: 'full', ticket })
     else this.#early!.push(() => this.#waiting.has(ticket) && ask())
   }
 
@@ -145,7 +153,12 @@ export class RateLimiter {
         this.#take(effect.ticket)?.resolve({ granted: effect.granted, remaining: effect.remaining })
         break
       case 'full':
-        this.#take(effect.ticket)?.reject(new MeshError('ERR_QUEUE_FULL', `too many wait for ${this.definition.id}`))
+        this.#take(effect.ticket)?.reject(
+          new MeshError(
+            'ERR_QUEUE_FULL',
+            `Rate limit "${this.definition.id}" has too many waiting requests or active keys.`
+          )
+        )
         break
       case 'pledged':
         this.#announce({ among: effect.among }).catch(() => {})
@@ -169,7 +182,7 @@ export class RateLimiter {
     return waiting
   }
 
-  /** Whoever waits gets the error. */
+  /** Rejects all waiting requests with `error`. */
   close(error: MeshError): void {
     this.#closed = true
     this.#wakeup.stop()

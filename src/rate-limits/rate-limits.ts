@@ -4,7 +4,7 @@ import { checkWait } from '../messaging/options.ts'
 import type { RateLimitDriver } from './rate-limit-driver.ts'
 import type { RateLimits } from './types.ts'
 
-/** `node.rateLimits`: what a caller gave, checked where it enters. `running` throws where the node is not. */
+/** Implements `node.rateLimits` and validates its arguments. `running` throws unless the node is running. */
 export function rateLimits(rates: RateLimitDriver, running: () => void): RateLimits {
   return {
     create: (id, options) => {
@@ -13,26 +13,26 @@ export function rateLimits(rates: RateLimitDriver, running: () => void): RateLim
       if (typeof options !== 'object' || options === null)
         throw wrong('options', 'an object with capacity and refillRate')
       const { capacity, refillRate, burst = 0, distributed = false, ...unknown } = options
-      if (!isTokens(capacity, 1)) throw wrong('capacity', `a whole number from 1 to ${MAX_TOKENS}`)
-      if (!isTokens(burst, 0)) throw wrong('burst', `a whole number from 0 to ${MAX_TOKENS}`)
+      if (!isTokens(capacity, 1)) throw wrong('capacity', `an integer from 1 to ${MAX_TOKENS}`)
+      if (!isTokens(burst, 0)) throw wrong('burst', `an integer from 0 to ${MAX_TOKENS}`)
       if (typeof refillRate !== 'number' || !(refillRate > 0) || refillRate > MAX_TOKENS) {
-        throw wrong('refillRate', `a number of tokens a second above 0, up to ${MAX_TOKENS}`)
+        throw wrong('refillRate', `a positive number of tokens per second, up to ${MAX_TOKENS}`)
       }
       if (typeof distributed !== 'boolean') throw wrong('distributed', 'true or false')
-      for (const key of Object.keys(unknown)) throw wrong(key, 'left out: a rate limit has no such option')
+      for (const key of Object.keys(unknown)) throw wrong(key, 'omitted: a rate limit has no such option')
       return rates.create({ id, capacity, refillRate, burst, distributed })
     },
     acquire: async (id, tokens = 1, options = {}) => {
       running()
       checkId(id)
-      if (typeof options !== 'object' || options === null) throw wrong('options', 'an object, or left out')
+      if (typeof options !== 'object' || options === null) throw wrong('options', 'an object or undefined')
       checkWait(options)
       const { key, wait, signal: _signal, timeout: _timeout, ...unknown } = options
-      if (!isTokens(tokens, 1)) throw wrong('tokens', 'a whole number from 1 on')
+      if (!isTokens(tokens, 1)) throw wrong('tokens', 'a positive integer')
       if (key !== undefined && !isText(key, MAX_KEY_BYTES))
-        throw wrong('key', `a text of at most ${MAX_KEY_BYTES} bytes`)
+        throw wrong('key', `a string of at most ${MAX_KEY_BYTES} bytes`)
       if (wait !== undefined && typeof wait !== 'boolean') throw wrong('wait', 'true or false')
-      for (const key of Object.keys(unknown)) throw wrong(key, 'left out: acquire has no such option')
+      for (const key of Object.keys(unknown)) throw wrong(key, 'omitted: acquire has no such option')
       return rates.acquire(id, tokens, options)
     },
     get: (id) => rates.get(id),
@@ -41,7 +41,7 @@ export function rateLimits(rates: RateLimitDriver, running: () => void): RateLim
 }
 
 function checkId(id: unknown): void {
-  if (id === '' || !isText(id, MAX_ID_BYTES)) throw wrong('id', `a text of 1 to ${MAX_ID_BYTES} bytes`)
+  if (id === '' || !isText(id, MAX_ID_BYTES)) throw wrong('id', `a string of 1 to ${MAX_ID_BYTES} bytes`)
 }
 
 function isText(value: unknown, limit: number): boolean {

@@ -1,50 +1,49 @@
-/** What a limit is. All nodes that share one give the same. */
+/** Public types of `node.rateLimits`. */
+
+/** All nodes that share a limit must pass the same options. */
 export interface RateLimitOptions {
-  /** Tokens that the bucket begins with and that a caller may count on. A whole number from 1 on. */
+  /** The initial number of tokens. A positive integer. */
   capacity: number
-  /** Tokens a second. Above 0, fractions included. */
+  /** Tokens added per second. Must be positive, and may be fractional. */
   refillRate: number
-  /** Tokens that a bucket which is left alone collects beyond its capacity. A whole number. Default 0. */
+  /** Extra tokens that an idle bucket can collect above `capacity`. An integer; default 0. */
   burst?: number | undefined
-  /**
-   * Shared with every node that creates a limit of the same id and the same options: together they get what one would.
-   * Default false: this node's alone.
-   */
+  /** Shares one budget among all nodes that create the limit with the same ID and options. Default false. */
   distributed?: boolean | undefined
 }
 
-/** A limit that was created. */
+/** A rate limit and its effective options. */
 export interface RateLimit
   extends Readonly<Required<{ [K in keyof RateLimitOptions]: NonNullable<RateLimitOptions[K]> }>> {
   readonly id: string
   /**
-   * Resolves once tokens can be had: at once for a limit of this node, after about two seconds for one that is shared, since
-   * every other node must know. Rejects with `ERR_STOPPED`, and with `ERR_NO_SUCH_BUCKET` where it was removed before.
+   * Resolves once tokens are available: immediately for a local limit, and after about two seconds for a distributed
+   * one. Rejects with `ERR_STOPPED`, or `ERR_NO_SUCH_BUCKET` if it is removed first.
    */
   readonly ready: Promise<void>
 }
 
 export interface AcquireOptions {
-  /** Which bucket of the limit: each key has its own, made on first use. Up to 768 bytes. Default `''`. */
+  /** Each key has its own bucket, created on first use. Up to 768 bytes. Default `''`. */
   key?: string | undefined
-  /** Waits for the tokens, behind whoever waits for that key here. Default false: refused where they are not there now. */
+  /** Waits for tokens in FIFO order instead of returning `granted: false`. Default false. */
   wait?: boolean | undefined
   signal?: AbortSignal | undefined
-  /** ms. Default: for ever. */
+  /** In ms. No default. */
   timeout?: number | undefined
 }
 
 export interface Acquired {
   granted: boolean
-  /** Whole tokens that are left, as far as known here: of a limit that is shared, when its owner last answered. */
+  /** The whole tokens left. For a distributed limit, this is based on the owner's last answer. */
   remaining: number
 }
 
-/** Token buckets of this node, and those that it shares with others. */
+/** Local and distributed token buckets. */
 export interface RateLimits {
   /**
-   * Creates a limit. One of the same id and options is the same again; with other options, here or, for one that is
-   * shared, elsewhere in the mesh, it is `ERR_CONFIG`. Throws `ERR_LIMIT` beyond 1,000 limits, `ERR_STOPPED`.
+   * Creates a limit, or returns the existing one with the same ID and options. Throws `ERR_CONFIG` if the options
+   * differ here or, for a distributed limit, on another node. Also throws `ERR_LIMIT` (1,000 exist) or `ERR_STOPPED`.
    *
    * @example
    * node.rateLimits.create('tool-calls', { capacity: 100, refillRate: 50, distributed: true })
@@ -52,12 +51,16 @@ export interface RateLimits {
    */
   create(id: string, options: RateLimitOptions): RateLimit
   /**
-   * Takes `tokens`, 1 where it is left out, or none. Of a limit that is shared it answers once that is `ready`. Rejects with `ERR_NO_SUCH_BUCKET` (nobody created it here, or it was removed meanwhile),
-   * `ERR_LIMIT` (more than capacity and burst can ever hold), `ERR_QUEUE_FULL` (10,000 wait, or there are 10,000 keys in use),
-   * `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED`, `ERR_CONFIG` naming what is wrong with a parameter.
+   * Takes all of `tokens` (default 1) or none. A distributed limit answers once it is `ready`.
+   *
+   * Rejects with `ERR_NO_SUCH_BUCKET`, `ERR_LIMIT` (more than capacity + burst), `ERR_QUEUE_FULL` (10,000 waiters or
+   * active keys), `ERR_TIMEOUT`, `ERR_ABORTED`, `ERR_STOPPED` or `ERR_CONFIG`.
    */
   acquire(id: string, tokens?: number, options?: AcquireOptions): Promise<Acquired>
   get(id: string): RateLimit | undefined
-  /** Forgets a limit on this node; whoever waits for it gets `ERR_NO_SUCH_BUCKET`. False where there is none. */
+  /**
+   * Removes the limit from this node and rejects its waiters with `ERR_NO_SUCH_BUCKET`. Returns false if it did not
+   * exist.
+   */
   remove(id: string): boolean
 }

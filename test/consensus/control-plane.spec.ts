@@ -21,7 +21,7 @@ describe('the control plane', () => {
     await assert.rejects(first!.consensus('control-plane', others), { code: 'ERR_VOTERS_MISMATCH' })
   })
 
-  it('is not there unless it is asked for', async () => {
+  it('exists only if configured', async () => {
     await using mesh = await createMesh({ nodes: 2, seed: 1 })
     assert.deepEqual(mesh.nodes[0]!.consensusGroups(), [])
   })

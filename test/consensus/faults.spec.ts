@@ -4,7 +4,7 @@ import { createMesh } from '../../src/testing/index.ts'
 import { Counter, leaderOf, openGroups } from './fixtures.ts'
 
 describe('consensus: faults', () => {
-  it('refuses writes and strong reads without a majority, reads on eventually, and heals by itself', async () => {
+  it('serves only eventual reads without a majority, and recovers automatically', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 3 })
     const groups = await openGroups(mesh, 5)
     await groups[0]!.propose('x', 1)
@@ -25,7 +25,7 @@ describe('consensus: faults', () => {
     })
     // The majority goes on.
     await groups[3]!.propose('y', 3)
-    // What waits when it heals is done.
+    // Pending calls complete after the partition heals.
     const waiting = groups[0]!.propose('z', 4, { timeout: 60_000 })
     mesh.heal()
     await waiting
@@ -36,7 +36,7 @@ describe('consensus: faults', () => {
     }
   })
 
-  it('goes on when the leader dies', async () => {
+  it("survives the leader's death", async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 5 })
     const groups = await openGroups(mesh, 5)
     await groups[5]!.propose('x', 1)
@@ -62,7 +62,7 @@ describe('consensus: faults', () => {
     const results: number[] = []
     for (let round = 0; round < 12; round++) {
       const proposed = groups.flatMap((group) => [1, 2, 3].map(() => group.propose({ add: 1 }, { timeout: 120_000 })))
-      // Some of them are under way, some committed and not answered.
+      // Some are in flight, and some are committed but unanswered.
       await mesh.advance(5 + 13 * round)
       const cut = round % 5
       mesh.partition(
@@ -80,7 +80,7 @@ describe('consensus: faults', () => {
     )
   })
 
-  it('goes on as a client where a member’s own disk fails', async () => {
+  it("continues as a client after a member's disk fails", async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 2, disks: true })
     const failed = mesh.nodes[0]!.events()
     const groups = await openGroups(mesh, 3)
@@ -103,7 +103,7 @@ describe('consensus: faults', () => {
     }
   })
 
-  it('says what ended it where nobody else is there to ask, and begins again with the node', async () => {
+  it('reports why a sole replica stopped, and recovers on restart', async () => {
     await using mesh = await createMesh({ nodes: 1, seed: 2, disks: true })
     const [group] = await openGroups(mesh, 1)
     await group!.propose('x', 1)
@@ -111,7 +111,7 @@ describe('consensus: faults', () => {
     const failure = { code: 'ERR_NO_QUORUM', details: { group: 'config', ended: 'ERR_STORAGE' } }
     await assert.rejects(group!.propose('x', 2, { timeout: 1_000 }), (error: MeshError) => {
       assert.deepEqual({ code: error.code, details: error.details }, failure)
-      assert.match(error.message, /own part in it has ended: cannot write to the data folder \(EIO\)/)
+      assert.match(error.message, /the local replica has stopped: cannot write to the data folder \(EIO\)/)
       assert.equal((error.cause as MeshError).code, 'ERR_STORAGE')
       return true
     })
@@ -120,12 +120,12 @@ describe('consensus: faults', () => {
     await mesh.restart(0)
     const [again] = await openGroups(mesh, 1)
     await again!.propose('y', 1, { timeout: 20_000 })
-    // Nobody knows what a disk has whose sync failed.
+    // After a failed sync, the disk's contents are unknown.
     assert([1, 2].includes((await again!.read('x')) as number))
     assert.equal(again!.status().ended, undefined)
   })
 
-  it('tells who leads, once a term', async () => {
+  it('reports the leader once per term', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 2 })
     const told: NodeEvent[] = []
     void (async () => {

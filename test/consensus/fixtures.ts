@@ -7,7 +7,7 @@ export function openGroups(mesh: Mesh, voters: number, name = 'config'): Promise
   return Promise.all(mesh.nodes.map((node) => node.consensus(name, { voters: ids })))
 }
 
-/** Index of the node that leads, once there is one that it itself and `asked` take for it. */
+/** The leader's index, once both it and `asked` agree on it. */
 export async function leaderOf(mesh: Mesh, groups: readonly KeyValueGroup[]): Promise<number> {
   for (;;) {
     const leader = groups.findIndex((group) => group.status().role === 'leader')
@@ -16,7 +16,7 @@ export async function leaderOf(mesh: Mesh, groups: readonly KeyValueGroup[]): Pr
   }
 }
 
-/** Counts what it is told: whatever is applied twice shows. */
+/** Counts commands, which reveals duplicates. */
 export class Counter implements StateMachine {
   #total = 0
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../src/testing/index.ts'
 import { openGroups } from './fixtures.ts'
 
-describe('consensus: what is given up for its holder', () => {
-  it('tells by its signal that a leader’s agent was closed, before another leads', async () => {
+describe('consensus: involuntary release', () => {
+  it("aborts a closed leader's signal before another candidate leads", async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 2 })
     const groups = await openGroups(mesh, 3)
     const planner = await mesh.nodes[3]!.agent('planner')
@@ -16,13 +16,13 @@ describe('consensus: what is given up for its holder', () => {
     assert.equal((await next).value.agent, 'other')
     assert.equal(lost.aborted, true)
     assert.equal(lost.reason.code, 'ERR_ABORTED')
-    // Who never led has nothing to lose.
+    // A candidate that never led gets no abort.
     const third = await groups[1]!.elect('scheduler', await mesh.nodes[1]!.agent('third'))
     await third.resign()
     assert.equal(third.lost.aborted, false)
   })
 
-  it('tells the holder of a lock that its node stops; whoever releases it knows', async () => {
+  it("aborts a lock's signal on shutdown, but not on release", async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 2 })
     const groups = await openGroups(mesh, 3)
     const released = await groups[3]!.lock('released')

@@ -15,7 +15,7 @@ describe('consensus: locks', () => {
   })
   afterEach(() => mesh.stop())
 
-  it('are had one at a time, first come, first served, with rising tokens', async () => {
+  it('are exclusive and FIFO, with increasing tokens', async () => {
     const order: number[] = []
     const tokens: number[] = []
     let held = 0
@@ -43,7 +43,7 @@ describe('consensus: locks', () => {
     )
   })
 
-  it('are not had in time, or taken back: whoever waits behind is next', async () => {
+  it('skip waiters that time out or abort', async () => {
     const first = await groups[0]!.lock('x')
     const from = mesh.now
     await assert.rejects(groups[1]!.lock('x', { timeout: 700 }), { code: 'ERR_LOCK_TIMEOUT', details: { name: 'x' } })
@@ -58,11 +58,11 @@ describe('consensus: locks', () => {
     await first.release()
     await first.release()
     assert((await third).token > first.token)
-    // Others of another name are no matter.
+    // Locks with other names are independent.
     await (await groups[0]!.lock('y')).release()
   })
 
-  it('are not waited for longer where the leader is this very node', async () => {
+  it("respect the timeout on the leader's own node", async () => {
     const voters = [mesh.nodes[4]!.peerId]
     const alone = await mesh.nodes[4]!.consensus('alone', { voters })
     await using held = await alone.lock('x', { ttl: 1_000 })
@@ -72,7 +72,7 @@ describe('consensus: locks', () => {
     assert.equal(held.lost.aborted, false)
   })
 
-  it('are lost, by their holder’s clock, before anybody else has them', async () => {
+  it('are lost locally before another node acquires them', async () => {
     const leader = await leaderOf(mesh, groups)
     const cut = (leader + 1) % 3
     for (const holder of [4, cut]) {
@@ -99,7 +99,7 @@ describe('consensus: locks', () => {
     }
   })
 
-  it('outlive the leader, whose successor gives all of the ttl again', async () => {
+  it('survive a leader change with a fresh ttl', async () => {
     const lock = await groups[4]!.lock('x', { ttl: 6_000 })
     const leader = await leaderOf(mesh, groups)
     mesh.crash(leader)
@@ -110,7 +110,7 @@ describe('consensus: locks', () => {
     assert((await other).token > lock.token)
   })
 
-  it('of a host that stops are the next one’s at once, of one that dies after the ttl', async () => {
+  it('pass on immediately after a stop, and after the ttl on a crash', async () => {
     await groups[4]!.lock('x', { ttl: 60_000 })
     const second = groups[3]!.lock('x', { ttl: 3_000, timeout: 120_000 })
     await mesh.advance(500)
@@ -174,7 +174,7 @@ describe('consensus: elections', () => {
     assert.deepEqual(await changes.next(), { done: true, value: undefined })
   })
 
-  it('tell a leader that is cut off before another leads, and take it as a candidate again', async () => {
+  it('notify a partitioned leader before another leads, and let it campaign again', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 9 })
     const groups = await openGroups(mesh, 3)
     const agents = await Promise.all(mesh.nodes.map((node) => node.agent('planner')))
@@ -197,7 +197,7 @@ describe('consensus: elections', () => {
     assert(first.leader.token > second.leader.token)
   })
 
-  it('take agents of this node alone, and end in time', async () => {
+  it('accept only local agents and respect the timeout', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 9 })
     const groups = await openGroups(mesh, 3)
     const [agent, closed] = [await mesh.nodes[0]!.agent('a'), await mesh.nodes[0]!.agent('b')]
@@ -208,13 +208,13 @@ describe('consensus: elections', () => {
     mesh.partition([0], [1, 2])
     await assert.rejects(groups[0]!.elect('x', agent, { timeout: 2_000 }), { code: 'ERR_NO_QUORUM' })
     mesh.heal()
-    // Whoever gave up does not lead.
+    // A candidate that gave up does not lead.
     const other = await groups[1]!.elect('x', await mesh.nodes[1]!.agent('c'), { timeout: 60_000 })
     assert.equal(other.leader.agent, 'c')
   })
 })
 
-/** What others have learnt the candidate may still be told. */
+/** The candidate may learn it later than the others. */
 async function leading(mesh: Mesh, election: Election): Promise<void> {
   while (!election.isLeader) await mesh.advance(10)
 }

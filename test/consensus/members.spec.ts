@@ -10,7 +10,7 @@ async function until(mesh: Mesh, holds: () => boolean): Promise<void> {
 }
 
 describe('consensus: members', () => {
-  it('says what each host is to the group', async () => {
+  it("reports each host's role", async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => String(peerId))
     const options = { voters: ids.slice(0, 3), learners: [ids[3]!] }
@@ -29,7 +29,7 @@ describe('consensus: members', () => {
     }
     const peers = groups[leader]!.status().progress.map(({ peer }) => peer)
     assert.deepEqual(peers.toSorted(), [0, 1, 2, 3].flatMap((i) => (i === leader ? [] : [ids[i]!])).toSorted())
-    // A learner has all there is.
+    // A learner has the full state.
     assert.equal(await groups[3]!.read('x', { consistency: 'eventual' }), 1)
   })
 
@@ -42,7 +42,7 @@ describe('consensus: members', () => {
     await groups[5]!.propose('x', 1)
     const leads = (): number => rolesOf(groups).filter((role) => role === 'leader').length
     await until(mesh, () => leads() === 1 && rolesOf(groups)[0] === 'learner')
-    // Nobody tells who was left out: it finds out that others lead, and what it watches goes on.
+    // A removed member is not notified. It discovers the new leader, and its watches continue.
     await until(mesh, () => rolesOf(groups)[1] === 'client')
     const watched = groups[1]!.watch()
     const next = watched.next()
@@ -65,7 +65,7 @@ describe('consensus: members', () => {
     assert.equal(await groups[1]!.read('y', { timeout: 20_000 }), 3)
   })
 
-  it('keeps its voters where a new one has not opened the group', async () => {
+  it('keeps its voters if a new one has not opened the group', async () => {
     await using mesh = await createMesh({ nodes: 5, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const voters = ids.slice(0, 3)
@@ -74,7 +74,7 @@ describe('consensus: members', () => {
     await assert.rejects(groups[3]!.changeVoters([ids[2]!, ids[3]!, ids[4]!]), {
       code: 'ERR_PEER_UNREACHABLE',
       retryable: true,
-      message: `the voters of config stay as they are, since ${ids[4]} does not answer: has it opened the group?`
+      message: `The voters of "config" are unchanged because ${ids[4]} does not answer: has it opened the group?`
     })
     const leader = await leaderOf(mesh, groups)
     assert.deepEqual(groups[leader]!.status().voters, voters.map(String))
@@ -86,13 +86,13 @@ describe('consensus: members', () => {
     assert.equal(await groups[4]!.read('x', { timeout: 20_000 }), 2)
   })
 
-  it('tells clients who the members are now, by whomever they ask', async () => {
+  it('gives clients the current members from any replica', async () => {
     await using mesh = await createMesh({ nodes: 7, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)
     await groups[6]!.propose('x', 1)
     await groups[5]!.changeVoters([ids[2]!, ids[3]!, ids[4]!])
-    // Of those that the client knew of one is left; of those that it has to learn of, two.
+    // One member that the client knows remains, along with two that it must discover.
     for (const i of [0, 1, 2]) {
       mesh.crash(i)
       await groups[6]!.propose('x', i, { timeout: 30_000 })
@@ -103,7 +103,7 @@ describe('consensus: members', () => {
     }
   })
 
-  it('is found by who knew only members that are gone, or is told of them by an old configuration', async () => {
+  it('is found by a client whose known members are gone or outdated', async () => {
     await using mesh = await createMesh({ nodes: 8, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const voters = ids.slice(0, 3)
@@ -118,7 +118,7 @@ describe('consensus: members', () => {
       assert.equal(await late.read('x', { consistency, timeout: 30_000 }), 2)
   })
 
-  it('is found again by a voter that slept through a change, and by who only knows that one', async () => {
+  it('is found by a voter that missed a change, and by its clients', async () => {
     await using mesh = await createMesh({ nodes: 7, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)
@@ -133,7 +133,7 @@ describe('consensus: members', () => {
     await until(mesh, () => groups[0]!.status().voters.includes(String(ids[4])) && rolesOf(groups)[0] === 'follower')
   })
 
-  it('hands leadership over, to whoever is named or to anybody', async () => {
+  it('transfers leadership to a named or default voter', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)
@@ -151,7 +151,7 @@ describe('consensus: members', () => {
     await assert.rejects(groups[3]!.transferLeadership(7 as never), { code: 'ERR_CONFIG', details: { key: 'to' } })
   })
 
-  it('asks whoever has opened the group, where others have not yet', async () => {
+  it('skips members that have not opened the group yet', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 2 })
     const voters = mesh.nodes.slice(0, 3).map(({ peerId }) => peerId)
     const client = await mesh.nodes[3]!.consensus('config', { voters })
@@ -164,7 +164,7 @@ describe('consensus: members', () => {
     assert.equal(await client.read('x'), 1)
   })
 
-  it('is opened again with its first voters or with the present ones, and with no others', async () => {
+  it('reopens only with its initial or current voters', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 2 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)
@@ -174,7 +174,7 @@ describe('consensus: members', () => {
     await assert.rejects(again(ids.slice(1)), { code: 'ERR_VOTERS_MISMATCH' })
   })
 
-  it('remembers its members and what it holds, and refuses a list that is neither', async () => {
+  it('persists its members and state, and refuses other voters', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 2, disks: true })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)

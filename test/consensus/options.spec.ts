@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { createMesh } from '../../src/testing/index.ts'
 import { Counter, openGroups } from './fixtures.ts'
 
-/** As from JavaScript. */
+/** Bypass the types, as a JavaScript caller would. */
 const any = (value: unknown) => value as never
 
-describe('consensus: what was given wrongly', () => {
-  it('is ERR_CONFIG that names it, members that are no PeerIds among it', async () => {
+describe('consensus: invalid input', () => {
+  it('fails with ERR_CONFIG naming the option, including invalid peer IDs', async () => {
     await using mesh = await createMesh({ nodes: 3, seed: 2 })
     const [node] = mesh.nodes
     const self = node!.peerId
@@ -31,7 +31,7 @@ describe('consensus: what was given wrongly', () => {
     }
   })
 
-  it('is refused where it is asked: what is too large for a log, and questions that are no data, on members and clients alike', async () => {
+  it('includes oversized commands and unencodable queries, on members and clients', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 2 })
     const groups = await openGroups(mesh, 3)
     const voters = groups[0]!.status().voters
@@ -41,7 +41,7 @@ describe('consensus: what was given wrongly', () => {
     for (const i of [0, 1, 2, 3]) {
       for (const bytes of [1_048_576, 17_000_000]) {
         const large = groups[i]!.propose('large', new Uint8Array(bytes))
-        await assert.rejects(large, { code: 'ERR_MESSAGE_TOO_LARGE', message: /of 1048576 at most/ })
+        await assert.rejects(large, { code: 'ERR_MESSAGE_TOO_LARGE', message: /the limit is 1048576/ })
       }
       await assert.rejects(
         counters[i]!.read(() => 1),

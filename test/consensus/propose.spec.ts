@@ -38,7 +38,7 @@ describe('consensus: proposals and reads', () => {
     assert.equal(await client.read('n'), undefined)
   })
 
-  it('hands out copies: who changes what was read, or was proposed, changes nobody’s', async () => {
+  it('isolates the state from mutations of proposed and returned values', async () => {
     const value = { list: [1] }
     const proposed = groups[0]!.propose('shared', value)
     value.list.push(2)
@@ -62,7 +62,7 @@ describe('consensus: proposals and reads', () => {
     assert.equal(await groups[1]!.read('key-2999'), 2_999)
   })
 
-  it('runs a machine of one’s own, with what it gives and what it throws', async () => {
+  it('runs a custom state machine and returns its results and errors', async () => {
     const voters = nodes.slice(0, 3).map(({ peerId }) => String(peerId))
     const counters: MachineGroup[] = await Promise.all(
       nodes.map((node) => node.consensus('counter', { voters, machine: new Counter() }))
@@ -73,7 +73,7 @@ describe('consensus: proposals and reads', () => {
     for (const group of counters) assert.deepEqual(await group.read('how much'), { asked: 'how much', total: 5 })
   })
 
-  it('refuses what makes no sense, naming it', async () => {
+  it('names invalid arguments', async () => {
     const wrong = (key: string) => ({ code: 'ERR_CONFIG', details: { key } })
     const voters = [String(nodes[0].peerId)]
     const open = (options: object, name: unknown = 'other') => nodes[0].consensus(name as string, options as never)
@@ -123,7 +123,7 @@ describe('consensus: proposals and reads', () => {
     )
   })
 
-  it('ends every wait where the node stops', async () => {
+  it('rejects pending calls when the node stops', async () => {
     const voters = [nodes[3].peerId, nodes[2].peerId]
     const lonely = await nodes[3].consensus('lonely', { voters })
     const waiting = [lonely.propose('x', 1), lonely.read('x'), lonely.lock('x')].map((wait) =>

@@ -5,18 +5,18 @@ import { openGroups } from './fixtures.ts'
 const PATIENT = { timeout: 30_000 }
 
 describe('consensus: members that a host has never heard of', () => {
-  it('are listened to by a voter that slept through the change, once a member that it knows vouches for them', async () => {
+  it('are accepted by a voter that missed the change once a known member vouches for them', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 4 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 3)
     await groups[5]!.propose('x', 1)
     mesh.partition([2], [0, 1, 3, 4, 5])
-    // Nothing that is said now waits for it on a link.
+    // No link buffers messages for it from now on.
     await mesh.advance(20_000)
     await groups[5]!.changeVoters([ids[2]!, ids[3]!, ids[4]!], PATIENT)
     await groups[5]!.propose('x', 2, PATIENT)
     mesh.heal()
-    // With one of the newcomers gone the sleeper makes the majority.
+    // With one new voter gone, the majority needs the lagging one.
     mesh.crash(3)
     await groups[5]!.propose('x', 3, PATIENT)
     assert.equal(await groups[2]!.read('x', PATIENT), 3)
@@ -26,7 +26,7 @@ describe('consensus: members that a host has never heard of', () => {
     )
   })
 
-  it('take in a host that opened the group by its founders, though none of those is a member any more', async () => {
+  it('can add a host that knows only the removed founders', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 6 })
     const ids = mesh.nodes.map(({ peerId }) => peerId)
     const groups = await openGroups(mesh, 2)

@@ -23,7 +23,7 @@ async function collected(mesh: Mesh, items: readonly Item[], count: number): Pro
 }
 
 describe('consensus: watch', () => {
-  it('begins with the call, whenever the first item is asked for: at a client, and at a member that has just started', async () => {
+  it('starts at the call rather than the first read, on clients and new members', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 7, disks: true })
     const groups = await openGroups(mesh, 3)
     for (let i = 0; i < 5; i++) await groups[3]!.propose('before', i)
@@ -41,7 +41,7 @@ describe('consensus: watch', () => {
     }
   })
 
-  it('tells what happens to the keys, in the order of the log, from any index on', async () => {
+  it('yields changes in log order from any index', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1 })
     const groups = await openGroups(mesh, 3)
     const [a, , , client] = groups as [KeyValueGroup, KeyValueGroup, KeyValueGroup, KeyValueGroup]
@@ -49,7 +49,7 @@ describe('consensus: watch', () => {
     const second = await client.propose('y', { deep: [2] })
     await a.compareAndSet('x', 1, 3)
     await a.compareAndSet('x', 1, 4)
-    // Neither locks nor refusals are told.
+    // Locks and failed commands are not yielded.
     await (await a.lock('x')).release()
     await client.propose('y', undefined)
     for (const group of groups) {
@@ -75,7 +75,7 @@ describe('consensus: watch', () => {
     }
   })
 
-  it('begins with what comes, unless it is told where', async () => {
+  it('yields only new changes by default', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1 })
     const groups = await openGroups(mesh, 3)
     await groups[0]!.propose('x', 1)
@@ -88,7 +88,7 @@ describe('consensus: watch', () => {
     for (const items of watches) assert.deepEqual(valuesOf(items), [2, 3])
   })
 
-  it('misses nothing and doubles nothing, across partitions and leaders that die', async () => {
+  it('has no gaps or duplicates across partitions and leader failures', async () => {
     await using mesh = await createMesh({ nodes: 6, seed: 17, latency: [1, 30] })
     const groups = await openGroups(mesh, 5)
     const watches = groups.map((group) => collect(group.watch({ from: 0 })))
@@ -129,7 +129,7 @@ describe('consensus: watch', () => {
     }
   })
 
-  it('gives the state first where the log has forgotten what came before', async () => {
+  it('starts with a snapshot if the log is compacted', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1, disks: true })
     const groups = await openGroups(mesh, 3)
     // More than a frame holds.
@@ -159,7 +159,7 @@ describe('consensus: watch', () => {
     }
   })
 
-  it('tells the commands of a machine of one’s own, and what they led to', async () => {
+  it("yields a custom machine's commands and results", async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1 })
     const voters = mesh.nodes.slice(0, 3).map(({ peerId }) => peerId)
     const groups: MachineGroup[] = await Promise.all(
@@ -199,7 +199,7 @@ describe('consensus: watch', () => {
     assert.deepEqual(await stopped, { done: true, value: undefined })
   })
 
-  it('reads ahead no more than a bound, however slow its reader is', async () => {
+  it('limits read-ahead for a slow reader', async () => {
     await using mesh = await createMesh({ nodes: 4, seed: 1 })
     const groups = await openGroups(mesh, 3)
     const watched = groups[3]!.watch({ from: 0 })
@@ -214,7 +214,7 @@ describe('consensus: watch', () => {
       const [, , to, , protocol, size] = line.split(' ')
       if (to === 'node-3' && protocol === '/phoenix/consensus/1.0.0/bulk') bytes += Number(size)
     }
-    // Of 4 MB: one answer that it holds and one ahead.
+    // Of the 4 MB, only the current and the next response are fetched.
     assert(bytes > 10_000 && bytes < 700_000, `${bytes} bytes`)
     for (let i = 0; i < 400; i++) assert.equal(((await watched.next()).value.value as unknown[])[0], i)
   })

@@ -54,7 +54,7 @@ describe('the gossip of a node', () => {
   })
   afterEach(() => mesh.stop())
 
-  /** A packet as `by` would seal it, saying what `claims` does. */
+  /** A packet signed by `by`, with the fields in `claims`. */
   async function seal(
     by: Gossiper,
     claims: { origin?: string; number?: number; time?: number },
@@ -77,7 +77,7 @@ describe('the gossip of a node', () => {
     return sealPacket(signed, await by.place.network.host.sign(signatureInput(signed)))
   }
 
-  it('takes from the broadcast what its origin has signed, once, and counts the rest', async () => {
+  it('accepts each signed broadcast once and counts invalid ones', async () => {
     const [victim, origin, liar] = nodes as [Gossiper, Gossiper, Gossiper]
     const hear = async (bytes: Uint8Array) => {
       victim.place.network.broadcast.onMessage(GOSSIP, bytes, 1)
@@ -104,7 +104,7 @@ describe('the gossip of a node', () => {
     )
   })
 
-  it('takes nothing that has outlived its time by its origin’s own word, whoever brings it and whatever that says', async () => {
+  it("rejects expired packets regardless of the relay's claimed age", async () => {
     const [victim, origin, keeper] = nodes as [Gossiper, Gossiper, Gossiper]
     const kept = await seal(origin, {})
     const ahead = await seal(origin, { number: 2, time: origin.place.clock.now() + 10_000_000 })
@@ -122,7 +122,7 @@ describe('the gossip of a node', () => {
     )
   })
 
-  it('costs who passes on what its origin has not signed the stream, and nobody else anything', async () => {
+  it('aborts only the stream that relays a forged packet', async () => {
     const [victim, origin, liar] = nodes as [Gossiper, Gossiper, Gossiper]
     const link = liar.links.to(victim.peer, GOSSIP, 'bulk')
     const send = async (bytes: Uint8Array) => {
@@ -139,7 +139,7 @@ describe('the gossip of a node', () => {
     assert.deepEqual(victim.heard, ['x', 'y'])
   })
 
-  it('takes only a node’s own writes from its rumours of a map', async () => {
+  it("accepts only the origin's own writes in a map rumour", async () => {
     const [victim, origin, liar] = nodes as [Gossiper, Gossiper, Gossiper]
     const map = victim.gossip.maps.open('last-writer-wins-map/flags', false)
     const tell = async (by: Gossiper, number: number) => {
@@ -158,7 +158,7 @@ describe('the gossip of a node', () => {
     assert.deepEqual(victim.told, [{ kind: 'refused', peer: liar.peer, reason: 'malformed', count: 1 }])
   })
 
-  it('takes nothing into a map that its readers could not read, whichever way it comes', async () => {
+  it('rejects undecodable map values on every path', async () => {
     const [victim, , liar] = nodes as [Gossiper, Gossiper, Gossiper]
     const cellBy = (key: string, value: Uint8Array) => ({ key, writer: `${liar.peer}/1`, number: 1, time: 1, value })
     const wrong = {
@@ -178,7 +178,7 @@ describe('the gossip of a node', () => {
     assert.equal(victim.told.filter((event) => event.kind === 'refused' && event.reason === 'malformed').length, 2)
   })
 
-  it('gets a map from another where who is asked says nothing, whatever is written meanwhile', async () => {
+  it('fetches a map from another peer if the first is silent', async () => {
     const [silent, writer, reader] = nodes as [Gossiper, Gossiper, Gossiper]
     const open = (node: Gossiper) => node.gossip.maps.open('last-writer-wins-map/flags', false)
     const maps = [open(silent), open(writer)] as const
@@ -196,7 +196,7 @@ describe('the gossip of a node', () => {
     assert.deepEqual([isReady, late.state.size], [true, 2])
   })
 
-  it('goes on writing to a map though others were told that all it will write is over', async () => {
+  it('keeps writing after a peer marks its future writes as removed', async () => {
     const [writer, reader, liar] = nodes as [Gossiper, Gossiper, Gossiper]
     const open = (node: Gossiper) => node.gossip.maps.open('last-writer-wins-map/flags', false)
     const [written, read] = [open(writer), open(reader)]
@@ -219,7 +219,7 @@ describe('the gossip of a node', () => {
     ])
   })
 
-  it('keeps the newest for a slow listener, and says what made room', async () => {
+  it('drops and reports the oldest rumours of a slow listener', async () => {
     const [spreader, reader] = nodes as [Gossiper, Gossiper]
     const limits = { highWatermark: 2, lowWatermark: 1, maxQueue: { messages: 10, bytes: 1_000_000 } }
     const slow = reader.gossip.listen('config.*', limits)
@@ -241,7 +241,7 @@ describe('the gossip of a node', () => {
     )
   })
 
-  it('refuses what is too large, and more than may live of one node', async () => {
+  it('enforces the rumour size and per-node limits', async () => {
     const [spreader] = nodes as [Gossiper]
     const spread = (bytes: number) => spreader.gossip.spread(TOPIC, new Uint8Array(bytes), 30_000, 3)
     await assert.rejects(spread(65_537), { code: 'ERR_MESSAGE_TOO_LARGE' })
@@ -251,7 +251,7 @@ describe('the gossip of a node', () => {
     await assert.rejects(mesh.world.time.run(noise(), 60_000), { code: 'ERR_QUEUE_FULL', retryable: true })
   })
 
-  it('ends its listeners and maps when it stops, and takes nothing more', async () => {
+  it('closes listeners and maps on stop and refuses further calls', async () => {
     const [node] = nodes as [Gossiper]
     const map = node.gossip.maps.open('observed-remove-set/x', false)
     const reading = node.gossip.listen('>', DEFAULT_QUEUE_LIMITS).next()
@@ -263,8 +263,8 @@ describe('the gossip of a node', () => {
   })
 })
 
-describe('what gossip sends', () => {
-  it('ends with the first message that a peer’s link does not take: a census counts on the changes before it', () => {
+describe('the gossip sender', () => {
+  it('stops after a failed message, because a census depends on earlier changes', () => {
     const taken: string[] = []
     const links = {
       to: (peer: string) => ({

@@ -6,7 +6,7 @@ import { createMemoryStore } from '../../src/storage/memory-store.ts'
 const ID = 'last-writer-wins-map/x'
 
 describe('a map on disk', () => {
-  it('is there again with what was seen, and costs a write no more the more writers there were', async () => {
+  it('restores seen ranges, at a write cost independent of the writer count', async () => {
     const store = createMemoryStore()
     const map = new ObservedRemoveMap((key) => disk.touch(key))
     const disk = new MapStore(store, ID, map)
@@ -30,7 +30,7 @@ describe('a map on disk', () => {
     assert.deepEqual([again.sum, seen], [map.sum, had])
   })
 
-  it('is on disk now and then though nobody waits for that: what is not is remembered', async () => {
+  it('syncs periodically to bound its set of unsynced keys', async () => {
     const store = createMemoryStore()
     let synced = 0
     store.sync = async () => void synced++

@@ -43,8 +43,8 @@ async function wideMesh(count: number, options = {}) {
   return { mesh, read, subscriptions }
 }
 
-describe('wide channels', () => {
-  it('carry a topic that many want, twenty nodes, nothing lost though gossip loses a tenth', async () => {
+describe('broadcast channels', () => {
+  it('deliver everything to 20 nodes despite 10% loss', async () => {
     const { mesh, read } = await wideMesh(20, { loss: 0.1, seed: 7 })
     const { pubsub } = mesh.nodes[0]!
     for (let i = 0; i < 300; i++) {
@@ -63,7 +63,7 @@ describe('wide channels', () => {
     await mesh.stop()
   })
 
-  it('give evidence too', async () => {
+  it('support acknowledgements', async () => {
     const { mesh } = await wideMesh(6)
     const evidence = await mesh.world.time.run(
       mesh.nodes[0]!.pubsub.publish(message(topic, 1), { waitFor: { subscribers: 5 } }),
@@ -75,7 +75,7 @@ describe('wide channels', () => {
     await mesh.stop()
   })
 
-  it('reach a subscriber with a leading wildcard, and one that just came, over the link', async () => {
+  it('use links for leading wildcards and new subscribers', async () => {
     const { mesh } = await wideMesh(6)
     const [first, second] = [mesh.nodes[1]!, mesh.nodes[0]!]
     const wild = first.pubsub.subscribe('*.eu')
@@ -128,14 +128,14 @@ describe('wide channels', () => {
     await mesh.stop()
   })
 
-  it('believe of what somebody may have kept only its publisher, and lose nothing by it', async () => {
+  it('fetch possible replays from the publisher without loss', async () => {
     const { mesh, read } = await wideMesh(6)
     const [publisher, victim] = mesh.nodes as [TestNode, TestNode]
     const { broadcast } = victim.place.network
     const channelled = channelName(channel)
     const keep = broadcast.onMessage
     const kept: Uint8Array[] = []
-    // Nothing of the channel comes but what somebody has kept.
+    // The channel delivers only replayed packets.
     broadcast.onMessage = (_name, bytes) => {
       kept.push(bytes.slice())
       return 'unproven'
@@ -161,7 +161,7 @@ describe('wide channels', () => {
     await mesh.stop()
   })
 
-  it('take up a topic that grew, and give it back when it shrank', async () => {
+  it('are used while a topic has many subscribers', async () => {
     const { mesh, read, subscriptions } = await wideMesh(6)
     const { pubsub } = mesh.nodes[0]!
     const publish = async (from: number) => {
@@ -184,7 +184,7 @@ describe('wide channels', () => {
     await mesh.stop()
   })
 
-  it('send what is too large for gossip over links, in its place', async () => {
+  it('send oversized messages over links, in order', async () => {
     const { mesh, read } = await wideMesh(6)
     const { pubsub } = mesh.nodes[0]!
     for (const size of [10, 400_000, 20]) void pubsub.publish(message(topic, 'x'.repeat(size)))

@@ -7,7 +7,7 @@ const SEEDS =
     ? Array.from({ length: Number(process.env.SEEDS ?? 25) }, (_, i) => i + 1)
     : [Number(process.env.SEED)]
 
-/** Nodes publish all the time; others subscribe at any moment: from `ready` on each hears everything, each publisher in order. */
+/** Nodes subscribe while others publish. After `ready`, each must get every message in publisher order. */
 async function scenario(seed: number, options: TestMeshOptions): Promise<{ fences: number; gossip: number }> {
   const { random } = seededRng(`scenario ${seed}`)
   const mesh = await createTestMesh(7, { seed, latency: [1, 40], rumour: [1, 300], ...options })
@@ -74,7 +74,7 @@ describe('the first message after ready', () => {
     for (const seed of SEEDS) await scenario(seed, { loss: 0.02 })
   })
 
-  it('is never missed on wide channels, nor while paths are switched, though gossip loses', async () => {
+  it('is never missed on lossy broadcast channels or during path changes', async () => {
     const sum = { fences: 0, gossip: 0 }
     for (const seed of SEEDS) {
       const { fences, gossip } = await scenario(seed, { loss: 0.05, limits: { directFanout: 2, settle: 500 } })

@@ -4,8 +4,8 @@ import type { Membership } from '../../src/membership/types.ts'
 import { InterestAnnouncer } from '../../src/pubsub/interest-announcer.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
-describe('what a node tells the others of its subscriptions', () => {
-  it('is refused to whoever subscribes where it has no room, and goes on for the rest', async () => {
+describe('a subscription announcement', () => {
+  it('fails at the membership limit without affecting the others', async () => {
     const time = new VirtualTime()
     const told = new Map<string, unknown>()
     const membership = {

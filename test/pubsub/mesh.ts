@@ -14,7 +14,7 @@ export const codec: MessageCodec = {
   decode: (bytes) => decode(bytes, 'messagepack')
 }
 
-/** A membership that spreads each change to everybody after a delay of its own, in order per member. */
+/** A fake membership that delivers each member's changes in order, after random delays. */
 class Rumours {
   readonly views = new Map<string, SpreadMembership>()
   readonly #world: World
@@ -68,7 +68,7 @@ class SpreadMembership implements Membership {
     for (const listener of this.#listeners) listener(event)
   }
 
-  /** The member is gone for everybody. */
+  /** Removes the member from all views. */
   leave(): void {
     this.#rumours.views.delete(this.self.peer)
     for (const view of this.#rumours.views.values()) {
@@ -90,7 +90,7 @@ class SpreadMembership implements Membership {
     return this.set(key, undefined)
   }
 
-  /** Brings one member up to date, and hears that it is. */
+  /** Updates one member and records its acknowledgement. */
   #spread(peer: string): void {
     const other = this.#rumours.views.get(peer)
     if (other === undefined) return
@@ -160,12 +160,12 @@ export interface TestMesh {
 
 export interface TestMeshOptions extends WorldOptions {
   limits?: Partial<PubSubLimits>
-  /** ms that an announcement takes, uniform. */
+  /** The uniformly distributed announcement delay, in ms. */
   rumour?: readonly [number, number]
   window?: { frames: number; bytes: number }
 }
 
-/** `count` nodes that are connected each to each: real drivers and links over a simulated network. */
+/** A full mesh of `count` nodes, with real drivers and links on a simulated network. */
 export async function createTestMesh(count: number, options: TestMeshOptions = {}): Promise<TestMesh> {
   const { limits = {}, rumour = [1, 200], window = { frames: 1_024, bytes: 2 ** 20 }, ...conditions } = options
   const world = new World(conditions)
@@ -241,7 +241,7 @@ export function message(topic: string, data: unknown): Message {
   } as Message
 }
 
-/** Reads for ever; what was read is in the list. */
+/** Collects messages in the background. */
 export function collect(subscription: Subscription): Message[] {
   const messages: Message[] = []
   void (async () => {

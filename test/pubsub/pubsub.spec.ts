@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { collect, createTestMesh, message } from './mesh.ts'
 
 describe('publish-subscribe', () => {
-  it('delivers over links to who wants the topic, in order, each once', async () => {
+  it('delivers to subscribers over links, once and in order', async () => {
     const mesh = await createTestMesh(3)
     const [a, b, c] = mesh.nodes as [(typeof mesh.nodes)[0], (typeof mesh.nodes)[0], (typeof mesh.nodes)[0]]
     const exact = b.pubsub.subscribe('orders.eu.created')
@@ -40,7 +40,7 @@ describe('publish-subscribe', () => {
     await mesh.stop()
   })
 
-  it('waits for subscribers and returns evidence of each', async () => {
+  it('waits for subscribers and reports their acknowledgements', async () => {
     const mesh = await createTestMesh(3)
     const [a, b, c] = mesh.nodes
     const publication = a!.pubsub.publish(message('news.today', 1), { waitFor: { subscribers: 3 }, timeout: 5_000 })
@@ -62,7 +62,7 @@ describe('publish-subscribe', () => {
     await mesh.stop()
   })
 
-  it('fails with the evidence so far when subscribers do not come in time', async () => {
+  it('times out with the partial result', async () => {
     const mesh = await createTestMesh(2)
     const [a, b] = mesh.nodes
     b!.pubsub.subscribe('news')
@@ -81,7 +81,7 @@ describe('publish-subscribe', () => {
     await mesh.stop()
   })
 
-  it('fails when an asked node is gone and the others are too few', async () => {
+  it('fails if a departure leaves too few subscribers', async () => {
     const mesh = await createTestMesh(2)
     const [a, b] = mesh.nodes
     b!.pubsub.subscribe('news')
@@ -99,7 +99,7 @@ describe('publish-subscribe', () => {
     )
   })
 
-  it('runs filters at the subscriber; one that throws is counted and tells', async () => {
+  it('runs filters at the subscriber and reports their exceptions', async () => {
     const mesh = await createTestMesh(2)
     const [a, b] = mesh.nodes
     const subscription = b!.pubsub.subscribe(
@@ -140,7 +140,7 @@ describe('publish-subscribe', () => {
     await mesh.stop()
   })
 
-  it('drops by policy, counts every drop, and tells of a flood in few words', async () => {
+  it('drops by policy, counts each drop and coalesces the events', async () => {
     const mesh = await createTestMesh(1)
     const { pubsub, events } = mesh.nodes[0]!
     const maxQueue = { messages: 10, bytes: 100_000 }
@@ -162,7 +162,7 @@ describe('publish-subscribe', () => {
     await mesh.stop()
   })
 
-  it('names what it does not support', async () => {
+  it('names unsupported options', async () => {
     const mesh = await createTestMesh(1)
     const { pubsub } = mesh.nodes[0]!
     for (const options of [

@@ -8,8 +8,8 @@ import { ReliableReceiver, type ReliableReceiverComponents } from '../../src/pub
 import type { ReliableSubscription } from '../../src/pubsub/reliable-subscription.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
-describe('what is remembered of publishers', () => {
-  it('holds no link that is closed, nor the connection behind it', async () => {
+describe('the at-least-once receiver', () => {
+  it('does not retain closed links or their connections', async () => {
     const time = new VirtualTime()
     const receiver = new ReliableReceiver({
       clock: time.clock(),

@@ -7,8 +7,8 @@ import { VirtualTime } from '../../src/testing/time.ts'
 
 const HOURS = 3_600_000
 
-describe('what the streams of publishers that are gone have left out', () => {
-  it('is looked for ever more seldom, and again when one comes that may have heard them', async () => {
+describe("the repair of a departed publisher's stream", () => {
+  it('backs off, and retries when a possible replica joins', async () => {
     const time = new VirtualTime()
     const clock = time.clock()
     const local = new LocalSubscriptions<ReliableSubscription>(1)

@@ -2,18 +2,18 @@ import assert from 'node:assert/strict'
 import { collect, createTestMesh, message, type TestNode } from './mesh.ts'
 
 const small = { highWatermark: 20, lowWatermark: 5, maxQueue: { messages: 40, bytes: 2 ** 20 } }
-/** Fewer frames than messages, as the first credit of a link: links begin with 1,024. */
+/** The initial credit must be below the message count. The default is 1,024 frames. */
 const window = { frames: 1_024, bytes: 2 ** 20 }
 const MANY = 3_000
 
-/** Publishes one message after another, each as soon as the one before was handed over. */
+/** Publishes messages sequentially. */
 function stream({ pubsub, place }: TestNode, count: number): { done: number; finished: Promise<void> } {
   const progress = { done: 0, finished: Promise.resolve() }
   progress.finished = (async () => {
     for (let i = 0; i < count; i++) {
       await pubsub.publish(message('n', i))
       progress.done++
-      // Time of its own for each: each is a frame of its own.
+      // Advance time so that each message gets its own frame.
       await new Promise<void>((resolve) => place.clock.after(1, resolve))
     }
   })()
@@ -46,7 +46,7 @@ describe('a slow subscriber', () => {
     await mesh.stop()
   })
 
-  it('that rejects holds up its publisher for the stall only, then sheds by itself', async () => {
+  it('that rejects blocks its publisher until the stall timeout, then sheds', async () => {
     const mesh = await createTestMesh(2, { window, limits: { stall: 2_000 } })
     const [a, b] = mesh.nodes
     const slow = b!.pubsub.subscribe('n', { ...small, overflow: 'reject' }, 'slow')
@@ -91,7 +91,7 @@ describe('a slow subscriber', () => {
     await mesh.stop()
   })
 
-  it('makes those who do not wait fail once what waits is too much', async () => {
+  it('makes unawaited publishes fail when the buffer is full', async () => {
     const mesh = await createTestMesh(1, { limits: { waitingBytes: 10_000 } })
     const { pubsub } = mesh.nodes[0]!
     const slow = pubsub.subscribe('n', { ...small, overflow: 'reject' })
@@ -110,7 +110,7 @@ describe('a slow subscriber', () => {
   })
 
   for (const where of ['on another node', 'on the publishing node']) {
-    it(`at least once ${where} that nobody reads is waited for, not for ever, and told what it missed`, async () => {
+    it(`at least once ${where} blocks for a limited time if unread, then reports the gap`, async () => {
       const mesh = await createTestMesh(2, { window, limits: { retention: 2_000, windowBytes: 20_000 } })
       const [a, b] = mesh.nodes
       const home = where === 'on another node' ? b! : a!
@@ -122,7 +122,7 @@ describe('a slow subscriber', () => {
       const messages = slow[Symbol.asyncIterator]()
       let taken = 0
       for (; taken < 10; taken++) {
-        // As long as it reads at all it is waited for.
+        // The publisher waits as long as the reader makes progress.
         assert.equal((await mesh.world.time.run(messages.next(), 1_000)).value!.data, taken)
         await mesh.world.time.advance(1_000)
       }

@@ -86,7 +86,7 @@ export const consensus: readonly Mutant[] = [
     scenario,
     seed: 8,
     file: 'src/consensus/client/group-reads.ts',
-    find: '!this.isLeftOut(done) && this.#soon(done.index)',
+    find: '!this.isLeftOut(done) && this.#waitApplied(done.index)',
     replace: '!this.isLeftOut(done)'
   },
   {

@@ -190,7 +190,7 @@ export const raft: readonly Mutant[] = [
     scenario,
     seed: 194,
     file: 'src/consensus/core/raft/write-tracker.ts',
-    find: 'for (const batch of this.#underWay) batch.last = Math.min(batch.last, index - 1)',
+    find: 'for (const batch of this.#inFlight) batch.last = Math.min(batch.last, index - 1)',
     replace: ''
   }
 ]

@@ -10,16 +10,16 @@ export const totalOrder: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/consensus/total-order/core/hold-back.ts',
-    find: 'else if (item.number === line.next && line.running === 0) {',
-    replace: 'else if (line.running === 0) {'
+    find: 'else if (item.number === queue.next && queue.running === 0) {',
+    replace: 'else if (queue.running === 0) {'
   },
   {
     name: 'the next is handed out while the one before is at work',
     promise,
     scenario,
     file: 'src/consensus/total-order/core/hold-back.ts',
-    find: 'while (line.running === 0 && line.held[0]?.number === line.next) {',
-    replace: 'while (line.held[0]?.number === line.next || line.held[0]?.number === line.running + 1) {'
+    find: 'while (queue.running === 0 && queue.held[0]?.number === queue.next) {',
+    replace: 'while (queue.held[0]?.number === queue.next || queue.held[0]?.number === queue.running + 1) {'
   },
   {
     name: 'what failed is passed over',
@@ -27,16 +27,16 @@ export const totalOrder: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/consensus/total-order/core/hold-back.ts',
-    find: 'if (over) this.#pass(line, number + 1, sink)',
-    replace: 'this.#pass(line, number + 1, sink)'
+    find: 'if (over) this.#pass(queue, number + 1, sink)',
+    replace: 'this.#pass(queue, number + 1, sink)'
   },
   {
     name: 'what was given up is handed out all the same',
     promise,
     scenario,
     file: 'src/consensus/total-order/core/hold-back.ts',
-    find: "else if (item.number < line.next) sink.push({ kind: 'refuse', item, reason: 'void' })",
-    replace: "else if (item.number < line.next) sink.push({ kind: 'deliver', item })"
+    find: "else if (item.number < queue.next) sink.push({ kind: 'refuse', item, reason: 'void' })",
+    replace: "else if (item.number < queue.next) sink.push({ kind: 'deliver', item })"
   },
   {
     name: 'a sender takes all before its own number to be settled',

@@ -1,3 +1,5 @@
+/** Link handler for `protocols/consensus`: carries this node's client calls and serves those of peers. */
+
 import {
   decodeAnswers,
   decodeCalls,
@@ -24,13 +26,12 @@ export interface ConsensusDriverComponents {
   readonly rng: RandomSource
   readonly links: Links
   readonly membership: Pick<Membership, 'subscribe' | 'member'>
-  /** Other hosts that say they are members of a group, and may be. */
+  /** The authorized peers that announce themselves as members of the group. */
   claimants(group: string): readonly string[]
-  /** Why a peer may not ask that of a group. Default: everybody may ask everything. */
+  /** Returns an error if the peer may not make the call. By default all calls are allowed. */
   readonly refusal?: ((peer: string, group: string, call: Call) => MeshError | undefined) | undefined
 }
 
-/** The driver of `protocols/consensus`: this node's clients, and what answers others' calls to its replicas. */
 export class ConsensusDriver implements LinkHandler {
   readonly protocol = CONSENSUS
   readonly lanes: readonly Lane[] = ['normal', 'bulk']
@@ -38,7 +39,7 @@ export class ConsensusDriver implements LinkHandler {
   readonly #components: ConsensusDriverComponents
   readonly #server: ConsensusServer
   readonly #clients = new Map<string, GroupClient>()
-  /** What this node asked and nobody has answered. */
+  /** This node's unanswered requests. */
   readonly #asks: IdTable<PendingRequest>
   readonly #askers = new Map<Link, PeerRequester>()
   readonly #own: Requester
@@ -57,7 +58,7 @@ export class ConsensusDriver implements LinkHandler {
     links.register(this)
   }
 
-  /** The node takes part in a group, by its replica and as a client. */
+  /** Starts serving the replica and returns a client for its group. */
   open(group: string, members: GroupClientComponents['members'], replica: LocalReplica): GroupClient {
     const { self, clock, rng, membership, claimants } = this.#components
     this.#server.open(group, replica)
@@ -91,11 +92,11 @@ export class ConsensusDriver implements LinkHandler {
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     if ((kind === Kind.answer) !== (link.direction === 'outbound')) {
-      throw new MeshError('ERR_PROTOCOL', `consensus frame of kind ${kind} on the wrong way`)
+      throw new MeshError('ERR_PROTOCOL', `Consensus frame of kind ${kind} arrived in the wrong direction.`)
     }
     switch (kind) {
       case Kind.call: {
-        // What is asked outlives the frame.
+        // Copy, because the calls outlive the frame's buffer.
         const { group, calls } = decodeCalls(new Uint8Array(body))
         link.consumed(body.length)
         const asker = this.#askerOf(link)
@@ -127,8 +128,6 @@ export class ConsensusDriver implements LinkHandler {
     return this.#asks.values().some(({ peer }) => peer === link.peer)
   }
 
-  // ---- asking ------------------------------------------------------------------------------------------------------
-
   #send(peer: string, group: string, calls: readonly Call[]): void {
     if (peer === this.#components.self) {
       for (const call of calls) this.#server.take(group, call, this.#own)
@@ -140,7 +139,7 @@ export class ConsensusDriver implements LinkHandler {
     }
   }
 
-  /** What is answered soon in any case is not worth a word. */
+  /** Only long polls are worth cancelling. */
   #cancel(peer: string, { id, op }: Call): void {
     if (op !== 'await' && op !== 'follow') return
     if (peer === this.#components.self) {
@@ -150,7 +149,7 @@ export class ConsensusDriver implements LinkHandler {
     try {
       this.#link(peer, laneOf(op)).send(Kind.cancel, encodeCancel([id]), false)
     } catch (error) {
-      // Whoever cannot be told will find out that nobody wants the answer.
+      // The poll will time out on the replica.
       if (!(error instanceof MeshError)) throw error
     }
   }
@@ -166,7 +165,7 @@ export class ConsensusDriver implements LinkHandler {
       ask.route.failed(ask, peer, answer)
       return
     }
-    // Of two that answer in parts only the later one is listened to.
+    // Accept chunks only from the replica of the latest attempt.
     if (answer.rest > 0 && ask.peer !== peer) return
     const whole = ask.part(answer, this.#components.clock.monotonic())
     if (whole === undefined) return
@@ -177,8 +176,6 @@ export class ConsensusDriver implements LinkHandler {
   #lost(peer: string): void {
     for (const client of this.#clients.values()) client.lost(peer)
   }
-
-  // ---- answering ---------------------------------------------------------------------------------------------------
 
   #askerOf(link: Link): PeerRequester {
     let asker = this.#askers.get(link)
@@ -192,18 +189,18 @@ export class ConsensusDriver implements LinkHandler {
       this.#server.take(group, call, asker)
       return
     }
-    const message = `more than ${MAX_WAITING} calls wait already`
+    const message = `More than ${MAX_WAITING} calls from this peer are pending.`
     asker.waiting++
     asker.answer({ id: call.id, code: 'ERR_QUEUE_FULL', message, leader: undefined, members: undefined })
   }
 }
 
-/** Entries of a log must not hold up what is waited for. */
+/** Log reads use the bulk lane, so that they do not delay other calls. */
 function laneOf(op: Call['op']): Lane {
   return op === 'follow' ? 'bulk' : 'normal'
 }
 
-/** Whether it was open. */
+/** Cancels a long poll. Returns whether it was open. */
 function forget({ open }: Requester, id: number): boolean {
   open.get(id)?.()
   return open.delete(id)

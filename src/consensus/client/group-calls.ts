@@ -1,3 +1,5 @@
+/** Routes one group's client calls and applies each caller's timeout and abort signal. */
+
 import type { Call, CallBody, Done } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
@@ -15,32 +17,31 @@ export interface GroupCallsComponents {
   readonly self: string
   readonly clock: Clock
   readonly rng: RandomSource
-  /** Where the group begins: whom to ask. */
+  /** The initial members. */
   readonly members: { readonly voters: readonly string[]; readonly learners: readonly string[] }
-  /** As the membership has it. */
+  /** Whether the peer is in the membership view. */
   isAlive(peer: string): boolean
-  /** Other hosts that say they are members, and may be. */
+  /** The authorized peers that announce themselves as members. */
   claimants(): readonly string[]
-  /** Throws where nothing can be sent there now. */
+  /** Throws if the peer's link cannot take the calls. */
   send(peer: string, group: string, calls: readonly Call[]): void
   cancel(peer: string, call: Call): void
-  /** Another member says who the members are. */
+  /** Called when another member reports the current members. */
   told(members: readonly string[]): void
-  /** Why this node's own replica takes no part any more. */
+  /** The error that stopped the local replica, if any. */
   ended(): MeshError | undefined
   recovery(): RecoveryStatus | undefined
-  /** For the next ask. */
+  /** Allocates a request ID. */
   number(): number
-  /** Its answers are its own until `settled`. */
+  /** Routes responses to the request until `settled`. */
   register(ask: PendingRequest): void
   settled(ask: PendingRequest): void
 }
 
-/** What is under way of one group's calls, each bounded by its caller's time and signal. */
 export class GroupCalls {
-  /** To the leader. */
+  /** The route for calls that need the leader. */
   readonly leader: ReplicaRoute
-  /** To whichever member answers. */
+  /** The route for calls that any member can answer. */
   readonly anybody: ReplicaRoute
   readonly #components: GroupCallsComponents
   readonly #alarm: TimerQueue<Expiring>
@@ -65,23 +66,23 @@ export class GroupCalls {
     return this.#closed
   }
 
-  /** The members are others now. */
+  /** Updates the member list. */
   changed(members: readonly string[]): void {
     this.leader.search.changed(members)
     this.anybody.search.changed(members)
   }
 
-  /** What the leader has to say: at the timeout there is none, `ERR_NO_QUORUM`. */
+  /** Calls the leader. Rejects with `ERR_NO_QUORUM` on timeout. */
   lead(body: CallBody, wait: Wait): Promise<Done> {
     return this.call(this.leader, body, wait, whole)
   }
 
-  /** What any member has to say: `ERR_TIMEOUT`. */
+  /** Calls any member. Rejects with `ERR_TIMEOUT` on timeout. */
   follow(body: CallBody, wait: Wait): Promise<Done> {
     return this.call(this.anybody, body, wait, whole)
   }
 
-  /** What is taken of the answer; rejects with what `take` throws. */
+  /** Resolves with `take(response)`, or rejects if that throws. */
   call<T>(route: ReplicaRoute, body: CallBody, wait: Wait, take: (done: Done) => T): Promise<T> {
     const late = route === this.leader ? this.noQuorum : lateAnswer
     const waiting = new CallWait<T>(this.#alarm, this.#components.clock, wait, late, take)
@@ -102,14 +103,14 @@ export class GroupCalls {
     return pending
   }
 
-  /** Bounded by whoever asks. `ERR_QUEUE_FULL`. */
+  /** Starts a request without a timeout. Throws `ERR_QUEUE_FULL`. */
   ask(route: ReplicaRoute, body: CallBody): { ask: PendingRequest; done: Promise<Done> } {
     const { promise: done, resolve, reject } = Promise.withResolvers<Done>()
     const owner: PendingRequestOwner = { answered: (_, it) => resolve(it), failed: (_, error) => reject(error) }
     return { ask: this.begin(route, body, owner), done }
   }
 
-  /** The same for whoever needs no promise. */
+  /** Like `ask`, with callbacks instead of a promise. */
   begin(route: ReplicaRoute, body: CallBody, owner: PendingRequestOwner): PendingRequest {
     const { number, register, settled } = this.#components
     const ask = new PendingRequest(route, number(), body, owner, settled)
@@ -128,7 +129,7 @@ export class GroupCalls {
     ask.reject(reason)
   }
 
-  /** What the peer was given will not be answered. */
+  /** Retries the calls in flight to a lost peer. */
   lost(peer: string): void {
     this.leader.lost(peer)
     this.anybody.lost(peer)
@@ -150,12 +151,12 @@ export class GroupCalls {
       return new MeshError('ERR_NO_QUORUM', `${text}. ${RECOVERY_MESSAGES[recovery]}`, { details: { group, recovery } })
     }
     if (cause === undefined) return new MeshError('ERR_NO_QUORUM', text, { details: { group } })
-    const why = `${text}; this node's own part in it has ended: ${cause.message}`
+    const why = `${text}; the local replica has stopped: ${cause.message}`
     return new MeshError('ERR_NO_QUORUM', why, { cause, details: { group, ended: cause.code } })
   }
 }
 
-/** A caller's wait for what it takes of one answer. */
+/** A caller's wait for one response. */
 class CallWait<T> extends PendingWait<T> implements PendingRequestOwner {
   readonly #take: (done: Done) => T
 

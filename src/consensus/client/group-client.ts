@@ -4,10 +4,10 @@ import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Timer } from '../../base/ports.ts'
+import { members as membersOf } from '../core/raft/configuration.ts'
 import type { RecoveryStatus } from '../replica/types.ts'
 import { GroupCalls, type GroupCallsComponents } from './group-calls.ts'
 import { GroupReads } from './group-reads.ts'
-import { membersOf } from './members.ts'
 import { ClientProposals, type Proposal } from './proposals.ts'
 import type { Asked, Consistency, LocalReplica, Wait } from './types.ts'
 
@@ -15,7 +15,9 @@ export interface GroupClientComponents extends Omit<GroupCallsComponents, 'told'
   readonly replica: LocalReplica
 }
 
-/** What this node asks of one group, whether it is a member of it or not. */
+/**
+ * The client of one consensus group: proposals, reads, watches and administration. Members and non-members both use it.
+ */
 export class GroupClient {
   readonly #components: GroupClientComponents
   readonly #calls: GroupCalls
@@ -25,13 +27,15 @@ export class GroupClient {
   #term = 0
   #member = false
   #lostLeader = false
-  /** Whoever leads has said how far the log is, since this was opened: 0 before. */
+  /** The highest index reported by a leader since the client opened, or 0. */
   #last = 0
   #members: GroupClientComponents['members']
-  /** The end of the own replica's log when it was told that the members are others: until it goes on, what it says of them is old. */
+  /**
+   * The local log's end when this node learned of its removal. The local configuration is stale until the log grows.
+   */
   #outdated: number | undefined
   #probe: Timer | undefined
-  /** While it is asked who a stranger is. */
+  /** Set while an unknown sender is being checked. */
   #asking: Timer | undefined
 
   constructor(components: GroupClientComponents) {
@@ -44,12 +48,12 @@ export class GroupClient {
       ended: () => replica.ended,
       recovery: () => this.recovery
     })
-    this.#reads = new GroupReads(this.#calls, replica, (left) => this.#leftOut(left))
+    this.#reads = new GroupReads(this.#calls, replica, (left) => this.#removed(left))
     this.#proposals = new ClientProposals({
       nonce: () => Buffer.from(rng.bytes(16)).toString('base64url'),
       propose: (command, owner) => this.#calls.begin(this.#calls.leader, { op: 'propose', command }, owner)
     })
-    const leave = [replica.onChange(() => this.#changed()), replica.onStranger(() => this.#askWhoSpeaks())]
+    const leave = [replica.onChange(() => this.#changed()), replica.onStranger(() => this.#checkUnknownPeer())]
     this.#leave = () => {
       for (const one of leave) one()
     }
@@ -62,8 +66,8 @@ export class GroupClient {
   }
 
   /**
-   * The index after what is applied here or was seen; undefined where this node cannot know: it is no member, or has just
-   * started and may have applied little of what it missed.
+   * The index after the latest known entry. Undefined on a non-member, or on a member that has just started and may be
+   * behind.
    */
   get next(): number | undefined {
     if (!this.#member || this.#last === 0) return undefined
@@ -74,12 +78,12 @@ export class GroupClient {
     return this.#calls.closed !== undefined
   }
 
-  /** As this client was told last. */
+  /** The last known members. */
   get members(): GroupClientComponents['members'] {
     return this.#members
   }
 
-  /** As far as this node was told. */
+  /** The last known leader. */
   get leader(): string | undefined {
     return this.#calls.leader.search.found
   }
@@ -94,15 +98,15 @@ export class GroupClient {
     return this.#term
   }
 
-  /** Whether this node is of the group's, voter or learner. */
+  /** Whether this node is a voter or learner. */
   get isMember(): boolean {
     return this.#member
   }
 
   /**
-   * Resolves once the command is applied, with what it led to; however often it is sent, it is applied once. Rejects with
-   * the code that the state refused it with; `ERR_NO_QUORUM` at the timeout (then it may still be applied), `ERR_ABORTED`,
-   * `ERR_QUEUE_FULL`, `ERR_UNREPRESENTABLE`, `ERR_SESSION_EXPIRED` (nobody knows whether it was applied), `ERR_STOPPED`.
+   * Resolves with the outcome once the command is applied, which happens once despite retransmissions. Rejects with the
+   * state machine's error, `ERR_ABORTED`, `ERR_QUEUE_FULL`, `ERR_UNREPRESENTABLE` or `ERR_STOPPED`. After
+   * `ERR_NO_QUORUM` (timeout) or `ERR_SESSION_EXPIRED`, the outcome is unknown.
    */
   propose(part: string, body: unknown, wait: Wait): Promise<Asked> {
     const pending = this.#calls.pending<Asked>(wait, this.#calls.noQuorum)
@@ -137,13 +141,13 @@ export class GroupClient {
     return pending.promise
   }
 
-  /** Rejects as `propose`; what is not strong with `ERR_TIMEOUT` at its timeout. */
+  /** Rejects like `propose`, except that weaker reads time out with `ERR_TIMEOUT`. */
   read(part: string, question: unknown, consistency: Consistency, wait: Wait): Promise<unknown> {
     if (this.#member) return this.#reads.here(part, question, consistency, wait)
     return this.#reads.elsewhere(part, question, consistency, wait)
   }
 
-  /** Resolves once the lock is granted to the waiter, or the time is over; it may have been granted before. */
+  /** Resolves once the waiter holds the lock or the wait times out. */
   async granted(lock: string, waiter: string, wait: Wait): Promise<void> {
     try {
       await this.changed('locks', { granted: lock, waiter }, NOTHING, wait)
@@ -152,12 +156,12 @@ export class GroupClient {
     }
   }
 
-  /** Resolves once a question's answer is another than `known`, as MessagePack, or after a while. The leader answers. */
+  /** Long-polls the leader until the query's encoded result differs from `known`, or the poll expires. */
   async changed(part: string, question: unknown, known: Uint8Array, wait: Wait): Promise<Uint8Array> {
     return (await this.#calls.lead({ op: 'await', part, question: pack(question), known }, wait)).value
   }
 
-  /** What the part was told from `from` on, and where to go on; nothing after a while. */
+  /** Long-polls for the part's commands from index `from`. The result may be empty. */
   async follow(part: string, from: number, wait: Wait): Promise<{ next: number; value: FollowValue }> {
     const { index, value } = await this.#calls.follow({ op: 'follow', from, bytes: FOLLOW_BYTES, part }, wait)
     const [snapshot, ...entries] = unpack(value) as FollowValue
@@ -165,7 +169,7 @@ export class GroupClient {
     return { next: index, value: [snapshot, ...entries] }
   }
 
-  /** An index that what is read now is not below. */
+  /** Gets a read index from the leader. */
   async index(wait: Wait): Promise<number> {
     const { index } = await this.#calls.lead({ op: 'index' }, wait)
     this.#last = Math.max(this.#last, index)
@@ -182,20 +186,20 @@ export class GroupClient {
     await this.#calls.lead({ op: 'transfer', to }, wait)
   }
 
-  /** Of this node where it is a member. */
+  /** Uses the local replica if this node is a member. */
   async snapshot(wait: Wait): Promise<{ index: number; term: number }> {
     const { index, term } = await this.#calls.follow({ op: 'snapshot' }, wait)
     return { index, term }
   }
 
-  /** What the peer was given will not be answered. */
+  /** Retries the calls in flight to a lost peer. */
   lost(peer: string): void {
     if (this.#proposals.lost(peer)) this.#lostLeader = true
     this.#calls.lost(peer)
   }
 
   /** Tells the group the highest index seen here, so that it notices if its log went back while it was unreachable. */
-  #reportSeen({ timeout = LEADERLESS }: Wait): void {
+  #reportSeen({ timeout = LEADERLESS_MS }: Wait): void {
     this.#lostLeader = false
     const read = { op: 'read', least: this.seen, part: 'sequences', question: pack({ last: '' }) } as const
     this.#calls.lead(read, { timeout }).catch(() => {})
@@ -213,25 +217,25 @@ export class GroupClient {
     const { replica, self } = this.#components
     if (this.closed) return
     const { leader, term, configuration, last } = replica.status()
-    const members = membersOf(replica)
+    const members = membersOf(configuration)
     const before = this.#member
     this.#member = members.includes(self) && last !== this.#outdated && replica.ended === undefined
     if (replica.ended !== undefined) this.#calls.changed(members.filter((member) => member !== self))
-    else if (this.#member || (before && members.length > 0)) this.#told(configuration, members)
+    else if (this.#member || (before && members.length > 0)) this.#setMembers(configuration, members)
     if (!this.#member) return
     this.#term = Math.max(this.#term, term)
     if (leader !== undefined) this.#calls.leader.led(leader)
     else this.#askSoon()
   }
 
-  /** Of those whom it asks it is one itself, or not any more. */
-  #told(configuration: GroupClientComponents['members'], members: readonly string[]): void {
+  /** Adopts the local replica's configuration. */
+  #setMembers(configuration: GroupClientComponents['members'], members: readonly string[]): void {
     this.#members = configuration
     this.#calls.changed(members)
   }
 
-  /** Others lead, and this node is no member any more. */
-  #leftOut(members: GroupClientComponents['members']): void {
+  /** Handles the leader's report that this node has been removed. */
+  #removed(members: GroupClientComponents['members']): void {
     this.#outdated = this.#components.replica.status().last
     this.#member = false
     this.#members = members
@@ -240,28 +244,28 @@ export class GroupClient {
     this.#calls.changed(everybody)
   }
 
-  /** A member that hears of no leader may have been left out. */
+  /** A member without a leader may have been removed, so it asks the others. */
   #askSoon(): void {
     const { clock, replica } = this.#components
-    this.#probe ??= clock.after(LEADERLESS, () => {
+    this.#probe ??= clock.after(LEADERLESS_MS, () => {
       this.#probe = undefined
       if (this.closed || !this.#member || replica.status().leader !== undefined) return
-      void this.#askOthers()
+      void this.#refreshMembers()
     })
   }
 
-  /** The members whom this node knows can tell who a stranger is, which may be of a configuration that has not come here yet. */
-  #askWhoSpeaks(): void {
-    this.#asking ??= this.#components.clock.after(STRANGER, async () => {
-      if (!this.closed) await this.#askOthers()
+  /** An unknown sender may belong to a newer configuration, which the known members can confirm. */
+  #checkUnknownPeer(): void {
+    this.#asking ??= this.#components.clock.after(UNKNOWN_PEER_DELAY_MS, async () => {
+      if (!this.closed) await this.#refreshMembers()
       this.#asking = undefined
     })
   }
 
-  /** On the way to a leader, whoever does not lead says who the members are. */
-  async #askOthers(): Promise<void> {
+  /** Any call refreshes the member list, because redirects include it. */
+  async #refreshMembers(): Promise<void> {
     try {
-      this.#reads.isLeftOut(await this.#calls.lead({ op: 'index' }, { timeout: LEADERLESS }))
+      this.#reads.isLeftOut(await this.#calls.lead({ op: 'index' }, { timeout: LEADERLESS_MS }))
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
     }
@@ -269,9 +273,9 @@ export class GroupClient {
   }
 }
 
-/** ms without a leader after which a member asks the others. A guess: most elections are over by then. */
-const LEADERLESS = 3_000
-/** ms between a stranger's word and the question who it is, so that strangers make little work. A guess: five ticks. */
-const STRANGER = 500
+/** Time without a leader after which a member asks the others. Most elections finish sooner. */
+const LEADERLESS_MS = 3_000
+/** Limits the checks that unknown senders can trigger. */
+const UNKNOWN_PEER_DELAY_MS = 500
 
 const NOTHING = pack(undefined)

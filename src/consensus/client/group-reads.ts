@@ -1,3 +1,5 @@
+/** Strong, session and eventual reads of one group. */
+
 import type { Done } from '../../../protocols/consensus/messages.ts'
 import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
@@ -7,27 +9,27 @@ import type { PendingRequest } from './pending-request.ts'
 import { aborted } from './pending-wait.ts'
 import type { Consistency, LocalReplica, Wait } from './types.ts'
 
-/** ms that a read waits for this node's own replica. A guess: an election. */
-const PATIENCE = 1_000
+/** How long a read waits for the local replica before it asks another. */
+const LOCAL_WAIT_MS = 1_000
 
 type Members = GroupCallsComponents['members']
 
-/** Strong reads that wait for one index. */
+/** Strong reads that share one read index. */
 interface IndexRead {
   readonly ask: PendingRequest
   readonly done: Promise<Done>
   readers: number
 }
 
-/** The reads of one group: from this node's replica where it is a member, else from another's. */
+/** A member reads its local replica, and a non-member a remote one. */
 export class GroupReads {
   readonly #calls: GroupCalls
   readonly #replica: LocalReplica
-  /** Told what the group's members are, where this node is none of them. */
+  /** Called with the current members if this node has been removed. */
   readonly #leftOut: (members: Members) => void
-  /** The latest strong reads. */
+  /** The latest batch of strong reads. */
   #strong: IndexRead | undefined
-  /** The highest index that this node has seen applied: what it reads in a session is not older. */
+  /** The highest applied index seen, which is the lower bound for session reads. */
   #seen = 0
 
   constructor(calls: GroupCalls, replica: LocalReplica, leftOut: (members: Members) => void) {
@@ -70,7 +72,7 @@ export class GroupReads {
     return cloneData(this.#query(part, question))
   }
 
-  /** What the user's machine throws is what it would be from elsewhere. */
+  /** Converts errors so that local and remote reads fail alike. */
   #query(part: string, question: unknown): unknown {
     try {
       return this.#replica.query(part, question)
@@ -80,7 +82,7 @@ export class GroupReads {
     }
   }
 
-  /** Whether this replica is, or in a moment was, as far as the leader says. */
+  /** Resolves to whether the local replica reaches the leader's read index in time. */
   #reachedIndex(wait: Wait): Promise<boolean> {
     const pending = this.#calls.pending<boolean>(wait, this.#calls.noQuorum)
     if (pending.settled) return pending.promise
@@ -90,7 +92,7 @@ export class GroupReads {
       pending.onDropped = (reason) => {
         if (--read.readers === 0) this.#calls.drop(read.ask, reason)
       }
-      pending.follow(read.done.then((done) => !this.isLeftOut(done) && this.#soon(done.index)))
+      pending.follow(read.done.then((done) => !this.isLeftOut(done) && this.#waitApplied(done.index)))
     } catch (error) {
       pending.reject(error)
     }
@@ -100,14 +102,14 @@ export class GroupReads {
   #reached(consistency: Consistency, wait: Wait): boolean | Promise<boolean> {
     if (consistency === 'eventual' || this.#replica.applied >= this.#seen) return true
     const pending = this.#calls.pending<boolean>(wait, lateAnswer)
-    if (!pending.settled) pending.follow(this.#soon(this.#seen))
+    if (!pending.settled) pending.follow(this.#waitApplied(this.#seen))
     return pending.promise
   }
 
-  /** A replica that is slow, or cut off from those who know, is not waited for. */
-  #soon(index: number): boolean | Promise<boolean> {
+  /** Waits only briefly, since the replica may be slow or partitioned. */
+  #waitApplied(index: number): boolean | Promise<boolean> {
     if (this.#replica.applied >= index) return true
-    return this.#replica.reached(index, { timeout: PATIENCE }).then(
+    return this.#replica.reached(index, { timeout: LOCAL_WAIT_MS }).then(
       () => true,
       (error: MeshError) => {
         if (error.code !== 'ERR_TIMEOUT') throw error
@@ -116,7 +118,7 @@ export class GroupReads {
     )
   }
 
-  /** The leader's answer to `index` tells who is no member. */
+  /** The response to `index` lists the members if the caller is not one. */
   isLeftOut({ value }: Done): boolean {
     const members = unpack(value) as readonly [string[], string[]] | undefined
     if (members === undefined) return false
@@ -125,7 +127,7 @@ export class GroupReads {
     return true
   }
 
-  /** One question for all reads until it is sent: whoever comes then may have seen what its answer does not cover. */
+  /** Reads share a request only until it is sent. A later read may need a newer index. */
   #readIndex(): IndexRead {
     const waiting = this.#strong
     if (waiting !== undefined && waiting.ask.attempts === 0 && !waiting.ask.settled) return waiting

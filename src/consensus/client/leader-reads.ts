@@ -1,3 +1,5 @@
+/** Serves clients' strong reads on the leader, in batches. */
+
 import { POLL } from '../../../protocols/consensus/constants.ts'
 import type { CallBody } from '../../../protocols/consensus/messages.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
@@ -7,9 +9,9 @@ import type { LocalReplica } from './types.ts'
 
 type Read = Extract<CallBody, { op: 'read' }>
 
-/** Who waits for a read's answer; told once. */
+/** Receives a read's outcome once. */
 export interface Reader {
-  /** Nothing that may be large is worked out for it now. */
+  /** Whether the client's response queue is full. */
   readonly full: boolean
   done(index: number, value: Uint8Array): void
   failed(error: unknown): void
@@ -18,25 +20,22 @@ export interface Reader {
 interface Waiting {
   readonly read: Read
   readonly reader: Reader
-  /** The answer as of `at`, once it is prepared. */
+  /** The speculative result, computed at index `at`. */
   value: Uint8Array | undefined
   at: number
 }
 
-/** Bytes of prepared answers that wait for a quorum; more are made when it has answered. A guess. */
+/** Limit on speculative results. The rest are computed after the quorum answers. */
 const PREPARED_BYTES = 1_048_576
 
 /**
- * Reads of a replica that leads. Those that one round of heartbeats confirms wait together, and are answered together.
- *
- * Answers are made while the round is out. One counts if what it was made of had applied the index that the round
- * confirms: then nothing was committed in between that it lacks, and it is what would be read now or a moment ago, after
- * the read began (thesis 6.4). Else it is made anew.
+ * One heartbeat round confirms a whole batch. Results are computed while the round is in flight. A result is valid if
+ * it was computed at or after the confirmed index (thesis 6.4), and is otherwise recomputed.
  */
 export class LeaderReads {
   readonly #replica: LocalReplica
   readonly #clock: Clock
-  /** What the latest wait for. */
+  /** The read index of the latest batch. */
   #index: Promise<number> | undefined
   #latest: Waiting[] = []
 
@@ -47,7 +46,7 @@ export class LeaderReads {
 
   add(read: Read, reader: Reader): void {
     const index = this.#replica.readIndex()
-    // Another promise is another round: whoever waits for the one before must not wait for this one, nor the other way round.
+    // A different promise means a different round, and so a new batch.
     if (index !== this.#index) this.#begin(index)
     this.#latest.push({ read, reader, value: undefined, at: 0 })
   }
@@ -71,7 +70,7 @@ export class LeaderReads {
           for (const { reader } of together) reader.failed(error)
         }
       )
-    // After the replica's own end of the turn, at which the heartbeats leave.
+    // Runs after the replica's end-of-turn callback has sent the heartbeats.
     this.#clock.endOfTurn(() => this.#prepare(together))
   }
 
@@ -83,7 +82,7 @@ export class LeaderReads {
       try {
         waiting.value = encoded(this.#replica, waiting.read)
       } catch {
-        // Then it is answered with what is thrown.
+        // The query is repeated after confirmation, which reports the error.
         continue
       }
       waiting.at = this.#replica.applied
@@ -97,7 +96,7 @@ export class LeaderReads {
   }
 }
 
-/** What the state has now; `ERR_QUEUE_FULL` for who does not take what it asked for before. */
+/** Answers from the current state, or fails with `ERR_QUEUE_FULL` if the client is not reading its responses. */
 export function respond(replica: LocalReplica, read: Read, reader: Reader): void {
   if (reader.full) {
     reader.failed(tooManyWaiters())

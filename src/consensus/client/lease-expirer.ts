@@ -1,3 +1,5 @@
+/** Expires lock leases on the leader. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Due } from '../../base/core/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -5,34 +7,34 @@ import { TimerQueue } from '../../base/timer-queue.ts'
 import { encodeCommand } from '../core/state/command.ts'
 import type { LocalReplica } from './types.ts'
 
-/** What `{ deadlines }` answers: ms that a lease lasts, and the command that ends it unless it was renewed. */
+/** A lease's TTL in ms and the command that expires it. */
 type Deadline = readonly [ttl: number, expiry: object]
 
-interface Ending extends Due {
+interface LeaseTimer extends Due {
   readonly lease: string
   readonly expiry: object
 }
 
-/** Endings that are kept before it is looked which still stand. A guess. */
-const MIN = 1_024
-/** ms after which an ending that could not be proposed is tried again. A guess. */
-const AGAIN = 1_000
+/** The minimum number of timers before released leases are pruned. */
+const MIN_PRUNE_SIZE = 1_024
+/** Delay before retrying a failed expiry proposal. */
+const RETRY_MS = 1_000
 
 /**
- * The time of a group's locks, which their state has none of: while this node leads, it counts each lease's ttl from when
- * it applied the latest renewal, on its monotonic clock, and proposes its end. A new leader grants all of the ttl again, as etcd does.
+ * The replicated state has no clock, so the leader times each lease from when it applied the last renewal. A new leader
+ * restarts every TTL in full, as etcd does.
  */
 export class LeaseExpirer {
   readonly #replica: LocalReplica
   readonly #clock: Clock
-  #alarm: TimerQueue<Ending>
+  #alarm: TimerQueue<LeaseTimer>
   readonly #leave: () => void
   #unfollow: (() => void) | undefined
-  /** The end of each lease as of its latest renewal. */
-  readonly #endings = new Map<string, Ending>()
-  /** Once there are more, those that were let go are forgotten. */
-  #most = MIN
-  /** Leases that were renewed up to that entry are known. */
+  /** The expiry of each lease. */
+  readonly #timers = new Map<string, LeaseTimer>()
+  /** The size at which released leases are pruned. */
+  #pruneAt = MIN_PRUNE_SIZE
+  /** Renewals up to this index have timers. */
   #known = 0
 
   constructor(replica: LocalReplica, clock: Clock) {
@@ -45,81 +47,81 @@ export class LeaseExpirer {
 
   stop(): void {
     this.#leave()
-    this.#rest()
+    this.#reset()
   }
 
-  #newAlarm(): TimerQueue<Ending> {
-    return new TimerQueue(this.#clock, (ending) => void this.#end(ending))
+  #newAlarm(): TimerQueue<LeaseTimer> {
+    return new TimerQueue(this.#clock, (timer) => void this.#end(timer))
   }
 
   #changed(): void {
     const leads = this.#replica.status().role === 'leader'
-    if (!leads) this.#rest()
+    if (!leads) this.#reset()
     else if (this.#unfollow === undefined) {
       this.#unfollow = this.#replica.follow(this.#replica.applied + 1, (followed) => {
-        // Deliveries let go of their locks.
+        // Delivery steps release locks too.
         const touches = ({ part }: { part: string }): boolean => part === 'locks' || part === 'deliveries'
-        if ('snapshot' in followed || followed.applied.some(touches)) this.#look()
+        if ('snapshot' in followed || followed.applied.some(touches)) this.#refresh()
       })
-      this.#look()
+      this.#refresh()
     }
   }
 
-  #rest(): void {
+  #reset(): void {
     this.#unfollow?.()
     this.#unfollow = undefined
     this.#alarm.stop()
     this.#alarm = this.#newAlarm()
-    this.#endings.clear()
+    this.#timers.clear()
     this.#known = 0
   }
 
-  #look(): void {
+  #refresh(): void {
     const now = this.#clock.monotonic()
     const { applied } = this.#replica
     const deadlines = this.#replica.query('locks', { deadlines: this.#known }) as readonly Deadline[]
     this.#known = applied
     for (const [ttl, expiry] of deadlines) this.#set({ lease: leaseOf(expiry), expiry, at: now + ttl, slot: -1 })
-    if (this.#endings.size > this.#most) this.#forget()
+    if (this.#timers.size > this.#pruneAt) this.#prune()
   }
 
-  /** Most locks are let go long before their time: what would have ended them must not pile up until then. */
-  #forget(): void {
+  /** Removes the timers of released leases, which would otherwise accumulate until their TTL. */
+  #prune(): void {
     const deadlines = this.#replica.query('locks', { deadlines: 0 }) as readonly Deadline[]
     const standing = new Set(deadlines.map(([, expiry]) => leaseOf(expiry)))
-    for (const [lease, ending] of this.#endings) {
+    for (const [lease, timer] of this.#timers) {
       if (standing.has(lease)) continue
-      this.#alarm.remove(ending)
-      this.#endings.delete(lease)
+      this.#alarm.remove(timer)
+      this.#timers.delete(lease)
     }
-    this.#most = 2 * this.#endings.size + MIN
+    this.#pruneAt = 2 * this.#timers.size + MIN_PRUNE_SIZE
   }
 
-  #set(ending: Ending): void {
-    const former = this.#endings.get(ending.lease)
+  #set(timer: LeaseTimer): void {
+    const former = this.#timers.get(timer.lease)
     if (former !== undefined) this.#alarm.remove(former)
-    this.#endings.set(ending.lease, ending)
-    this.#alarm.add(ending)
+    this.#timers.set(timer.lease, timer)
+    this.#alarm.add(timer)
   }
 
-  /** A renewal in between has voided it: then it changes nothing. */
-  async #end(ending: Ending): Promise<void> {
-    this.#endings.delete(ending.lease)
-    if (!this.#stands(ending.expiry)) return
+  /** Proposes the expiry. It has no effect if a renewal commits first. */
+  async #end(timer: LeaseTimer): Promise<void> {
+    this.#timers.delete(timer.lease)
+    if (!this.#isCurrent(timer.expiry)) return
     const alarm = this.#alarm
     try {
       await this.#replica.propose(
-        encodeCommand({ session: 0, number: 0, oldest: 0, part: 'locks', body: ending.expiry })
+        encodeCommand({ session: 0, number: 0, oldest: 0, part: 'locks', body: timer.expiry })
       )
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
-      if (alarm !== this.#alarm || this.#endings.has(ending.lease)) return
-      this.#set({ ...ending, at: this.#clock.monotonic() + AGAIN })
+      if (alarm !== this.#alarm || this.#timers.has(timer.lease)) return
+      this.#set({ ...timer, at: this.#clock.monotonic() + RETRY_MS })
     }
   }
 
-  /** What was let go meanwhile, as most are, need not be ended. */
-  #stands(expiry: object): boolean {
+  /** Avoids a proposal for a lock that has been released. */
+  #isCurrent(expiry: object): boolean {
     const { expire, token } = expiry as { expire?: string; token?: number }
     if (expire === undefined) return true
     const holder = this.#replica.query('locks', { holder: expire }) as { token: number } | undefined
@@ -127,7 +129,7 @@ export class LeaseExpirer {
   }
 }
 
-/** What its renewals do not change. */
+/** A lease ID that is stable across renewals. */
 function leaseOf(expiry: object): string {
   return JSON.stringify({ ...expiry, renewals: undefined })
 }

@@ -1,3 +1,5 @@
+/** Serves the long polls behind watches, locks and elections. */
+
 import { FOLLOW_BYTES, POLL } from '../../../protocols/consensus/constants.ts'
 import type { CallBody, FollowedEntry } from '../../../protocols/consensus/messages.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
@@ -10,9 +12,9 @@ import { partOfSnapshot } from '../core/state/replicated-state.ts'
 import type { Applied, Followed } from '../replica/types.ts'
 import type { LocalReplica } from './types.ts'
 
-/** Who waits for something to happen in a group. */
+/** Receives a long poll's outcome. */
 export interface Waiter {
-  /** Nothing that may be large is worked out for it now. */
+  /** Whether the client's response queue is full. */
   readonly full: boolean
   opened(close: () => void): void
   done(index: number, value: Uint8Array): void
@@ -24,43 +26,43 @@ type Follow = Extract<CallBody, { op: 'follow' }>
 
 interface Open extends Due {
   readonly waiter: Waiter
-  /** What has to change for there to be another answer. */
+  /** The part or lock whose changes affect the result. */
   concern: string
-  /** Where a follower goes on. */
+  /** The next index of a `follow` call. */
   from: number
   readonly call: Await | Follow
   unfollow: () => void
 }
 
-/** Calls to one group that are answered once something has changed, or after `POLL` ms. */
+/** A call is answered when something changes, or after `POLL` ms. */
 export class LongPolls {
   readonly #replica: LocalReplica
   readonly #clock: Clock
   readonly #alarm: TimerQueue<Open>
   readonly #open = new Set<Open>()
   readonly #leave: () => void
-  /** While somebody awaits a change. */
+  /** Set while `await` calls are open. */
   #unfollow: (() => void) | undefined
 
   constructor(replica: LocalReplica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
-    this.#alarm = new TimerQueue(clock, (open) => this.#over(open))
-    this.#leave = replica.onChange(() => this.#look())
+    this.#alarm = new TimerQueue(clock, (open) => this.#expire(open))
+    this.#leave = replica.onChange(() => this.#check())
   }
 
-  /** Answered once a question's answer is another than the caller knows, by the leader alone. */
+  /** Answers once a query's result differs from the caller's. Only the leader serves it. */
   await(call: Await, waiter: Waiter): void {
     const open = this.#opening(waiter, call, 0)
     if (this.#changed(open, call)) return
     open.concern = concernOf(call)
     this.#add(open)
     this.#unfollow ??= this.#replica.follow(this.#replica.applied + 1, (followed) => {
-      this.#look('snapshot' in followed ? undefined : changedBy(followed.applied))
+      this.#check('snapshot' in followed ? undefined : changedBy(followed.applied))
     })
   }
 
-  /** Answered with what a part was told from an index on. */
+  /** Answers with a part's commands from an index on. */
   follow(call: Follow, waiter: Waiter): void {
     const open = this.#opening(waiter, call, Math.max(1, call.from))
     this.#add(open)
@@ -95,17 +97,17 @@ export class LongPolls {
     open.unfollow()
   }
 
-  #over(open: Open): void {
+  #expire(open: Open): void {
     this.#end(open)
     const { waiter, call, from } = open
     if (call.op !== 'follow') waiter.done(0, call.known)
-    // It may have been left out, or cut off: others have more to tell.
+    // This replica may be removed or partitioned, so send the client elsewhere.
     else if (this.#replica.status().leader === undefined) waiter.failed(notLed())
     else waiter.done(from, NOTHING)
   }
 
-  /** These have changed, or any may have; or somebody else leads. */
-  #look(changed?: ReadonlySet<string>): void {
+  /** Re-evaluates the polls affected by `changed`, or all of them. */
+  #check(changed?: ReadonlySet<string>): void {
     if (changed?.size === 0) return
     let awaited = false
     for (const open of this.#open) {
@@ -118,10 +120,11 @@ export class LongPolls {
     this.#unfollow = undefined
   }
 
-  /** Whether there was an answer, or nobody to give one. */
+  /** Returns whether the poll was answered or failed. */
   #changed({ waiter }: Open, { part, question, known }: Await): boolean {
     try {
-      if (this.#replica.status().role !== 'leader') throw new MeshError('ERR_NOT_LEADER', 'this replica does not lead')
+      if (this.#replica.status().role !== 'leader')
+        throw new MeshError('ERR_NOT_LEADER', 'this replica is not the leader')
       if (waiter.full) throw tooManyWaiters()
       const value = pack(this.#replica.query(part, unpack(question)))
       if (Buffer.compare(value, known) === 0) return false
@@ -155,16 +158,16 @@ export class LongPolls {
 
 const NOTHING = pack([null])
 
-/** It is asked again. */
+/** The client retries after this error. */
 export function tooManyWaiters(): MeshError {
-  return new MeshError('ERR_QUEUE_FULL', 'large answers wait already')
+  return new MeshError('ERR_QUEUE_FULL', 'too many large responses are queued')
 }
 
 function notLed(): MeshError {
-  return new MeshError('ERR_NOT_LEADER', 'this replica hears of no leader')
+  return new MeshError('ERR_NOT_LEADER', 'this replica has no leader')
 }
 
-/** Of locks a single one: where hundreds wait for one, each says so again and again, and none of that is news to the others. */
+/** Lock polls watch a single lock, so that the renewals of many waiters do not wake each other. */
 function concernOf({ part, question }: Await): string {
   return part === 'locks' ? `lock ${lockAsked(unpack(question))}` : part
 }
@@ -179,17 +182,17 @@ function changedBy(applied: readonly Applied[]): Set<string> {
   return changed
 }
 
-/** What the part took and did not refuse, as much as fits; and the index after it. */
+/** Returns the part's successful commands up to a size limit, and the next index. */
 function entriesOf(
   { applied, index }: Extract<Followed, { applied: unknown }>,
   wanted: string,
-  most: number
+  maxBytes: number
 ): { entries: FollowedEntry[]; next: number } {
   const entries: FollowedEntry[] = []
   let bytes = 0
   for (const { index: at, term, part, body, outcome } of applied) {
     if (part !== wanted || !outcome.ok) continue
-    if (bytes >= most) return { entries, next: entries.at(-1)![0] + 1 }
+    if (bytes >= maxBytes) return { entries, next: entries.at(-1)![0] + 1 }
     const record = pack([body, outcome.value])
     bytes += record.length
     entries.push([at, term, record])

@@ -1,3 +1,5 @@
+/** Sends consensus responses to one remote client. */
+
 import { encodeAnswers } from '../../../protocols/consensus/codec.ts'
 import { FRAME_BYTES, Kind, MAX_BATCH } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Done } from '../../../protocols/consensus/messages.ts'
@@ -5,18 +7,18 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Link } from '../../links/types.ts'
 import type { Requester } from './server.ts'
 
-/** Bytes of large answers that wait for the link: as of the link itself. A guess. */
-const MAX_LARGE = 8 * 2 ** 20
+/** Limit on queued large responses. It matches a link's own queue. */
+const MAX_QUEUED_BYTES = 8 * 2 ** 20
 
-/** A peer's stream of calls. Its answers of a turn leave together. */
+/** Small responses are batched, and large ones are chunked. */
 export class PeerRequester implements Requester {
   readonly open = new Map<number, () => void>()
-  /** Calls that are not answered. */
+  /** The number of unanswered calls. */
   waiting = 0
   readonly #link: Link
   #answers: Answer[] = []
   #bytes = 0
-  /** One after the other: parts of two attempts at the same call do not mix. */
+  /** Serialises large responses, so that chunks of two attempts cannot interleave. */
   #large = Promise.resolve()
   #largeBytes = 0
 
@@ -29,7 +31,7 @@ export class PeerRequester implements Requester {
   }
 
   get full(): boolean {
-    return this.#largeBytes >= MAX_LARGE
+    return this.#largeBytes >= MAX_QUEUED_BYTES
   }
 
   answer(answer: Answer): void {
@@ -37,7 +39,7 @@ export class PeerRequester implements Requester {
     if (this.#link.closed) return
     if ('value' in answer && answer.value.length > FRAME_BYTES) {
       this.#largeBytes += answer.value.length
-      this.#large = this.#large.then(() => this.#inParts(answer))
+      this.#large = this.#large.then(() => this.#sendChunked(answer))
       return
     }
     if (this.#answers.length === 0) queueMicrotask(() => this.#flush())
@@ -63,8 +65,8 @@ export class PeerRequester implements Requester {
     }
   }
 
-  /** As fast as the link takes them. */
-  async #inParts({ value, ...answer }: Done): Promise<void> {
+  /** Sends chunks as the link drains. */
+  async #sendChunked({ value, ...answer }: Done): Promise<void> {
     try {
       for (let at = 0; at < value.length; at += FRAME_BYTES) {
         const part = value.subarray(at, at + FRAME_BYTES)
@@ -82,7 +84,7 @@ export class PeerRequester implements Requester {
   }
 }
 
-/** Whoever asked asks again. */
+/** The client retries after a link error. */
 function ignore(error: unknown): void {
   if (!(error instanceof MeshError)) throw error
 }

@@ -1,3 +1,5 @@
+/** A consensus client request that awaits its response. */
+
 import { POLL } from '../../../protocols/consensus/constants.ts'
 import type { Call, CallBody, Done, Failed } from '../../../protocols/consensus/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -5,43 +7,41 @@ import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { HasId } from '../../base/core/id-table.ts'
 import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
 
-/** ms without any answer after which a replica is held to be silent. A guess: what a commit takes, many times over. */
-const PATIENCE = 1_000
+/** Silence after which the request goes to another replica. Far longer than a commit takes. */
+const ATTEMPT_TIMEOUT_MS = 1_000
 
-/** Sees to it that what is asked comes to somebody who answers. */
+/** Sends and retries requests. */
 export interface RequestRoute {
   answered(ask: PendingRequest, peer: string): void
   failed(ask: PendingRequest, peer: string, failure: Failed): void
-  /** Its caller needs no answer any more. */
+  /** Cancels a request whose caller has given up. */
   drop(ask: PendingRequest): void
 }
 
-/** Who is told, once and at once, what became of an ask. Must not throw. */
+/** Receives a request's outcome once, synchronously. Must not throw. */
 export interface PendingRequestOwner {
   answered(ask: PendingRequest, done: Done): void
   failed(ask: PendingRequest, error: unknown): void
 }
 
-/** Something asked of a group, until it is answered, by whichever replica. */
 export class PendingRequest implements HasId, IntrusiveSetMember {
   readonly number: number
   readonly call: Call
   readonly route: RequestRoute
   settled = false
   place = -1
-  /** The replica that has it now; undefined while it waits. */
+  /** The replica of the current attempt. Undefined while queued. */
   peer: string | undefined
-  /** Every one that was given it: who was not has nothing to answer. */
+  /** All replicas that it was sent to. Responses from other peers are ignored. */
   readonly peers: string[] = []
-  /** How often it was sent. */
   attempts = 0
-  /** Monotonic ms. */
+  /** Monotonic time in ms. */
   sentAt = 0
   firstSentAt: number | undefined
   #parts: Uint8Array[] = []
   #bytes = 0
   #owner: PendingRequestOwner | undefined
-  /** Its number is free again. */
+  /** Unregisters the request. */
   readonly #settled: (ask: PendingRequest) => void
 
   constructor(
@@ -58,7 +58,7 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
     this.#settled = settled
   }
 
-  /** What it adds to a frame, in bytes, near enough. */
+  /** The estimated encoded size in bytes. */
   get size(): number {
     const { call } = this
     if (call.op === 'propose') return call.command.byteLength + 16
@@ -66,20 +66,21 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
     return 128
   }
 
-  /** ms that the replica may take: some answers wait for something to happen, and who was asked before may just be slow. */
+  /** The attempt's timeout in ms. It is longer for long polls, and grows when the same replica is retried. */
   get patience(): number {
     const { op } = this.call
-    if (op !== 'propose' && op !== 'index' && op !== 'read') return POLL + PATIENCE
-    return PATIENCE * 2 ** Math.min(this.attempts - this.peers.length, 4)
+    if (op !== 'propose' && op !== 'index' && op !== 'read') return POLL + ATTEMPT_TIMEOUT_MS
+    return ATTEMPT_TIMEOUT_MS * 2 ** Math.min(this.attempts - this.peers.length, 4)
   }
 
-  /** The whole answer, once its last part is here; else when the part came counts. */
+  /** Adds a response chunk and restarts the timeout. Returns the full response after the last chunk. */
   part(done: Done, now: number): Done | undefined {
     if (done.rest === 0 && this.#parts.length === 0) return done
     this.#parts.push(done.value)
     this.#bytes += done.value.length
     this.sentAt = now
-    if (this.#bytes + done.rest > MAX_SNAPSHOT_BYTES) throw new MeshError('ERR_LIMIT', 'an answer that is too large')
+    if (this.#bytes + done.rest > MAX_SNAPSHOT_BYTES)
+      throw new MeshError('ERR_LIMIT', `The response exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes.`)
     return done.rest > 0 ? undefined : { ...done, value: Buffer.concat(this.#parts) }
   }
 
@@ -101,7 +102,7 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
     this.#settle()?.failed(this, error)
   }
 
-  /** Whom to tell, the first time. Not kept: what an old table still points at must not keep its caller's things alive. */
+  /** Returns the owner once and clears it, so that stale references to the request do not retain the caller's data. */
   #settle(): PendingRequestOwner | undefined {
     const owner = this.#owner
     if (this.settled) return undefined

@@ -1,17 +1,17 @@
+/** A promise with a timeout and abort signal, using a shared timer queue. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Due } from '../../base/core/deadline-heap.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import type { Wait } from './types.ts'
 
-/** Something whose time may be over. */
 export interface Expiring extends Due {
   expire(): void
 }
 
-/** A caller's wait: ends with what it waits for, by its time or by its signal. */
 export class PendingWait<T> implements Expiring {
-  /** Monotonic ms. */
+  /** The deadline in monotonic ms. */
   at: number
   slot = -1
   settled = false
@@ -54,7 +54,6 @@ export class PendingWait<T> implements Expiring {
     if (this.#settle()) this.#reject(error)
   }
 
-  /** Its time is over. */
   expire(): void {
     this.#drop(this.#late())
   }

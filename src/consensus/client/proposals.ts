@@ -1,3 +1,5 @@
+/** Sends this node's proposals within a client session. */
+
 import type { Done, ProposeValue } from '../../../protocols/consensus/messages.ts'
 import { unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
@@ -7,10 +9,10 @@ import type { PendingRequest, PendingRequestOwner } from './pending-request.ts'
 import { SessionNumbers } from './session-numbers.ts'
 import type { Asked } from './types.ts'
 
-/** A command of this node, from when it is given until its outcome is known or nobody waits for it. */
+/** A pending command. */
 export interface Proposal {
   readonly part: string
-  /** Nobody else can change it. */
+  /** A private copy. */
   readonly body: unknown
   resolve(asked: Asked): void
   reject(error: unknown): void
@@ -18,7 +20,7 @@ export interface Proposal {
   ask: PendingRequest | undefined
 }
 
-/** A proposal with the number that it was given. */
+/** A proposal with its session number. */
 interface Sent {
   readonly session: SessionNumbers
   readonly number: number
@@ -26,19 +28,16 @@ interface Sent {
 }
 
 export interface ClientProposalsComponents {
-  /** A nonce for a session: the same one opens the same session. */
+  /** Returns a new nonce, which makes opening a session idempotent. */
   nonce(): string
-  /** Asks the leader; `ERR_QUEUE_FULL`. The owner is told once it is answered or dropped. */
+  /** Sends a command to the leader and reports the outcome to `owner`. Throws `ERR_QUEUE_FULL`. */
   propose(command: Uint8Array, owner: PendingRequestOwner): PendingRequest
 }
 
-/** Proposals that wait for a session, or for room in its window. A guess. */
-const MAX_WAITING = 16_384
+/** Limit on proposals waiting for a session or for window space. */
+const MAX_QUEUED = 16_384
 
-/**
- * What this node proposes to one group, in one session (thesis 6.3): each command has its number, so that it is applied
- * once however often it is sent.
- */
+/** Numbers each command, so that it is applied once however often it is sent (thesis 6.3). */
 export class ClientProposals {
   readonly #components: ClientProposalsComponents
   #session: SessionNumbers | undefined
@@ -47,18 +46,18 @@ export class ClientProposals {
   /** The peer that answered last. */
   #leader: string | undefined
   #waiting: Proposal[] = []
-  /** Callers that gave up since those were looked through. */
+  /** Abandoned proposals since the queue was last compacted. */
   #dropped = 0
 
   constructor(components: ClientProposalsComponents) {
     this.#components = components
   }
 
-  /** `ERR_QUEUE_FULL`, `ERR_UNREPRESENTABLE`. */
+  /** Throws `ERR_QUEUE_FULL` or `ERR_UNREPRESENTABLE`. */
   propose(proposal: Proposal): void {
     if (this.#session !== undefined && this.#waiting.length === 0 && this.#send(this.#session, proposal)) return
-    if (this.#waiting.length >= MAX_WAITING) {
-      throw new MeshError('ERR_QUEUE_FULL', `${MAX_WAITING} proposals wait already`)
+    if (this.#waiting.length >= MAX_QUEUED) {
+      throw new MeshError('ERR_QUEUE_FULL', `${MAX_QUEUED} proposals are already queued. Wait for some to complete.`)
     }
     this.#open()
     this.#waiting.push(proposal)
@@ -66,11 +65,12 @@ export class ClientProposals {
 
   /** The caller of a proposal gave up. */
   dropped(): void {
-    // Theirs take the room of others, as long as nobody leads.
+    // Without a leader, abandoned proposals would fill the queue.
     if (2 * ++this.#dropped < this.#waiting.length) return
     this.#dropped = 0
     this.#waiting = this.#waiting.filter(({ settled }) => !settled)
-    if (this.#waiting.length === 0) this.#opening?.reject(new MeshError('ERR_ABORTED', 'nobody waits for the session'))
+    if (this.#waiting.length === 0)
+      this.#opening?.reject(new MeshError('ERR_ABORTED', 'no proposal is waiting for the session'))
   }
 
   /**
@@ -87,8 +87,6 @@ export class ClientProposals {
     for (const proposal of this.#waiting.splice(0)) proposal.reject(error)
   }
 
-  // ---- the session -------------------------------------------------------------------------------------------------
-
   #open(): void {
     if (this.#session !== undefined || this.#opening !== undefined) return
     this.#nonce ??= this.#components.nonce()
@@ -102,12 +100,12 @@ export class ClientProposals {
         const [ok, value, message] = outcomeOf(answer)
         if (!ok) this.close(meshErrorOf(value, message))
         else if (typeof value === 'number') this.#session = new SessionNumbers(value)
-        else this.close(new MeshError('ERR_MALFORMED', 'a session that is no number'))
+        else this.close(new MeshError('ERR_MALFORMED', 'the session ID is not a number'))
         this.#pump()
       },
       failed: (_, error) => {
         this.#opening = undefined
-        // Whoever may not open one may propose nothing.
+        // Without a session, no proposal can succeed.
         if ((error as MeshError).code === 'ERR_FORBIDDEN') this.close(error as MeshError)
       }
     })
@@ -133,7 +131,7 @@ export class ClientProposals {
     waiting.splice(0, gone)
   }
 
-  /** False where the window is full. */
+  /** Returns false if the window is full. */
   #send(session: SessionNumbers, proposal: Proposal): boolean {
     const number = session.take()
     if (number === undefined) return false
@@ -176,7 +174,7 @@ export class ClientProposals {
       proposal.resolve({ id: `${session.session}.${number}`, index, term, value, sentAt: ask.firstSentAt! })
     } else if (value === 'ERR_SESSION_EXPIRED') {
       if (this.#session === session) this.#session = undefined
-      // Sent once it was refused, and nothing else; sent before, it may have been applied while the session was known.
+      // A retry is safe only after a single attempt. An earlier one may have been applied before the session expired.
       if (ask.attempts === 1) this.#retry(proposal)
       else proposal.reject(meshErrorOf(value, message))
     } else {
@@ -191,10 +189,13 @@ export class ClientProposals {
   }
 }
 
-/** No leader would take it. */
+/** Fails early, since the leader would refuse it. */
 function checkSize({ byteLength }: Uint8Array): void {
   if (byteLength <= MAX_COMMAND_BYTES) return
-  throw new MeshError('ERR_MESSAGE_TOO_LARGE', `a command of ${byteLength} bytes, of ${MAX_COMMAND_BYTES} at most`)
+  throw new MeshError(
+    'ERR_MESSAGE_TOO_LARGE',
+    `The command has ${byteLength} bytes; the limit is ${MAX_COMMAND_BYTES}.`
+  )
 }
 
 function outcomeOf({ value }: Done): [true, unknown, undefined] | [false, string, string] {
@@ -209,4 +210,4 @@ function outcomeOf({ value }: Done): [true, unknown, undefined] | [false, string
   return MALFORMED
 }
 
-const MALFORMED: [false, string, string] = [false, 'ERR_MALFORMED', 'an outcome that is none']
+const MALFORMED: [false, string, string] = [false, 'ERR_MALFORMED', 'the leader returned a malformed outcome']

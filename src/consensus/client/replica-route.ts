@@ -1,3 +1,5 @@
+/** Batches client calls to a replica, and retries them after redirects and timeouts. */
+
 import { FRAME_BYTES, MAX_BATCH } from '../../../protocols/consensus/constants.ts'
 import type { Call, Failed } from '../../../protocols/consensus/messages.ts'
 import { MeshError, meshErrorOf } from '../../../protocols/errors.ts'
@@ -6,36 +8,32 @@ import type { Clock, Timer } from '../../base/ports.ts'
 import type { LeaderSearch } from '../core/raft/leader-search.ts'
 import type { PendingRequest, RequestRoute } from './pending-request.ts'
 
-/** ms between looks for replicas that are silent. */
-const LOOK = 250
-/** ms before what a leader could not take is asked of it again. A guess: some commits. */
-const AGAIN = 20
-/** What may wait or be under way on one route. A guess: some MB. */
-const MAX = 16_384
+/** Time between checks for timed-out attempts. */
+const CHECK_INTERVAL_MS = 250
+/** Delay before retrying a call that the leader could not accept. */
+const RETRY_MS = 20
+/** Limit on queued and in-flight calls. */
+const MAX_PENDING = 16_384
 
 export interface ReplicaRouteComponents {
   readonly group: string
   readonly clock: Clock
   readonly search: LeaderSearch
-  /** Throws where nothing can be sent there now. */
+  /** Throws if the peer's link cannot take the calls. */
   send(peer: string, group: string, calls: readonly Call[]): void
   cancel(peer: string, call: Call): void
-  /** Somebody who should know says who the members are. */
+  /** Called when a replica reports the current members. */
   changed(members: readonly string[], by: string): void
 }
 
-/**
- * The way of one kind of calls to the replica that answers them: what is asked in a turn goes in one frame, what is
- * refused or unanswered goes to whoever is next.
- */
 export class ReplicaRoute implements RequestRoute {
   readonly #components: ReplicaRouteComponents
-  /** To be sent, by number. */
+  /** Unsent calls. They are sent in ID order. */
   #waiting: PendingRequest[] = []
-  readonly #underWay = new IntrusiveSet<PendingRequest>()
+  readonly #inFlight = new IntrusiveSet<PendingRequest>()
   #scheduled = false
   #pause: Timer | undefined
-  #look: Timer | undefined
+  #checkTimer: Timer | undefined
 
   constructor(components: ReplicaRouteComponents) {
     this.#components = components
@@ -45,95 +43,96 @@ export class ReplicaRoute implements RequestRoute {
     return this.#components.search
   }
 
-  /** `ERR_QUEUE_FULL`. */
+  /** Throws `ERR_QUEUE_FULL`. */
   ask(ask: PendingRequest): void {
-    if (this.#waiting.length + this.#underWay.size >= MAX) {
-      throw new MeshError('ERR_QUEUE_FULL', `${MAX} calls of ${this.#components.group} are under way already`)
+    if (this.#waiting.length + this.#inFlight.size >= MAX_PENDING) {
+      throw new MeshError(
+        'ERR_QUEUE_FULL',
+        `${MAX_PENDING} calls to group "${this.#components.group}" are already pending.`
+      )
     }
     this.#waiting.push(ask)
     this.#schedule()
   }
 
-  /** Its caller needs no answer any more. */
+  /** Cancels a request whose caller has given up. */
   drop(ask: PendingRequest): void {
     if (this.#take(ask) && ask.peer !== undefined) this.#components.cancel(ask.peer, ask.call)
   }
 
-  /** It was answered by the replica, well. */
+  /** Records a successful response. */
   answered(ask: PendingRequest, peer: string): void {
-    this.#underWay.delete(ask)
+    this.#inFlight.delete(ask)
     if (peer === this.search.target) this.search.answered()
   }
 
   failed(ask: PendingRequest, peer: string, { code, message, leader, members }: Failed): void {
-    // Somebody else has it by now.
+    // The request has moved to another replica.
     if (ask.peer !== peer) return
     switch (code) {
       case 'ERR_NOT_LEADER':
       case 'ERR_NO_CONSENSUS':
       case 'ERR_STOPPED':
         if (members !== undefined) this.#components.changed(members, peer)
-        this.#again(ask)
-        // Whoever has no replica, or none that goes on, knows as little as who is silent.
+        this.#requeue(ask)
+        // A peer without a running replica is treated as silent.
         this.#next(peer, code === 'ERR_NOT_LEADER' ? (search) => search.refused(leader) : silent)
         break
       case 'ERR_PROPOSAL_LOST':
       case 'ERR_QUEUE_FULL':
-        this.#again(ask)
-        this.#wait(AGAIN)
+        this.#requeue(ask)
+        this.#wait(RETRY_MS)
         break
       default:
         if (code === 'ERR_CONFLICT' && ask.call.op === 'change') {
-          // A change is under way, perhaps this one, asked of another leader.
-          this.#again(ask)
-          this.#wait(AGAIN)
+          // A change is in progress. It may be this one, sent to an earlier leader.
+          this.#requeue(ask)
+          this.#wait(RETRY_MS)
         } else if (this.#take(ask)) ask.reject(meshErrorOf(code, message))
     }
   }
 
-  /** What the replica was given will not be answered. */
+  /** Retries the calls in flight to a lost peer. */
   lost(peer: string): void {
     let any = false
-    for (const ask of this.#underWay.values()) {
+    for (const ask of this.#inFlight.values()) {
       if (ask.peer !== peer) continue
-      this.#again(ask)
+      this.#requeue(ask)
       any = true
     }
     if (any) this.#next(peer, silent)
   }
 
-  /** The node's own replica has heard who leads: whatever another one has is asked again. */
+  /** Redirects all calls to a leader that the local replica has discovered. */
   led(leader: string): void {
     if (!this.search.hint(leader)) return
-    for (const ask of this.#underWay.values()) this.#again(ask)
-    this.#go()
+    for (const ask of this.#inFlight.values()) this.#requeue(ask)
+    this.#resume()
   }
 
   close(error: Error): void {
     this.#pause?.cancel()
-    this.#look?.cancel()
-    for (const ask of [...this.#waiting.splice(0), ...this.#underWay.values()]) {
-      this.#underWay.delete(ask)
+    this.#checkTimer?.cancel()
+    for (const ask of [...this.#waiting.splice(0), ...this.#inFlight.values()]) {
+      this.#inFlight.delete(ask)
       ask.reject(error)
     }
   }
 
-  // ---- sending -----------------------------------------------------------------------------------------------------
-
-  /** Whether it was under way. */
+  /** Removes the request from those in flight. Returns whether it was there. */
   #take(ask: PendingRequest): boolean {
     if (ask.place < 0) return false
-    this.#underWay.delete(ask)
+    this.#inFlight.delete(ask)
     return true
   }
 
-  #again(ask: PendingRequest): void {
+  #requeue(ask: PendingRequest): void {
     if (!this.#take(ask)) return
     ask.peer = undefined
     this.#waiting.push(ask)
   }
 
-  /** One failure, however many calls met it. */
+  /** Advances the search once per failure, however many calls it affected. */
   #next(peer: string, failed: (search: LeaderSearch) => number): void {
     const known = this.#pause !== undefined || peer !== this.search.target
     const pause = known ? 0 : failed(this.search)
@@ -148,7 +147,7 @@ export class ReplicaRoute implements RequestRoute {
     })
   }
 
-  #go(): void {
+  #resume(): void {
     this.#pause?.cancel()
     this.#pause = undefined
     this.#schedule()
@@ -175,7 +174,7 @@ export class ReplicaRoute implements RequestRoute {
       const batch = asks.slice(from, to)
       for (const ask of batch) {
         ask.sent(peer, now)
-        this.#underWay.add(ask)
+        this.#inFlight.add(ask)
       }
       from = to
       try {
@@ -190,35 +189,33 @@ export class ReplicaRoute implements RequestRoute {
         break
       }
     }
-    if (this.#underWay.size > 0) this.#watch()
+    if (this.#inFlight.size > 0) this.#watch()
   }
 
   #unsent(batch: readonly PendingRequest[], error: unknown): void {
     if (!(error instanceof MeshError)) throw error
     for (const ask of batch) {
-      if (error.retryable) this.#again(ask)
+      if (error.retryable) this.#requeue(ask)
       else if (this.#take(ask)) ask.reject(error)
     }
-    if (error.code === 'ERR_QUEUE_FULL') this.#wait(AGAIN)
+    if (error.code === 'ERR_QUEUE_FULL') this.#wait(RETRY_MS)
     else if (error.retryable) this.#next(this.search.target, silent)
     else this.#schedule()
   }
 
-  // ---- silence -----------------------------------------------------------------------------------------------------
-
   #watch(): void {
-    this.#look ??= this.#components.clock.after(LOOK, () => {
-      this.#look = undefined
+    this.#checkTimer ??= this.#components.clock.after(CHECK_INTERVAL_MS, () => {
+      this.#checkTimer = undefined
       const now = this.#components.clock.monotonic()
       const silent = new Set<string>()
-      for (const { peer, sentAt, patience } of this.#underWay.values()) if (now - sentAt > patience) silent.add(peer!)
+      for (const { peer, sentAt, patience } of this.#inFlight.values()) if (now - sentAt > patience) silent.add(peer!)
       for (const peer of silent) this.lost(peer)
-      if (this.#underWay.size > 0) this.#watch()
+      if (this.#inFlight.size > 0) this.#watch()
     })
   }
 }
 
-/** As many as a frame holds, one at least. */
+/** Returns the end of the next batch, which has at least one call. */
 function endOfFrame(asks: readonly PendingRequest[], from: number): number {
   let to = from
   let bytes = 0

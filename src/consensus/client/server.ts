@@ -1,22 +1,23 @@
+/** Authorizes and executes client calls on this node's replicas. */
+
 import { POLL } from '../../../protocols/consensus/constants.ts'
 import type { Answer, Call, CallBody } from '../../../protocols/consensus/messages.ts'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
+import { members } from '../core/raft/configuration.ts'
 import { refusalOf } from '../replica/errors.ts'
 import { LeaderReads, type Reader, respond } from './leader-reads.ts'
 import { LongPolls, type Waiter } from './long-polls.ts'
-import { membersOf } from './members.ts'
 import type { LocalReplica } from './types.ts'
 
-/** Where answers go: a peer's stream, or this node's own client. */
+/** A remote or local client. */
 export interface Requester {
-  /** PeerId. */
   readonly peer: string
-  /** Much that it asked for has not left yet: what may be large is not worked out for it, it is to ask again. */
+  /** Its response queue is full, so calls with potentially large results must be retried. */
   readonly full: boolean
   answer(answer: Answer): void
-  /** What waits for something to happen, by its number: to be called when nobody wants it any more. */
+  /** The cancel functions of its long polls, by call ID. */
   readonly open: Map<number, () => void>
 }
 
@@ -28,7 +29,6 @@ interface Served {
 
 type Refusal = (peer: string, group: string, call: Call) => MeshError | undefined
 
-/** Answers the calls to the replicas of this node. */
 export class ConsensusServer {
   readonly #clock: Clock
   readonly #self: string
@@ -112,9 +112,10 @@ export class ConsensusServer {
       }
       case 'index': {
         const index = await replica.readIndex()
-        // Who was left out is told by nobody else: its own replica will never come so far.
-        const { voters, learners } = replica.status().configuration
-        return { index, term: 0, value: membersOf(replica).includes(peer) ? NOTHING : pack([voters, learners]) }
+        // A removed member learns of its removal only here. Its replica would never reach the index.
+        const { configuration } = replica.status()
+        const { voters, learners } = configuration
+        return { index, term: 0, value: members(configuration).includes(peer) ? NOTHING : pack([voters, learners]) }
       }
       case 'change':
         await replica.reconfigure({ voters: call.voters, learners: call.learners })
@@ -138,7 +139,7 @@ function indexSeenBy(call: Call): number {
   return call.op === 'follow' && call.part === 'sequences' ? call.from - 1 : 0
 }
 
-/** `refused`: asked again, since other rules may hold by the time that something happens. */
+/** Checks `refused` again before responding, because the rules may change during a long poll. */
 function waiterOf(id: number, asker: Requester, replica: LocalReplica, refused: () => MeshError | undefined): Waiter {
   return {
     get full() {
@@ -167,15 +168,16 @@ function readerOf(id: number, asker: Requester, replica: LocalReplica): Reader {
   }
 }
 
-/** Bytes fit `MAX_MESSAGE_BYTES` however they are encoded. */
-const MAX_MESSAGE = 1_024
+/** This many UTF-16 code units always fit in `MAX_MESSAGE_BYTES`. */
+const MAX_MESSAGE_LENGTH = 1_024
 
 function failure(id: number, error: unknown, replica: LocalReplica | undefined): Answer {
   const shape = toRemoteShape(error)
-  // What has befallen this replica is no reason for others not to answer.
+  // Report a failed replica as stopped, so that the client tries another.
   const code = replica?.ended === undefined ? shape.code : 'ERR_STOPPED'
   const { message } = shape
-  const answer = { id, code: code.slice(0, 64), message: message.slice(0, MAX_MESSAGE).toWellFormed() }
+  const answer = { id, code: code.slice(0, 64), message: message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed() }
   if (code !== 'ERR_NOT_LEADER' || replica === undefined) return { ...answer, leader: undefined, members: undefined }
-  return { ...answer, leader: replica.status().leader, members: membersOf(replica) }
+  const { leader, configuration } = replica.status()
+  return { ...answer, leader, members: members(configuration) }
 }

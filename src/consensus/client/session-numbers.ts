@@ -1,12 +1,12 @@
 import { SESSION_WINDOW as WINDOW } from '../core/state/session.ts'
 
-/** The numbers of one session: which may be given, and which is the least whose outcome is still waited for. */
+/** Sliding window of command numbers for a client session. */
 export class SessionNumbers {
-  /** Index of the entry that opened it. */
+  /** The index of the entry that opened the session. */
   readonly session: number
   #next = 1
   #oldest = 1
-  /** By number modulo the window: whether a number from the oldest on was settled. */
+  /** Ring buffer of the settled numbers from `#oldest` on. */
   readonly #settled: boolean[] = new Array(WINDOW).fill(false)
 
   constructor(session: number) {
@@ -17,12 +17,12 @@ export class SessionNumbers {
     return this.#oldest
   }
 
-  /** Undefined while the window is full. */
+  /** Allocates the next number, or returns undefined if the window is full. */
   take(): number | undefined {
     return this.#next - this.#oldest < WINDOW ? this.#next++ : undefined
   }
 
-  /** Nobody waits for it any more, whether it is known what became of it or not. */
+  /** Frees a number that was answered or abandoned. */
   settle(number: number): void {
     this.#settled[number % WINDOW] = true
     for (let at = this.#oldest % WINDOW; this.#settled[at]; at = this.#oldest % WINDOW) {

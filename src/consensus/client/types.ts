@@ -1,25 +1,27 @@
+/** Types shared by the consensus client and server. */
+
 import type { Replica } from '../replica/replica.ts'
 
-/** What was asked of a group. */
+/** The result of a proposal. */
 export interface Asked {
-  /** Session and number. */
+  /** `<session>.<number>`. */
   readonly id: string
   readonly index: number
   readonly term: number
   readonly value: unknown
-  /** Monotonic ms when it was sent for the first time. */
+  /** The time of the first attempt, in monotonic ms. */
   readonly sentAt: number
 }
 
 export interface Wait {
   signal?: AbortSignal | undefined
-  /** ms. */
+  /** In ms. */
   timeout?: number | undefined
 }
 
 export type Consistency = 'strong' | 'session' | 'eventual'
 
-/** What clients ask of the replica on their own host. */
+/** The replica methods that clients use. */
 export type LocalReplica = Pick<
   Replica,
   | 'applied'

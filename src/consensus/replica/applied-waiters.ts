@@ -1,9 +1,11 @@
+/** Promises that wait for a log index to be applied. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 
 export interface WaitUntilApplied {
   signal?: AbortSignal | undefined
-  /** ms. Default: for ever. */
+  /** In ms. No default. */
   timeout?: number | undefined
 }
 
@@ -16,7 +18,7 @@ interface Waiter {
   abort: (() => void) | undefined
 }
 
-/** Those who wait until an index is applied, in its order. */
+/** Waiters are sorted by index. */
 export class AppliedWaiters {
   readonly #clock: Clock
   #waiting: Waiter[] = []
@@ -25,14 +27,15 @@ export class AppliedWaiters {
     this.#clock = clock
   }
 
-  /** `ERR_TIMEOUT`, `ERR_ABORTED`. */
+  /** Rejects with `ERR_TIMEOUT` or `ERR_ABORTED`. */
   wait(index: number, { signal, timeout }: WaitUntilApplied): Promise<void> {
     if (signal?.aborted) return Promise.reject(aborted(signal))
     const { promise, resolve, reject } = Promise.withResolvers<void>()
     const waiter: Waiter = { index, resolve, reject, signal, timer: undefined, abort: undefined }
     this.#insert(waiter)
     if (timeout !== undefined && timeout < Number.POSITIVE_INFINITY) {
-      const late = () => this.#giveUp(waiter, new MeshError('ERR_TIMEOUT', `${index} is not applied in ${timeout} ms`))
+      const late = () =>
+        this.#giveUp(waiter, new MeshError('ERR_TIMEOUT', `Log entry ${index} was not applied within ${timeout} ms.`))
       waiter.timer = this.#clock.after(timeout, late)
     }
     if (signal !== undefined) {
@@ -59,7 +62,7 @@ export class AppliedWaiters {
     }
   }
 
-  /** Mostly at the end: reads come in the order of their indices. */
+  /** Searches from the end, since indexes mostly arrive in order. */
   #insert(waiter: Waiter): void {
     let at = this.#waiting.length
     while (at > 0 && this.#waiting[at - 1]!.index > waiter.index) at--

@@ -1,3 +1,5 @@
+/** Applies committed entries to the state machine and notifies proposers, readers and watchers. */
+
 import type { Clock } from '../../base/ports.ts'
 import { sizeOf } from '../core/raft/log.ts'
 import type { Entry, Snapshot } from '../core/raft/types.ts'
@@ -11,18 +13,17 @@ export interface ApplierComponents {
   readonly clock: Clock
   readonly state: Replicated
   readonly proposals: LeaderProposals
-  /** Index of the snapshot that the state machine begins with. */
+  /** The index of the initial snapshot. */
   readonly index: number
-  /** The latest snapshot that the state machine has or had. */
+  /** The latest snapshot taken or restored. */
   latest(): Snapshot
 }
 
-/** The state machine, and all who wait for what is applied to it. */
 export class Applier {
   readonly history: AppliedHistory
   readonly waiters: AppliedWaiters
   readonly followers: LogWatchers
-  /** What the state machine has. */
+  /** The last applied index. */
   index: number
   readonly #components: ApplierComponents
 
@@ -35,7 +36,7 @@ export class Applier {
     this.followers = new LogWatchers({ clock, history: this.history, snapshot: latest })
   }
 
-  /** All of a batch; on disk already. */
+  /** The entries must already be on disk. */
   apply(entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.index <= this.index) continue
@@ -54,14 +55,14 @@ export class Applier {
     return applied && { index, term, part: applied.part, body: applied.body, outcome }
   }
 
-  /** A leader's snapshot has taken the place of all. Throws `ERR_CORRUPT`. */
+  /** Replaces the state with a leader's snapshot. Throws `ERR_CORRUPT`. */
   restore({ index, data }: Snapshot): void {
     this.#components.state.restore(data)
     this.history.restart(index + 1)
     this.index = index
   }
 
-  /** Those who wait for what was restored are told once the snapshot counts as the latest. */
+  /** Wakes waiters. Call it once `latest` returns the restored snapshot. */
   restored(): void {
     this.#advanced()
   }

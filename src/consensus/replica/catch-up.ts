@@ -1,40 +1,42 @@
+/** Waits for new voters to catch up before a membership change. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Status } from '../core/raft/raft.ts'
 
-/** As the thesis has it (4.2.1): who has not caught up by then is too slow to be waited for. */
-const ROUNDS = 10
-/** Ticks in which who is behind gives no sign: then it is not there. A guess, below the time-out of a call. */
-const SILENCE = 30
-/** Likewise while it writes a snapshot to its disk. A guess: the largest, at 10 MB a second. */
-const WRITING = 300
+/** A voter that needs more rounds is too slow (thesis 4.2.1). */
+const MAX_ROUNDS = 10
+/** Ticks without progress after which a voter is unreachable. Shorter than a call's default timeout. */
+const SILENCE_TICKS = 30
+/** The limit while it writes a snapshot: enough for the largest at 10 MB/s. */
+const SNAPSHOT_WRITE_TICKS = 300
 
 interface Voter {
   readonly isNew: boolean
-  /** What it lacked when its round began, and for how many ticks it has lacked some of that. */
+  /** The index that it must reach in this round. `ticks` is the round's duration so far. */
   goal: number
   ticks: number
   rounds: number
   silence: number
-  /** How far it was when last looked at. */
+  /** Its progress at the last check. */
   sign: string
   state: 'behind' | 'there' | 'silent' | 'slow'
 }
 
 /**
- * Whether a group could go on with the voters that it is to have: a majority of them has the log, and all that are new, which
- * learn meanwhile. Each has it once a round of what came during the round before took less than an election (thesis
- * 4.2.1). Before that a change would stop the group until they have it, for ever where they are not there.
+ * Succeeds once all new voters, and a majority of the target voters, have caught up. A voter has caught up when a
+ * replication round takes no longer than an election timeout (thesis 4.2.1). An earlier change could stall the group,
+ * forever if the new voters are unreachable.
  */
 export class CatchUp {
   readonly #group: string
-  readonly #patience: number
+  readonly #electionTicks: number
   readonly #voters: ReadonlyMap<string, Voter>
   readonly #result = Promise.withResolvers<void>()
 
-  /** `patience`: ticks of an election. */
-  constructor(group: string, { id, last, configuration }: Status, target: readonly string[], patience: number) {
+  /** The last argument is the election timeout in ticks. */
+  constructor(group: string, { id, last, configuration }: Status, target: readonly string[], electionTicks: number) {
     this.#group = group
-    this.#patience = patience
+    this.#electionTicks = electionTicks
     const voterOf = (peer: string): [string, Voter] => [
       peer,
       {
@@ -50,25 +52,25 @@ export class CatchUp {
     this.#voters = new Map(target.map(voterOf))
   }
 
-  /** Rejects with `ERR_PEER_UNREACHABLE` where somebody does not answer, `ERR_TIMEOUT` where it is too slow. */
+  /** Rejects with `ERR_PEER_UNREACHABLE` for a silent voter, or `ERR_TIMEOUT` for a slow one. */
   get ended(): Promise<void> {
     return this.#result.promise
   }
 
   tick(status: Status): void {
     for (const voter of this.#voters.values()) voter.ticks++
-    this.#look(status, 1)
+    this.#check(status, 1)
   }
 
   look(status: Status): void {
-    this.#look(status, 0)
+    this.#check(status, 0)
   }
 
   stop(error: Error): void {
     this.#result.reject(error)
   }
 
-  #look(status: Status, ticks: number): void {
+  #check(status: Status, ticks: number): void {
     for (const { peer, state, match, received, hasAll } of status.followers) {
       const voter = this.#voters.get(peer)
       if (voter?.state !== 'behind') continue
@@ -76,14 +78,14 @@ export class CatchUp {
       voter.silence = sign === voter.sign ? voter.silence + ticks : 0
       voter.sign = sign
       if (match >= voter.goal) this.#round(voter, status.last)
-      else if (voter.silence >= (hasAll ? WRITING : SILENCE)) voter.state = 'silent'
+      else if (voter.silence >= (hasAll ? SNAPSHOT_WRITE_TICKS : SILENCE_TICKS)) voter.state = 'silent'
     }
     this.#judge()
   }
 
   #round(voter: Voter, last: number): void {
-    if (voter.ticks <= this.#patience) voter.state = 'there'
-    else if (++voter.rounds >= ROUNDS) voter.state = 'slow'
+    if (voter.ticks <= this.#electionTicks) voter.state = 'there'
+    else if (++voter.rounds >= MAX_ROUNDS) voter.state = 'slow'
     voter.goal = last
     voter.ticks = 0
   }
@@ -103,9 +105,10 @@ export class CatchUp {
   #failure(peer: string, { state, isNew }: Voter): MeshError {
     const group = this.#group
     const details = { group, peer }
-    if (state === 'slow') return new MeshError('ERR_TIMEOUT', `${peer} does not keep up with ${group}`, { details })
+    if (state === 'slow')
+      return new MeshError('ERR_TIMEOUT', `Peer ${peer} is too slow to catch up with group "${group}".`, { details })
     const hint = isNew ? ': has it opened the group?' : ''
-    const text = `the voters of ${group} stay as they are, since ${peer} does not answer${hint}`
+    const text = `The voters of "${group}" are unchanged because ${peer} does not answer${hint}`
     return new MeshError('ERR_PEER_UNREACHABLE', text, { details })
   }
 }

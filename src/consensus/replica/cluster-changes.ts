@@ -5,15 +5,15 @@ import type { Entry } from '../core/raft/types.ts'
 import type { CatchUp } from './catch-up.ts'
 import { lostError } from './proposals.ts'
 
-/** What a leader is asked that takes longer than one entry: another configuration, another leader. */
+/** Tracks a leader's pending membership change and leadership transfer. */
 export class ClusterChanges {
   #reconfiguring: (PromiseWithResolvers<void> & { readonly target: TargetConfiguration }) | undefined
   #transferring: (PromiseWithResolvers<void> & { ticks: number }) | undefined
   #catchingUp: CatchUp | undefined
-  /** Where the latest configuration stands in the log. */
+  /** The log index of the latest configuration. */
   #configured = 0
 
-  /** Resolves once the group could go on with those voters. */
+  /** Resolves once the target voters have caught up. */
   async caughtUp(catchUp: CatchUp, status: Status): Promise<void> {
     this.#catchingUp = catchUp
     catchUp.look(status)
@@ -24,19 +24,19 @@ export class ClusterChanges {
     }
   }
 
-  /** The machine has taken it. Resolves when it has ended. */
+  /** Resolves when a change that Raft has accepted is complete. */
   reconfigure(target: TargetConfiguration): Promise<void> {
     this.#reconfiguring = { ...Promise.withResolvers<void>(), target }
     return this.#reconfiguring.promise
   }
 
-  /** The machine has taken it. Resolves when this node leads no more, or rejects after so many ticks. */
+  /** Resolves when this node steps down for an accepted transfer. Rejects after `ticks`. */
   transfer(ticks: number): Promise<void> {
     this.#transferring ??= { ...Promise.withResolvers<void>(), ticks }
     return this.#transferring.promise
   }
 
-  /** The entries go to the log. True where the configuration is another now. */
+  /** Notes entries being written. Returns whether they change the configuration. */
   written(entries: readonly Entry[]): boolean {
     const latest = entries.findLast(({ kind }) => kind === 'configuration')
     if (latest !== undefined) this.#configured = latest.index
@@ -48,10 +48,12 @@ export class ClusterChanges {
     const transfer = this.#transferring
     if (transfer === undefined || --transfer.ticks > 0) return
     this.#transferring = undefined
-    transfer.reject(new MeshError('ERR_TIMEOUT', 'nobody has taken over in the time of an election'))
+    transfer.reject(
+      new MeshError('ERR_TIMEOUT', 'The leadership transfer did not complete within an election timeout.')
+    )
   }
 
-  /** All that the machine had put down is carried out. */
+  /** Checks for completion. Call it after processing Raft's output. */
   look(status: () => Status): void {
     this.#catchingUp?.look(status())
     const change = this.#reconfiguring
@@ -64,7 +66,6 @@ export class ClusterChanges {
     else change.reject(lostError())
   }
 
-  /** This node leads no more. */
   stepsDown(): void {
     this.#transferring?.resolve()
     this.#transferring = undefined
@@ -79,7 +80,7 @@ export class ClusterChanges {
   }
 }
 
-/** Who has most of the log among the other voters; of a leader's status. */
+/** The most up-to-date other voter in a leader's status. */
 export function successorOf({ configuration, followers }: Status): string | undefined {
   const voters = followers.filter(({ peer }) => configuration.voters.includes(peer))
   return voters.toSorted((a, b) => b.match - a.match)[0]?.peer

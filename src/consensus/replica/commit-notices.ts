@@ -1,18 +1,18 @@
+/** Delays the leader's commit-only appends, so that the next entries can carry the commit index instead. */
+
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Message } from '../core/raft/types.ts'
 
 /**
- * ms after which followers are told what is committed, unless the next entries have told them. A guess; HashiCorp's Raft
- * waits 50 (`CommitTimeout`). A write by itself costs four messages less where the next one comes sooner, and its answer
- * has nothing ahead of it. Strong reads do not wait: heartbeats tell it too.
+ * Like `CommitTimeout` in HashiCorp's Raft. It saves an append and a reply per follower for sequential writes, and lets
+ * the client's response go first. Strong reads are unaffected, since heartbeats carry the index too.
  */
-const DELAY = 5
+const DELAY_MS = 5
 
-/** What a leader has to tell its followers of its commit index alone. */
 export class CommitNotices {
   readonly #clock: Clock
   readonly #send: (message: Message) => void
-  /** The latest for each follower. */
+  /** The latest notice for each follower. */
   #due: Message[] = []
   #timer: Timer | undefined
 
@@ -26,24 +26,24 @@ export class CommitNotices {
       this.#drop(message.to)
       this.#due.push(message)
     }
-    this.#timer ??= this.#clock.after(DELAY, () => this.flush())
+    this.#timer ??= this.#clock.after(DELAY_MS, () => this.flush())
   }
 
-  /** The follower is sent another append. */
+  /** Drops the notice of a follower that is being sent another append. */
   outdate(peer: string): void {
     if (this.#due.length === 0) return
     this.#drop(peer)
-    if (this.#due.length === 0) this.#rest()
+    if (this.#due.length === 0) this.#cancelTimer()
   }
 
   flush(): void {
-    this.#rest()
+    this.#cancelTimer()
     for (const message of this.#due.splice(0)) this.#send(message)
   }
 
   stop(): void {
     this.#due = []
-    this.#rest()
+    this.#cancelTimer()
   }
 
   #drop(peer: string): void {
@@ -51,7 +51,7 @@ export class CommitNotices {
     if (at >= 0) this.#due.splice(at, 1)
   }
 
-  #rest(): void {
+  #cancelTimer(): void {
     this.#timer?.cancel()
     this.#timer = undefined
   }

@@ -1,16 +1,18 @@
+/** Converts Raft refusals and replica failures to `MeshError`. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Refusal } from '../core/raft/raft.ts'
 
 const TEXTS: Record<Refusal, string> = {
-  'not-leader': 'this replica does not lead',
-  transferring: 'leadership is being handed on',
-  changing: 'another change of the group is under way',
-  invalid: 'no such members of the group'
+  'not-leader': 'this replica is not the leader',
+  transferring: 'a leadership transfer is in progress',
+  changing: 'another membership change is in progress',
+  invalid: 'invalid members for the group'
 }
 
-/** What the machine did not take, as an error. `leader` is who to ask, where known. */
+/** `leader` is included as a redirect hint. */
 export function refusalOf(reason: Refusal, group: string, leader: string | undefined): MeshError {
-  // Who hands leadership on is nobody to ask.
+  // A leader that is transferring must not redirect to itself.
   const details = { group, leader: reason === 'transferring' ? undefined : leader }
   const text = `${TEXTS[reason]}: ${group}`
   if (reason === 'changing') return new MeshError('ERR_CONFLICT', text, { details })
@@ -18,7 +20,7 @@ export function refusalOf(reason: Refusal, group: string, leader: string | undef
   return new MeshError('ERR_NOT_LEADER', text, { details })
 }
 
-/** Whatever a replica failed with. */
+/** Wraps unexpected errors as `ERR_CORRUPT`. */
 export function failureOf(cause: unknown, group: string): MeshError {
   if (cause instanceof MeshError) return cause
   return new MeshError('ERR_CORRUPT', `the replica of ${group} failed: ${String(cause)}`, { cause })

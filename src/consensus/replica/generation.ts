@@ -6,9 +6,8 @@ import { readMark, writeMark } from './marks.ts'
 import { corrupt } from './records.ts'
 
 /**
- * How often this host has taken up a group. It stands in the store and, a moment later, in a mark beside it, so a store
- * that tells less than the mark has been lost, or is an older copy: votes and entries that the others count on are gone,
- * and nothing in the store itself would show it.
+ * Detects a lost or rolled-back Raft store. A counter of the group's opens is written to the store and then to a marker
+ * file outside it. If the store's value is lower, votes and entries that peers rely on are gone.
  */
 export class Generation {
   readonly #store: Store
@@ -17,17 +16,17 @@ export class Generation {
   readonly #key: string
   readonly #file: string
 
-  /** Without `marks` nothing is noticed, and `key` is not written. */
+  /** Does nothing without `marks`. */
   constructor(store: Store, marks: Disk | undefined, group: string, key: string) {
     this.#store = store
     this.#marks = marks
     this.#group = group
     this.#key = key
-    // A group's name may be longer than a file's.
+    // A group name may exceed the file name limit.
     this.#file = createHash('sha256').update(group).digest('hex').slice(0, 32)
   }
 
-  /** Rejects with `ERR_CORRUPT` where the store has forgotten the group, or how much it knew of it; `ERR_STORAGE`. */
+  /** Rejects with `ERR_CORRUPT` if the store is behind the marker, or with `ERR_STORAGE`. */
   async check(): Promise<void> {
     if (this.#marks === undefined) return
     const [stored, marked] = await Promise.all([this.#stored(), this.#marked(this.#marks)])
@@ -35,13 +34,13 @@ export class Generation {
     const what = stored === 0 ? 'is lost' : 'is an older copy'
     throw new MeshError(
       'ERR_CORRUPT',
-      `what this host promised as a member of the group ${this.#group} ${what}: another member has to take it out ` +
-        '(changeVoters), and it comes back as a new host, with an empty dataDir',
+      `This node's log of group "${this.#group}" ${what}. Remove the node from another member ` +
+        'with changeVoters(), then add it as a new host with an empty dataDir.',
       { details: { group: this.#group, key: 'dataDir', stored, marked } }
     )
   }
 
-  /** The store first: a crash in between leaves a mark that tells less, which says nothing. */
+  /** Writes the store first, because a marker left behind by a crash is harmless. */
   async advance(): Promise<void> {
     if (this.#marks === undefined) return
     const next = (await this.#stored()) + 1
@@ -61,6 +60,6 @@ export class Generation {
 
 function numberOf(text: string): number {
   const number = Number(/^\d+/.exec(text)?.[0] ?? Number.NaN)
-  if (!Number.isSafeInteger(number)) throw corrupt('a mark that cannot be read')
+  if (!Number.isSafeInteger(number)) throw corrupt('unreadable generation marker')
   return number
 }

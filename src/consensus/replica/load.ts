@@ -1,3 +1,5 @@
+/** Loads and verifies a replica's state from the store. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Disk } from '../../base/ports.ts'
@@ -18,7 +20,6 @@ import {
 } from './records.ts'
 import { latestRestore } from './restore-marker.ts'
 
-/** What a replica begins with. */
 export interface LoadedReplica {
   readonly store: RaftStore
   readonly hardState: HardState
@@ -28,13 +29,12 @@ export interface LoadedReplica {
 }
 
 /**
- * What the store has of a group; of one that it does not know, the first configuration.
+ * Loads a group, or initialises an unknown one with the configuration `first`.
  *
- * Rejects with `ERR_CORRUPT` where anything is missing that the replica once had: a vote or an entry that it forgot may
- * have made a leader or been counted as committed, so whoever goes on with the rest breaks Raft's promises (Alagappan et
- * al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). That all of it is missing, or all since an older
- * copy of the store, is known by `marks`, a folder that is not lost with it. `ERR_VOTERS_MISMATCH` where the group was
- * opened with other voters before.
+ * Rejects with `ERR_CORRUPT` if any data is missing. A lost vote or entry may have been part of a quorum, so continuing
+ * would be unsafe (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). The `marks`
+ * folder reveals a store that was lost or rolled back as a whole. Rejects with `ERR_VOTERS_MISMATCH` if the group has
+ * different voters.
  *
  * After a restore or repair the replica does not vote, so missing records are tolerated and the intact prefix is kept.
  */
@@ -153,7 +153,7 @@ async function acceptRestore(
   await store.write(changes)
 }
 
-/** Who is not in the group from the beginning knows nobody, votes for whom it likes and never stands for election. */
+/** A node that is not an initial member starts with an empty configuration. It can vote but cannot campaign. */
 function newBase(first: Configuration, self: string): Base {
   const known = first.voters.includes(self) || first.learners.includes(self)
   const configuration = known ? first : NO_MEMBERS
@@ -174,15 +174,16 @@ async function readSnapshot(store: Store, keys: Keys, base: Base): Promise<Uint8
   for (let part = 0; part < snapshotParts; part++) {
     const bytes = await store.get(keys.part(snapshot.index, part))
     if (bytes === undefined || at + bytes.byteLength > snapshotBytes)
-      throw corrupt(`part ${part} of the snapshot at ${snapshot.index} is not there`)
+      throw corrupt(`part ${part} of the snapshot at index ${snapshot.index} is missing or too large`)
     data.set(bytes, at)
     at += bytes.byteLength
   }
-  if (at !== snapshotBytes) throw corrupt(`${at} of ${snapshotBytes} bytes of the snapshot at ${snapshot.index}`)
+  if (at !== snapshotBytes)
+    throw corrupt(`found ${at} of ${snapshotBytes} bytes of the snapshot at index ${snapshot.index}`)
   return data
 }
 
-/** Of snapshots that a crash left half-written, or whose removal it undid. */
+/** Deletes snapshot parts that a crash left behind. */
 async function dropParts(store: Store, keys: Keys, { snapshot, snapshotParts }: Base): Promise<void> {
   const current = new Set(Array.from({ length: snapshotParts }, (_, part) => keys.part(snapshot.index, part)))
   for await (const [key] of store.entries(keys.snapshots))
@@ -195,7 +196,7 @@ interface Log {
   readonly kept: number[]
 }
 
-/** Replays the records in their order: the first entry of each voids whatever stands at or after its index. */
+/** Replays the records in order. Each replaces all entries from its first index on. */
 async function readRecords(store: Store, keys: Keys, { base, fresh, log }: Contents): Promise<void> {
   for await (const [key, value] of store.entries(keys.records)) {
     const number = base.first + log.kept.length
@@ -215,12 +216,12 @@ async function readRecords(store: Store, keys: Keys, { base, fresh, log }: Conte
 function replay(entries: Entry[], entry: Entry, snapshot: number): void {
   if (entry.index <= snapshot) return
   const at = entry.index - snapshot - 1
-  if (at > entries.length) throw corrupt(`no entry ${snapshot + entries.length + 1} before ${entry.index}`)
+  if (at > entries.length) throw corrupt(`entry ${snapshot + entries.length + 1} is missing before ${entry.index}`)
   entries.length = at
   entries.push(entry)
 }
 
-/** Whoever was never a member has nobody to disagree with. */
+/** A node that has never been a member accepts any voters. */
 function checkVoters(
   group: string,
   given: readonly string[],
@@ -231,7 +232,7 @@ function checkVoters(
   if ([first, now.voters, now.outgoing].some((voters) => isSame(voters, given))) return
   // After a recovery the program may still name the voters from before it.
   if (given.every((peer) => recovery.former.includes(peer))) return
-  const text = `the group ${group} has other voters than it is opened with`
+  const text = `Group "${group}" has different voters. Pass its initial or current voters, and use changeVoters() to change them.`
   throw new MeshError('ERR_VOTERS_MISMATCH', text, { details: { group, voters: now.voters, first, given } })
 }
 

@@ -1,11 +1,13 @@
+/** Notifies local watchers of applied log entries. */
+
 import { attemptAll } from '../../base/attempt-all.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Snapshot } from '../core/raft/types.ts'
 import type { AppliedHistory } from './applied-history.ts'
 import type { Followed } from './types.ts'
 
-interface Follower {
-  /** The next index that it is told. */
+interface Watcher {
+  /** The next index to deliver. */
   next: number
   readonly tell: (followed: Followed) => void
   over: boolean
@@ -14,14 +16,14 @@ interface Follower {
 export interface LogWatchersComponents {
   readonly clock: Clock
   readonly history: AppliedHistory
-  /** The latest that the state machine has or had. */
+  /** The latest snapshot taken or restored. */
   snapshot(): Snapshot
 }
 
-/** Those who follow what is applied here, each at its own place, one batch a turn. */
+/** Each watcher has its own position and gets one batch per turn. */
 export class LogWatchers {
   readonly #components: LogWatchersComponents
-  #all: Follower[] = []
+  #all: Watcher[] = []
   #scheduled = false
 
   constructor(components: LogWatchersComponents) {
@@ -29,62 +31,62 @@ export class LogWatchers {
   }
 
   add(from: number, tell: (followed: Followed) => void): () => void {
-    const follower = { next: Math.max(1, from), tell, over: false }
-    this.#all.push(follower)
+    const watcher = { next: Math.max(1, from), tell, over: false }
+    this.#all.push(watcher)
     this.wake()
     return () => {
-      follower.over = true
-      this.#all = this.#all.filter((other) => other !== follower)
+      watcher.over = true
+      this.#all = this.#all.filter((other) => other !== watcher)
     }
   }
 
-  /** Something was applied. They are told in a turn of their own, so that what one throws is no business of the replica's. */
+  /** Runs watchers asynchronously, so that their exceptions cannot fail the replica. */
   wake(): void {
-    if (this.#scheduled || !this.#all.some((follower) => this.#behind(follower))) return
+    if (this.#scheduled || !this.#all.some((watcher) => this.#behind(watcher))) return
     this.#scheduled = true
     this.#components.clock.endOfTurn(() => {
       this.#scheduled = false
       const due = this.#due()
       try {
-        attemptAll(due, (follower) => this.#tell(follower))
+        attemptAll(due, (watcher) => this.#notify(watcher))
       } finally {
         this.wake()
       }
     })
   }
 
-  /** Of those who need the snapshot one: it may be large, and others have their turn in between. */
-  #due(): Follower[] {
-    const due = this.#all.filter((follower) => this.#behind(follower))
-    const far = due.find((follower) => this.#needsSnapshot(follower))
-    return due.filter((follower) => follower === far || !this.#needsSnapshot(follower))
+  /** Includes at most one watcher that needs the snapshot, because decoding it may be slow. */
+  #due(): Watcher[] {
+    const due = this.#all.filter((watcher) => this.#behind(watcher))
+    const far = due.find((watcher) => this.#needsSnapshot(watcher))
+    return due.filter((watcher) => watcher === far || !this.#needsSnapshot(watcher))
   }
 
   stop(): void {
-    for (const follower of this.#all.splice(0)) follower.over = true
+    for (const watcher of this.#all.splice(0)) watcher.over = true
   }
 
-  #behind(follower: Follower): boolean {
+  #behind(watcher: Watcher): boolean {
     const { first, last } = this.#components.history
-    return follower.next <= last || (this.#needsSnapshot(follower) && first > 1)
+    return watcher.next <= last || (this.#needsSnapshot(watcher) && first > 1)
   }
 
-  #needsSnapshot({ next }: Follower): boolean {
+  #needsSnapshot({ next }: Watcher): boolean {
     return next < this.#components.history.first
   }
 
-  /** `next` is moved first: whoever throws is not told the same again. */
-  #tell(follower: Follower): void {
+  /** Advances `next` first, so that a throwing watcher does not get the same batch again. */
+  #notify(watcher: Watcher): void {
     const { history, snapshot } = this.#components
-    if (follower.over) return
-    if (this.#needsSnapshot(follower)) {
+    if (watcher.over) return
+    if (this.#needsSnapshot(watcher)) {
       const { index, data } = snapshot()
-      follower.next = index + 1
-      follower.tell({ snapshot: data, index })
+      watcher.next = index + 1
+      watcher.tell({ snapshot: data, index })
       return
     }
-    const { applied, index } = history.read(follower.next)
-    follower.next = index + 1
-    if (applied.length > 0) follower.tell({ applied, index })
+    const { applied, index } = history.read(watcher.next)
+    watcher.next = index + 1
+    if (applied.length > 0) watcher.tell({ applied, index })
   }
 }

@@ -1,7 +1,7 @@
 /**
- * From whom a replica takes what replicas say. Raft itself trusts everybody who speaks (thesis 4.2.2): a member of a configuration
- * that has not come here yet may be the one that brings it. But on a mesh strangers can speak too, and a high term would depose
- * any leader. So who is no member by this node's own log is listened to only where another member has named it as one.
+ * Decides whose Raft messages a replica accepts. Raft accepts any sender, since it may belong to a newer configuration
+ * (thesis 4.2.2). In a mesh, that would let any peer depose the leader with a high term. A peer that is not in the
+ * local log is therefore accepted only if a member vouches for it.
  */
 export class PeerFilter {
   readonly #founders: ReadonlySet<string>
@@ -10,7 +10,10 @@ export class PeerFilter {
   readonly #listeners = new Set<() => void>()
   #vouched: ReadonlySet<string> = new Set()
 
-  /** `knows`: by this node's log. `founders` count too while the node is no member: nobody relies on what it has, and one of them may take it in. */
+  /**
+   * `knows` consults the local log. `founders` are also accepted while this node is not a member, so that they can add
+   * it.
+   */
   constructor(founders: readonly string[], knows: (peer: string) => boolean, self: string) {
     this.#founders = new Set(founders)
     this.#knows = knows
@@ -24,7 +27,7 @@ export class PeerFilter {
     return false
   }
 
-  /** The latest word counts. */
+  /** Replaces the previous list. */
   vouchFor(peers: readonly string[]): void {
     this.#vouched = new Set(peers)
   }

@@ -1,3 +1,5 @@
+/** Stores Raft's writes and releases the messages that depend on them, in order. */
+
 import type { Write } from '../core/raft/ready.ts'
 import type { HardState, Message, Snapshot } from '../core/raft/types.ts'
 import type { RaftStore } from './raft-store.ts'
@@ -12,14 +14,13 @@ interface Pending {
 export interface RaftPersistenceComponents {
   readonly store: RaftStore
   send(message: Message): void
-  /** The snapshot of a leader is on disk. */
+  /** Called once a leader's snapshot is on disk. */
   installed(snapshot: Snapshot): void
-  /** Told in the order of the numbers. */
+  /** Called in write order. */
   persisted(number: number): void
   failed(error: unknown): void
 }
 
-/** What the machine has put down to be written, and what may leave only then, in order. */
 export class RaftPersistence {
   readonly #components: RaftPersistenceComponents
   #pending: Pending[] = []
@@ -32,8 +33,8 @@ export class RaftPersistence {
   }
 
   /**
-   * The messages leave once this write and every one before it are on disk, also where there is none: else somebody could
-   * count on a vote or an entry that a crash takes back.
+   * Sends `messages` once all writes so far are on disk. Otherwise a peer could rely on a vote or entry that a crash
+   * undoes.
    */
   add(write: Write | undefined, messages: readonly Message[]): void {
     if (this.#over) return
@@ -53,7 +54,7 @@ export class RaftPersistence {
         pending.made = true
         this.#settle()
       },
-      // Nobody knows what the disk has now: not tried again, nor left out as though it had not been asked for.
+      // The disk's contents are now unknown, so the write can be neither retried nor skipped.
       (error) => {
         if (!this.#over) this.#components.failed(error)
       }

@@ -7,33 +7,32 @@ interface Proposal extends PromiseWithResolvers<Committed> {
 }
 
 /**
- * A leader's proposals, from when they are made until they are applied. The machine bounds nothing of what is not
- * committed: that is done here.
+ * Tracks the leader's proposals until they are applied. It also bounds the uncommitted log, which Raft itself does not.
  */
 export class LeaderProposals {
-  readonly #most: number
-  readonly #mostBytes: number
-  /** Made in this turn. */
+  readonly #maxCount: number
+  readonly #maxBytes: number
+  /** The proposals of the current turn. */
   #gathered: Proposal[] = []
-  /** In the log, the oldest first; those before `#head` are dealt with. All of one term. */
-  #standing: { readonly index: number; readonly proposal: Proposal }[] = []
+  /** Proposals in the log, oldest first and all from one term. Those before `#head` are settled. */
+  #logged: { readonly index: number; readonly proposal: Proposal }[] = []
   #head = 0
   #term = 0
   #bytes = 0
 
-  constructor(most: number, mostBytes: number) {
-    this.#most = most
-    this.#mostBytes = mostBytes
+  constructor(maxCount: number, maxBytes: number) {
+    this.#maxCount = maxCount
+    this.#maxBytes = maxBytes
   }
 
   get size(): number {
-    return this.#gathered.length + this.#standing.length - this.#head
+    return this.#gathered.length + this.#logged.length - this.#head
   }
 
-  /** `ERR_QUEUE_FULL`. */
+  /** Rejects with `ERR_QUEUE_FULL`. */
   add(data: Uint8Array): Promise<Committed> {
-    if (this.size >= this.#most || this.#bytes + data.byteLength > this.#mostBytes) {
-      const text = `${this.size} proposals of ${this.#bytes} bytes are not committed yet`
+    if (this.size >= this.#maxCount || this.#bytes + data.byteLength > this.#maxBytes) {
+      const text = `The leader already has ${this.size} uncommitted proposals (${this.#bytes} bytes).`
       return Promise.reject(new MeshError('ERR_QUEUE_FULL', text))
     }
     const proposal = { ...Promise.withResolvers<Committed>(), data }
@@ -55,12 +54,12 @@ export class LeaderProposals {
     return commands.map(({ length }) => batch.subarray(end, (end += length)))
   }
 
-  /** The first of what was gathered stands at `index`. */
+  /** Records that the gathered proposals start at `index`. */
   accepted(index: number, term: number): void {
-    // Between two terms of one leader others may have led.
+    // Another leader may have replaced entries between the two terms.
     if (term !== this.#term) this.lost(lostError())
     this.#term = term
-    for (const [i, proposal] of this.#gathered.entries()) this.#standing.push({ index: index + i, proposal })
+    for (const [i, proposal] of this.#gathered.entries()) this.#logged.push({ index: index + i, proposal })
     this.#gathered = []
   }
 
@@ -68,9 +67,9 @@ export class LeaderProposals {
     for (const proposal of this.#gathered.splice(0)) this.#end(proposal).reject(error)
   }
 
-  /** The entry at `index` is applied. Called for each, in order. */
+  /** Called for each applied command, in order. */
   applied(index: number, term: number, outcome: Outcome): void {
-    const first = this.#standing[this.#head]
+    const first = this.#logged[this.#head]
     if (first === undefined || first.index > index) return
     this.#head++
     const { resolve, reject } = this.#end(first.proposal)
@@ -78,16 +77,16 @@ export class LeaderProposals {
     else reject(lostError())
   }
 
-  /** After the last one of a batch. */
+  /** Compacts the queue after a batch. */
   settle(): void {
-    this.#standing.splice(0, this.#head)
+    this.#logged.splice(0, this.#head)
     this.#head = 0
   }
 
-  /** Another leads now: what stands in the log may be committed yet or not, and nobody here will know in time. */
+  /** Fails the logged proposals after leadership is lost. They may still commit. */
   lost(error: MeshError): void {
     this.settle()
-    for (const { proposal } of this.#standing.splice(0)) this.#end(proposal).reject(error)
+    for (const { proposal } of this.#logged.splice(0)) this.#end(proposal).reject(error)
   }
 
   #end(proposal: Proposal): Proposal {
@@ -97,5 +96,5 @@ export class LeaderProposals {
 }
 
 export function lostError(): MeshError {
-  return new MeshError('ERR_PROPOSAL_LOST', 'another leads by now: what was proposed is committed, or never will be')
+  return new MeshError('ERR_PROPOSAL_LOST', 'Leadership changed, so the proposal may or may not be committed.')
 }

@@ -1,3 +1,5 @@
+/** Raft driver: feeds inputs to the state machine and carries out its writes, messages and commits. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import { attemptAll } from '../../base/attempt-all.ts'
 import type { Random, Sink } from '../../base/core/machine.ts'
@@ -29,7 +31,7 @@ export interface RaftDriverComponents {
   report(event: ConsensusEvent): void
 }
 
-/** Ticks between two looks at whether the disk's last record has a witness. A guess: a second. */
+/** Ticks between updates of the store's last-record marker. */
 const WITNESS_TICKS = 10
 
 /** A commit index that no write has carried for this long is written by itself. */
@@ -37,7 +39,7 @@ const SAVE_COMMIT_MS = 20
 
 const IGNORE: Sink<RaftEffect> = { push() {} }
 
-/** The driver of `Raft`, whose docstring says what a driver owes it: what goes in, and what becomes of what comes out. */
+/** Implements the contract documented on `Raft`. */
 export class RaftDriver {
   readonly group: string
   readonly proposals: LeaderProposals
@@ -46,16 +48,16 @@ export class RaftDriver {
   readonly snapshots: Snapshotter
   readonly changes = new ClusterChanges()
   readonly listeners = new Set<() => void>()
-  /** As was last told; `leader` is who leads, where known. */
+  /** The role and leader that Raft last reported. */
   role: Role = 'follower'
   leader: string | undefined
-  /** Why it takes no part any more. */
+  /** The error that stopped the replica. */
   ended: MeshError | undefined
   readonly #components: RaftDriverComponents
   readonly #raft: Raft
   readonly #persistence: RaftPersistence
   readonly #notices: CommitNotices
-  #carrying = false
+  #draining = false
   #gathering = false
   #changed = false
   #ticks = 0
@@ -63,7 +65,7 @@ export class RaftDriver {
   /** The state machine is ahead of the commit index, so no ordinary snapshot may be taken. */
   #startingEpoch = false
 
-  /** Throws `ERR_CORRUPT` where the state machine cannot be restored. */
+  /** Throws `ERR_CORRUPT` if the snapshot cannot be restored. */
   constructor(components: RaftDriverComponents) {
     const { group, self, clock, random, loaded, state, options } = components
     const { snapshot, hardState, entries, store } = loaded
@@ -91,8 +93,8 @@ export class RaftDriver {
       history: this.applier.history,
       describe: (index) => {
         if (this.#startingEpoch) return undefined
-        // It may not have been told yet.
-        this.#tellApplied()
+        // Raft may not have the latest applied index yet.
+        this.#reportApplied()
         return this.#raft.describe(index)
       },
       compact: (index, taken) => this.input({ kind: 'compact', index, snapshot: taken }),
@@ -103,17 +105,16 @@ export class RaftDriver {
         if (this.ended === undefined) components.report({ kind: 'snapshot-failed', group, code, message })
       }
     })
-    this.#carryOutSoon()
+    this.#scheduleDrain()
   }
 
-  /** So much time has passed. */
   tick(): void {
     this.input({ kind: 'tick' })
     this.changes.tick(() => this.status)
     if (this.ended === undefined && ++this.#ticks % WITNESS_TICKS === 0) this.#components.loaded.store.bearWitness()
   }
 
-  /** Whether the peer is a member, as far as this log tells. */
+  /** Whether the peer is a member according to the local log. */
   knows(peer: string): boolean {
     return this.#raft.knows(peer)
   }
@@ -160,13 +161,13 @@ export class RaftDriver {
     try {
       this.#raft.handle(input, this.#components.clock.monotonic(), sink)
     } catch (error) {
-      // One of its promises would be broken: whatever the reason, what it holds cannot be trusted.
+      // A Raft invariant was violated, so the state cannot be trusted.
       this.fail(error)
     }
-    this.#carryOutSoon()
+    this.#scheduleDrain()
   }
 
-  /** Throws what it was refused with. */
+  /** Like `input`, but throws if Raft refuses. */
   ask(input: RaftInput): void {
     const effects: RaftEffect[] = []
     this.input(input, effects)
@@ -179,17 +180,17 @@ export class RaftDriver {
     if (this.ended !== undefined) throw this.ended
   }
 
-  /** Proposals and reads of the turn, once all of it has run: one batch, be they many. */
+  /** Submits this turn's proposals and reads as one batch at the end of the turn. */
   gather(): void {
     if (this.#gathering) return
     this.#gathering = true
     this.#components.clock.endOfTurn(() => {
       this.#gathering = false
-      if (this.ended === undefined) this.#handIn()
+      if (this.ended === undefined) this.#submitBatch()
     })
   }
 
-  #handIn(): void {
+  #submitBatch(): void {
     this.#askReads()
     const effects: RaftEffect[] = []
     const data = this.proposals.gathered
@@ -200,7 +201,7 @@ export class RaftDriver {
     }
   }
 
-  /** Those that came while the machine had others wait for its answer. */
+  /** Submits the next batch of reads, unless one is still in flight. */
   #askReads(): void {
     const context = this.reads.ask()
     if (context === undefined) return
@@ -210,30 +211,30 @@ export class RaftDriver {
       if (effect.kind === 'refused') this.reads.refused(context, refusalOf(effect.reason, this.group, effect.leader))
   }
 
-  /** Once what came together is handed in: all messages of a chunk make one write. */
-  #carryOutSoon(): void {
-    if (this.#carrying) return
-    this.#carrying = true
-    queueMicrotask(() => this.#carryOut())
+  /** Deferred, so that all messages from one network chunk share a write. */
+  #scheduleDrain(): void {
+    if (this.#draining) return
+    this.#draining = true
+    queueMicrotask(() => this.#drainReady())
   }
 
-  #carryOut(): void {
+  #drainReady(): void {
     try {
       while (this.ended === undefined) {
         const ready = this.#raft.take()
         if (ready === undefined) break
-        this.#carry(ready)
+        this.#processReady(ready)
       }
     } catch (error) {
       this.fail(error)
     }
-    this.#carrying = false
+    this.#draining = false
     if (this.ended === undefined) this.changes.look(() => this.status)
-    if (this.#changed) this.#tellChange()
+    if (this.#changed) this.#notifyChange()
   }
 
-  #carry({ write, atOnce, commits, afterPersist, committed, reads, abandonedReads, soft }: Ready): void {
-    // The disk begins first: it works by itself while what need not wait for it is sent (thesis 10.2.1).
+  #processReady({ write, atOnce, commits, afterPersist, committed, reads, abandonedReads, soft }: Ready): void {
+    // Start the write first, so that it overlaps with sending (thesis 10.2.1).
     if (write !== undefined && (this.changes.written(write.entries) || write.snapshot !== undefined))
       this.#changed = true
     if (write !== undefined || afterPersist.length > 0) this.#persistence.add(write, afterPersist)
@@ -245,7 +246,7 @@ export class RaftDriver {
     if (commits.length > 0) this.#notices.add(commits)
     if (committed.length > 0) this.#apply(committed)
     for (const read of reads) this.reads.confirmed(read)
-    // No leader will confirm them in this term: who asked asks the next one.
+    // The clients retry these at the next leader.
     for (const context of abandonedReads) this.reads.refused(context, this.notLeader())
     if (reads.length + abandonedReads.length > 0) this.#askReads()
     if (soft !== undefined) this.#softChange(soft)
@@ -273,25 +274,20 @@ export class RaftDriver {
     this.changes.stepsDown()
   }
 
-  // ---- applying ----------------------------------------------------------------------------------------------------
-
-  /**
-   * The machine is told only once it is applied, at the end of the turn, and gives the next batch only then: others have
-   * their turn in between.
-   */
+  /** Reports the batch as applied at the end of the turn, so that other work can run between batches. */
   #apply(entries: readonly Entry[]): void {
     this.applier.apply(entries)
     this.#components.clock.endOfTurn(() => {
-      this.#tellApplied()
+      this.#reportApplied()
       if (this.ended === undefined) this.snapshots.consider()
     })
   }
 
-  #tellApplied(): void {
+  #reportApplied(): void {
     this.input({ kind: 'applied', index: this.applier.index })
   }
 
-  /** It is on disk: only now may the state machine have it. */
+  /** Restores a leader's snapshot, which is allowed only once it is on disk. */
   #installed(snapshot: Snapshot): void {
     try {
       this.applier.restore(snapshot)
@@ -301,12 +297,10 @@ export class RaftDriver {
     }
     this.snapshots.installed(snapshot)
     this.applier.restored()
-    this.#tellApplied()
+    this.#reportApplied()
   }
 
-  // ---- ending ------------------------------------------------------------------------------------------------------
-
-  /** It must not go on as though nothing had happened: it steps out, and the others go on without it. */
+  /** Stops the replica after a fatal error. The group continues without it. */
   fail(cause: unknown): void {
     if (this.ended !== undefined) return
     const { group, report } = this.#components
@@ -331,10 +325,10 @@ export class RaftDriver {
     this.reads.stop(error)
     this.applier.stop(error)
     this.changes.stop(error)
-    this.#tellChange()
+    this.#notifyChange()
   }
 
-  #tellChange(): void {
+  #notifyChange(): void {
     this.#changed = false
     this.#components.clock.endOfTurn(() => attemptAll([...this.listeners], (listener) => listener()))
   }

@@ -1,3 +1,5 @@
+/** Stores a replica's log and snapshot in the node's key-value store. */
+
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
 import type { Write as RaftWrite } from '../core/raft/ready.ts'
@@ -13,10 +15,10 @@ import {
 
 type Write = Pick<RaftWrite, 'hardState' | 'snapshot' | 'entries'>
 
-/** Bytes of a value that holds a part of a snapshot: one record of the store is not to become large. A guess. */
+/** Snapshots are split to keep store records small. */
 const PART_BYTES = 1_048_576
 
-/** Keys of a group's records. */
+/** The store keys of one group. */
 export class Keys {
   readonly #prefix: string
 
@@ -28,12 +30,12 @@ export class Keys {
     return `${this.#prefix}/b`
   }
 
-  /** Number of a record that is on disk for sure. */
+  /** Holds the number of a record that is known to be on disk. */
   get witness(): string {
     return `${this.#prefix}/e`
   }
 
-  /** Of the records of the log. Their keys stand in the order of their numbers. */
+  /** The prefix of log records. Their keys sort by number. */
   get records(): string {
     return `${this.#prefix}/w/`
   }
@@ -42,7 +44,7 @@ export class Keys {
     return `${this.#prefix}/s/`
   }
 
-  /** How often the group was taken up. */
+  /** Holds the number of times the group was opened. */
   get generation(): string {
     return `${this.#prefix}/g`
   }
@@ -62,21 +64,21 @@ export class Keys {
 
 const digits = (number: number): string => String(number).padStart(16, '0')
 
-/** What stands in the store when it is opened. */
+/** The state found when the store is opened. */
 export interface Stored {
   readonly base: Base
-  /** The greatest index in each record, 0 where it has no entries: of base's first and those that follow it. */
+  /** The last entry index of each record from `base.first` on, or 0 for a record without entries. */
   readonly kept: number[]
   readonly hardState: HardState
-  /** Nothing is in the store yet, the base neither. */
+  /** Whether the store has nothing of the group yet. */
   readonly fresh: boolean
-  /** Runs before anything is, once: from then on the others may count on it. */
+  /** Runs once before the first write, after which peers may rely on this replica. */
   begin?(): Promise<void>
 }
 
 /**
- * A replica's log and snapshot in the node's store. The store keeps the order of the calls, makes each of them whole, and
- * lets a failed one take all behind it along; so records that are numbered without a gap are all that was ever promised.
+ * Store writes are ordered and atomic, and a failure also fails all later ones. The contiguous run of records therefore
+ * contains everything that was acknowledged.
  */
 export class RaftStore {
   readonly #store: Store
@@ -85,10 +87,10 @@ export class RaftStore {
   #fresh: boolean
   #hardState: HardState
   readonly #kept: number[]
-  /** Number of the last record that is on disk, and of the one that the disk has been told so of. */
+  /** `#synced` is the last record on disk, and `#witnessed` the last one named by the marker. */
   #synced = 0
   #witnessed = 0
-  /** While a leader's snapshot is written: what comes after it waits. */
+  /** Set while a leader's snapshot is written. Later writes wait for it. */
   #installing: Promise<void> | undefined
   #begin: (() => Promise<void>) | undefined
 
@@ -106,7 +108,7 @@ export class RaftStore {
     return this.#base.snapshotBytes
   }
 
-  /** Resolves once it, and every one before it, is on disk. Rejects where it is not; then no later one may be made. */
+  /** Resolves once this and all earlier writes are on disk. After a rejection, no further write is allowed. */
   write(write: Write): Promise<void> {
     if (this.#begin !== undefined) {
       this.#installing = this.#begin()
@@ -121,14 +123,14 @@ export class RaftStore {
     const over = (): void => {
       if (this.#installing === done) this.#installing = undefined
     }
-    // After a failure it stays: what follows fails too.
+    // A failed promise stays in place, so that later writes fail too.
     done.then(over, () => {})
     return done
   }
 
   /**
-   * Says on the disk which record is the last that is there, if that is news. Each record shows that the one before must
-   * be there; of the last it takes another to show that it was there once, and is lost.
+   * Updates the last-record marker. A gap reveals any other lost record, but only the marker reveals the loss of the
+   * last.
    */
   bearWitness(): void {
     if (this.#synced === this.#witnessed) return
@@ -151,7 +153,7 @@ export class RaftStore {
     return this.#base.first + this.#kept.length - 1
   }
 
-  /** The record of a write, behind what must be there before it. */
+  /** Builds the write's record, preceded by the base on first use. */
   #changes({ hardState, entries }: Write): Change[] {
     this.#hardState = hardState ?? this.#hardState
     const value = encodeLogRecord({ hardState, entries })
@@ -164,8 +166,7 @@ export class RaftStore {
   }
 
   /**
-   * One batch voids all of the log and makes the snapshot the group's: after a crash it is as before, or done. It takes a
-   * number of its own, so that the record after it shows where it is lost.
+   * Atomically replaces the log with the snapshot. The change takes a record number, so that its loss shows as a gap.
    */
   async #install(write: Write, snapshot: Snapshot): Promise<void> {
     const parts = await this.#writeParts(snapshot)
@@ -178,25 +179,26 @@ export class RaftStore {
   }
 
   /**
-   * Keeps a snapshot of the own state machine, and drops the records that it stands for. False where it is no news: a
-   * leader's has taken its place, perhaps meanwhile.
+   * Stores a local snapshot and deletes the records that it covers. Returns false if another snapshot supersedes it.
    */
   async keep(snapshot: Snapshot): Promise<boolean> {
     const isNews = (): boolean => this.#installing === undefined && snapshot.index > this.#base.snapshot.index
     if (!isNews()) return false
     const parts = await this.#writeParts(snapshot)
     if (!isNews()) {
-      // A leader's stands for more: these are of another index than its own.
+      // The leader's snapshot has a higher index, so deleting these parts cannot affect it.
       this.#store.writeLater(this.#partsOf(snapshot.index, parts))
       return false
     }
-    // From the oldest on, so that what is left has no gap. A record that is void in part goes when all of it may.
+    // Delete only a prefix of fully covered records, so that the rest stays contiguous.
     const free = this.#kept.findIndex((last) => last > snapshot.index)
     await this.#store.write(this.#replace(snapshot, parts, free < 0 ? this.#kept.length : free, 0))
     return true
   }
 
-  /** The snapshot takes the place of the one before and of the first `count` records, and has so many numbers itself. */
+  /**
+   * Replaces the previous snapshot and the first `count` records. `own` is how many record numbers the change takes.
+   */
   #replace({ index, term, configuration, data }: Snapshot, parts: number, count: number, own: 0 | 1): Change[] {
     const { first, snapshot: former, snapshotParts, voters } = this.#base
     const changes = this.#partsOf(former.index, snapshotParts)
@@ -219,7 +221,7 @@ export class RaftStore {
     return Array.from({ length: parts }, (_, part) => ({ key: this.#keys.part(index, part), value: undefined }))
   }
 
-  /** They count for nothing yet. One after the other, so that not all of it waits in memory a second time. */
+  /** Parts take effect only with the new base. Writing them one at a time avoids a second copy in memory. */
   async #writeParts({ index, data }: Snapshot): Promise<number> {
     let part = 0
     for (let at = 0; at < data.byteLength; at += PART_BYTES) {

@@ -1,3 +1,5 @@
+/** Sends the Raft messages of all groups over links. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import {
   encodeHeartbeatReplies,
@@ -12,26 +14,25 @@ import type { GroupMessage } from '../../../protocols/raft/messages.ts'
 import type { Lane, Links } from '../../links/types.ts'
 import type { Message } from '../core/raft/types.ts'
 
-/** What all groups have for one peer and may share a frame. */
+/** Heartbeats and replies for one peer, coalesced across groups. */
 interface Beats {
   readonly heartbeats: Heartbeat[]
   readonly replies: HeartbeatReply[]
 }
 
-/** Entries go behind each other, a snapshot behind nobody, and whatever keeps a leader in office ahead of both. */
+/** Separate lanes keep snapshots from delaying appends, and both from delaying heartbeats and votes. */
 function laneOf(kind: GroupMessage['kind']): Lane {
   if (kind === 'append') return 'normal'
   return kind === 'snapshot' ? 'bulk' : 'control'
 }
 
-/** The messages of all groups, on their way to links. */
 export class RaftTransport {
   readonly #links: Links
   readonly #lost: (peer: string, group: string) => void
-  /** By peer; a new one after each flush. */
+  /** Keyed by peer, and replaced on each flush. */
   #beats = new Map<string, Beats>()
 
-  /** `lost`: what went to the peer in the group is lost for sure. */
+  /** `lost` is called when a message cannot be sent. */
   constructor(links: Links, lost: (peer: string, group: string) => void) {
     this.#links = links
     this.#lost = lost
@@ -44,7 +45,7 @@ export class RaftTransport {
     else this.#put(to, laneOf(message.kind), encodeMessage(message), [group])
   }
 
-  /** What the microtasks send that are queued already comes along: a tick's heartbeats of all groups. */
+  /** Flushes after the queued microtasks, so that one tick's heartbeats of all groups share a frame. */
   #beatsOf(peer: string): Beats {
     if (this.#beats.size === 0) queueMicrotask(() => this.#flush())
     let beats = this.#beats.get(peer)
@@ -75,11 +76,11 @@ export class RaftTransport {
 
   #put(peer: string, lane: Lane, { kind, body }: Frame, groups: readonly string[]): void {
     try {
-      // A peer that is not in the view may be reached all the same, as one that has just joined.
+      // Try even if the peer is not in the view, since it may have just joined.
       this.#links.to(peer, RAFT, lane).send(kind, body, lane !== 'control')
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
-      // A link that takes no more, or none at all: the machine must not believe that it is under way.
+      // The link is full or closed. Raft must not count the message as in flight.
       for (const group of groups) this.#lost(peer, group)
     }
   }

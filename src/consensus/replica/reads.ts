@@ -5,22 +5,22 @@ interface Asked extends PromiseWithResolvers<number> {
 }
 
 /**
- * Reads that the leader has to confirm. All that come while a round of heartbeats is out are one to the machine and have
- * the next round: a leader under load makes one a round trip, not one a turn.
+ * Batches ReadIndex requests. Reads that arrive during a heartbeat round share the next, so a busy leader sends one
+ * round per round trip.
  */
 export class ReadRequests {
   #gathering: Asked | undefined
-  /** What the machine has not answered. */
+  /** The batch in flight. */
   #asked: Asked | undefined
   #contexts = 0
 
-  /** `ask` has to follow. The same promise for all that are confirmed together. */
+  /** Returns the next batch's shared promise. The caller must then schedule `ask`. */
   add(): Promise<number> {
     this.#gathering ??= { ...Promise.withResolvers<number>(), context: ++this.#contexts }
     return this.#gathering.promise
   }
 
-  /** The context to hand in; those who come later begin another. Undefined while the machine has one, or where there is none. */
+  /** Closes the batch and returns its context. Returns undefined if it is empty or another is in flight. */
   ask(): number | undefined {
     if (this.#asked !== undefined) return undefined
     this.#asked = this.#gathering

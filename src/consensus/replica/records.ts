@@ -13,22 +13,22 @@ import {
 import { MAX_FORMER_MEMBERS, type RecoveryState } from '../core/raft/recovery-guard.ts'
 import type { Entry, HardState, SnapshotMeta } from '../core/raft/types.ts'
 
-/** A replica's records in the store, as bytes. Each begins with its version. */
+/** Encoding of a replica's stored records. Each starts with this version. */
 const VERSION = 1
 
-/** What one `Write` of the machine left. */
+/** The stored form of one Raft `Write`. */
 export interface LogRecord {
   readonly hardState: HardState | undefined
   readonly entries: readonly Entry[]
 }
 
-/** What the records of the log follow. */
+/** The starting point of the stored log. */
 export interface Base {
-  /** The number of the first record that counts. */
+  /** The number of the first live record. */
   readonly first: number
-  /** As of the records before. */
+  /** The hard state when the base was written. */
   readonly hardState: HardState
-  /** At index 0 it has no data, and is the group's first configuration. */
+  /** At index 0 it has no data and holds the initial configuration. */
   readonly snapshot: SnapshotMeta
   readonly snapshotBytes: number
   readonly snapshotParts: number
@@ -45,7 +45,7 @@ export function encodeLogRecord({ hardState, entries }: LogRecord): Uint8Array {
   return writer.view()
 }
 
-/** Throws `ERR_CORRUPT`. Data of commands are views. */
+/** Throws `ERR_CORRUPT`. Command data are views into `bytes`. */
 export function decodeLogRecord(bytes: Uint8Array): LogRecord {
   return decode(bytes, (reader) => {
     const hardState = readHardState(reader)
@@ -130,13 +130,13 @@ function decode<T>(bytes: Uint8Array, read: (reader: Reader) => T): T {
   try {
     const reader = new Reader(bytes)
     const version = reader.number()
-    if (version !== VERSION) throw corrupt(`a record of version ${version}`)
+    if (version !== VERSION) throw corrupt(`unsupported record version ${version}`)
     const value = read(reader)
     reader.end()
     return value
   } catch (cause) {
     if (cause instanceof MeshError && cause.code === 'ERR_CORRUPT') throw cause
-    throw corrupt('a record that cannot be read', cause)
+    throw corrupt('unreadable record', cause)
   }
 }
 
@@ -144,7 +144,7 @@ function boundOfHardState(hardState: HardState | undefined): number {
   return 32 + 3 * (hardState?.vote?.length ?? 0)
 }
 
-/** 0: none; 1: without a vote; 2: with one. */
+/** The tag is 0 for no hard state, 1 for one without a vote, and 2 for one with a vote. */
 function writeHardState(writer: ByteWriter, hardState: HardState | undefined): void {
   if (hardState === undefined) {
     writer.number(0)

@@ -1,3 +1,5 @@
+/** Plans the offline recovery of a group that has lost its majority. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Disk } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'

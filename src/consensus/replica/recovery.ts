@@ -1,3 +1,5 @@
+/** Drives a running replica through a restore or group recovery. */
+
 import { isMember } from '../core/raft/configuration.ts'
 import { type RecoveryEffect, RecoveryGuard } from '../core/raft/recovery-guard.ts'
 import type { Configuration, Message } from '../core/raft/types.ts'

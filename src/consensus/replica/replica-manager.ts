@@ -1,3 +1,5 @@
+/** Manages the node's Raft replicas and handles `protocols/raft`. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { decodeMessages } from '../../../protocols/raft/codec.ts'
 import { COUNTED_KINDS, MAX_COMMAND_BYTES, RAFT } from '../../../protocols/raft/constants.ts'
@@ -15,48 +17,48 @@ import { Replica } from './replica.ts'
 import { type ConsensusEvent, DEFAULT_OPTIONS, type ReplicaOptions, type Replicated } from './types.ts'
 
 export interface ReplicaManagerComponents {
-  /** PeerId of this node. */
+  /** This node's peer ID. */
   readonly self: string
   readonly clock: Clock
   readonly random: Random
   readonly links: Links
   store(): Store
-  /** Beside the store, where that outlives the process. */
+  /** The folder for markers kept outside the store. Undefined without a data folder. */
   readonly marks?: Disk | undefined
-  /** Bytes of a frame that every node takes. */
+  /** The largest frame that every node accepts, in bytes. */
   readonly maxFrame: number
   emit(event: ConsensusEvent): void
   /** Whether the peer is in the mesh now. Former members are sent fences only then. Default: true. */
   isAlive?: ((peer: string) => boolean) | undefined
-  /** Whether the host may take part in a group, as a voter or a learner. Default: everybody may. */
+  /** Whether the peer may be a voter or learner. By default all may. */
   admits?: ((peer: string, group: string) => boolean) | undefined
 }
 
 export interface GroupOptions {
-  /** PeerIds of those who found the group, in any order; the same for each of them, and in every life. */
+  /** The initial voters, in any order. They must be the same on every member and across restarts. */
   readonly voters: readonly string[]
   /** Default: none. */
   readonly learners?: readonly string[] | undefined
-  /** What the replica holds: as it is before the first command. */
+  /** The state before the first command. */
   readonly state: Replicated
   readonly options?: Partial<ReplicaOptions> | undefined
 }
 
-/** ms between ticks: heartbeats go once a tick, elections begin after ten to twenty without one, sooner where the way to the leader broke. etcd's defaults. */
-const TICK = 100
-/** Bytes of a frame that are not the data of what it carries: the group, numbers, configurations. */
+/** As in etcd: one heartbeat per tick, and an election after 10 to 20 silent ticks. */
+const TICK_MS = 100
+/** Space reserved in a frame for the group name, numbers and configurations. */
 const FRAME_OVERHEAD = 32_768
 
-/** All replicas of a node, and the driver of `protocols/raft`. They share links, the clock's one timer, and heartbeats' frames. */
+/** All replicas share links, one timer and heartbeat frames. */
 export class ReplicaManager implements LinkHandler {
   readonly protocol = RAFT
   readonly lanes = ['control', 'normal', 'bulk'] as const
   readonly counted = COUNTED_KINDS
-  /** Messages for groups that are not open here, or have ended, or of hosts that may not take part in them. */
+  /** Counts messages for unknown or stopped groups, or from unauthorized peers. */
   dropped = 0
   readonly #components: ReplicaManagerComponents
   readonly #outgoing: RaftTransport
-  /** Undefined while it is opened. */
+  /** The value is undefined while the group is opening. */
   readonly #groups = new Map<string, Replica | undefined>()
   #timer: Timer | undefined
   #tickedAt = 0
@@ -69,15 +71,14 @@ export class ReplicaManager implements LinkHandler {
   }
 
   /**
-   * Takes up this node's part in a group, or begins it. Who is neither voter nor learner takes part once a leader has made
-   * it a member. Rejects with `ERR_CONFIG`, `ERR_ALREADY_REGISTERED`, `ERR_VOTERS_MISMATCH`, `ERR_STORAGE`, and with
-   * `ERR_CORRUPT` where something is missing on the disk that this node has promised the others to remember.
+   * Opens or creates the local replica. A non-member stays idle until a leader adds it. Rejects with `ERR_CONFIG`,
+   * `ERR_ALREADY_REGISTERED`, `ERR_VOTERS_MISMATCH`, `ERR_STORAGE`, or `ERR_CORRUPT` if acknowledged data is missing.
    */
   async open(group: string, { voters, learners = [], state, options = {} }: GroupOptions): Promise<Replica> {
     checkGroup(group)
     checkMembers({ voters, learners })
     if (this.#stopped) throw stoppedError()
-    if (this.#groups.has(group)) throw new MeshError('ERR_ALREADY_REGISTERED', `the group ${group} is open already`)
+    if (this.#groups.has(group)) throw new MeshError('ERR_ALREADY_REGISTERED', `Group "${group}" is already open.`)
     const { self, clock, random, store, marks, emit: report } = this.#components
     this.#groups.set(group, undefined)
     try {
@@ -117,33 +118,28 @@ export class ReplicaManager implements LinkHandler {
     this.#groups.clear()
   }
 
-  /** What does not fit a frame could never be sent. */
+  /** A command must fit in one frame. */
   get #maxCommand(): number {
     return Math.min(MAX_COMMAND_BYTES, this.#components.maxFrame - FRAME_OVERHEAD)
   }
 
   #optionsOf(given: Partial<ReplicaOptions>): ReplicaOptions {
     const { maxAppendBytes = 262_144, chunkBytes = 262_144, ...raft } = given.raft ?? {}
-    const most = this.#maxCommand
-    const bounds = { maxAppendBytes: Math.min(most, maxAppendBytes), chunkBytes: Math.min(most, chunkBytes) }
+    const limit = this.#maxCommand
+    const bounds = { maxAppendBytes: Math.min(limit, maxAppendBytes), chunkBytes: Math.min(limit, chunkBytes) }
     return { ...DEFAULT_OPTIONS, ...given, raft: { ...raft, ...bounds } }
   }
 
-  // ---- time --------------------------------------------------------------------------------------------------------
-
   #tickFrom(now: number): void {
     this.#tickedAt = now
-    this.#timer = this.#components.clock.after(TICK, () => this.#tick())
+    this.#timer = this.#components.clock.after(TICK_MS, () => this.#tick())
   }
 
-  /**
-   * Promises to leaders are counted in ticks: a timer that is late makes one of them, never those that it missed; one that
-   * is early none yet.
-   */
+  /** Ticks must never run fast, so a late timer produces only one tick and an early timer none. */
   #tick(): void {
     const { clock } = this.#components
     const now = clock.monotonic()
-    const early = this.#tickedAt + TICK - now
+    const early = this.#tickedAt + TICK_MS - now
     if (early > 0) {
       this.#timer = clock.after(early, () => this.#tick())
       return
@@ -156,14 +152,14 @@ export class ReplicaManager implements LinkHandler {
 
   frame(link: Link, kind: number, body: Uint8Array): void {
     const counted = COUNTED_KINDS.has(kind)
-    // The log and the snapshot keep their data, the link its memory.
+    // Copy, because the log retains the data and the link reuses its buffer.
     const messages = decodeMessages(kind, counted ? new Uint8Array(body) : body)
     for (const message of messages) this.#receive(link.peer, message)
-    // What is under way to a follower the leader's window bounds.
+    // Credit can be returned immediately, since the leader's window bounds the data in flight.
     if (counted) link.consumed(body.byteLength)
   }
 
-  /** Who says it is whose link it is: nobody speaks for another. */
+  /** The sender is taken from the authenticated link, so it cannot be forged. */
   #receive(from: string, { group, ...content }: GroupMessage): void {
     const replica = this.#groups.get(group)
     const isHeard = replica?.ended === undefined && this.#components.admits?.(from, group) !== false

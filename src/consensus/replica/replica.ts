@@ -1,3 +1,5 @@
+/** This node's replica of one Raft group. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { isJoint, type TargetConfiguration } from '../core/raft/configuration.ts'
 import type { Configuration, Message, SnapshotMeta } from '../core/raft/types.ts'
@@ -12,14 +14,13 @@ import { Recovery, type RecoveryComponents } from './recovery.ts'
 import type { Committed, Followed, RecoveryStatus, ReplicaStatus } from './types.ts'
 
 export interface ReplicaComponents extends RecoveryComponents {
-  /** Bytes of a command at most. */
+  /** The maximum command size in bytes. */
   readonly maxCommand: number
 }
 
-/** The machine's own default. */
+/** The default of `RaftOptions.electionTicks`. */
 const ELECTION_TICKS = 10
 
-/** This node's part of one Raft group. */
 export class Replica {
   readonly group: string
   readonly #components: ReplicaComponents
@@ -28,7 +29,7 @@ export class Replica {
   readonly #recovery: Recovery
   #reconfiguring = false
 
-  /** Throws `ERR_CORRUPT` where the state machine cannot be restored. */
+  /** Throws `ERR_CORRUPT` if the snapshot cannot be restored. */
   constructor(components: ReplicaComponents) {
     this.group = components.group
     this.#components = components
@@ -44,19 +45,19 @@ export class Replica {
     this.#engine.checkAlive()
   }
 
-  // ---- what is asked of it -----------------------------------------------------------------------------------------
-
   /**
-   * Leader alone; batches all of a turn. The bytes must not change afterwards. Rejects with `ERR_NOT_LEADER` (retryable,
-   * `details.leader` where known), `ERR_PROPOSAL_LOST` (retryable: it may be committed or not), `ERR_QUEUE_FULL` (too much
-   * is uncommitted), `ERR_MESSAGE_TOO_LARGE`; `ERR_STORAGE`, `ERR_CORRUPT` or `ERR_STOPPED` where the replica has ended.
+   * Proposes a command on the leader, batched per turn. The bytes must not change afterwards.
+   *
+   * Rejects with `ERR_NOT_LEADER` (see `details.leader`), `ERR_PROPOSAL_LOST` (the outcome is unknown),
+   * `ERR_QUEUE_FULL` or `ERR_MESSAGE_TOO_LARGE`. A stopped replica rejects with `ERR_STORAGE`, `ERR_CORRUPT` or
+   * `ERR_STOPPED`.
    */
   propose(command: Uint8Array): Promise<Committed> {
     if (this.#engine.ended !== undefined) return Promise.reject(this.#engine.ended)
     if (this.#engine.role !== 'leader') return Promise.reject(this.#engine.notLeader())
     const { maxCommand } = this.#components
     if (command.byteLength > maxCommand) {
-      const text = `a command of ${command.byteLength} bytes, of ${maxCommand} at most`
+      const text = `The command has ${command.byteLength} bytes; the limit is ${maxCommand}.`
       return Promise.reject(new MeshError('ERR_MESSAGE_TOO_LARGE', text))
     }
     const committed = this.#engine.proposals.add(command)
@@ -65,8 +66,8 @@ export class Replica {
   }
 
   /**
-   * Leader alone: an index such that whoever has applied it reads all that was committed before the call. All calls of a
-   * turn are one. `ERR_NOT_LEADER`, also where leadership ends before a quorum has confirmed it: ask again.
+   * Returns an index that covers everything committed before the call. Rejects with `ERR_NOT_LEADER` unless this node
+   * leads until a quorum confirms it.
    */
   readIndex(): Promise<number> {
     if (this.#engine.ended !== undefined) return Promise.reject(this.#engine.ended)
@@ -76,23 +77,23 @@ export class Replica {
     return index
   }
 
-  /** Resolves once `index` is applied here. `ERR_TIMEOUT`, `ERR_ABORTED`. */
+  /** Resolves once `index` is applied locally. Rejects with `ERR_TIMEOUT` or `ERR_ABORTED`. */
   reached(index: number, wait: WaitUntilApplied = {}): Promise<void> {
     if (this.#engine.ended !== undefined) return Promise.reject(this.#engine.ended)
     return index <= this.#engine.applier.index ? Promise.resolve() : this.#engine.applier.waiters.wait(index, wait)
   }
 
-  /** Of what is applied here. */
+  /** Queries the locally applied state. */
   query(part: string, question: unknown): unknown {
     this.#engine.checkAlive()
     return this.#components.state.query(part, question)
   }
 
   /**
-   * Leader alone. Resolves when the change, joint in between, has ended. New voters learn until they have the log. `ERR_NOT_LEADER`;
-   * `ERR_CONFLICT` while another change is under way (retryable); `ERR_CONFIG`; `ERR_PEER_UNREACHABLE` where a new voter, or too many
-   * of the others, do not answer, `ERR_TIMEOUT` where one does not keep up: then the voters are as before; `ERR_PROPOSAL_LOST` where
-   * leadership ends before.
+   * Changes the members on the leader, and resolves once the joint configuration has ended.
+   *
+   * Rejects with `ERR_NOT_LEADER`, `ERR_CONFIG`, `ERR_CONFLICT` (another change is running) or `ERR_PROPOSAL_LOST`. If
+   * voters are silent (`ERR_PEER_UNREACHABLE`) or too slow (`ERR_TIMEOUT`), the voters are unchanged.
    */
   async reconfigure(target: TargetConfiguration): Promise<void> {
     this.#engine.checkAlive()
@@ -114,37 +115,37 @@ export class Replica {
     return this.#engine.changes.reconfigure(target)
   }
 
-  /** Who is to vote has the log before its vote counts (thesis 4.2.1). */
+  /** Adds new voters as learners and waits for them to catch up (thesis 4.2.1). */
   async #prepare({ voters, learners }: Configuration, target: TargetConfiguration): Promise<void> {
-    const strangers = target.voters.filter((peer) => !voters.includes(peer) && !learners.includes(peer))
-    const learning = { voters, learners: [...learners, ...strangers] }
+    const newcomers = target.voters.filter((peer) => !voters.includes(peer) && !learners.includes(peer))
+    const learning = { voters, learners: [...learners, ...newcomers] }
     checkMembers(learning)
-    if (strangers.length > 0) await this.#reconfigure(learning)
+    if (newcomers.length > 0) await this.#reconfigure(learning)
     const { status, changes } = this.#engine
-    const patience = this.#components.options.raft.electionTicks ?? ELECTION_TICKS
+    const electionTicks = this.#components.options.raft.electionTicks ?? ELECTION_TICKS
     try {
-      await changes.caughtUp(new CatchUp(this.group, status, target.voters, patience), status)
+      await changes.caughtUp(new CatchUp(this.group, status, target.voters, electionTicks), status)
     } catch (error) {
-      // As before, where this node still leads.
-      if (strangers.length > 0) await this.#reconfigure({ voters, learners }).catch(() => {})
+      // Remove the learners again, if this node still leads.
+      if (newcomers.length > 0) await this.#reconfigure({ voters, learners }).catch(() => {})
       throw error
     }
   }
 
   /**
-   * Leader alone: hands leadership to that voter, or to the one that has most of the log. Resolves once this node leads no
-   * more. `ERR_NOT_LEADER`; `ERR_CONFIG` where it is no other voter; `ERR_TIMEOUT` after an election's time.
+   * Transfers leadership, by default to the most up-to-date voter. Resolves once this node steps down. Rejects with
+   * `ERR_NOT_LEADER`, `ERR_CONFIG` (not another voter) or `ERR_TIMEOUT`.
    */
   async transfer(to?: string | undefined): Promise<void> {
     this.#engine.checkAlive()
-    const heir = to ?? successorOf(this.#engine.status)
-    if (heir === undefined)
+    const successor = to ?? successorOf(this.#engine.status)
+    if (successor === undefined)
       throw refusalOf(this.#engine.role === 'leader' ? 'invalid' : 'not-leader', this.group, this.#engine.leader)
-    this.#engine.ask({ kind: 'transfer', to: heir })
+    this.#engine.ask({ kind: 'transfer', to: successor })
     return this.#engine.changes.transfer((this.#components.options.raft.electionTicks ?? ELECTION_TICKS) + 1)
   }
 
-  /** Takes one of what is applied, and compacts the log. `ERR_STORAGE`, `ERR_LIMIT` where it is too large. */
+  /** Takes a snapshot and compacts the log. Rejects with `ERR_STORAGE`, or `ERR_LIMIT` if it is too large. */
   snapshot(): Promise<SnapshotMeta> {
     return this.#engine.snapshots.take()
   }
@@ -170,31 +171,29 @@ export class Replica {
     return this.#engine.applier.index
   }
 
-  /** Why it takes no part any more: `ERR_STOPPED`, or what it failed with. */
+  /** `ERR_STOPPED`, or the error with which the replica failed. */
   get ended(): MeshError | undefined {
     return this.#engine.ended
   }
 
   /**
-   * Calls back with what is applied from `from` on, in order and none left out, in batches, one a turn; first with a
-   * snapshot where it is not known any more what was applied then. Returns how to end it, which may be called at any time.
+   * Delivers all applied entries from `from` on, one batch per turn. A snapshot replaces compacted entries. Returns a
+   * cancel function that may be called at any time.
    */
   follow(from: number, onEntries: (followed: Followed) => void): () => void {
     return this.#engine.applier.followers.add(from, onEntries)
   }
 
   /**
-   * Calls back in a later turn when the role, the leader or the configuration has changed, or the replica has ended.
-   * Returns how to end it.
+   * Calls the listener asynchronously when the role, leader or configuration changes, or the replica stops. Returns a
+   * cancel function.
    */
   onChange(listener: () => void): () => void {
     this.#engine.listeners.add(listener)
     return () => this.#engine.listeners.delete(listener)
   }
 
-  // ---- what happens to it ------------------------------------------------------------------------------------------
-
-  /** A stranger's message is as good as lost. */
+  /** Drops messages from unknown peers. */
   receive(message: Message): void {
     const known = this.#peerFilter.has(message.from)
     if (this.#recovery.admit(message, known)) this.#engine.input({ kind: 'receive', message })
@@ -205,23 +204,22 @@ export class Replica {
     this.#recovery.clientSaw(index, peer)
   }
 
-  /** Somebody who should know says that these are the members. */
+  /** Accepts messages from peers that another member reports as members. */
   vouchFor(peers: readonly string[]): void {
     this.#peerFilter.vouchFor(peers)
   }
 
-  /** Calls back when a stranger speaks as a member would. Returns how to end it. */
+  /** Calls the listener when an unknown peer sends a Raft message. Returns a cancel function. */
   onStranger(listener: () => void): () => void {
     return this.#peerFilter.onStranger(listener)
   }
 
-  /** So much time has passed. */
   tick(): void {
     this.#engine.tick()
     this.#recovery.tick()
   }
 
-  /** A link to the peer has closed, or takes no more: something sent to it is lost. */
+  /** Reports that a message was lost because the peer's link is closed or full. */
   unreachable(peer: string): void {
     this.#engine.input({ kind: 'unreachable', peer })
   }

@@ -1,3 +1,5 @@
+/** Takes snapshots of the state machine and compacts the log. */
+
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -7,8 +9,8 @@ import type { AppliedHistory } from './applied-history.ts'
 import type { RaftStore } from './raft-store.ts'
 import type { ReplicaOptions, Replicated } from './types.ts'
 
-/** ms for which a state is written at a time, so that nothing else waits for all of it. A guess. */
-const SLICE = 2
+/** Encoding yields to the event loop after this long. */
+const SLICE_MS = 2
 
 export interface SnapshotterComponents {
   readonly clock: Clock
@@ -16,26 +18,25 @@ export interface SnapshotterComponents {
   readonly state: Replicated
   readonly history: AppliedHistory
   readonly options: ReplicaOptions
-  /** The latest on disk. */
+  /** The latest stored snapshot. */
   readonly snapshot: Snapshot
-  /** Undefined where a leader's snapshot, perhaps not yet on disk, has taken the place of that entry. */
+  /** Returns undefined if a leader's snapshot has replaced the entry. */
   describe(index: number): SnapshotMeta | undefined
   compact(index: number, snapshot: Snapshot): void
-  /** Throws where the replica has ended. */
+  /** Throws if the replica has stopped. */
   checkAlive(): void
-  /** The disk failed: the replica cannot go on. */
+  /** Reports a disk failure, which stops the replica. */
   failed(error: unknown): void
-  /** The one that was due could not be taken. */
+  /** Reports that an automatic snapshot failed. */
   refused(error: unknown): void
 }
 
-/** When a replica takes a snapshot of its state machine, and what becomes of it. */
 export class Snapshotter {
   readonly #components: SnapshotterComponents
   #latest: Snapshot
-  /** Taken one after the other. */
+  /** Serialises snapshots. */
   #taking: Promise<unknown> | undefined
-  /** From where on entries and bytes are counted: of the latest, or of one that was refused. */
+  /** The index of the last snapshot attempt, from which log growth is measured. */
   #counted: number
   #bytesBefore = 0
 
@@ -65,17 +66,17 @@ export class Snapshotter {
     return this.#joined(this.#components.state.capture())
   }
 
-  /** Something was applied, and the machine knows. */
+  /** Takes a snapshot if one is due. Call it after reporting the applied index to Raft. */
   consider(): void {
     if (this.#taking !== undefined || !this.#due) return
     this.take().catch((error) => {
-      // Else it would be due again at once.
+      // Avoid an immediate retry.
       this.#countFromHere()
       this.#components.refused(error)
     })
   }
 
-  /** A leader's is on disk and in the state machine. */
+  /** Records that a leader's snapshot was stored and restored. */
   installed(snapshot: Snapshot): void {
     this.#latest = snapshot
     this.#countFromHere()
@@ -87,7 +88,7 @@ export class Snapshotter {
     const bytes = history.bytes - this.#bytesBefore
     const { byteLength } = this.#latest.data
     if (bytes >= Math.max(snapshotBytes, snapshotFactor * byteLength)) return true
-    // A large state is not written again for a few small changes: else that would be most of what a busy group does.
+    // Rewriting a large state for a few small changes would dominate a busy group's work.
     return history.last - this.#counted >= snapshotEntries && bytes >= byteLength / snapshotFactor
   }
 
@@ -101,12 +102,12 @@ export class Snapshotter {
     checkAlive()
     const meta = describe(history.last)
     if (meta === undefined || meta.index <= this.#latest.index) return metaOf(this.#latest)
-    // Nothing is applied between the two: what is captured is the state as of that index.
+    // Capture synchronously, so that the state matches `meta.index`.
     const captured = this.#components.state.capture()
     this.#countFromHere()
     const snapshot = { ...meta, data: await this.#joined(captured) }
     checkAlive()
-    // Before it is on disk nothing that it stands for may be forgotten.
+    // The log may be compacted only once the snapshot is on disk.
     const kept = await store.keep(snapshot).catch((error) => {
       this.#components.failed(error)
       throw error
@@ -129,8 +130,8 @@ export class Snapshotter {
       made.push(piece)
       bytes += piece.byteLength
       if (bytes > MAX_SNAPSHOT_BYTES)
-        throw new MeshError('ERR_LIMIT', `a snapshot of more than ${MAX_SNAPSHOT_BYTES} bytes`)
-      if (clock.monotonic() - since < SLICE) continue
+        throw new MeshError('ERR_LIMIT', `The snapshot exceeds the limit of ${MAX_SNAPSHOT_BYTES} bytes.`)
+      if (clock.monotonic() - since < SLICE_MS) continue
       await new Promise<void>((resolve) => clock.endOfTurn(resolve))
       since = clock.monotonic()
     }

@@ -1,8 +1,10 @@
+/** Options, events and state interface of a Raft replica. */
+
 import type { RaftOptions } from '../core/raft/options.ts'
 import type { Status } from '../core/raft/raft.ts'
 import type { Role } from '../core/raft/types.ts'
 
-/** Where in the log a command stands. */
+/** A command's position in the log. */
 export interface ApplyContext {
   readonly index: number
   readonly term: number
@@ -12,14 +14,14 @@ export type Outcome =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly code: string; readonly message: string }
 
-/** What the replicas of a group hold: the same after the same commands. */
+/** The deterministic state that a group replicates. */
 export interface Replicated {
-  /** The command that the last `apply` was the first to apply; undefined where it changed nothing: a repeat, say. */
+  /** The command executed by the last `apply`. Undefined if it was a duplicate or was not executed. */
   readonly applied: { readonly part: string; readonly body: unknown } | undefined
-  /** A malformed command is an outcome, never a throw. */
+  /** Never throws. A malformed command has a failed outcome. */
   apply(data: Uint8Array, at: ApplyContext): Outcome
   query(part: string, question: unknown): unknown
-  /** What is held now, in pieces that are made while they are asked for, whatever is applied meanwhile. `restore` takes them joined. */
+  /** Captures the state now and encodes it lazily. `restore` takes the concatenated chunks. */
   capture(): Iterable<Uint8Array>
   /** Throws `ERR_CORRUPT`. */
   restore(bytes: Uint8Array): void
@@ -27,7 +29,7 @@ export interface Replicated {
   startEpoch?(epoch: number): void
 }
 
-/** What was proposed and is committed and applied. */
+/** The result of an applied proposal. */
 export interface Committed extends ApplyContext {
   readonly outcome: Outcome
 }
@@ -39,10 +41,10 @@ export interface Applied extends ApplyContext {
   readonly outcome: Outcome
 }
 
-/** What `follow` tells: the state as of an index, or what was applied after it. */
+/** A batch from `follow`: a snapshot, or applied commands. */
 export type Followed =
   | { readonly snapshot: Uint8Array; readonly index: number }
-  /** `index`: all up to there was told; those that changed nothing are left out. */
+  /** Covers the log up to `index`. Entries that executed no command are omitted. */
   | { readonly applied: readonly Applied[]; readonly index: number }
 
 export interface ReplicaStatus extends Omit<Status, 'role'> {
@@ -50,19 +52,19 @@ export interface ReplicaStatus extends Omit<Status, 'role'> {
 }
 
 export interface ReplicaOptions {
-  /** Entries applied after which a snapshot is taken, unless they are less than a `snapshotFactor`th of the latest. Default 10,000: a guess. */
+  /** Entries that trigger a snapshot, if their size is at least 1/`snapshotFactor` of the last one. Default 10,000. */
   snapshotEntries: number
-  /** Or once what was applied since is so many times as long as the latest snapshot. Default 4: a guess. */
+  /** A snapshot is also taken when the log grows to this multiple of the last one's size. Default 4. */
   snapshotFactor: number
-  /** And at least so many bytes. Default 4 MiB: a guess. */
+  /** The minimum log growth for the size trigger. Default 4 MiB. */
   snapshotBytes: number
-  /** Entries before a snapshot that are kept in memory for followers that are a little behind. Default 5,000, as etcd has it. */
+  /** Entries kept in memory after a snapshot, for lagging followers. Default 5,000, as in etcd. */
   trailingEntries: number
-  /** Their bytes. Default 32 MiB: a guess. */
+  /** Maximum size of the trailing entries. Default 32 MiB. */
   trailingBytes: number
-  /** Proposals that are neither committed nor refused. Default 10,000: a guess. */
+  /** Maximum pending proposals. Default 10,000. */
   proposals: number
-  /** Their bytes. Default 64 MiB, as of the outbox. */
+  /** Maximum size of the pending proposals. Default 64 MiB. */
   proposalBytes: number
   raft: Partial<RaftOptions>
 }
@@ -84,9 +86,9 @@ export type RecoveryStatus = 'restored' | 'fenced'
 export type RecoveryPhase = RecoveryStatus | 'rejoined' | 'recovered' | 'conflict'
 
 export type ConsensusEvent =
-  /** The replica has stepped out until the node is started again: its disk, or what it holds, cannot be trusted. */
+  /** The replica has stopped until the node restarts, because its disk failed or its state is inconsistent. */
   | { kind: 'consensus-failed'; group: string; code: string; message: string }
-  /** No snapshot could be taken, so the log goes on growing; it is tried again later. */
+  /** A snapshot failed. The log keeps growing until a later attempt succeeds. */
   | { kind: 'snapshot-failed'; group: string; code: string; message: string }
   /** A step in a restore or recovery. `message` says what to do. `peer` is the other node of a `'conflict'`. */
   | { kind: 'consensus-recovery'; group: string; phase: RecoveryPhase; message: string; peer?: string }

@@ -1,3 +1,5 @@
+/** Reads totally ordered publications from a consensus group's log. */
+
 import { crc32 } from 'node:zlib'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
 import { unpack } from '../../../protocols/envelope/messagepack.ts'
@@ -7,7 +9,7 @@ import { type Missing, SequenceCursor } from './core/sequence-cursor.ts'
 import { isPublication } from './sequences.ts'
 import type { OrderingClient } from './types.ts'
 
-/** What a group has put in order: a publication, its number in its sequence, and where in the log it is. */
+/** A publication with its sequence number and log index. */
 export interface Sequenced {
   readonly sequence: string
   readonly number: number
@@ -15,14 +17,14 @@ export interface Sequenced {
   readonly publication: OrderedPublication
 }
 
-/** As it stands in the log: `[topic, bytes, publisher, token]`. */
+/** Stored in the log as `[topic, bytes, publisher, token]`. */
 export interface OrderedPublication {
   readonly topic: string
-  /** The message as it was published. A view of what was read. */
+  /** The encoded message, as a view into the read buffer. */
   readonly bytes: Uint8Array
-  /** PeerId. */
+  /** The publisher's peer ID. */
   readonly publisher: string
-  /** 0: no acknowledgement is asked. */
+  /** 0 if no acknowledgement is requested. */
   readonly token: number
 }
 
@@ -43,31 +45,30 @@ export interface ReaderComponents {
   diverged?(): void
   readonly clock: Clock
   readonly client: OrderingClient
-  /** Index to begin at; undefined: what is said from now on. */
+  /** The first index, or undefined to start at the end of the log. */
   readonly from: number | undefined
-  /** Somebody waits for `ready`: until then whoever leads may be asked where that is. */
+  /** Whether a caller awaits `ready`, which leaves time to ask the leader for the end of the log. */
   readonly awaited: boolean
-  /** Whether it may hand out more; once that has changed, `pump` is to be called. */
+  /** Whether the consumer has capacity. Call `pump` when it becomes true. */
   open(): boolean
-  /** Where it begins; before anything else is told. */
+  /** Reports the start index before any other callback. */
   begins(next: number): void
   hand(sequenced: Sequenced): void
-  /** `index`: of the entry, or the state, that showed it. */
+  /** `index` belongs to the entry or snapshot that revealed the gap. */
   missing(missing: Missing, index: number): void
-  /** All before that index was handed out, and what was missing was told. */
+  /** Reports that everything before `next` was delivered or reported as missing. */
   passed(next: number): void
 }
 
-/** ms for which a replica is asked where its log ends, before another is. */
-const PATIENCE = 2_000
-/** ms for which whoever leads is asked: less than a subscription waits for its groups. A guess: an election's time. */
-const LED = 1_500
-/** ms before a group that cannot be read is asked again. A guess. */
-const AGAIN = 500
+/** Timeout for asking any replica for the end of its log. */
+const REPLICA_TIMEOUT_MS = 2_000
+/** Timeout for asking the leader. It is shorter than a subscription's wait for its groups. */
+const LEADER_TIMEOUT_MS = 1_500
+const RETRY_MS = 500
 
-/** Reads the publications of one group's log, at the pace of whoever takes them. Ends with the group or by `stop`. */
+/** Reads at the consumer's pace until the group closes or `stop` is called. */
 export class SequenceReader {
-  /** Resolves once nothing that is published later is missed, or reading has ended. Never rejects. */
+  /** Resolves once the start index is fixed or the reader stops. Never rejects. */
   readonly ready: Promise<void>
   readonly #components: ReaderComponents
   readonly #stopped = new AbortController()
@@ -81,7 +82,7 @@ export class SequenceReader {
     void this.#run()
   }
 
-  /** There may be room. */
+  /** Resumes if the consumer has capacity. */
   pump(): void {
     if (this.#room === undefined || !this.#components.open()) return
     this.#room.resolve()
@@ -115,8 +116,8 @@ export class SequenceReader {
         const { next, value } = await client.follow('sequences', cursor.next, { signal: this.#stopped.signal })
         await this.#take(cursor, next, value)
       } catch {
-        // A group that is closed, a replica that stepped out: whoever asked it for more is told so by the call itself.
-        await this.#again()
+        // The replica may have failed, so retry unless the group has closed.
+        await this.#backOff()
       }
     }
   }
@@ -135,28 +136,29 @@ export class SequenceReader {
     return cursor
   }
 
-  /** Where it begins: behind all that was said before, as far as anybody in reach can tell. */
+  /** Finds the start index, by default the end of the log as known to reachable replicas. */
   async #begin(): Promise<SequenceCursor | undefined> {
     const { client, from, awaited } = this.#components
     if (from !== undefined) return new SequenceCursor(from, from > 1)
     if (client.next !== undefined) return new SequenceCursor(client.next, true)
     const { signal } = this.#stopped
     while (!this.#over) {
-      // A member's own replica may just have started: whoever leads knows what it lacks.
-      const asked = awaited && client.isMember ? await known(client.index({ signal, timeout: LED })) : undefined
+      // The local replica may have just started and be behind the leader.
+      const asked =
+        awaited && client.isMember ? await orUndefined(client.index({ signal, timeout: LEADER_TIMEOUT_MS })) : undefined
       const last = asked ?? (await this.#lastSeen(signal))
       if (last !== undefined) return new SequenceCursor(last + 1, true)
-      await this.#again()
+      await this.#backOff()
     }
     return undefined
   }
 
-  /** What some replica has, or what this node has heard of. */
+  /** The applied index of any replica or, failing that, the highest seen. */
   async #lastSeen(signal: AbortSignal): Promise<number | undefined> {
     const { client } = this.#components
-    const read = client.read('sequences', { last: '' }, 'eventual', { signal, timeout: PATIENCE })
-    // Of a group of which nothing was ever heard it is not known where it ends.
-    return (await known(read.then(() => client.seen))) ?? (client.seen > 0 ? client.seen : undefined)
+    const read = client.read('sequences', { last: '' }, 'eventual', { signal, timeout: REPLICA_TIMEOUT_MS })
+    // The end stays unknown if the group has never answered.
+    return (await orUndefined(read.then(() => client.seen))) ?? (client.seen > 0 ? client.seen : undefined)
   }
 
   async #take(cursor: SequenceCursor, next: number, [snapshot, ...entries]: FollowValue): Promise<void> {
@@ -165,18 +167,18 @@ export class SequenceReader {
     for (const [index, , record] of entries) {
       await this.#opened()
       if (this.#over) return
-      this.#hand(cursor, index, record)
+      this.#deliver(cursor, index, record)
     }
     cursor.read(next)
     passed(cursor.next)
   }
 
-  #hand(cursor: SequenceCursor, index: number, record: Uint8Array): void {
+  #deliver(cursor: SequenceCursor, index: number, record: Uint8Array): void {
     const [command, result] = unpack(record) as [{ next?: unknown; data?: unknown }, unknown]
     const { next: sequence, data } = command
     const { first } = (result ?? {}) as Partial<First>
     const number = first ?? result
-    // What repeats an earlier one has that one's number.
+    // A duplicate has the result `{ again }` and is skipped.
     if (typeof sequence !== 'string' || typeof number !== 'number' || !isPublication(sequence)) return
     const passed = cursor.pass(sequence, number, index, first !== undefined)
     if (passed === false) return
@@ -192,10 +194,10 @@ export class SequenceReader {
     }
   }
 
-  #again(): Promise<void> {
+  #backOff(): Promise<void> {
     if (this.#over) return Promise.resolve()
     const { promise, resolve: over } = Promise.withResolvers<void>()
-    this.#pause = { timer: this.#components.clock.after(AGAIN, over), over }
+    this.#pause = { timer: this.#components.clock.after(RETRY_MS, over), over }
     return promise
   }
 }
@@ -210,8 +212,8 @@ function contradicts([snapshot, ...entries]: FollowValue, { sequence, index, che
   })
 }
 
-/** Undefined where nobody could say. */
-async function known<T>(asked: Promise<T>): Promise<T | undefined> {
+/** Resolves to undefined on failure. */
+async function orUndefined<T>(asked: Promise<T>): Promise<T | undefined> {
   try {
     return await asked
   } catch {
@@ -223,7 +225,7 @@ export function dataOf({ topic, bytes, publisher, token }: OrderedPublication): 
   return [topic, bytes, publisher, token]
 }
 
-/** Undefined for what no node of ours says. */
+/** Returns undefined for malformed data. */
 export function publicationOf(data: unknown): OrderedPublication | undefined {
   if (!Array.isArray(data)) return undefined
   const [topic, bytes, publisher, token] = data as unknown[]

@@ -1,3 +1,5 @@
+/** Wraps a totally ordered incoming message to report when its handling ends. */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
 import type { ProducerSequence } from '../../../protocols/point-to-point/codec.ts'
@@ -6,13 +8,12 @@ import type { CommitRetry, Inbound, Lease } from '../../messaging/inbound.ts'
 import type { PausedSenders } from '../../messaging/paused-senders.ts'
 import type { SequencedItem } from './core/hold-back.ts'
 
-/** Hears how a message in total order ended; `over`: it does not come again under its number. */
+/** `over` is true if the message will not be retried under this number. */
 type Ended = (inbound: SequencedInbound, over: boolean) => void
 
-/** Refusals after which the sender does not send it again. */
+/** Error codes that the sender does not retry. */
 const FINAL = new Set(['ERR_TERMINATED', 'ERR_NO_HANDLER', 'ERR_TTL', 'ERR_FORBIDDEN', 'ERR_UNTRUSTED'])
 
-/** A message in total order, which tells when the next may follow. */
 export class SequencedInbound implements Inbound, SequencedItem {
   readonly sequence: string
   readonly number: number
@@ -73,7 +74,7 @@ export class SequencedInbound implements Inbound, SequencedItem {
     this.#inner.pause(paused)
   }
 
-  /** It waits here, where a bound of its own holds. */
+  /** Releases the link's buffer and credit, since the hold-back queue has its own limit. */
   hold(): void {
     this.#inner.detach()
     this.#inner.release()
@@ -89,10 +90,10 @@ export class SequencedInbound implements Inbound, SequencedItem {
     this.#end(true)
   }
 
-  /** The next sees what this one changed: not before it is on disk. */
+  /** The next message starts only once this one's changes are on disk. */
   async commit(changes: readonly Change[], retry?: CommitRetry): Promise<void> {
     const commit = this.#inner.commit?.bind(this.#inner)
-    if (commit === undefined) throw new MeshError('ERR_SETTLED', 'a message of which nothing is recorded')
+    if (commit === undefined) throw new MeshError('ERR_SETTLED', 'This message has no delivery record to commit.')
     try {
       await commit(changes, retry)
     } catch (error) {

@@ -1,3 +1,5 @@
+/** Delivers totally ordered messages to agents in sequence, by driving the hold-back queue. */
+
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock } from '../../base/ports.ts'
@@ -9,12 +11,12 @@ import { parseQueueKey, queueKeyOf } from './sequences.ts'
 
 export interface SequencerEvent {
   kind: 'sequence-voided'
-  /** The group that gave the numbers. */
+  /** The group that assigned the numbers. */
   group: string
-  /** Whom the messages were for. */
+  /** The receiving agent. */
   agent: string
   key: string
-  /** These did not come in time: what comes of them now is sent under another number. */
+  /** The range that timed out. Late messages from it are resent with new numbers. */
   from: number
   to: number
 }
@@ -22,17 +24,15 @@ export interface SequencerEvent {
 export interface SequencerComponents {
   readonly clock: Clock
   readonly gapTimeout: number
-  /** Takes what is to be handled. */
   readonly deliver: Deliver
   emit(event: SequencerEvent): void
 }
 
-/** Messages that wait: two windows of credit, as those in causal order. */
-const WAITING = 8_192
-/** Sequences remembered: some 200 bytes each. A guess. */
-const SEQUENCES = 16_384
+/** Two credit windows, as for causal order. */
+const MAX_HELD_MESSAGES = 8_192
+/** Each takes about 200 bytes. */
+const MAX_SEQUENCES = 16_384
 
-/** Hands what has a place in total order to its agent when its turn comes: the driver of `HoldBack`. */
 export class Sequencer {
   readonly #components: SequencerComponents
   readonly #machine: HoldBack<SequencedInbound>
@@ -42,12 +42,16 @@ export class Sequencer {
 
   constructor(components: SequencerComponents) {
     this.#components = components
-    this.#machine = new HoldBack({ gapTimeout: components.gapTimeout, waiting: WAITING, sequences: SEQUENCES })
+    this.#machine = new HoldBack({
+      gapTimeout: components.gapTimeout,
+      waiting: MAX_HELD_MESSAGES,
+      sequences: MAX_SEQUENCES
+    })
     const tick = (now: number) => this.#machine.tick(now, this.#sink)
     this.#wakeup = new Wakeup(components.clock, () => this.#machine.wakeAt, tick)
   }
 
-  /** Messages that wait for their turn. */
+  /** The number of held messages. */
   get waiting(): number {
     return this.#machine.waiting
   }
@@ -100,9 +104,9 @@ export class Sequencer {
 }
 
 function voided({ number }: SequencedInbound): MeshError {
-  return new MeshError('ERR_VOIDED', `number ${number} was given up here: another is needed`)
+  return new MeshError('ERR_VOIDED', `Sequence number ${number} was skipped. The message needs a new number.`)
 }
 
 function full(): MeshError {
-  return new MeshError('ERR_QUEUE_FULL', 'too much waits for its turn in total order')
+  return new MeshError('ERR_QUEUE_FULL', 'The total-order queue is full or already holds this message.')
 }

@@ -1,17 +1,19 @@
+/** Names of total-order sequences and their hold-back queues. */
+
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import type { Extra } from '../../../protocols/envelope/outgoing.ts'
 
-/** The entry in the view of whoever has opened a group. */
+/** The membership key announced by nodes that have opened the group. */
 export function groupEntry(group: string): string {
   return `group/${group}`
 }
 
-/** The name, in a group, of what is published under a key; without one to a topic. */
+/** A publication's sequence is named after its key or, without one, its topic. */
 export function publicationSequence(topic: string, key: string | undefined): string {
   return key === undefined ? `topic\n${topic}` : `key\n${key}`
 }
 
-/** The topic, where the sequence is one topic's; undefined of one that may have publications to any. */
+/** Returns undefined for a keyed sequence, which may span topics. */
 export function topicOf(sequence: string): string | undefined {
   return sequence.startsWith('topic\n') ? sequence.slice(6) : undefined
 }
@@ -20,18 +22,18 @@ export function isPublication(sequence: string): boolean {
   return sequence.startsWith('topic\n') || sequence.startsWith('key\n')
 }
 
-/** As whoever publishes names it. */
+/** Strips the prefix from a publication sequence's name. */
 export function keyOf(sequence: string): string {
   return sequence.slice(sequence.indexOf('\n') + 1)
 }
 
-/** Of what is sent to the same under a key. What goes to all members of a name has a sequence of its own, one for all. */
+/** The sequence for a target and key. Messages to all instances of a name share a separate one. */
 export function messageSequence({ routing }: AttributeSet, { key, series }: Extra): string {
   const { target = '', peer = '', instance = '' } = routing ?? {}
   return JSON.stringify(series === 'all' ? ['all', target, key] : [target, peer, instance, key])
 }
 
-/** What is held back together at a receiver: each member of a name has its own place in what goes to all. */
+/** The receiver's queue key. Each instance has its own queue, even for a shared sequence. */
 export function queueKeyOf({ guarantee, routing }: AttributeSet, { key, series }: Extra): string {
   const { target = '', peer = '', instance = '' } = routing ?? {}
   return JSON.stringify([guarantee?.group ?? '', target, key ?? '', peer, instance, series])

@@ -1,6 +1,6 @@
 import type { GroupClient } from '../client/group-client.ts'
 
-/** What a total order needs of a group: its log, and where that is. */
+/** The part of a group client that total ordering uses. */
 export type OrderingClient = Pick<
   GroupClient,
   'propose' | 'follow' | 'read' | 'index' | 'next' | 'seen' | 'isMember' | 'closed'
@@ -9,8 +9,7 @@ export type OrderingClient = Pick<
 /** The groups that this node has opened. */
 export interface OrderingGroups {
   find(name: string): OrderingClient | undefined
-  /** Their names. */
   readonly names: Iterable<string>
-  /** Called with the name of each that is opened from now on. */
+  /** Calls the listener for each group opened later. */
   onOpened(listener: (name: string) => void): void
 }

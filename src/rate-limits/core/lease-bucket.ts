@@ -9,14 +9,14 @@ import { type Request, TokenDemand } from './token-demand.ts'
 import { type Granted, TokenRequests } from './token-requests.ts'
 
 /**
- * A rate limit whose tokens the nodes of a mesh share. One of them, the owner, keeps the buckets; the others lease tokens
- * of it as they need them (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
- * Consistency", 1989). An owner has as large a share of the rate and of the capacity as the nodes that pledge theirs to it
- * make up, so the sides of a partition have together what the whole had; and an owner begins with nothing.
+ * State machine of a distributed token bucket. One node, the owner, keeps the buckets, and the others lease tokens from
+ * it (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency", 1989).
+ * An owner starts empty and controls only the shares that nodes pledge to it, so the sides of a partition together stay
+ * within the limit.
  *
- * The bound: in any `w` seconds all nodes together grant at most `S · (capacity + burst + refillRate · (w + TERM))`, where
- * `S` is 1 for as long as every sharer has been told of every other that goes on and nobody was forgotten; else it is at
- * most the number of sides that do not know of each other. A limit that is not shared has `S` = 1 and no term.
+ * In any `w` seconds, all nodes together grant at most `S · (capacity + burst + refillRate · (w + TERM))`. `S` is 1
+ * while every participant counts all other active ones. Otherwise it is at most the number of sides that are unaware of
+ * each other. A local limit has `S` = 1 and no `TERM`.
  */
 export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   readonly #options: LeaseBucketOptions
@@ -24,11 +24,11 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   readonly #buckets: KeyedBuckets
   readonly #limit: OwnedLimit
   readonly #asks: TokenRequests
-  /** By key: where somebody waits, or holds a lease. */
+  /** The keys with waiters or leased tokens. */
   readonly #demands = new Map<string, TokenDemand>()
   #waiting = 0
   #owner: string
-  /** Monotonic ms at which a `tick` is due: never too late, sometimes too early. */
+  /** When the next `tick` is due, in monotonic ms. It may be early but never late. */
   wakeAt = Number.POSITIVE_INFINITY
 
   constructor(options: LeaseBucketOptions, now: number) {
@@ -42,7 +42,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     if (!shared) this.#limit.takeAll()
   }
 
-  /** The share of the rate and of the capacity that is here: those of all nodes sum up to `S` at most. */
+  /** This node's fraction of the rate and capacity. The fractions of all nodes sum to at most `S`. */
   get share(): number {
     return this.#buckets.share
   }
@@ -78,8 +78,6 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     }
   }
 
-  // ---- who waits here ----------------------------------------------------------------------------------------------
-
   #acquire(request: Request, now: number, sink: Sink<LeaseEffect>): void {
     const { ticket, key, tokens, wait } = request
     const demand = this.#demand(key, now)
@@ -90,7 +88,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     const { line } = demand
     if (line.length === 0 && demand.spend(tokens, now)) this.#end(request, demand, true, now, sink)
     else if (!wait && line.some((other) => other.wait)) this.#end(request, demand, false, now, sink)
-    else if (this.#waiting >= this.#options.waiting || this.#crowded(key)) sink.push({ kind: 'full', ticket })
+    else if (this.#waiting >= this.#options.waiting || this.#exceedsKeyLimit(key)) sink.push({ kind: 'full', ticket })
     else {
       line.push(request)
       this.#waiting++
@@ -99,12 +97,12 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     if (this.#limit.owned && demand.idle(now)) this.#demands.delete(key)
   }
 
-  /** So many keys are in use that this one can have no tokens. Of another owner's keys nothing is known here. */
-  #crowded(key: string): boolean {
+  /** Whether the key limit excludes this key. Only the owner can tell. */
+  #exceedsKeyLimit(key: string): boolean {
     return this.#limit.owned && !this.#buckets.admits(key)
   }
 
-  /** Undefined where there are too many keys, all of them in use. */
+  /** Returns undefined if the key limit is reached and no key is idle. */
   #demand(key: string, now: number): TokenDemand | undefined {
     const known = this.#demands.get(key)
     if (known !== undefined) return known
@@ -123,11 +121,11 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     if (demand === undefined || at < 0) return
     demand.line.splice(at, 1)
     this.#waiting--
-    this.#askAnew(key, demand, now, sink)
+    this.#replaceAsk(key, demand, now, sink)
   }
 
-  /** What was asked for is not wanted any more as it was; what is asked instead keeps its place where the owner is the same. */
-  #askAnew(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {
+  /** Replaces an outdated request. It keeps its queue position if the owner is unchanged. */
+  #replaceAsk(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {
     const { self, id } = this.#options
     const of = demand.asked?.of
     demand.asked = undefined
@@ -169,7 +167,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     const asked = demand?.asked
     if (demand === undefined || asked === undefined || asked.of !== from || asked.at !== stamp) return
     demand.remaining = remaining
-    // From another owner it counts from when it was asked for, which was before it was granted.
+    // A remote lease runs from the time of the request, which precedes the grant.
     demand.lease(tokens, (from === this.#options.self ? now : stamp) + TERM)
     const { line } = demand
     while (line.length > 0 && demand.spend(line[0]!.tokens, now)) {
@@ -177,14 +175,14 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       this.#end(line.shift()!, demand, true, now, sink)
     }
     this.#refuse(demand, asked.last, now, sink)
-    // An owner that has nothing for who would wait has no room for it to wait: it is asked again in a while.
+    // An empty grant for a waiting request means that the owner's queue is full. The timer retries.
     if (tokens === 0 && line.length > 0 && line[0]!.ticket <= asked.last) return
     demand.asked = undefined
     this.#ask(key, demand, now, sink)
     if (this.#limit.owned && demand.idle(now)) this.#demands.delete(key)
   }
 
-  /** Those who do not wait and were asked for, up to the ticket `last`. */
+  /** Refuses the non-waiting requests up to ticket `last`. */
   #refuse(demand: TokenDemand, last: number, now: number, sink: Sink<LeaseEffect>): void {
     const { line } = demand
     while (line.length > 0 && !line[0]!.wait && line[0]!.ticket <= last) {
@@ -193,15 +191,13 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     }
   }
 
-  // ---- who owns it -------------------------------------------------------------------------------------------------
-
   #changed(now: number, sink: Sink<LeaseEffect>): void {
     if (!this.#options.shared) return
     this.#limit.review(now, sink)
     if (this.#owner !== this.#sharers.owner) {
       this.#owner = this.#sharers.owner
       for (const [key, demand] of this.#demands) {
-        this.#askAnew(key, demand, now, sink)
+        this.#replaceAsk(key, demand, now, sink)
       }
     }
     if (this.#limit.owned) this.#wake(this.#limit.callAt)
@@ -245,7 +241,7 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
     this.#wakeFor(key, now)
   }
 
-  /** Whoever still waits although there are tokens has a key for which there is no room: it is looked at again in a while. */
+  /** A wait of 0 means that the key limit is blocking the request, so poll instead. */
   #wakeFor(key: string, now: number): void {
     this.#wake(now + (this.#asks.wait(key) || RETRY))
   }
@@ -253,8 +249,6 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
   #serveAll(now: number, sink: Sink<LeaseEffect>): void {
     for (const key of [...this.#asks.keys()]) this.#serve(key, now, sink)
   }
-
-  // ---- time --------------------------------------------------------------------------------------------------------
 
   #wake(at: number): void {
     if (at < this.wakeAt) this.wakeAt = at
@@ -267,10 +261,10 @@ export class LeaseBucket implements Machine<LeaseInput, LeaseEffect> {
       this.#wake(this.#limit.callAt)
     }
     this.#serveAll(now, sink)
-    for (const [key, demand] of this.#demands) this.#askAgain(key, demand, now, sink)
+    for (const [key, demand] of this.#demands) this.#retryAsk(key, demand, now, sink)
   }
 
-  #askAgain(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {
+  #retryAsk(key: string, demand: TokenDemand, now: number, sink: Sink<LeaseEffect>): void {
     const { asked } = demand
     if (asked === undefined || asked.of === this.#options.self) return
     if (asked.at + RETRY > now) {

@@ -1,32 +1,34 @@
+/** Options, inputs and effects of the rate-limit state machine. */
+
 import type { RateMessage } from '../../../protocols/rate-limits/messages.ts'
 import type { RateDefinition } from '../../base/core/token-bucket.ts'
 import type { Request } from './token-demand.ts'
 
 export interface LeaseBucketOptions {
   self: string
-  /** Another number each time that this node begins to take part. */
+  /** Differs each time this node joins the limit. */
   life: number
   id: string
   definition: RateDefinition
-  /** Others take part; else the whole limit is here from the first moment on. */
+  /** If false, this node owns the whole limit from the start. */
   shared: boolean
-  /** Keys held at most. */
+  /** The maximum number of keys. */
   keys: number
-  /** Requests that may wait, of all keys together. */
+  /** The maximum number of waiting requests across all keys. */
   waiting: number
-  /** ms for which a node that was lost counts as cut off rather than dead. */
+  /** How long a failed node keeps its share because it may only be partitioned, in ms. */
   forgetAfter: number
 }
 
 export type LeaseInput =
-  /** Tickets rise. `tokens` are at most capacity + burst. */
+  /** Tickets must increase, and `tokens` must not exceed capacity + burst. */
   | ({ kind: 'acquire' } & Request)
   | { kind: 'cancel'; ticket: number; key: string }
-  /** Everybody who lives knows that this node takes part, and what its former life pledged has lapsed. */
+  /** All live members know that this node has joined, and the pledges of its previous run have expired. */
   | { kind: 'settle' }
-  /** Another node takes part. */
+  /** Another node has joined the limit. */
   | { kind: 'sharer'; peer: string; life: number; among?: number | undefined }
-  /** It does so no longer: by its own word, or it was lost. */
+  /** A node has left the limit or, if `left` is false, failed. */
   | { kind: 'gone'; peer: string; left: boolean }
   | { kind: 'message'; from: string; message: RateMessage }
   | { kind: 'tick' }
@@ -34,7 +36,10 @@ export type LeaseInput =
 export type LeaseEffect =
   | { kind: 'send'; to: string; message: RateMessage }
   | { kind: 'end'; ticket: number; granted: boolean; remaining: number }
-  /** No room for it to wait. */
+  /** The request exceeds the limit on waiters or keys. */
   | { kind: 'full'; ticket: number }
-  /** The first pledge was given, by one of those sharers: others must know, whose parts may be new or not. */
+  /**
+   * This node made its first pledge. Peers need the participants' fingerprint to tell whether their own shares are
+   * unused.
+   */
   | { kind: 'pledged'; among: number }

@@ -1,28 +1,27 @@
+/** Tracks the participants of a distributed rate limit and chooses its owner. */
+
 import { affinity, hashText, memberHash } from '../../base/core/hash.ts'
 
 interface Sharer {
-  /** Of the node, which decides who owns the limit. */
+  /** Hash of the peer ID, used to choose the owner. */
   hash: number
-  /** Of the node in this life. */
+  /** Hash of the peer ID and incarnation. */
   mark: number
   among: number | undefined
 }
 
-/**
- * The nodes that share a limit: those that announce it and live, and those that were lost and may only be cut off. A lost
- * one counts until it is forgotten, since behind a partition it may go on with its part.
- */
+/** A failed participant still counts for a while, because it may be using its share behind a partition. */
 export class LimitParticipants {
   readonly #self: string
   readonly #key: number
   readonly #forgetAfter: number
   readonly #linger: number
   readonly #live = new Map<string, Sharer>()
-  /** Monotonic ms until which each that was lost counts. */
+  /** When each departed participant stops counting, in monotonic ms. */
   readonly #lost = new Map<string, number>()
   #owner: string
 
-  /** `linger`: ms that who left counts on: as long as its last pledge may hold. */
+  /** `linger` is how long a node counts after a graceful leave, in ms. It must cover its last pledge. */
   constructor(self: string, life: number, id: string, forgetAfter: number, linger: number) {
     this.#self = self
     this.#key = hashText(id)
@@ -32,17 +31,17 @@ export class LimitParticipants {
     this.#owner = self
   }
 
-  /** All that count, this node included. */
+  /** Includes this node and recently departed ones. */
   get count(): number {
     return this.#live.size + this.#lost.size
   }
 
-  /** Who of those that live owns the limit, as far as known here: by rendezvous hashing, see `../../base/core/hash.ts`. */
+  /** The live participant chosen by rendezvous hashing. */
   get owner(): string {
     return this.#owner
   }
 
-  /** The others that live. */
+  /** The other live participants. */
   *others(): Iterable<string> {
     for (const peer of this.#live.keys()) if (peer !== this.#self) yield peer
   }
@@ -51,7 +50,7 @@ export class LimitParticipants {
     return this.#live.has(peer)
   }
 
-  /** Of those that live, each in its present life: one number for the same set, wherever it is computed. */
+  /** An order-independent hash of the live participants and their incarnations. */
   get fingerprint(): number {
     let all = 0
     for (const { mark } of this.#live.values()) all ^= mark
@@ -59,8 +58,8 @@ export class LimitParticipants {
   }
 
   /**
-   * Whether somebody may have drawn on this node's part: whoever pledged before it has counted others than this node does now. Where
-   * the sets are the same, this node was among them, and each drew on no more than its own part.
+   * Whether other nodes may have used this node's share. That is possible if any pledged under a different set of
+   * participants.
    */
   get used(): boolean {
     const { fingerprint } = this
@@ -68,7 +67,7 @@ export class LimitParticipants {
     return this.#lost.size > 0
   }
 
-  /** `among`: the fingerprint of those that it counted when it first pledged its part. */
+  /** `among` is the peer's fingerprint at its first pledge. */
   up(peer: string, life: number, among: number | undefined): void {
     if (peer === this.#self) return
     this.#lost.delete(peer)
@@ -76,7 +75,7 @@ export class LimitParticipants {
     this.#elect()
   }
 
-  /** `left`: on its own word, so nothing of it goes on. */
+  /** `left` is true for a graceful leave. */
   down(peer: string, left: boolean, now: number): void {
     if (!this.#live.delete(peer)) return
     this.#lost.set(peer, now + (left ? this.#linger : this.#forgetAfter))
@@ -88,11 +87,11 @@ export class LimitParticipants {
   }
 
   #elect(): void {
-    let most = -1
+    let best = -1
     for (const [peer, { hash }] of this.#live) {
       const constraints = affinity(this.#key, hash)
-      if (constraints > most || (constraints === most && peer < this.#owner)) {
-        most = constraints
+      if (constraints > best || (constraints === best && peer < this.#owner)) {
+        best = constraints
         this.#owner = peer
       }
     }

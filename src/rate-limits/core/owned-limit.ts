@@ -7,12 +7,11 @@ import type { LimitParticipants } from './limit-participants.ts'
 import { Pledges } from './pledges.ts'
 
 /**
- * Which share of a limit is here, and to whom this node has pledged its own part. Everybody pledges to whom they take for
- * the owner, to one at a time; the owner calls for the pledges again and again, and has nothing else to go by: it need
- * not be the only one that believes to be it.
+ * Pledge protocol of a distributed rate limit. Each node pledges its share to the node that it considers the owner. An
+ * owner renews the pledges periodically and relies on nothing else, so several owners can safely coexist.
  *
- * Invariant: the part of a node counts for one owner at any time. Its owner counts it until `TERM` after the call that it
- * answered was *sent*, and the node keeps it from others until `PROMISE` after it *answered*, which is later.
+ * Invariant: a share counts for at most one owner at a time. The owner counts it until `TERM` after it sent the call.
+ * The pledging node reserves it until `PROMISE` after it answered, which is later.
  */
 export class OwnedLimit {
   readonly #self: string
@@ -22,11 +21,11 @@ export class OwnedLimit {
   readonly #pledges = new Pledges()
   #promise: { to: string; until: number } | undefined
   #settled = false
-  /** It has pledged its part once. */
+  /** Whether this node has pledged before. */
   #drawn = false
-  /** Nobody ever drew on this node's part, as far as it knows: its first pledge brings capacity with it. */
+  /** This node's share has never been used, so its first pledge includes the initial tokens. */
   #fresh = false
-  /** When the owner calls next. */
+  /** When the owner next renews the pledges. */
   callAt = Number.POSITIVE_INFINITY
 
   constructor(self: string, id: string, sharers: LimitParticipants, buckets: KeyedBuckets) {
@@ -40,13 +39,13 @@ export class OwnedLimit {
     return this.#sharers.owner === this.#self
   }
 
-  /** All of it is here, for ever. */
+  /** Takes permanent ownership of the whole limit. */
   takeAll(): void {
     this.#pledges.set(this.#self, 1, Number.POSITIVE_INFINITY)
     this.#buckets.reshare(1, 1)
   }
 
-  /** To be called before anything else at a time: what has lapsed until then lapses in its order. */
+  /** Expires pledges in order up to `now`. Call it before any other method. */
   advance(now: number): void {
     for (let at = this.#pledges.next; at <= now; at = this.#pledges.next) {
       this.#buckets.advance(at)
@@ -63,11 +62,11 @@ export class OwnedLimit {
     this.review(now, sink)
   }
 
-  /** Who takes part has changed, and with it perhaps who owns the limit. */
+  /** Rechecks ownership after the participants change. */
   review(now: number, sink: Sink<LeaseEffect>): void {
     if (this.owned) this.call(now, sink)
     else if (this.#promise?.to === this.#self) {
-      // What was pledged to itself it may take back at any time.
+      // A node may withdraw a pledge to itself at any time.
       this.#promise = undefined
       this.#pledges.delete(this.#self)
       this.#buckets.reshare(this.#pledges.share)
@@ -110,7 +109,7 @@ export class OwnedLimit {
     this.#drawnOn(sink)
   }
 
-  /** `peer` went on its own word, so it owns nothing that was pledged to it. */
+  /** Frees a pledge to a peer that has left gracefully. */
   released(peer: string): void {
     if (this.#promise?.to === peer) this.#promise = undefined
   }

@@ -1,24 +1,23 @@
 /**
- * The parts of a shared limit that their nodes have pledged to this one, each for a term. A node pledges its part to one
- * owner at a time and keeps to it for longer than the owner counts on it, so whoever believes to be the owner, in however
- * many partitions: the shares of all of them never sum up to more than the parts there are.
+ * The shares of a distributed limit that are currently pledged to this node. Pledges are exclusive, so the shares of
+ * all owners never exceed the total, however the mesh is partitioned.
  */
 export class Pledges {
   readonly #pledges = new Map<string, { sharers: number; until: number }>()
   #share = 0
   #next = Number.POSITIVE_INFINITY
 
-  /** The sum of the parts: 0 to 1. */
+  /** The sum of the shares, from 0 to 1. */
   get share(): number {
     return this.#share
   }
 
-  /** When the next one lapses; Infinity where none will. */
+  /** The earliest expiry, or Infinity. */
   get next(): number {
     return this.#next
   }
 
-  /** The part of `peer`, one of `sharers`, is here until then. */
+  /** Records a pledge of `1 / sharers` that expires at `until`. */
   set(peer: string, sharers: number, until: number): void {
     this.#pledges.set(peer, { sharers, until })
     this.#sum()
@@ -28,13 +27,13 @@ export class Pledges {
     if (this.#pledges.delete(peer)) this.#sum()
   }
 
-  /** Takes away those whose term is over. */
+  /** Removes expired pledges. */
   lapse(now: number): void {
     for (const [peer, { until }] of this.#pledges) if (until <= now) this.#pledges.delete(peer)
     this.#sum()
   }
 
-  /** Summed up anew each time, so that a share without pledges is 0 and not what rounding has left. */
+  /** Recomputes from scratch, so that rounding errors do not accumulate. */
   #sum(): void {
     let share = 0
     let next = Number.POSITIVE_INFINITY

@@ -1,31 +1,30 @@
+/** The local waiters and leased tokens of one rate-limit key. */
+
 /** One caller's request for tokens. */
 export interface Request {
   readonly ticket: number
   readonly key: string
   readonly tokens: number
-  /** Waits for them; else it is refused once the owner has none for it. */
+  /** If false, the request is refused when the owner has no tokens. */
   readonly wait: boolean
 }
 
-/** ms over which past demand fades, and the share of it that is asked for ahead: what a tenth of a second takes. Guesses. */
-const FADING = 1_000
-const AHEAD = 0.1
+/** Demand decays with this time constant. The prefetch is a fraction of it: about 100 ms of tokens. */
+const DECAY_MS = 1_000
+const PREFETCH_FRACTION = 0.1
 
-/**
- * What is wanted of one key here: the requests that wait, in their order, and the tokens that were leased for them.
- * A small request never passes a large one, so that none starves.
- */
+/** Requests are served in FIFO order, so small ones cannot starve a large one. */
 export class TokenDemand {
   readonly line: Request[] = []
-  /** The ask that is not answered yet: its stamp, whom it went to, and the last ticket that it is for. */
+  /** The unanswered request to the owner: its timestamp, its recipient and the last ticket that it covers. */
   asked: { at: number; of: string; last: number } | undefined
-  /** Whole tokens that the owner had left when it last answered. */
+  /** The owner's remaining tokens at its last answer. */
   remaining = 0
   #leases: { tokens: number; until: number }[] = []
   #spent = 0
   #spentAt = 0
 
-  /** Nothing waits and nothing is held. */
+  /** Whether there are no waiters and no leased tokens. */
   idle(now: number): boolean {
     return this.line.length === 0 && this.held(now) === 0
   }
@@ -34,13 +33,13 @@ export class TokenDemand {
     if (tokens > 0) this.#leases.push({ tokens, until })
   }
 
-  /** Tokens leased and not lapsed. */
+  /** The number of unexpired leased tokens. */
   held(now: number): number {
     if (this.#leases.some(({ until }) => until <= now)) this.#leases = this.#leases.filter(({ until }) => until > now)
     return this.#leases.reduce((sum, { tokens }) => sum + tokens, 0)
   }
 
-  /** Takes leased tokens, those first that lapse first. */
+  /** Spends leased tokens, earliest expiry first. */
   spend(tokens: number, now: number): boolean {
     if (this.held(now) < tokens) return false
     let rest = tokens
@@ -51,13 +50,13 @@ export class TokenDemand {
       rest -= part
     }
     this.#leases = this.#leases.filter((lease) => lease.tokens > 0)
-    this.#spent = this.#spent * Math.exp((this.#spentAt - now) / FADING) + tokens
+    this.#spent = this.#spent * Math.exp((this.#spentAt - now) / DECAY_MS) + tokens
     this.#spentAt = now
     return true
   }
 
-  /** Tokens that will be wanted soon, if what was wanted lately is a guide. */
+  /** The number of tokens to prefetch, estimated from recent demand. */
   ahead(now: number): number {
-    return Math.floor(this.#spent * Math.exp((this.#spentAt - now) / FADING) * AHEAD)
+    return Math.floor(this.#spent * Math.exp((this.#spentAt - now) / DECAY_MS) * PREFETCH_FRACTION)
   }
 }

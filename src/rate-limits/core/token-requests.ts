@@ -1,14 +1,15 @@
+/** The owner's queue of token requests for a distributed rate limit. */
+
 import type { Ask } from '../../../protocols/rate-limits/messages.ts'
 import type { KeyedBuckets } from '../../base/core/keyed-buckets.ts'
 
 interface Waiting {
   from: string
   ask: Ask
-  /** Monotonic ms until which it counts: it is repeated for as long as it holds. */
+  /** Expiry in monotonic ms. The requester repeats a request that it still needs. */
   until: number
 }
 
-/** What was granted to whom. */
 export interface Granted {
   to: string
   ask: Ask
@@ -17,12 +18,12 @@ export interface Granted {
 }
 
 /**
- * The owner's side of a shared limit: asks wait for each key in their order, one a node, and each gets whole requests'
- * worth, so that nothing is leased that could not be used. A node that is served goes to the end of the line.
+ * Each key has a FIFO queue with one entry per node, so nodes are served in rotation. Grants cover whole requests, so
+ * that leased tokens are usable.
  */
 export class TokenRequests {
   readonly #buckets: KeyedBuckets
-  /** By key; none is empty. */
+  /** Non-empty queues by key. */
   readonly #waiting = new Map<string, Waiting[]>()
   readonly #keysPerPeer: number
   readonly #keys = new Map<string, number>()
@@ -32,7 +33,7 @@ export class TokenRequests {
     this.#keysPerPeer = keysPerPeer
   }
 
-  /** Answered at once where it need not or cannot wait. One without needs takes the former back. */
+  /** Returns the answer unless the request is queued. A request without `needs` cancels the node's previous one. */
   add(from: string, ask: Ask, until: number): Granted | undefined {
     const { key, needs, patient } = ask
     const former = this.#waiting.get(key)?.find((waiting) => waiting.from === from)
@@ -60,7 +61,7 @@ export class TokenRequests {
     if (line !== undefined && at >= 0) this.#take(key, line, at)
   }
 
-  /** Serves what waits for the key as far as there are tokens. */
+  /** Serves the key's queue until the tokens run out. */
   *serve(key: string, now: number): Iterable<Granted> {
     for (let line = this.#waiting.get(key); line !== undefined; line = this.#waiting.get(key)) {
       const { from, ask, until } = line[0]!
@@ -79,7 +80,7 @@ export class TokenRequests {
     return this.#waiting.keys()
   }
 
-  /** ms until somebody can be served for the key; Infinity where nobody waits or the share is too small. */
+  /** The time in ms until the first request can be served. Infinity if there is none or the share is too small. */
   wait(key: string): number {
     const first = this.#waiting.get(key)?.[0]
     return first === undefined ? Number.POSITIVE_INFINITY : this.#buckets.wait(key, first.ask.needs[0]!)
@@ -93,7 +94,7 @@ export class TokenRequests {
       tokens += need
     }
     if (tokens === 0) return undefined
-    // Ahead of need only what nobody waits for, and never more than half of it.
+    // Grant a prefetch only if no other node waits, and at most half of the remaining tokens.
     const spare = askers > 1 ? 0 : Math.min(ahead, Math.floor(this.#remaining(key) / 2))
     if (spare > 0 && this.#buckets.take(key, spare)) tokens += spare
     return { to, ask, tokens, remaining: this.#remaining(key) }

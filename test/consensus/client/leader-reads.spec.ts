@@ -44,7 +44,7 @@ function turn(): Promise<void> {
 }
 
 describe('LeaderReads', () => {
-  it('makes answers while the round is out, and tells nobody before it is confirmed', async () => {
+  it('computes results during the round but withholds them until it is confirmed', async () => {
     const leader = new Leader()
     leader.read()
     leader.read()
@@ -60,7 +60,7 @@ describe('LeaderReads', () => {
     assert.equal(leader.queries, 2)
   })
 
-  it('makes an answer anew where something was committed that it lacks', async () => {
+  it('recomputes a result that misses a commit', async () => {
     const leader = new Leader()
     leader.read()
     await turn()
@@ -71,7 +71,7 @@ describe('LeaderReads', () => {
     assert.deepEqual(leader.told, [[11, 'after']])
   })
 
-  it('has nobody wait for another round than its own', async () => {
+  it('answers each read with its own round', async () => {
     const leader = new Leader()
     const first = leader.round
     leader.read()
@@ -86,7 +86,7 @@ describe('LeaderReads', () => {
     assert.equal(leader.told.length, 2)
   })
 
-  it('tells those of a round that fails why, and what a machine throws', async () => {
+  it('reports failed rounds and query errors', async () => {
     const leader = new Leader()
     leader.value = new Error('no such key')
     leader.read()

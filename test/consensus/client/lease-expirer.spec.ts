@@ -40,7 +40,7 @@ function ground() {
 }
 
 describe('LeaseExpirer', () => {
-  it('forgets the end of what was let go, and of nothing else', async () => {
+  it('prunes only the timers of released leases', async () => {
     const { time, locks, apply, asked, keeper } = ground()
     const held = Array.from({ length: 100 }, (_, i) => apply({ acquire: `held ${i}`, waiter: 'a', ttl: TTL }))
     for (let i = 0; i < 10_000; i++) {

@@ -7,7 +7,7 @@ import { Locks } from '../../../src/consensus/core/state/locks.ts'
 import type { Followed } from '../../../src/consensus/replica/types.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
-/** A leader's locks and deliveries, those who wait for a change, and how many questions that cost. */
+/** A leader's state with long polls and a count of its queries. */
 function ground() {
   const locks = new Locks()
   const parts = { locks, deliveries: new DeliveryLog(locks) }
@@ -46,7 +46,7 @@ function ground() {
 }
 
 describe('LongPolls', () => {
-  it('asks anew for those who wait for a lock when somebody else may have it, not each time that somebody waits on', () => {
+  it('re-evaluates lock polls on holder changes, but not on waiter renewals', () => {
     const { apply, wait, told, cost, polls } = ground()
     const token = apply('locks', { acquire: 'x', waiter: 'holder', ttl: 1_000 })
     const delivery = apply('locks', { acquire: lockOf('a 1'), waiter: 'host', ttl: 1_000 })

@@ -8,7 +8,7 @@ import { keyValue } from '../../../src/consensus/core/state/key-value.ts'
 import { ReplicatedState } from '../../../src/consensus/core/state/replicated-state.ts'
 import { MAX_SESSIONS } from '../../../src/consensus/core/state/sessions.ts'
 
-/** A leader that applies what it is sent when it is told to, as often as it is told to. */
+/** A leader that applies proposals when, and as often as, the test says. */
 class Leader {
   readonly state = new ReplicatedState({ machine: keyValue() })
   readonly sent: { command: Uint8Array; ask: PendingRequest }[] = []
@@ -37,7 +37,7 @@ class Leader {
     await settled()
   }
 
-  /** Others open as many sessions as are remembered. */
+  /** Other clients fill the session table. */
   expireAll(): void {
     const { state } = this
     for (let i = 0; i <= MAX_SESSIONS; i++) {
@@ -65,7 +65,7 @@ function settled(): Promise<void> {
 }
 
 describe('ClientProposals', () => {
-  it('opens a session for the first, and numbers them all in it', async () => {
+  it('opens one session and numbers all proposals in it', async () => {
     const leader = new Leader()
     const all = [1, 2, 3].map((value) => leader.put('x', value))
     assert.equal(leader.sent.length, 1)
@@ -79,7 +79,7 @@ describe('ClientProposals', () => {
     assert.equal(leader.state.query('machine', { get: 'x' }), 2)
   })
 
-  it('has no more under way than a session remembers, and goes on as they are settled', async () => {
+  it('limits proposals in flight to the session window', async () => {
     const leader = new Leader()
     const all = Array.from({ length: 1_500 }, (_, i) => leader.put(`key ${i}`, i))
     await leader.answer(0)
@@ -93,7 +93,7 @@ describe('ClientProposals', () => {
     assert.equal(new Set((await Promise.all(all)).map(({ id }) => id)).size, 1_500)
   })
 
-  it('begins a new session where its own was forgotten: again what was sent once, never what was sent before', async () => {
+  it('reopens an expired session and retries only proposals that were sent once', async () => {
     const leader = new Leader()
     void leader.put('x', 0)
     await leader.answer(0)
@@ -116,7 +116,7 @@ describe('ClientProposals', () => {
     assert.equal(leader.state.query('machine', { get: 'once' }), 1)
   })
 
-  it('has room for others once callers give up, however long nobody leads', async () => {
+  it('frees the capacity of abandoned proposals without a leader', async () => {
     const leader = new Leader()
     const waiting: Proposal[] = []
     const put = (value: number): void => {
@@ -142,7 +142,7 @@ describe('ClientProposals', () => {
     assert.equal(leader.sent.length, 1 + waiting.length)
   })
 
-  it('rejects what waits where no session is to be had', async () => {
+  it('rejects queued proposals if no session can be opened', async () => {
     const leader = new Leader()
     const waiting = assert.rejects(leader.put('x', 1), { code: 'ERR_LIMIT' })
     const value = pack([false, 'ERR_LIMIT', 'no more'])

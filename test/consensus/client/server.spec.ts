@@ -13,8 +13,8 @@ import { World } from '../../../src/testing/world.ts'
 
 const LARGE = 3 * 2 ** 20
 
-describe('what answers calls to replicas', () => {
-  /** A group of whose log only a large snapshot is left, asked over a link that takes nothing until it is opened. */
+describe('the consensus server', () => {
+  /** A group with only a large snapshot, behind a link that blocks until it is opened. */
   async function asked(calls: Call[]): Promise<{ worked: () => number; answers: Answer[]; open: () => Promise<void> }> {
     const { clock } = await new World({}).place('a')
     const state = new ReplicatedState({ machine: keyValue() })
@@ -93,7 +93,7 @@ describe('what answers calls to replicas', () => {
   }
 
   for (const [op, call] of Object.entries(questions)) {
-    it(`works out no more large answers to ${op} than the link takes, and bids whoever asked ask again`, async () => {
+    it(`refuses ${op} calls while large responses are queued`, async () => {
       const { worked, answers, open } = await asked(ids.map(call))
       const first = worked()
       assert(first >= 1 && first <= 4, `${first} of ${ids.length} were worked out`)

@@ -3,15 +3,15 @@ import { seededRng } from '../../../src/testing/random.ts'
 import { Cluster } from './group.ts'
 
 const HOSTS = 5
-/** ms of virtual time with faults. */
+/** The duration of the faults, in virtual ms. */
 const STORM = 20_000
-/** More of them now and then: `CHAOS_SEEDS=200 mocha …`. */
+/** Set CHAOS_SEEDS to run more. */
 const SEEDS = Number(process.env['CHAOS_SEEDS'] ?? 6)
 
-/** Lines proposed by whoever believes to lead, while hosts die, are cut off, take snapshots, hand over and have slow or failing disks. */
+/** Every self-declared leader proposes during crashes, partitions, snapshots, transfers and disk faults. */
 class Storm {
   readonly cluster: Cluster
-  /** Lines that were committed, by index: what nobody may forget. */
+  /** The committed lines by index. */
   readonly told = new Map<number, string>()
   readonly #random: () => number
   readonly #down = new Set<number>()
@@ -88,7 +88,7 @@ class Storm {
     for (const a of hosts) for (const b of hosts) if (a !== b) world.heal(a.label, b.label)
   }
 
-  /** Everybody lives again, also those whose replica has ended. */
+  /** Restart all hosts, including those whose replica failed. */
   async calm(): Promise<void> {
     this.#heal()
     for (const [i, host] of this.cluster.hosts.entries())
@@ -100,9 +100,9 @@ class Storm {
   }
 }
 
-describe('a group in a storm', () => {
+describe('a group under random faults', () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
-    it(`forgets nothing that was committed, and holds the same everywhere (seed ${seed})`, async () => {
+    it(`keeps all committed entries and converges (seed ${seed})`, async () => {
       const options = { snapshotEntries: 40, trailingEntries: 10, raft: { chunkBytes: 500 } }
       await using cluster = await Cluster.of(HOSTS, { seed, disks: {}, options, loss: 0.01 })
       const storm = new Storm(cluster, seed)

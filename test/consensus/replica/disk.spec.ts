@@ -13,7 +13,7 @@ async function keysOf(store: Store, prefix: string): Promise<string[]> {
   return keys
 }
 
-/** A host whose disk is changed from behind, between two lives. */
+/** A host whose disk is modified between runs. */
 async function tampered(
   change: (store: Store, keys: string[]) => Promise<void>,
   setting = {}
@@ -36,7 +36,7 @@ async function all(store: Store): Promise<Map<string, Uint8Array>> {
   return found
 }
 
-/** The store of a host as though another had been put in its place. */
+/** Replaces a host's store. */
 async function swap(cluster: Cluster, { store }: Host, copy: Map<string, Uint8Array>): Promise<void> {
   const present = await cluster.run(all(store))
   const keys = new Set([...present.keys(), ...copy.keys()])
@@ -45,7 +45,7 @@ async function swap(cluster: Cluster, { store }: Host, copy: Map<string, Uint8Ar
 
 describe('a replica and its disk', () => {
   for (let seed = 1; seed <= 8; seed++) {
-    it(`loses nothing that it told, wherever the write was torn (seed ${seed})`, async () => {
+    it(`keeps all acknowledged data after a torn write (seed ${seed})`, async () => {
       await using cluster = await Cluster.of(3, { seed, disks: { syncLatency: [1, 30] } })
       const leader = await cluster.leader()
       const told: string[] = []
@@ -67,7 +67,7 @@ describe('a replica and its disk', () => {
     })
   }
 
-  it('answers only what is on its disk, also where nothing new is to be written', async () => {
+  it('replies only after earlier writes are on disk', async () => {
     await using cluster = await Cluster.of(2, { disks: {} })
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -88,7 +88,7 @@ describe('a replica and its disk', () => {
     assert.ok(answered() > 0)
   })
 
-  it('sends a leader’s entries before its own disk has them, and does not apply them before', async () => {
+  it("sends a leader's entries before its own write, but applies them after it", async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     const leader = await cluster.leader()
     await cluster.propose('before')
@@ -103,7 +103,7 @@ describe('a replica and its disk', () => {
   })
 
   for (const who of ['leader', 'follower'] as const) {
-    it(`ends where a ${who}’s disk fails, and the others go on`, async () => {
+    it(`stops if a ${who}'s disk fails, while the group continues`, async () => {
       await using cluster = await Cluster.of(3, { disks: {} })
       await cluster.propose(...numbered(3))
       const leader = await cluster.leader()
@@ -135,7 +135,7 @@ describe('a replica and its disk', () => {
     })
   }
 
-  it('does not begin where a record is missing, whatever it may have said', async () => {
+  it('refuses to start with a missing record', async () => {
     const without = (at: number) => tampered((store, keys) => store.write([{ key: keys.at(at)!, value: undefined }]))
     await assert.rejects(without(0), { code: 'ERR_CORRUPT' })
     await assert.rejects(without(3), { code: 'ERR_CORRUPT' })
@@ -144,7 +144,7 @@ describe('a replica and its disk', () => {
     await assert.rejects(base, { code: 'ERR_CORRUPT' })
   })
 
-  it('does not begin where a record cannot be read, or is of a later version', async () => {
+  it('refuses to start with an unreadable or newer record', async () => {
     const cut = tampered(async (store, keys) => {
       const value = (await store.get(keys[3]!))!
       await store.write([{ key: keys[3]!, value: value.subarray(0, -1) }])
@@ -158,7 +158,7 @@ describe('a replica and its disk', () => {
     await assert.rejects(twice, { code: 'ERR_CORRUPT' })
   })
 
-  it('does not begin where its last record is gone, once that had time to be witnessed', async () => {
+  it('refuses to start if the marked last record is missing', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose(...numbered(3))
     await cluster.world.time.advance(3_000)
@@ -171,7 +171,7 @@ describe('a replica and its disk', () => {
     await assert.rejects(cluster.open(0), { code: 'ERR_CORRUPT' })
   })
 
-  it('does not begin where all of its store is gone, in this life or a later one', async () => {
+  it('refuses every start after its store is lost', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose(...numbered(3))
     await cluster.agree(3)
@@ -185,7 +185,7 @@ describe('a replica and its disk', () => {
     await cluster.propose('the others go on')
   })
 
-  it('does not begin with an older copy of its store', async () => {
+  it('refuses to start with an older copy of its store', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose(...numbered(3))
     await cluster.agree(3)
@@ -207,7 +207,7 @@ describe('a replica and its disk', () => {
     await cluster.agree(3)
     cluster.crash(i)
     const host = await cluster.boot(i)
-    // As where the whole folder is an older one: nothing here can tell.
+    // A rollback of the whole folder cannot be detected locally.
     const keys = await keysOf(host.store, 'raft/orders/w/')
     await cluster.run(host.store.write([...keys.slice(1), 'raft/orders/e'].map((key) => ({ key, value: undefined }))))
     const replica = await cluster.open(i)
@@ -216,7 +216,7 @@ describe('a replica and its disk', () => {
     assert.deepEqual([host.ledger.lines, replica.ended, leader.role], [numbered(3), undefined, 'leader'])
   })
 
-  it('does not begin where the snapshot that took the place of its log is gone', async () => {
+  it('refuses to start if an installed snapshot is missing', async () => {
     await using cluster = await Cluster.of(3, { disks: {}, options: { trailingEntries: 0 } })
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -231,7 +231,7 @@ describe('a replica and its disk', () => {
     await cluster.propose('after')
     await cluster.agree(11)
     cluster.crash(i)
-    // As though the disk had never had it: what stood before is there again.
+    // Restore the previous contents, as if the write had never happened.
     const { store: again } = await cluster.boot(i)
     const keys = await keysOf(again, 'raft/orders/w/')
     await cluster.run(again.write([{ key: 'raft/orders/b', value: before }]))
@@ -239,7 +239,7 @@ describe('a replica and its disk', () => {
     await assert.rejects(cluster.open(i), { code: 'ERR_CORRUPT' })
   })
 
-  it('does not begin where the disk was damaged below what it had promised to keep', async () => {
+  it('refuses to start if synced data is damaged', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     for (const line of numbered(12)) await cluster.propose(line)
     cluster.crash(0)
@@ -247,11 +247,11 @@ describe('a replica and its disk', () => {
     cluster.disk(0).damage(path, Math.floor(size / 2), 16)
     await assert.rejects(cluster.boot(0), { code: 'ERR_CORRUPT' })
     cluster.crash(0)
-    // It is one of three: the others need nobody.
+    // The other two still form a majority.
     await cluster.propose('after')
   })
 
-  it('keeps a snapshot in place of the records that it stands for, and begins with it', async () => {
+  it('replaces records with a snapshot and starts from it', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     for (const line of numbered(10)) await cluster.propose(line)
     await cluster.agree(10)
@@ -284,7 +284,7 @@ describe('a replica and its disk', () => {
     )
   })
 
-  it('cuts a large snapshot into parts, and misses the one that is gone', async () => {
+  it('splits a large snapshot and detects a missing part', async () => {
     await using cluster = await Cluster.of(1, { disks: {} })
     for (const letter of 'abc') await cluster.propose(letter.repeat(700_000))
     await cluster.run(cluster.hosts[0]!.replica.snapshot())
@@ -318,7 +318,7 @@ describe('a replica and its disk', () => {
     })
   }
 
-  it('brings who lacks what is compacted up to date with a snapshot', async () => {
+  it('sends a snapshot to a follower that needs compacted entries', async () => {
     const raft = { chunkBytes: 64 }
     await using cluster = await Cluster.of(3, { disks: {}, options: { trailingEntries: 2, raft } })
     await cluster.propose(...numbered(3))
@@ -345,7 +345,7 @@ describe('a replica and its disk', () => {
     assert.ok(told.some((one) => 'snapshot' in one))
   })
 
-  it('sends a snapshot once over a slow way, be a part of it under way for many heartbeats', async () => {
+  it('sends a snapshot only once over a slow link', async () => {
     await using cluster = await Cluster.of(3, { disks: {}, bandwidth: 1e6, options: { trailingEntries: 0 } })
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -356,7 +356,7 @@ describe('a replica and its disk', () => {
     await cluster.agree(20)
     const { peer } = cluster.hosts[i]!
     const parts = cluster.frames.filter(({ to, kind }) => to === peer && kind === Kind.snapshot)
-    // 8 of 256 KiB. Once each was sent with every heartbeat, and came five times.
+    // Eight chunks of 256 KiB, which must not be resent at every heartbeat.
     assert.ok(parts.length < 12, `${parts.length} parts`)
   })
 
@@ -371,7 +371,7 @@ describe('a replica and its disk', () => {
     assert.equal(cluster.hosts[3]!.ledger.lines.length, 20)
   })
 
-  it('goes on without the disk of its leader, where the others have theirs', async () => {
+  it("continues when only the leader's disk stalls", async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose('before')
     const leader = await cluster.leader()
@@ -389,7 +389,7 @@ describe('a replica and its disk', () => {
     assert.equal(next.role, 'leader')
   })
 
-  it('takes a snapshot by itself after so many entries, and keeps some for who is a little behind', async () => {
+  it('snapshots by entry count and keeps trailing entries', async () => {
     await using cluster = await Cluster.of(3, { disks: {}, options: { snapshotEntries: 10, trailingEntries: 5 } })
     for (const line of numbered(35)) await cluster.propose(line)
     await cluster.agree(35)
@@ -408,7 +408,7 @@ describe('a replica and its disk', () => {
     assert.equal(cluster.frames.filter(({ kind }) => kind === Kind.snapshot).length, 0)
   })
 
-  it('takes a snapshot by itself once the log is so much longer than the last one', async () => {
+  it('snapshots by log size', async () => {
     await using cluster = await Cluster.of(1, { disks: {}, options: { snapshotBytes: 2_000 } })
     const { store } = cluster.hosts[0]!
     const snapshots = (): Promise<string[]> => keysOf(store, 'raft/orders/s/')
@@ -420,14 +420,14 @@ describe('a replica and its disk', () => {
     assert.ok(first !== undefined)
     await cluster.propose(...Array.from({ length: 7 }, () => 'x'.repeat(1_000)))
     await cluster.world.time.advance(50)
-    // Four times 2 KB are not full yet.
+    // The log is still below four times 2 KB.
     assert.deepEqual(await snapshots(), [first])
     await cluster.propose('x'.repeat(1_000))
     await cluster.world.time.advance(50)
     assert.notDeepEqual(await snapshots(), [first])
   })
 
-  it('goes on where no snapshot can be taken, and says so once each time that one is due', async () => {
+  it('continues after failed snapshots and reports each attempt', async () => {
     await using cluster = await Cluster.of(1, { options: { snapshotEntries: 10 } })
     const [host] = cluster.hosts as [Host]
     host.ledger.capture = () => {

@@ -26,7 +26,7 @@ export interface GroupSetting extends WorldOptions {
   maxFrame?: number
 }
 
-/** One life of a host. */
+/** One run of a host. */
 export class Host {
   readonly label: string
   readonly place: HostLocation
@@ -102,12 +102,12 @@ export class Cluster implements AsyncDisposable {
     return cluster
   }
 
-  /** Opens a group on every host that lives. */
+  /** Opens a group on every running host. */
   async openAll(group: string): Promise<void> {
     for (const i of this.hosts.keys()) if (!this.#down.has(i)) await this.open(i, group)
   }
 
-  /** The next life of a host, without its groups. */
+  /** Restarts a host without opening its groups. */
   async boot(i: number): Promise<Host> {
     const label = 'abcdefgh'[i]!
     const place = await this.world.place(label)
@@ -121,7 +121,7 @@ export class Cluster implements AsyncDisposable {
     return host
   }
 
-  /** Of all that were booted first, as many as vote. */
+  /** The initial voters. */
   get voters(): string[] {
     return this.hosts.slice(0, this.setting.voters ?? this.hosts.length).map(({ peer }) => peer)
   }
@@ -134,7 +134,7 @@ export class Cluster implements AsyncDisposable {
     return replica
   }
 
-  /** Crashes first where it lives. */
+  /** Crashes the host first if it is running. */
   async restart(i: number): Promise<Replica> {
     if (!this.#down.has(i)) this.crash(i)
     await this.boot(i)
@@ -154,7 +154,7 @@ export class Cluster implements AsyncDisposable {
     return this.world.time.run(promise, 60_000)
   }
 
-  /** Lets time pass until it is so. */
+  /** Advances time until the condition holds. */
   async until(what: string, is: () => boolean): Promise<void> {
     for (let i = 0; i < 2_000; i++) {
       if (is()) return
@@ -167,7 +167,7 @@ export class Cluster implements AsyncDisposable {
     return this.hosts.filter((_, i) => !this.#down.has(i))
   }
 
-  /** Who leads, once somebody does and all others that live follow. */
+  /** Waits for a leader that all running hosts follow. */
   async leader(): Promise<Host> {
     let found: Host | undefined
     await this.until('a leader', () => {
@@ -181,13 +181,13 @@ export class Cluster implements AsyncDisposable {
     return this.hosts.indexOf(host)
   }
 
-  /** One after the other, by whoever leads. */
+  /** Proposes sequentially on the current leader. */
   async propose(...lines: string[]): Promise<Committed[]> {
     const leader = await this.leader()
     return this.run(Promise.all(lines.map((line) => leader.replica.propose(Buffer.from(line)))))
   }
 
-  /** All that live hold the same, of so many lines. */
+  /** Waits until all running hosts have the same lines, of the given count. */
   async agree(count: number): Promise<string[]> {
     await this.until(`${count} lines everywhere`, () =>
       this.living.every(({ ledger }) => ledger.lines.length === count)

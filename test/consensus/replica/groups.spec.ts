@@ -43,7 +43,7 @@ describe('many groups', () => {
     }
   })
 
-  it('drop and count what is for a group that is not open here, and what is malformed costs its stream', async () => {
+  it('count messages for unknown groups and abort a stream on malformed ones', async () => {
     await using cluster = await Cluster.of(2)
     const [a, b] = cluster.hosts as [Cluster['hosts'][0], Cluster['hosts'][0]]
     const { kind, body } = encodeMessage({ kind: 'timeout-now', group: 'nowhere', term: 1 })
@@ -56,7 +56,7 @@ describe('many groups', () => {
   })
 })
 
-/** One voter alone under a clock that the test moves: it stands for election after 10 ticks. */
+/** A single voter with a manual clock. It campaigns after 10 ticks. */
 async function lone() {
   let now = 0
   let due: { at: number; fn: () => void } | undefined
@@ -79,7 +79,7 @@ async function lone() {
   const parts = { self: 'a', clock, links, store: () => store, maxFrame: 2 ** 24, emit: nothing }
   const replicas = new ReplicaManager({ ...parts, random: () => 0 })
   const replica = await replicas.open('alone', { voters: ['a'], state: new Ledger() })
-  /** The timer fires, so many ms after its time. */
+  /** Fires the timer this many ms late. */
   const fire = async (late: number): Promise<void> => {
     const { at, fn } = due!
     now = Math.max(now, at + late)
@@ -92,7 +92,7 @@ async function lone() {
 }
 
 describe('the ticks of a node', () => {
-  it('are never more than the time that has passed: a late timer is one tick', async () => {
+  it('do not catch up after a late timer', async () => {
     const { replica, fire } = await lone()
     for (let i = 0; i < 9; i++) await fire(10_000)
     assert.equal(replica.status().term, 0)
@@ -101,7 +101,7 @@ describe('the ticks of a node', () => {
     assert.equal(replica.status().role, 'leader')
   })
 
-  it('are never early: a timer that comes too soon is none', async () => {
+  it('ignore an early timer', async () => {
     const { replica, fire } = await lone()
     // However often it does.
     for (let i = 0; i < 50; i++) await fire(-1)
@@ -115,8 +115,8 @@ describe('the ticks of a node', () => {
   })
 })
 
-describe('what comes over a link', () => {
-  it('was said by the link’s peer, who is answered: nobody can speak for another', async () => {
+describe('an incoming message', () => {
+  it("is attributed to the link's peer", async () => {
     const { replica, replicas, sent } = await lone()
     const vote = { kind: 'vote', group: 'alone', term: 1, pre: true, force: false, lastIndex: 9, lastTerm: 1 } as const
     const { kind, body } = encodeMessage(vote)
@@ -132,7 +132,7 @@ describe('what comes over a link', () => {
   })
 })
 
-describe('what goes to links', () => {
+describe('an outgoing message', () => {
   function ground(send: Link['send']) {
     const lost: string[] = []
     const lanes: string[] = []
@@ -160,7 +160,7 @@ describe('what goes to links', () => {
   const beat: Message = { kind: 'heartbeat', from: 'a', to: 'b', term: 1, commit: 0, round: 1 }
 
   for (const code of ['ERR_QUEUE_FULL', 'ERR_LINK_CLOSED'] as const) {
-    it(`is told as lost where the link says ${code}`, async () => {
+    it(`is reported as lost on ${code}`, async () => {
       const { outgoing, lost } = ground(() => {
         throw new MeshError(code, 'no')
       })
@@ -173,7 +173,7 @@ describe('what goes to links', () => {
     })
   }
 
-  it('has the lane of its kind, and shares no more than a frame holds', async () => {
+  it("uses its kind's lane and is batched within the frame limit", async () => {
     const sent: number[] = []
     const { outgoing, lanes } = ground((kind) => {
       sent.push(kind)

@@ -1,7 +1,7 @@
 import { MeshError } from '../../../protocols/errors.ts'
 import type { ApplyContext, Outcome, Replicated } from '../../../src/consensus/replica/types.ts'
 
-/** A state machine that keeps what it is told: `'…!'` is refused, `'…?'` a repeat. */
+/** A state machine that records its commands. One ending in `!` fails, and one ending in `?` is a duplicate. */
 export class Ledger implements Replicated {
   lines: string[] = []
   applied: Replicated['applied']

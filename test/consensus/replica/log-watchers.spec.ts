@@ -3,8 +3,8 @@ import type { Clock } from '../../../src/base/ports.ts'
 import type { AppliedHistory } from '../../../src/consensus/replica/applied-history.ts'
 import { LogWatchers } from '../../../src/consensus/replica/log-watchers.ts'
 
-describe('those who follow a replica', () => {
-  it('are given snapshots one a turn, and what the log still has at once', () => {
+describe('log watchers', () => {
+  it('get one snapshot per turn, and retained entries immediately', () => {
     const turns: (() => void)[] = []
     const clock = { endOfTurn: (run: () => void) => turns.push(run) } as unknown as Clock
     const history = {

@@ -38,14 +38,14 @@ function ground() {
   return { persistence, under, deeds, settled }
 }
 
-describe('what waits for the disk', () => {
-  it('leaves at once where nothing is under way', () => {
+describe('Raft persistence', () => {
+  it('sends immediately if no write is pending', () => {
     const { persistence, deeds } = ground()
     persistence.add(undefined, [message(1)])
     assert.deepEqual(deeds, ['send 1'])
   })
 
-  it('leaves once its write and every earlier one are made, also without one of its own', async () => {
+  it('sends only after all earlier writes complete', async () => {
     const { persistence, under, deeds, settled } = ground()
     persistence.add(write(1), [message(1)])
     persistence.add(write(2), [message(2)])
@@ -62,7 +62,7 @@ describe('what waits for the disk', () => {
     assert.deepEqual(deeds, ['send 1', 'persisted 1', 'send 2', 'persisted 2', 'send 3', 'send 4', 'persisted 3'])
   })
 
-  it('restores a snapshot before it tells anybody', async () => {
+  it('restores a snapshot before acknowledging it', async () => {
     const { persistence, under, deeds, settled } = ground()
     const configuration = { voters: ['a'], outgoing: [], learners: [] }
     persistence.add(write(1, true, { index: 7, term: 1, configuration, data: new Uint8Array() }), [message(1)])
@@ -71,7 +71,7 @@ describe('what waits for the disk', () => {
     assert.deepEqual(deeds, ['installed 7', 'send 1', 'persisted 1'])
   })
 
-  it('never leaves after a write that failed, and is asked for no other', async () => {
+  it('neither sends nor writes after a failed write', async () => {
     const { persistence, under, deeds, settled } = ground()
     persistence.add(write(1), [message(1)])
     persistence.add(write(2), [message(2)])

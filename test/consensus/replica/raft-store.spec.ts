@@ -47,7 +47,7 @@ async function storeOf(all: Map<string, Uint8Array>): Promise<Store> {
 }
 
 describe('a replica’s store', () => {
-  it('begins a group with nothing but its first configuration, and writes nothing for that', async () => {
+  it('starts a new group without writing', async () => {
     const store = createMemoryStore()
     const { snapshot, hardState, entries } = await open(store)
     assert.deepEqual(snapshot, { index: 0, term: 0, configuration, data: new Uint8Array() })
@@ -56,12 +56,12 @@ describe('a replica’s store', () => {
     assert.equal((await contents(store)).size, 0)
   })
 
-  it('gives who is no member an empty group', async () => {
+  it('gives a non-member an empty configuration', async () => {
     const { snapshot } = await loadReplica(createMemoryStore(), GROUP, 'z', configuration)
     assert.deepEqual(snapshot.configuration, { voters: [], outgoing: [], learners: [] })
   })
 
-  it('replays its records: what a leader has replaced is void', async () => {
+  it('drops overwritten entries on replay', async () => {
     const store = createMemoryStore()
     const { store: log } = await open(store)
     const changed: Entry = { index: 4, term: 2, kind: 'configuration', configuration }
@@ -80,7 +80,7 @@ describe('a replica’s store', () => {
     assert.deepEqual(again.hardState, hard(3, 'c', 4))
   })
 
-  it('drops the records that a snapshot stands for, and keeps what was promised in them', async () => {
+  it('deletes snapshotted records but keeps their hard state', async () => {
     const store = createMemoryStore()
     const { store: log } = await open(store)
     await log.write(write([entry(1, 1), entry(2, 1)], hard(1, 'b')))
@@ -113,7 +113,7 @@ describe('a replica’s store', () => {
     assert.equal(parts.length, 3)
   })
 
-  it('writes what comes after an installation only behind it, and keeps no snapshot of its own meanwhile', async () => {
+  it('queues writes and skips local snapshots during an installation', async () => {
     const inner = createMemoryStore()
     const keys: string[] = []
     const slow: Store = {
@@ -168,7 +168,7 @@ describe('a replica’s store', () => {
     await assert.rejects(open(torn), { code: 'ERR_CORRUPT' })
   })
 
-  it('notices that its last record is missing, once it has said that it was there', async () => {
+  it('detects the loss of the marked last record', async () => {
     const store = createMemoryStore()
     const { store: log } = await open(store)
     await log.write(write([entry(1, 1)], hard(1)))
@@ -197,7 +197,7 @@ describe('a replica’s store', () => {
     await assert.rejects(open(store), { code: 'ERR_CORRUPT' })
   })
 
-  it('knows the voters that it began with, those of now, and those that are left', async () => {
+  it('accepts the initial, current and outgoing voters', async () => {
     const store = createMemoryStore()
     const { store: log } = await open(store)
     const joint = { voters: ['b', 'c', 'd'], outgoing: ['a', 'b', 'c'], learners: [] }

@@ -19,7 +19,7 @@ describe('a replica', () => {
     assert.equal(cluster.hosts.filter(({ role }) => role === 'leader').length, 1)
   })
 
-  it('refuses what only a leader may do, and says who leads', async () => {
+  it('refuses leader-only calls and names the leader', async () => {
     await using cluster = await Cluster.of(3)
     const leader = await cluster.leader()
     const follower = cluster.hosts.find((host) => host !== leader)!.replica
@@ -44,7 +44,7 @@ describe('a replica', () => {
     assert.deepEqual(await cluster.agree(11), [...numbered(10), 'last'])
   })
 
-  it('goes on under another leader when the leader dies, with all that was committed', async () => {
+  it('keeps committed entries when the leader dies', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     await cluster.propose(...numbered(3))
     const first = await cluster.leader()
@@ -57,7 +57,7 @@ describe('a replica', () => {
     assert.deepEqual(await cluster.agree(4), [...numbered(3), 'after'])
   })
 
-  it('tells followers that a lone proposal is committed within ms, and of one in a burst with the next', async () => {
+  it('announces a single commit promptly and piggybacks those of a burst', async () => {
     await using cluster = await Cluster.of(3, { latency: [0, 1] })
     await cluster.propose('first')
     await cluster.agree(1)
@@ -69,7 +69,7 @@ describe('a replica', () => {
     assert.deepEqual(new Set(cluster.hosts.map(({ ledger }) => ledger.lines.at(-1))), new Set(['lone']))
     const appends = (): number =>
       cluster.frames.filter(({ from, kind }) => from === leader.peer && kind === 0x12).length
-    // To each of two: the entry, and that it is committed.
+    // Each of the two followers gets the entry and a commit notice.
     assert.equal(appends(), 4)
     for (let i = 0; i < 20; i++) await cluster.run(leader.replica.propose(bytes(`burst ${i}`)))
     assert.ok(appends() <= 4 + 2 * 20 + 20, `${appends()} appends`)
@@ -85,7 +85,7 @@ describe('a replica', () => {
     assert.deepEqual(await cluster.agree(21), [...numbered(20), 'after'])
   })
 
-  it('refuses proposals whose fate nobody will know when leadership is lost', async () => {
+  it('rejects pending proposals on leadership loss', async () => {
     await using cluster = await Cluster.of(3)
     const leader = await cluster.leader()
     const others = cluster.hosts.filter((host) => host !== leader)
@@ -96,7 +96,7 @@ describe('a replica', () => {
     await cluster.run(Promise.all([lost, unread]))
   })
 
-  it('takes no more than so many proposals that are not committed', async () => {
+  it('limits uncommitted proposals', async () => {
     await using cluster = await Cluster.of(3, { options: { proposals: 3, proposalBytes: 100 } })
     const { replica } = await cluster.leader()
     const taken = numbered(3).map((line) => replica.propose(bytes(line)))
@@ -126,7 +126,7 @@ describe('a replica', () => {
     assert.equal(follower.query('machine', 'count'), 4)
   })
 
-  it('waits for an index no longer than it is told', async () => {
+  it('times out waiting for an index', async () => {
     await using cluster = await Cluster.of(1)
     const { replica } = await cluster.leader()
     await assert.rejects(cluster.run(replica.reached(1_000, { timeout: 50 })), { code: 'ERR_TIMEOUT' })
@@ -136,7 +136,7 @@ describe('a replica', () => {
     await waiting
   })
 
-  it('hands leadership on', async () => {
+  it('transfers leadership', async () => {
     await using cluster = await Cluster.of(3)
     const leader = await cluster.leader()
     const heir = cluster.hosts.find((host) => host !== leader)!
@@ -148,7 +148,7 @@ describe('a replica', () => {
     assert.notEqual(heir.role, 'leader')
   })
 
-  it('does not wait for ever for an heir who cannot be reached', async () => {
+  it('times out a transfer to an unreachable voter', async () => {
     await using cluster = await Cluster.of(3)
     const leader = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host !== leader)
@@ -162,7 +162,7 @@ describe('a replica', () => {
     await cluster.propose('still led')
   })
 
-  it('takes in who was no member, and lets others go', async () => {
+  it('adds and removes members', async () => {
     await using cluster = await Cluster.of(4, { voters: 3, disks: {} })
     const [a, b, c, d] = cluster.hosts.map(({ peer }) => peer) as [string, string, string, string]
     await cluster.propose(...numbered(3))
@@ -188,7 +188,7 @@ describe('a replica', () => {
     assert.deepEqual(await cluster.agree(4), [...numbered(3), 'without the first'])
   })
 
-  it('counts a new voter once that has the log, which it learns without a say', async () => {
+  it('adds a voter as a learner until it has caught up', async () => {
     await using cluster = await Cluster.of(4, { voters: 1, latency: [20, 30] })
     await cluster.propose(...numbered(30))
     const [leader, guest] = cluster.hosts as [Host, Host]
@@ -209,14 +209,14 @@ describe('a replica', () => {
     ])
   })
 
-  it('keeps its voters where a new one does not answer, and goes on', async () => {
+  it('keeps its voters if a new one does not answer', async () => {
     await using cluster = await Cluster.of(4, { voters: 3 })
     const [a, b, c, d] = cluster.hosts.map(({ peer }) => peer) as [string, string, string, string]
     await cluster.propose(...numbered(3))
     const { replica } = await cluster.leader()
     cluster.crash(3)
     const unreachable = { code: 'ERR_PEER_UNREACHABLE', retryable: true, details: { group: 'orders', peer: d } }
-    // Of four, three would do.
+    // Three of four form a majority.
     const changing = assert.rejects(replica.reconfigure({ voters: [a, b, c, d], learners: [] }), unreachable)
     await cluster.propose('meanwhile')
     await cluster.run(changing)
@@ -225,14 +225,14 @@ describe('a replica', () => {
     await cluster.propose('afterwards')
   })
 
-  it('keeps its voters where no majority of those that are to be would answer', async () => {
+  it('keeps its voters if the new set has no reachable majority', async () => {
     await using cluster = await Cluster.of(3)
     await cluster.propose(...numbered(3))
     const { replica, peer } = await cluster.leader()
     const i = cluster.hosts.findIndex((host) => host.peer !== peer)
     const dead = cluster.hosts[i]!.peer
     cluster.crash(i)
-    // It is yet to have something that the dead one lacks.
+    // Commit an entry that the dead host lacks.
     await cluster.propose('meanwhile')
     const changing = replica.reconfigure({ voters: [peer, dead], learners: [] })
     const details = { group: 'orders', peer: dead }
@@ -242,7 +242,7 @@ describe('a replica', () => {
     await cluster.propose('alone')
   })
 
-  it('tells who follows it all that is applied, without repeats, from wherever they want', async () => {
+  it('gives watchers each applied command once, from any index', async () => {
     await using cluster = await Cluster.of(3)
     const { replica } = await cluster.leader()
     const told: Followed[] = []
@@ -268,7 +268,7 @@ describe('a replica', () => {
     assert.equal(one.length, 1)
   })
 
-  it('is refused another list of voters than it began with', async () => {
+  it('refuses to open with different voters', async () => {
     await using cluster = await Cluster.of(3, { disks: {} })
     const [a, b, c] = cluster.voters as [string, string, string]
     await cluster.propose('begun')
@@ -279,7 +279,7 @@ describe('a replica', () => {
     await cluster.agree(1)
   })
 
-  it('refuses groups and members that nothing could carry, and one that is open', async () => {
+  it('refuses invalid names, invalid members and an open group', async () => {
     await using cluster = await Cluster.of(1)
     const config = { code: 'ERR_CONFIG' }
     await assert.rejects(cluster.open(0, ''), config)
@@ -291,7 +291,7 @@ describe('a replica', () => {
     await assert.rejects(cluster.open(0, 'orders'), { code: 'ERR_ALREADY_REGISTERED' })
   })
 
-  it('ends where its state machine cannot take what is committed', async () => {
+  it('stops if its state machine fails on a committed entry', async () => {
     await using cluster = await Cluster.of(3)
     const leader = await cluster.leader()
     leader.ledger.apply = () => {
@@ -303,7 +303,7 @@ describe('a replica', () => {
       leader.events.map((event) => [event.kind, 'code' in event && event.code]),
       [['consensus-failed', 'ERR_CORRUPT']]
     )
-    // What was under way has come by then.
+    // Messages in flight have arrived by then.
     await cluster.world.time.advance(50)
     cluster.frames.length = 0
     const next = cluster.hosts.find((host) => host !== leader)!
@@ -314,7 +314,7 @@ describe('a replica', () => {
     assert.ok(cluster.frames.every(({ from }) => from !== leader.peer))
   })
 
-  it('refuses everybody once it is stopped', async () => {
+  it('refuses all calls after stop', async () => {
     await using cluster = await Cluster.of(3)
     const leader = await cluster.leader()
     const { replica, replicas } = leader

@@ -11,7 +11,7 @@ import { Ledger } from './ledger.ts'
 const configuration = { voters: ['a'], outgoing: [], learners: [] }
 const none: Snapshot = { index: 0, term: 0, configuration, data: new Uint8Array() }
 
-/** What takes snapshots, with a clock by which each piece of the state takes so many ms. */
+/** A snapshotter whose clock advances for each encoded chunk. */
 function ground(ledger = new Ledger(), step = 0) {
   let now = -step
   const turns: (() => void)[] = []
@@ -54,7 +54,7 @@ function applied(history: AppliedHistory, ledger: Ledger, count: number): void {
 }
 
 describe('a snapshot', () => {
-  it('is written in slices, and is of the moment when it was taken', async () => {
+  it('is encoded in slices from one consistent state', async () => {
     const { snapshots, ledger, history, turns, deeds, kept, settled } = ground(new Ledger(), 1)
     applied(history, ledger, 20)
     const taken = snapshots.take()
@@ -67,13 +67,13 @@ describe('a snapshot', () => {
     assert.ok(slices > 5)
     assert.equal((await taken).index, 20)
     assert.equal(JSON.parse(Buffer.from(kept[0]!.data).toString()).length, 20)
-    // Kept behind it are what was applied meanwhile, of which there are more than three already.
+    // More than three entries were applied meanwhile, and all are kept.
     assert.deepEqual(deeds, ['keep', 'compact 20'])
     assert.equal(history.first, 21)
     assert.equal(snapshots.latest, kept[0])
   })
 
-  it('is on disk before the log is compacted, and three entries are kept for who is a little behind', async () => {
+  it('is stored before compaction, which keeps three trailing entries', async () => {
     const { snapshots, ledger, history, deeds } = ground()
     applied(history, ledger, 1)
     await snapshots.take()
@@ -85,7 +85,7 @@ describe('a snapshot', () => {
     assert.deepEqual(deeds.slice(2), ['keep', 'compact 7'])
   })
 
-  it('of a large state is not taken for a few small entries, be they ever so many', async () => {
+  it('of a large state is not triggered by many small entries', async () => {
     const { snapshots, ledger, history, deeds, settled } = ground()
     ledger.lines.push('a large state'.padEnd(1_000_000))
     history.add(10, undefined)
@@ -103,7 +103,7 @@ describe('a snapshot', () => {
     assert.equal(await due(), true)
   })
 
-  it('is refused where it is larger than any replica takes', async () => {
+  it('is refused above the size limit', async () => {
     class Large extends Ledger {
       override capture(): Iterable<Uint8Array> {
         const piece = new Uint8Array(MAX_SNAPSHOT_BYTES / 2)

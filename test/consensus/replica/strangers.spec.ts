@@ -10,7 +10,7 @@ const TERM = 1_000
 
 const COMMAND = encodeCommand({ session: 0, number: 0, oldest: 0, part: 'machine', body: 'forged' })
 
-/** All that might depose a leader, or feed a log, said by whoever likes. */
+/** Messages that could depose a leader or append to a log. */
 function forgeries(self: string): Exclude<GroupMessage, { kind: 'heartbeat-reply' }>[] {
   const configuration = { voters: [self], outgoing: [], learners: [] }
   const entries = [
@@ -50,8 +50,8 @@ function forge(from: Host, to: Host): void {
   }
 }
 
-describe('a stranger to a group', () => {
-  it('deposes no leader and feeds nobody, neither a voter nor a host that is no member yet', async () => {
+describe('a non-member', () => {
+  it('cannot depose the leader or append to any replica', async () => {
     await using cluster = await Cluster.of(5, { voters: 3 })
     const [a, b, c, passive, stranger] = cluster.hosts as [Host, Host, Host, Host, Host]
     const leader = await cluster.leader()

@@ -8,11 +8,11 @@ import { seeded } from '../../base/core/seeded.ts'
 interface Member {
   machine: GossipMachine
   heard: { packet: SealedPacket; hops: number; at: number }[]
-  /** ms of its next round. */
+  /** The time of its next round. */
   due: number
 }
 
-/** Machines alone, in a network where a message takes a moment and a broadcast reaches whom it likes. */
+/** Bare state machines on a network with short delays and an unreliable broadcast. */
 class Network {
   readonly members: Member[]
   now = 0
@@ -55,7 +55,7 @@ class Network {
     }
   }
 
-  /** Plays everything until then, in its order. */
+  /** Runs all events up to that time. */
   advance(ms: number): void {
     for (const end = this.now + ms; ; ) {
       const arrival = this.#under[0]?.at ?? Number.POSITIVE_INFINITY
@@ -86,7 +86,7 @@ class Network {
 const everybody = (size: number): number[] => Array.from({ length: size - 1 }, (_, i) => i + 1)
 
 describe('gossip', () => {
-  it('reaches two hundred nodes without any broadcast, in a time that grows with their logarithm', () => {
+  it('reaches 200 nodes in logarithmic time without a broadcast', () => {
     const network = new Network(200)
     network.spread(network.packet())
     network.advance(1_500)
@@ -98,7 +98,7 @@ describe('gossip', () => {
     assert.ok(Math.max(...hops) <= 12, `${Math.max(...hops)} hops`)
   })
 
-  it('finds whom the broadcast missed within a round or two, and sends the rumour to nobody else', () => {
+  it('repairs only the nodes that the broadcast missed, within two rounds', () => {
     const network = new Network(50)
     const missed = new Set([7, 21, 40])
     network.spread(
@@ -111,7 +111,7 @@ describe('gossip', () => {
     assert.ok(network.sent['packet']! <= missed.size + 1, `${network.sent['packet']} packets`)
   })
 
-  it('asks for what is missing and nothing else, however much lives', () => {
+  it('transfers only missing packets', () => {
     const network = new Network(2)
     for (let i = 0; i < 500; i++) network.spread(network.packet(), i % 100 === 50 ? [] : [1])
     network.advance(3_000)
@@ -119,7 +119,7 @@ describe('gossip', () => {
     assert.equal(network.sent['packet'], 5)
   })
 
-  it('falls silent once nothing lives, and hands on nothing that is dead', () => {
+  it('stops sending once all rumours have expired', () => {
     const network = new Network(10)
     network.spread(network.packet(100, 2_000), everybody(10))
     network.advance(10_000)
@@ -127,14 +127,14 @@ describe('gossip', () => {
     network.advance(60_000)
     assert.deepEqual(network.sent, before)
     assert.deepEqual([...network.members[3]!.machine.living(network.now)], [])
-    // Who was away for that time hears nothing of it.
+    // A node that was away for the whole TTL never gets it.
     network.members[0]!.machine = new GossipMachine({}, seeded(2))
     network.give(0, { kind: 'listen' })
     network.advance(5_000)
     assert.equal(network.members[0]!.heard.length, 1)
   })
 
-  it('gives who begins to listen what lives already', () => {
+  it('fetches unexpired rumours for a new listener', () => {
     const network = new Network(10)
     network.spread(network.packet(), [1, 2, 3, 4, 5, 6, 7, 8])
     network.advance(600)
@@ -144,7 +144,7 @@ describe('gossip', () => {
     assert.equal(Math.max(heard, network.members[9]!.heard.length), 1)
   })
 
-  it('takes each packet once, and remembers a life in one range however much it spreads', () => {
+  it('deduplicates packets with one range per incarnation', () => {
     const network = new Network(2)
     const packets = Array.from({ length: 2_000 }, () => network.packet(10, 500))
     for (const packet of packets)
@@ -155,7 +155,7 @@ describe('gossip', () => {
     assert.equal(network.members[1]!.heard.length, 2_000)
   })
 
-  it('does not believe that a rumour is over and was heard', () => {
+  it("does not mark a packet as seen on a relay's claim that it expired", () => {
     const network = new Network(2)
     const packet = network.packet()
     const relayed = (age: number): GossipInput => {
@@ -167,14 +167,14 @@ describe('gossip', () => {
     assert.equal(network.members[1]!.heard.length, 1)
   })
 
-  it('keeps within its bytes, at the cost of whoever takes most', () => {
+  it("evicts the largest origin's packets at the byte limit", () => {
     const network = new Network(2, { maxBytes: 100_000 })
     const quiet = { ...network.packet(5_000), origin: 'quiet' }
     const forgotten: number[] = []
     const effects: GossipEffect[] = []
     const { machine } = network.members[1]!
     machine.handle({ kind: 'heard', packet: quiet, hops: 1, age: 0 }, 0, effects)
-    // It does not help to begin a life for each.
+    // A new incarnation per packet does not evade the limit.
     for (let life = 0; life < 1_000; life++)
       machine.handle({ kind: 'heard', packet: { ...network.packet(1_000), life }, hops: 1, age: 0 }, 0, effects)
     for (const effect of effects) if (effect.kind === 'forgotten') forgotten.push(effect.packets)
@@ -184,7 +184,7 @@ describe('gossip', () => {
     assert.ok(living.some(({ packet }) => packet.origin === 'quiet'))
   })
 
-  it('remembers a bounded number of lives, at the cost of whoever has most', () => {
+  it("evicts the largest origin's incarnations at their limit", () => {
     const network = new Network(2)
     const quiet = { ...network.packet(), origin: 'quiet' }
     network.give(1, { kind: 'heard', packet: quiet, hops: 1, age: 0 })

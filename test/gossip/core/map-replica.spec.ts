@@ -4,7 +4,7 @@ import { MapReplica, type ReplicaEffect, type ReplicaInput } from '../../../src/
 import { ObservedRemoveMap } from '../../../src/gossip/core/observed-remove-map.ts'
 import { seeded } from '../../base/core/seeded.ts'
 
-/** Two replicas, by name, and all that they say to each other. */
+/** Two named replicas and their messages. */
 class Pair {
   readonly maps: Record<string, ObservedRemoveMap>
   readonly said: MapMessage[] = []
@@ -16,7 +16,7 @@ class Pair {
     this.#replicas = { a: new MapReplica('m', a, seeded(1)), b: new MapReplica('m', b, seeded(2)) }
   }
 
-  /** Until nobody has anything to say. */
+  /** Runs until no message is left. */
   give(name: string, input: ReplicaInput): void {
     const under = [{ to: name, input }]
     for (const { to, input } of under) {
@@ -41,7 +41,7 @@ function filled(writer: string, keys: number, bytes: number): ObservedRemoveMap 
 }
 
 describe('replicas of a map', () => {
-  it('say one thing where they are the same', () => {
+  it('exchange one message if they are equal', () => {
     const pair = new Pair(filled('x', 100, 10), filled('x', 100, 10))
     pair.give('a', { kind: 'round', peers: ['b'] })
     assert.deepEqual(
@@ -50,7 +50,7 @@ describe('replicas of a map', () => {
     )
   })
 
-  it('give each other what each lacks, deletions too, in one comparison', () => {
+  it('exchange missing writes and deletions in one comparison', () => {
     const pair = new Pair(filled('x', 300, 10), filled('x', 300, 10))
     const { a, b } = pair.maps as { a: ObservedRemoveMap; b: ObservedRemoveMap }
     a.write('a', 'x-1', undefined, 1)
@@ -66,7 +66,7 @@ describe('replicas of a map', () => {
     )
   })
 
-  it('bring a large map in answers and frames of a bounded size, and tell when all of it has come', () => {
+  it('transfer a large map in bounded frames and report completion', () => {
     const pair = new Pair(new ObservedRemoveMap(), filled('x', 2_000, 3_000))
     pair.give('a', { kind: 'fetch', of: 'b' })
     assert.equal(pair.maps['a']!.sum, pair.maps['b']!.sum)
@@ -79,7 +79,7 @@ describe('replicas of a map', () => {
     }
   })
 
-  it('come to an end where one has no room for what the other has', () => {
+  it('stop exchanging when one is full', () => {
     const small = new ObservedRemoveMap(undefined, { writes: 10, bytes: 100_000 })
     const pair = new Pair(small, filled('x', 2_000, 3_000))
     pair.give('a', { kind: 'fetch', of: 'b' })

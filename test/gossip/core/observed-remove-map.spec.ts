@@ -6,7 +6,7 @@ import { ObservedRemoveMap } from '../../../src/gossip/core/observed-remove-map.
 
 const value = (number: number): Uint8Array => Uint8Array.of(number)
 
-/** All that can be seen of it: which writes stand, and which were seen. */
+/** The observable state: live and seen writes. */
 function stateOf(map: ObservedRemoveMap): unknown {
   const cells = [...map.cells()].flatMap(({ key }) => map.standing(key))
   const seen = [...map.seen()].filter(([, ranges]) => ranges.length > 0)
@@ -19,7 +19,7 @@ function stateOf(map: ObservedRemoveMap): unknown {
   }
 }
 
-/** What one state takes over of another: a whole comparison, one way. */
+/** Merges one replica into another. */
 function merge(into: ObservedRemoveMap, from: ObservedRemoveMap): ObservedRemoveMap {
   const { cells, ...census } = from.answer(into.digest(), Number.POSITIVE_INFINITY)
   for (const cell of cells) into.join({ key: cell.key, cell, over: [] })
@@ -34,7 +34,7 @@ const step = fc.record({
   at: fc.constantFrom(0, 1, 2),
   deed: fc.constantFrom('set', 'set', 'delete', 'hear', 'merge'),
   key: fc.constantFrom('x', 'y', 'z'),
-  /** Clocks may be anywhere. */
+  /** Clocks are arbitrary. */
   time: fc.integer({ min: 0, max: 5 }),
   other: fc.nat()
 })
@@ -58,7 +58,7 @@ function play(steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : n
 }
 
 describe('an observed-remove map', () => {
-  it('merges the same in any order, in any grouping, and as often as you like', () => {
+  it('has a commutative, associative and idempotent merge', () => {
     fc.assert(
       fc.property(history, (steps) => {
         const [a, b, c] = play(steps).maps
@@ -72,7 +72,7 @@ describe('an observed-remove map', () => {
     )
   })
 
-  it('is the same from all its changes in any order, some of them twice, as from a merge', () => {
+  it('converges from reordered and duplicated deltas', () => {
     fc.assert(
       fc.property(history, fc.infiniteStream(fc.nat()), (steps, order) => {
         const { maps, changes } = play(steps)
@@ -88,7 +88,7 @@ describe('an observed-remove map', () => {
     )
   })
 
-  it('lets a write replace what it has seen whatever the clocks say, and the latest win of those that saw nothing of each other', () => {
+  it('orders writes causally, and uses timestamps only for concurrent ones', () => {
     const [early, late] = [new ObservedRemoveMap(), new ObservedRemoveMap()]
     early.write('early', 'x', value(1), 10)
     late.write('late', 'x', value(2), 1_000_000)
@@ -99,7 +99,7 @@ describe('an observed-remove map', () => {
     for (const map of [early, late]) assert.deepEqual([...map.get('x')!.value, map.standing('x').length], [3, 1])
   })
 
-  it('keeps what a deletion has not seen', () => {
+  it('keeps a write that is concurrent with a deletion', () => {
     const [one, other] = [new ObservedRemoveMap(), new ObservedRemoveMap()]
     other.join(one.write('one', 'x', value(1), 1)!)
     const deletion = one.write('one', 'x', undefined, 9)!
@@ -109,7 +109,7 @@ describe('an observed-remove map', () => {
     assert.equal(one.write('one', 'y', undefined, 1), undefined)
   })
 
-  it('keeps nothing of what was deleted but one range a writer', () => {
+  it('keeps one range per writer instead of tombstones', () => {
     const map = new ObservedRemoveMap()
     for (let i = 0; i < 10_000; i++) {
       map.write('a', `key-${i}`, value(i), i)
@@ -118,7 +118,7 @@ describe('an observed-remove map', () => {
     assert.deepEqual([map.size, map.bytes, map.sum, map.seen()], [0, 0, 0, [['a', [1, 10_000]]]])
   })
 
-  it('that is full takes nothing away from others because it had no room for it', () => {
+  it("does not delete peers' writes when it is full", () => {
     const [large, small] = [new ObservedRemoveMap(), new ObservedRemoveMap(undefined, { writes: 10, bytes: 1_000 })]
     for (let i = 0; i < 20; i++) large.write('a', `key-${i}`, value(i), i)
     merge(small, large)
@@ -138,7 +138,7 @@ describe('an observed-remove map', () => {
     assert.ok(buckets.length <= 4 && buckets.every(({ dots }) => dots.length < 60))
   })
 
-  it('keeps a bounded number of writes that saw nothing of each other, the latest of them', () => {
+  it('keeps only the latest concurrent writes', () => {
     const [one, other] = [new ObservedRemoveMap(), new ObservedRemoveMap()]
     const writes = Array.from({ length: 2 * MAX_SIBLINGS }, (_, i) => {
       return new ObservedRemoveMap().write(`writer-${i}`, 'x', value(i), (i * 7) % (2 * MAX_SIBLINGS))!
@@ -153,7 +153,7 @@ describe('an observed-remove map', () => {
     assert.equal(one.get('x')!.time, 2 * MAX_SIBLINGS - 1)
   })
 
-  it('takes no more writers than can be told of, and forgets none of which something stands', () => {
+  it('limits writers without evicting any that has live writes', () => {
     const map = new ObservedRemoveMap()
     for (let i = 0; i < MAX_WRITERS; i++) map.write(`writer-${i}`, `key-${i}`, value(i), 1)
     assert.deepEqual([map.hasRoomFor('writer-0'), map.hasRoomFor('another')], [true, false])

@@ -9,7 +9,7 @@ const scattered = (count: number, from: number): number[] => {
 }
 
 describe('the writes that were seen of one writer', () => {
-  it('are those of a plain set', () => {
+  it('match a plain set', () => {
     const number = fc.integer({ min: 1, max: 3_000 })
     const range = fc.tuple(number, fc.nat({ max: 20 })).map(([first, more]) => [first, first + more])
     fc.assert(
@@ -32,7 +32,7 @@ describe('the writes that were seen of one writer', () => {
     )
   })
 
-  it('have a bounded number of gaps, of which the oldest are given up', () => {
+  it('close the oldest gaps at the limit', () => {
     const seen = new SeenWrites()
     seen.cover(scattered(MAX_GAPS, 1))
     for (let i = 0; i < MAX_GAPS; i++) seen.add(3 + 4 * i)

@@ -3,12 +3,12 @@ import { CursorExpiry } from '../../../src/pubsub/core/cursor-expiry.ts'
 
 const DAY = 86_400_000
 
-describe('publishers that are gone', () => {
+describe('cursors of departed publishers', () => {
   const forgettable = (departed: CursorExpiry, now: number, silent: string[] = []) => [
     ...departed.forgettable(now, (publisher) => silent.includes(publisher))
   ]
 
-  it('can be forgotten once their logs have let go of all that was read, and at once where there was nothing', () => {
+  it('expire after the log retention, or sooner for an empty log', () => {
     const departed = new CursorExpiry(7 * DAY)
     departed.left('a', 0)
     departed.left('b', DAY)
@@ -21,7 +21,7 @@ describe('publishers that are gone', () => {
     assert.deepEqual(forgettable(departed, 15 * DAY + 1), ['b', 'silent'])
   })
 
-  it('are 16,384 at most: those gone longest go first', () => {
+  it('are limited to the latest 16,384', () => {
     const departed = new CursorExpiry(7 * DAY)
     for (let i = 0; i < 16_386; i++) departed.left(`host-${i}`, i)
     departed.left('host-0', 16_386)

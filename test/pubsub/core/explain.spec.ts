@@ -36,10 +36,10 @@ describe('why a topic takes its route', () => {
       /only subscribed host/,
       ['gossip', /more than 4 hosts on channel 7, which has 1/]
     ],
-    ['as many as links are for', explained(peers(4)), 'direct', /each of 4 hosts/, ['gossip', /: 4 do/]],
+    ['as many as links are for', explained(peers(4)), 'direct', /each of 4 hosts/, ['gossip', /which has 4/]],
     ['one more', explained(peers(5)), 'gossip', /serves 5 hosts: more than 4$/, ['direct', /each of 5/]],
     ['fewer again', explained(peers(3), { before: true }), 'gossip', /above 4.* fall to 2 /, ['direct', /3/]],
-    ['few again', explained(peers(2), { before: true }), 'direct', /each of 2 hosts/, ['gossip', /: 2 do/]],
+    ['few again', explained(peers(2), { before: true }), 'direct', /each of 2 hosts/, ['gossip', /which has 2/]],
     ['a partial view', explained([], { partial: true }), 'gossip', /view is partial/, ['direct', /does not know/]],
     [
       'at least once',
@@ -58,7 +58,7 @@ describe('why a topic takes its route', () => {
     })
   }
 
-  it('says of each host how it gets it, and why', () => {
+  it('gives a path and reason for each host', () => {
     const interested = [...peers(5), peer('slow', [CHANNEL], true), peer('deaf', [])]
     const { readers } = explained(interested, { reliable: [peer('sure')] })
     assert.deepEqual(

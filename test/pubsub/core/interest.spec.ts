@@ -33,7 +33,7 @@ describe('interest', () => {
     assert.equal(table.patterns, 0)
   })
 
-  it('keeps what a peer wants under one key when the same pattern is withdrawn under another', () => {
+  it('keeps a pattern that is withdrawn under only one of its keys', () => {
     const table = new InterestTable(10)
     table.set('a', '0', entry('x.*', 1))
     table.set('a', '1', entry('x.*', 2, true))
@@ -43,7 +43,7 @@ describe('interest', () => {
     assert.deepEqual([table.match('x.y'), table.patterns], [[], 0])
   })
 
-  it('raises its generation with each change, bounds what one peer may announce', () => {
+  it("increments its generation on changes and limits each peer's patterns", () => {
     const table = new InterestTable(2)
     const before = table.generation
     assert.ok(table.set('a', '0', entry('x')))
@@ -54,7 +54,7 @@ describe('interest', () => {
     assert.equal(table.patterns, 2)
   })
 
-  it('reads only what makes sense', () => {
+  it('ignores invalid announcements', () => {
     assert.deepEqual(readInterest({ pattern: 'a.>', count: 2, delivery: 'at-most-once' }), entry('a.>', 2))
     assert.equal(readInterest({ pattern: 'a', count: 1, delivery: 'at-least-once' })?.delivery, 'at-least-once')
     assert.equal(readInterest({ pattern: 'a', count: 1, delivery: 'of later' })?.delivery, 'at-most-once')
@@ -88,14 +88,14 @@ describe('route', () => {
   const choose = (interested: ReturnType<typeof peers>, before = false, partial = false) =>
     chooseRoute(interested, 3, before, partial, limits, intern)
 
-  it('goes wide above the fan-out and returns only well below it', () => {
+  it('switches to broadcast above the fanout, with hysteresis', () => {
     assert.equal(choose(peers(10, true)).wide, false)
     assert.equal(choose(peers(11, true)).wide, true)
     assert.equal(choose(peers(6, true), true).wide, true)
     assert.equal(choose(peers(5, true), true).wide, false)
   })
 
-  it('sends over links to whom the channel does not serve', () => {
+  it('uses links for peers that the channel does not serve', () => {
     const interested = [
       ...peers(11, true),
       { peer: 'new', subscribers: 1, linked: false, channels: new Set<number>() },
@@ -107,14 +107,14 @@ describe('route', () => {
     assert.equal(route.subscribers, 13)
   })
 
-  it('stays on links while those who listen cannot be served, and gossips while the view is partial', () => {
+  it('uses links until subscribers join the channel, and broadcasts with a partial view', () => {
     assert.equal(choose(peers(40, false)).wide, false)
     assert.equal(choose(peers(2, false), false, true).wide, true)
   })
 })
 
 describe('topic cache', () => {
-  it('forgets the oldest beyond its bound, and what is of another generation', () => {
+  it('evicts the oldest entry and ignores other generations', () => {
     const cache = new TopicCache<number>(2)
     cache.set('a', 1, 10)
     cache.set('b', 1, 20)

@@ -4,7 +4,7 @@ import { LeaseQueue } from '../../../src/pubsub/core/lease-queue.ts'
 const limits = { highWatermark: 3, lowWatermark: 1, maxQueue: { messages: 6, bytes: 600 } }
 
 describe('a lease queue', () => {
-  it('keeps the place of what was handed out until it is acknowledged', () => {
+  it('counts a delivered item until it is acknowledged', () => {
     const queue = new LeaseQueue<string>(limits)
     for (const item of ['a', 'b', 'c']) queue.push(item, 10)
     const [a, b] = [queue.lease()!, queue.lease()!]
@@ -15,7 +15,7 @@ describe('a lease queue', () => {
     assert.deepEqual([queue.length, queue.bytes, queue.pressed], [1, 10, false])
   })
 
-  it('hands out again, first and in order, what was given back', () => {
+  it('redelivers returned items first and in order', () => {
     const queue = new LeaseQueue<string>(limits)
     for (const item of ['a', 'b', 'c']) queue.push(item, 1)
     const [a, b] = [queue.lease()!, queue.lease()!]
@@ -32,7 +32,7 @@ describe('a lease queue', () => {
     )
   })
 
-  it('is pressed by bytes at the same share of them', () => {
+  it('applies its watermarks to bytes too', () => {
     const queue = new LeaseQueue<string>(limits)
     queue.push('large', 300)
     assert.equal(queue.pressed, true)

@@ -43,8 +43,8 @@ describe('patterns', () => {
   })
 })
 
-describe('the newest part of a log', () => {
-  it('has all above its base, within its bounds', () => {
+describe('a log tail', () => {
+  it('holds all entries above its base, within its limits', () => {
     const recent = new LogTail({ messages: 10, bytes: 55 })
     for (let i = 1; i <= 100; i++) recent.push(i, i, 'a', new Uint8Array(10))
     assert.equal(recent.base, 95)
@@ -54,7 +54,7 @@ describe('the newest part of a log', () => {
     assert.deepEqual([recent.base, numbers(recent.between(100, 101, 1))], [100, [101]])
   })
 
-  it('forgets what never was in the log', () => {
+  it('truncates entries whose write failed', () => {
     const recent = new LogTail({ messages: 10, bytes: 1_000 })
     for (let i = 1; i <= 5; i++) recent.push(i, i, 'a', new Uint8Array(10))
     recent.truncate(3)
@@ -64,7 +64,7 @@ describe('the newest part of a log', () => {
 })
 
 describe('retention', () => {
-  it('lets go of the last record too, once that is too old', () => {
+  it('expires the last record too', () => {
     const retention = new Retention({ messages: 1e9, bytes: 1e9, age: 1_000 })
     for (let i = 1; i <= 3; i++) retention.add(i, i, 100)
     assert.equal(retention.oldest(1_003), 1)
@@ -79,7 +79,7 @@ describe('retention', () => {
     return { retention, oldest: retention.oldest(count * 1_000)! }
   }
 
-  it('keeps what its bounds say, to a step of a 64th', () => {
+  it('keeps within 1/64 of its limits', () => {
     assert.equal(kept({ messages: 640 }, 100).oldest, 1)
     for (const bounds of [{ messages: 640 }, { bytes: 64_000 }, { age: 640_000 }]) {
       const { oldest } = kept(bounds, 5_000)
@@ -87,7 +87,7 @@ describe('retention', () => {
     }
   })
 
-  it('knows a number that all published at a time or later is above', () => {
+  it('finds a sequence number below all records from a given time', () => {
     const { retention } = kept({ messages: 640 }, 5_000)
     for (const time of [0, 4_500_000, 4_999_000, 9e9]) {
       const before = retention.before(time)
@@ -98,7 +98,7 @@ describe('retention', () => {
 })
 
 describe('a cursor', () => {
-  it('is never ahead of what is settled, whatever the order', () => {
+  it('never passes an unsettled entry', () => {
     fc.assert(
       fc.property(fc.shuffledSubarray(range(1, 30), { minLength: 0 }), (settled) => {
         const cursor = new LogCursor(0)
@@ -131,7 +131,7 @@ describe('a reader of a log', () => {
   const reader = (beginning: 'start' | 'sequence' = 'start', value = 0) =>
     new LogReader(1, 'p', 'a', { beginning, value }, undefined)
 
-  it('grants what it has room for, and more as it settles', () => {
+  it('grants credit for its capacity, and more as entries settle', () => {
     const one = reader()
     assert.deepEqual([one.open(room).messages, one.open(room).turn], [4, 2])
     assert.equal(one.take(answer(0, 2, [entry(1)], 1)), undefined)
@@ -154,13 +154,13 @@ describe('a reader of a log', () => {
     assert.equal(one.open(room).messages, 1)
   })
 
-  it('tells what is missing, and another log', () => {
+  it('reports gaps and a replaced log', () => {
     const one = reader()
     one.open(room)
     one.take(answer(0, 2, [entry(1), entry(2)]))
     assert.equal(one.take(answer(5, 6, [entry(6)]))!.missing, 3)
     for (const sequence of [1, 2]) one.settle(7, sequence, { messages: 1, bytes: 10 })
-    // The news of the gap is not settled: it would come again.
+    // The gap notice is unsettled, so it would be repeated.
     assert.equal(one.position!.sequence, 4)
     one.settle(7, 5, { messages: 0, bytes: 0 })
     assert.equal(one.position!.sequence, 5)
@@ -170,7 +170,7 @@ describe('a reader of a log', () => {
     assert.deepEqual([lost.restarted, lost.missing], [true, 0])
   })
 
-  it('that asked for a number hears that it is gone', () => {
+  it('reports a gap if its start number has been trimmed', () => {
     const one = reader('sequence', 3)
     one.open(room)
     assert.equal(one.take(answer(9, 10, [entry(10)]))!.missing, 7)

@@ -4,8 +4,8 @@ import { PostponedQueue } from '../../../src/pubsub/core/postponed-queue.ts'
 
 const limits = { highWatermark: 3, lowWatermark: 1, maxQueue: { messages: 4, bytes: 400 } }
 
-describe('what is postponed', () => {
-  it('takes no room in its queue, and comes back in its order, before what came later', () => {
+describe('a postponed item', () => {
+  it('frees queue capacity and returns in its original order', () => {
     const queue = new LeaseQueue<string>(limits)
     const postponed = new PostponedQueue(queue, limits.maxQueue)
     for (const item of ['a', 'b', 'c']) queue.push(item, 10)
@@ -22,7 +22,7 @@ describe('what is postponed', () => {
     )
   })
 
-  it('fits as long as it takes no more than the queue may', () => {
+  it("is subject to the queue's limits", () => {
     const queue = new LeaseQueue<number>(limits)
     const postponed = new PostponedQueue(queue, limits.maxQueue)
     postponed.begin('host')

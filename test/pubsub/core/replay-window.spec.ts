@@ -5,8 +5,8 @@ import { ReplayWindow } from '../../../src/pubsub/core/replay-window.ts'
 const limits = { validity: 60_000, skew: 10_000 }
 const START = 1_000_000
 
-describe('the recency of signed packets', () => {
-  it('is that of this life, of what is remembered, and of a minute', () => {
+describe('the replay window', () => {
+  it('excludes packets from before the start, an eviction or the validity period', () => {
     const recency = new ReplayWindow(START, limits)
     assert.equal(recency.believes(START - 1, START + 5), false, 'before this node started')
     assert.equal(recency.believes(START, START + 5), true)
@@ -16,7 +16,7 @@ describe('the recency of signed packets', () => {
     assert.equal(recency.believes(START + 11, START + 20), true)
   })
 
-  it('takes what is ahead of its clock once that is remembered, and never by more than clocks may differ', () => {
+  it('accepts future timestamps within the skew once the lead is stored', () => {
     const recency = new ReplayWindow(START, limits)
     const now = START + 100
     assert.equal(recency.believes(now + 300, now), false)
@@ -27,7 +27,7 @@ describe('the recency of signed packets', () => {
     assert.equal(recency.leadOf(now + 10_001, now), undefined)
   })
 
-  it('believes nothing after a restart that it believed before, however clocks differ', () => {
+  it('rejects previously accepted packets after a restart, under any skew', () => {
     const ms = fc.integer({ min: 0, max: 200_000 })
     fc.assert(
       fc.property(fc.integer({ min: -9_000, max: 9_000 }), ms, ms, ms, (offset, heard, down, later) => {

@@ -5,7 +5,7 @@ import { RetainedStream } from '../../../src/pubsub/core/retained-stream.ts'
 const batch = (bytes: number) => new Uint8Array(bytes)
 const history = { packets: 3, bytes: 1_000 }
 
-/** Sends what may be sent; the numbers. */
+/** Sends as much as possible and returns the batch numbers. */
 function send(stream: RetainedStream): number[] {
   const numbers: number[] = []
   for (let next = stream.peek(); next !== undefined; next = stream.peek()) {
@@ -16,7 +16,7 @@ function send(stream: RetainedStream): number[] {
 }
 
 describe('a retained stream', () => {
-  it('keeps what is not taken, is full at its window, and sends no more than that', () => {
+  it('retains unconsumed batches and respects its window', () => {
     const stream = new RetainedStream({ window: 100, history })
     for (let i = 0; i < 4; i++) stream.push(batch(50), 0)
     assert.deepEqual([stream.full, send(stream)], [true, [1, 2]])
@@ -28,7 +28,7 @@ describe('a retained stream', () => {
     assert.deepEqual([stream.full, stream.pending], [false, false])
   })
 
-  it('says what place in the order is still to be received', () => {
+  it('reports the first unreceived causal sequence number', () => {
     const stream = new RetainedStream({ window: 1_000, history })
     assert.equal(stream.unreceived, Number.POSITIVE_INFINITY)
     for (const place of [0, 5, 0, 9]) stream.push(batch(1), 0, place)
@@ -40,7 +40,7 @@ describe('a retained stream', () => {
     assert.deepEqual(seen, [5, 5, 9, 9, Number.POSITIVE_INFINITY, 5])
   })
 
-  it('goes back to what was not received, and believes a receiver that has forgotten', () => {
+  it("rewinds to the receiver's position, even if that decreases", () => {
     const stream = new RetainedStream({ window: 1_000, history })
     for (let i = 0; i < 3; i++) stream.push(batch(1), 0)
     assert.deepEqual(send(stream), [1, 2, 3])
@@ -53,7 +53,7 @@ describe('a retained stream', () => {
     assert.deepEqual([stream.probe().number, stream.probe().lowest], [0, 1])
   })
 
-  it('keeps its history, and no more, for a receiver that is away', () => {
+  it('limits the history of an unreachable receiver', () => {
     const stream = new RetainedStream({ window: 10, history })
     stream.push(batch(10), 0)
     send(stream)
@@ -65,7 +65,7 @@ describe('a retained stream', () => {
     assert.deepEqual([stream.peek()?.number, stream.peek()?.lowest, stream.full], [3, 3, true])
   })
 
-  it('brings everything, in order, over a line that breaks anywhere', () => {
+  it('delivers everything in order despite link failures', () => {
     const step = fc.record({ pushes: fc.nat(3), arrives: fc.nat(4), answers: fc.boolean(), breaks: fc.boolean() })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SheddingPolicy } from '../../../src/pubsub/core/shedding.ts'
 
 describe('shedding', () => {
-  it('begins where nothing was done with since the last time that it was slow', () => {
+  it('starts if nothing was settled between two timeouts', () => {
     const shedding = new SheddingPolicy()
     shedding.settled()
     assert.ok(!shedding.overrun())
@@ -11,7 +11,7 @@ describe('shedding', () => {
     assert.ok(shedding.active)
   })
 
-  it('tells of each publisher once, with a count that goes on until there is room', () => {
+  it('reports each publisher once, with a running count', () => {
     const shedding = new SheddingPolicy()
     assert.ok(shedding.overrun())
     const news = shedding.drop('a')

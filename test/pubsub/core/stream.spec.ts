@@ -9,7 +9,7 @@ import {
 
 type Packet = `packet ${number}`
 
-/** A stream and what came of it; repairs are answered from `held`, what is not there is lost. */
+/** A stream and its output. Repairs are answered from `held`; other packets are lost. */
 class Bench {
   readonly stream: ChannelStream<Packet>
   delivered: number[] = []
@@ -87,7 +87,7 @@ describe('channel stream', () => {
     )
   })
 
-  it('counts as lost exactly what neither came nor could be repaired', () => {
+  it('counts only unrepairable packets as lost', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.integer({ min: 2, max: 60 }), { maxLength: 40 }), (missing) => {
         const bench = new Bench()
@@ -103,7 +103,7 @@ describe('channel stream', () => {
     )
   })
 
-  it('gives up a gap that nobody answers for', () => {
+  it('skips a gap if repairs go unanswered', () => {
     const bench = new Bench()
     bench.packet(1)
     bench.packet(4)
@@ -116,7 +116,7 @@ describe('channel stream', () => {
     assert.equal(bench.repairs.length, DEFAULT_STREAM_LIMITS.repairs)
   })
 
-  it('asks what came before the first packet of an unknown stream, and counts none of it as lost', () => {
+  it('requests the start of a new stream without counting it as lost', () => {
     const bench = new Bench()
     bench.packet(100)
     bench.packet(98)
@@ -135,7 +135,7 @@ describe('channel stream', () => {
     assert.deepEqual(bench.delivered, [1])
   })
 
-  it('takes gaps for granted where the node has not joined the channel', () => {
+  it('ignores gaps on a channel that it has not joined', () => {
     const bench = new Bench()
     for (const number of [3, 7, 7, 20, 9]) bench.packet(number, false)
     assert.deepEqual(bench.delivered, [3, 7, 20])
@@ -144,7 +144,7 @@ describe('channel stream', () => {
     assert.equal(bench.lost, 0)
   })
 
-  it('holds no more than its bound, and gives up the gap instead', () => {
+  it('skips a gap when its buffer is full', () => {
     const bench = new Bench({ ...DEFAULT_STREAM_LIMITS, held: { packets: 10, bytes: 10_000 } })
     bench.packet(1)
     for (const number of range(5, 15)) bench.packet(number)
@@ -152,7 +152,7 @@ describe('channel stream', () => {
     assert.equal(bench.lost, 3)
   })
 
-  it('answers a sync once everything before it is delivered, and at once where nothing is known', () => {
+  it('answers a sync after all earlier packets, or immediately on an empty stream', () => {
     const bench = new Bench()
     bench.give({ kind: 'sync', number: 9, token: 1 })
     assert.deepEqual(bench.synced, [1])
@@ -164,7 +164,7 @@ describe('channel stream', () => {
     assert.deepEqual(bench.synced, [1, 2])
   })
 
-  it('asks for what a sync says exists', () => {
+  it('requests packets that a sync reveals', () => {
     const bench = new Bench()
     bench.packet(1)
     bench.give({ kind: 'sync', number: 3, token: 5 })

@@ -6,7 +6,7 @@ import type { LogStart } from '../../../src/pubsub/log/log-start.ts'
 import type { ReliableSubscription } from '../../../src/pubsub/reliable-subscription.ts'
 import { VirtualTime } from '../../../src/testing/time.ts'
 
-/** A subscription among three members, and what it asks them. */
+/** A subscription among three members, with its fetch requests. */
 function feedOf(time: VirtualTime, from: LogStart): { feed: LogFeed; asked: [string, Fetch][]; forgotten: string[] } {
   const forgotten: string[] = []
   const asked: [string, Fetch][] = []
@@ -28,8 +28,8 @@ function feedOf(time: VirtualTime, from: LogStart): { feed: LogFeed; asked: [str
   return { feed, asked, forgotten }
 }
 
-describe('what a subscription has room for', () => {
-  it('is shared by the publishers that live, however many have gone', async () => {
+describe("a subscription's capacity", () => {
+  it('is shared among live publishers only', async () => {
     const { feed, asked } = feedOf(new VirtualTime(), { kind: 'start', value: 0, publisher: undefined })
     const rooms = () => asked.splice(0).map(([peer, { messages, bytes }]) => [peer, messages, bytes])
     void feed.start()
@@ -55,8 +55,8 @@ describe('what a subscription has room for', () => {
   })
 })
 
-describe('a publisher that is gone', () => {
-  it('is forgotten once nothing can be had of it any more, and is somebody new when it comes back', async () => {
+describe('a departed publisher', () => {
+  it('is forgotten after its retention, and treated as new if it returns', async () => {
     const time = new VirtualTime()
     const { feed, asked, forgotten } = feedOf(time, { kind: 'now', value: 0, publisher: undefined })
     void feed.start()
@@ -85,10 +85,10 @@ describe('a publisher that is gone', () => {
   })
 })
 
-describe('what others have of publishers that are gone', () => {
+describe('the search for replicas of departed publishers', () => {
   const gone = Array.from({ length: 50 }, (_, i) => ({ publisher: `gone-${i}`, epoch: 1, sequence: 7 }))
 
-  it('is asked ever more seldom, and again when one comes that may have heard them', async () => {
+  it('backs off, and retries when a possible replica joins', async () => {
     const time = new VirtualTime()
     const { feed, asked } = feedOf(time, { kind: 'time', value: 0, publisher: undefined, after: gone })
     void feed.start()

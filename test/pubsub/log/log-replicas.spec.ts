@@ -5,14 +5,14 @@ import type { Chunk } from '../../../src/pubsub/log/types.ts'
 
 const LIMITS = { messages: 64, bytes: 65_536 }
 
-describe('what durable subscriptions keep of publishers for others', () => {
+describe('log replicas', () => {
   const say = (replica: LogReplica, sequence: number) => {
     const bytes = Uint8Array.of(sequence)
     replica.extend(1, sequence - 1, sequence, [{ sequence, time: 0, topic: 'a', bytes }])
   }
   const heldOf = (replica: LogReplica) => replica.scan(0).next(1_000) as Chunk
 
-  it('is bounded, however many there were: of whom was heard longest ago nothing is kept', () => {
+  it('share a size limit and evict the least recently extended', () => {
     const replicas = new LogReplicas(10 * 4_096)
     const kept = Array.from({ length: 1_000 }, () => new LogReplica(LIMITS))
     for (const replica of kept) {

@@ -56,7 +56,7 @@ class Bench {
     return [...this.disk.files().keys()].filter((path) => path.endsWith('.log'))
   }
 
-  /** Appends so many, and waits for the disk. */
+  /** Appends entries and waits for the disk. */
   async publish(log: PublicationLog, count: number): Promise<void> {
     for (let i = 0; i < count; i++) log.append('a', new Uint8Array(50).fill(i))
     await this.time.run(log.synced(), 10_000)
@@ -77,7 +77,7 @@ class Bench {
 
 const range = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i)
 
-describe('the log of what a node publishes', () => {
+describe('the publication log', () => {
   it('is read from the disk, and on from memory, without a gap', async () => {
     const bench = new Bench()
     const log = await bench.log()
@@ -93,7 +93,7 @@ describe('the log of what a node publishes', () => {
     assert.equal(at, 150)
   })
 
-  it('gives back the room of what it dropped once whoever read it has gone, or is at its end', async () => {
+  it('frees dropped segments once their readers close or finish', async () => {
     const bench = new Bench()
     const log = await bench.log({
       ...small,
@@ -115,7 +115,7 @@ describe('the log of what a node publishes', () => {
     assert.equal(bench.open.size, bench.names().length)
   })
 
-  it('goes on where it was when its machine crashed, under the same epoch', async () => {
+  it('resumes with the same epoch after a crash', async () => {
     const bench = new Bench()
     const log = await bench.log()
     await bench.publish(log, 30)
@@ -128,7 +128,7 @@ describe('the log of what a node publishes', () => {
     assert.deepEqual(await bench.read(next, 0), range(1, 36))
   })
 
-  it('shows nobody what is not on disk, and gives its number again where it never got there', async () => {
+  it('hides unwritten entries and reuses their numbers after a failure', async () => {
     const bench = new Bench()
     const log = await bench.log()
     await bench.publish(log, 5)
@@ -140,7 +140,7 @@ describe('the log of what a node publishes', () => {
     assert.deepEqual(await bench.read(log, 0), range(1, 8))
   })
 
-  it('writes what nobody waits for a little later', async () => {
+  it('writes after a delay if no caller waits', async () => {
     const bench = new Bench()
     const log = await bench.log()
     log.append('a', new Uint8Array(10))
@@ -150,7 +150,7 @@ describe('the log of what a node publishes', () => {
     assert.equal(log.last, 1)
   })
 
-  it('is full while too much waits for the disk', async () => {
+  it('is full at the limit of unwritten bytes', async () => {
     const bench = new Bench()
     const log = await bench.log({ unwritten: 1_000 })
     assert.equal(log.full, false)
@@ -160,7 +160,7 @@ describe('the log of what a node publishes', () => {
     assert.equal(log.full, false)
   })
 
-  it('lets go of the oldest, on disk too', async () => {
+  it('trims the oldest entries from disk', async () => {
     const bench = new Bench()
     const log = await bench.log({ ...small, retention: { messages: 1e9, bytes: 65_536, age: 1e9 } })
     for (let i = 0; i < 100; i++) await bench.publish(log, 100)
@@ -170,7 +170,7 @@ describe('the log of what a node publishes', () => {
     assert.deepEqual(await bench.read(log, 0), range(log.first, 10_001))
   })
 
-  it('tells where a part of it is damaged, and has the rest', async () => {
+  it('reports damage and serves the remaining entries', async () => {
     const bench = new Bench()
     const log = await bench.log()
     for (let i = 0; i < 2; i++) await bench.publish(log, 100)
@@ -188,7 +188,7 @@ describe('the log of what a node publishes', () => {
     )
   })
 
-  it('without a disk is the newest part of it', async () => {
+  it('keeps only its tail without a disk', async () => {
     const bench = new Bench()
     const log = await bench.log(small, false)
     await bench.publish(log, 30)

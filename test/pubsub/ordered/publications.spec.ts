@@ -15,7 +15,7 @@ describe('total order of publications', () => {
   }
   afterEach(() => mesh.stop())
 
-  /** What the subscription hands out, by topic. */
+  /** The delivered messages by topic. */
   function read(subscription: Subscription): { got: Map<string, string[]>; failed: unknown[] } {
     const got = new Map<string, string[]>()
     const failed: unknown[] = []
@@ -36,7 +36,7 @@ describe('total order of publications', () => {
   const numbers = (lines: string[] | undefined) => lines?.map((line) => Number(line.split(' ')[0]))
   const upTo = (n: number) => Array.from({ length: n }, (_, i) => i + 1)
 
-  it('is the same at every subscriber, without a gap, and each publisher is in it in its order', async () => {
+  it("is gapless, equal at all subscribers and keeps each publisher's order", async () => {
     await start({ nodes: 6, seed: 31, latency: [1, 60] })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const subscriptions = [
@@ -75,7 +75,7 @@ describe('total order of publications', () => {
       upTo(24)
     )
     assert(published.every(({ path }) => path === 'group'))
-    // What has no order goes as before.
+    // Unordered publications still work.
     const plain = await agents[3]!.publish('news.a', 'plain', { ordering: 'none' })
     assert.equal(plain.path, 'direct')
     await mesh.advance(500)
@@ -108,7 +108,7 @@ describe('total order of publications', () => {
     await assert.rejects(agents[0]!.publish('a', 1, { key: 'x' }), { code: 'ERR_CONFIG', details: { key: 'key' } })
   })
 
-  it('outlives the leader, partitions and what a subscriber misses meanwhile', async () => {
+  it('survives leader failures and partitions', async () => {
     await start({ nodes: 6, seed: 33, loss: 0.02 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const subscriptions = [3, 4, 5].map((i) =>
@@ -131,7 +131,7 @@ describe('total order of publications', () => {
     for (const { got } of all) assert.deepEqual(got.get('news'), lines)
   })
 
-  it('tells how many it reached', async () => {
+  it('reports the number of subscriptions reached', async () => {
     await start({ nodes: 5, seed: 34 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const publish = (wanted: number, timeout: number) =>
@@ -185,7 +185,7 @@ describe('total order of publications', () => {
     assert.equal(got.get('news')?.at(-1)?.split(' ')[1], '2')
   })
 
-  it('does not reach who has not opened the group, and says so', async () => {
+  it('reports subscribers that have not opened the group', async () => {
     mesh = await createMesh({ nodes: 4, seed: 40 })
     const voters = mesh.nodes.slice(0, 3).map(({ peerId }) => peerId)
     groups = await Promise.all(mesh.nodes.slice(0, 3).map((node) => node.consensus('config', { voters })))
@@ -203,7 +203,7 @@ describe('total order of publications', () => {
     const peer = String(mesh.nodes[3]!.peerId)
     const reason = 'the peer has not opened the group config'
     assert.deepEqual({ ...told[0], at: 0 }, { at: 0, kind: 'undelivered', peer, reason, frames: 1 })
-    // From its opening on it has what is published.
+    // It receives what is published after it opens the group.
     const late = await mesh.nodes[3]!.consensus('config', { voters })
     assert.equal(late.status().role, 'client')
     await mesh.advance(2_000)
@@ -213,7 +213,7 @@ describe('total order of publications', () => {
     assert.equal(told.length, 1)
   })
 
-  it('is not promised to who begins while no replica is in reach, who is told so', async () => {
+  it('warns a subscription that starts without a reachable replica', async () => {
     await start({ nodes: 4, seed: 47 })
     const agent = await mesh.nodes[3]!.agent('agent')
     const told: NodeEvent[] = []
@@ -238,7 +238,7 @@ describe('total order of publications', () => {
     for (const { got } of all) assert.deepEqual(got.get('news.a'), ['1 after'])
   })
 
-  it('of the same id is one publication', async () => {
+  it('deduplicates by ID', async () => {
     await start({ nodes: 4, seed: 36 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const { got } = read(await subscribed(agents[3]!.subscribe('news')))
@@ -250,7 +250,7 @@ describe('total order of publications', () => {
     assert.deepEqual(got.get('news'), ['1 a', '2 b', '3 c'])
   })
 
-  it('tells a subscription that was away too long which numbers it missed', async () => {
+  it('reports the compacted numbers that a subscription missed', async () => {
     await start({ nodes: 4, seed: 37 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const told: NodeEvent[] = []
@@ -269,7 +269,7 @@ describe('total order of publications', () => {
     await publish('other', 'lost')
     await mesh.advance(1_000)
     for (let i = 0; i < 3; i++) await publish('news', 'lost')
-    // Whoever answers has forgotten them: a snapshot and a restart of the log in memory.
+    // Every replica has compacted them, after a snapshot and a restart.
     const large = 'x'.repeat(1_000_000)
     for (let i = 0; i < 36; i++) await groups[0]!.propose('large', `${large}${i}`, { timeout: 30_000 })
     for (const i of [0, 1, 2]) await groups[i]!.snapshot()
@@ -293,7 +293,7 @@ describe('total order of publications', () => {
     )
   }).timeout(60_000)
 
-  it('goes on where a durable subscription stopped', async () => {
+  it('resumes a durable subscription', async () => {
     await start({ nodes: 5, seed: 38, disks: {} })
     const publisher = await mesh.nodes[0]!.agent('publisher')
     const publish = (n: number) =>
@@ -309,7 +309,7 @@ describe('total order of publications', () => {
     await publish(3)
     await mesh.advance(2_000)
     assert.deepEqual(first.got.get('news'), ['1 1', '2 2', '3 3'])
-    // The last that was handed out was not acknowledged: nobody asked for more.
+    // The last message is unacknowledged, because the next was never requested.
     mesh.crash(4)
     for (const n of [4, 5]) await publish(n)
     await mesh.restart(4)
@@ -325,7 +325,7 @@ describe('total order of publications', () => {
     assert.deepEqual(numbers(third.got.get('news')), upTo(5))
   })
 
-  it('is from now on for a subscription of a host that has just started, whose log is yet to be applied', async () => {
+  it('does not replay old entries on a host that has just started', async () => {
     await start({ nodes: 3, seed: 41, disks: true })
     const publisher = await mesh.nodes[0]!.agent('publisher')
     const publish = (n: number) =>
@@ -345,7 +345,7 @@ describe('total order of publications', () => {
     for (const { got } of late) assert.deepEqual(got.get('news'), ['4 4', '5 5'])
   })
 
-  it('reaches a subscription that it was told of, though its host has not yet asked the group for anything', async () => {
+  it('reaches an announced subscription whose host has not used the group yet', async () => {
     await start({ nodes: 5, seed: 42, latency: [1, 200] })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     for (let round = 0; round < 10; round++) {
@@ -358,7 +358,7 @@ describe('total order of publications', () => {
     }
   })
 
-  it('reaches a subscription that was there before its host opened the group, from the opening on', async () => {
+  it('reaches an existing subscription once its host opens the group', async () => {
     mesh = await createMesh({ nodes: 3, seed: 43, latency: [20, 60] })
     const voters = mesh.nodes.map(({ peerId }) => peerId)
     const open = (i: number) => mesh.nodes[i]!.consensus('config', { voters })
@@ -375,7 +375,7 @@ describe('total order of publications', () => {
     for (const { got } of early) assert.deepEqual(got.get('news'), ['1 a'])
   })
 
-  it('waits for a subscription that is slow, which holds up nobody else', async () => {
+  it('paces a slow subscription without delaying others', async () => {
     await start({ nodes: 4, seed: 39 })
     const agents = await Promise.all(mesh.nodes.map((node, i) => node.agent(`agent-${i}`)))
     const slow = agents[3]!.subscribe('news', { delivery: 'at-least-once', highWatermark: 4, lowWatermark: 1 })

@@ -10,7 +10,7 @@ const only = process.env.SEED === undefined ? undefined : Number(process.env.SEE
 const seeds = only === undefined ? Array.from({ length: 200 }, (_, i) => i + 1) : [only]
 const KEYS = ['', 'a', 'b']
 
-/** One seed: quiet times in which buckets fill, rushes in which everybody wants everything, and `trouble` in between. */
+/** Runs one seed: idle periods and demand spikes, with `trouble` in between. */
 function play(seed: number, sides: number, trouble: (world: LeaseWorld) => void): number {
   const random = seeded(seed)
   const capacity = 1 + Math.floor(random() * 100)
@@ -36,7 +36,7 @@ function play(seed: number, sides: number, trouble: (world: LeaseWorld) => void)
     trouble(world)
     world.after(random() < 0.5 ? world.between(100, 4_000) : world.between(1_000, 15_000), worry)
   }
-  // By then everybody has met.
+  // All nodes know each other by then.
   world.after(world.between(3_000, 10_000), worry)
   const look = (): void => {
     const { share } = world
@@ -68,11 +68,11 @@ describe('core/flow/lease-bucket', () => {
     assert.ok(granted > seeds.length * 50, `hardly anything was granted: ${granted}`)
   })
 
-  it(`never grants more through crashes, leaving and restarts in one piece, over ${seeds.length} seeds`, () => {
+  it(`stays within the bound through crashes and restarts without partitions, over ${seeds.length} seeds`, () => {
     for (const seed of seeds) {
       play(seed, 1, (world) => {
         const node = world.nodes[world.below(world.nodes.length)]!
-        // Where nobody is left who remembers, the limit begins anew.
+        // The limit resets if no node survives.
         const survives = world.nodes.some((other) => other !== node && other.up && other.settled)
         if (!node.up) world.restart(node)
         else if (survives && world.below(2) === 0) world.crash(node)
@@ -81,7 +81,7 @@ describe('core/flow/lease-bucket', () => {
     }
   })
 
-  it(`never grants more than each side for itself where nodes restart behind a partition, over ${seeds.length} seeds`, () => {
+  it(`stays within the bound per side when nodes restart during a partition, over ${seeds.length} seeds`, () => {
     for (const seed of seeds) {
       let parted = false
       play(seed, 2, (world) => {
@@ -108,7 +108,7 @@ describe('core/flow/lease-bucket', () => {
       more()
     }
 
-    it('gives all of it, whoever asks', () => {
+    it('grants the full rate to any node', () => {
       const world = new LeaseWorld(seeded(1), definition, 3)
       world.run(5_000)
       for (const node of world.nodes) greedy(world, node)
@@ -121,7 +121,7 @@ describe('core/flow/lease-bucket', () => {
       }
     })
 
-    it('begins with the whole capacity where they begin at about the same time, whoever settles first', () => {
+    it('starts with full capacity when the nodes join together', () => {
       for (const seed of seeds) {
         const world = new LeaseWorld(seeded(seed), { ...definition, refillRate: 1e-6 }, 3)
         world.late = 0
@@ -132,7 +132,7 @@ describe('core/flow/lease-bucket', () => {
       }
     })
 
-    it('gives all that is wanted to one where the others want nothing', () => {
+    it('lets one node use the shares of idle nodes', () => {
       const world = new LeaseWorld(seeded(2), definition, 3)
       world.run(5_000)
       greedy(world, world.nodes[1]!)
@@ -140,7 +140,7 @@ describe('core/flow/lease-bucket', () => {
       assert.ok(granted(world) >= 0.9 * (30 + 10 * 30), `${granted(world)} granted`)
     })
 
-    it('gives each side of a partition its nodes’ part', () => {
+    it("gives each side of a partition its nodes' shares", () => {
       const world = new LeaseWorld(seeded(3), definition, 3)
       world.run(5_000)
       for (const node of world.nodes) greedy(world, node)
@@ -154,11 +154,11 @@ describe('core/flow/lease-bucket', () => {
       assert.ok(Math.abs(together[0]! + together[1]! - 400) < 40, `together: ${together}`)
     })
 
-    it('goes on with what is left when the owner dies, with all of it when it leaves', () => {
+    it('keeps the remaining shares if the owner dies, and the full rate if it leaves', () => {
       for (const how of ['crash', 'leave'] as const) {
         const world = new LeaseWorld(seeded(4), definition, 3)
         world.run(5_000)
-        // The owner is whoever leases nothing from anybody: it is asked by the others.
+        // The owner is the node that receives the requests.
         for (const node of world.nodes) greedy(world, node)
         for (const victim of world.nodes.slice(0, 2)) world[how](victim)
         world.run(30_000)
@@ -181,7 +181,7 @@ describe('core/flow/lease-bucket', () => {
     })
   })
 
-  it('says so where more keys are in use than it has room for, also to who would wait', () => {
+  it('reports the key limit, even to waiting requests', () => {
     const definition = { capacity: 1, refillRate: 1e-6, burst: 0 }
     const bounds = { keys: 3, waiting: 10, forgetAfter: 600_000 }
     const machine = new LeaseBucket({ self: 'a', life: 1, id: 'limit', definition, shared: false, ...bounds }, 0)
@@ -197,7 +197,7 @@ describe('core/flow/lease-bucket', () => {
     const options = { self: 'a', life: 1, definition: { capacity: 10, refillRate: 10, burst: 0 }, shared: true }
     const bounds = { keys: 10, waiting: 3, forgetAfter: 600_000 }
 
-    /** A limit that the node `b` owns, and what the machine of `a` says. */
+    /** The machine of node `a` and its output, for a limit owned by `b`. */
     function ofAnother() {
       for (let i = 0; ; i++) {
         const machine = new LeaseBucket({ ...options, ...bounds, id: `limit-${i}` }, 0)
@@ -217,7 +217,7 @@ describe('core/flow/lease-bucket', () => {
       }
     }
 
-    it('asks it, spends what it gets, and no more than that', () => {
+    it('spends only the tokens that it was granted', () => {
       const { tell, grant, asked } = ofAnother()
       const ask = { kind: 'ask', key: '', stamp: 1_000, needs: [2], ahead: 0, patient: true }
       const { id, ...rest } = asked.message as { id: string }
@@ -230,7 +230,7 @@ describe('core/flow/lease-bucket', () => {
       assert.equal(again?.kind, 'send')
     })
 
-    it('spends nothing once the term is over, however late the grant comes', () => {
+    it('does not spend an expired lease, however late the grant arrives', () => {
       const { tell, grant } = ofAnother()
       grant('b', 1_000, 1_100)
       const [asked] = tell({ kind: 'acquire', ticket: 2, key: '', tokens: 3, wait: true }, 1_000 + TERM)
@@ -242,13 +242,13 @@ describe('core/flow/lease-bucket', () => {
       )
     })
 
-    it('takes nothing from anybody else, nor for what it has not asked', () => {
+    it('ignores unsolicited grants and grants from other nodes', () => {
       const { grant } = ofAnother()
       assert.deepEqual(grant('c', 1_000, 1_100), [])
       assert.deepEqual(grant('b', 999, 1_100), [])
     })
 
-    it('lets no more wait than its bound', () => {
+    it('limits the number of waiters', () => {
       const { tell } = ofAnother()
       const kinds = [2, 3, 4].map(
         (ticket) => tell({ kind: 'acquire', ticket, key: '', tokens: 1, wait: true }, 1_100)[0]
@@ -256,7 +256,7 @@ describe('core/flow/lease-bucket', () => {
       assert.deepEqual(kinds, [undefined, undefined, { kind: 'full', ticket: 4 }])
     })
 
-    it('refuses who does not wait when the owner does not answer, and asks again for who does', () => {
+    it('refuses non-waiting requests and retries waiting ones if the owner is silent', () => {
       const { tell } = ofAnother()
       tell({ kind: 'cancel', ticket: 1, key: '' }, 1_050)
       tell({ kind: 'acquire', ticket: 2, key: '', tokens: 1, wait: false }, 1_100)

@@ -7,14 +7,14 @@ import type { LeaseEffect, LeaseInput } from '../../../src/rate-limits/core/leas
 export interface Node {
   peer: string
   machine: LeaseBucket
-  /** What its monotonic clock shows at time 0, and how much faster it runs than it should. */
+  /** The offset and drift of its monotonic clock. */
   offset: number
   drift: number
   life: number
   up: boolean
   settled: boolean
   among: number | undefined
-  /** Who it takes for alive. */
+  /** The peers that it considers alive. */
   view: Set<string>
 }
 
@@ -28,7 +28,7 @@ export interface Ended {
 
 export const DRIFT = 0.001
 
-/** Nodes that share one limit, over a network that delays, loses and parts. Time is ms, and every clock is a bit wrong. */
+/** Simulates nodes that share a limit under delay, loss, partitions and clock drift. Times are in ms. */
 export class LeaseWorld {
   now = 0
   readonly nodes: Node[] = []
@@ -41,9 +41,9 @@ export class LeaseWorld {
   readonly #parted = new Map<string, number>()
   #ticket = 0
   loss = 0
-  /** Of so many messages one is very late: it waited in a link that stalled. */
+  /** One in this many messages is delayed by a stalled link. */
   late = 0.02
-  /** ms within which nodes notice that others are lost. */
+  /** The failure detection time in ms. */
   detection = 8_000
 
   constructor(random: () => number, definition: RateDefinition, count: number) {
@@ -74,7 +74,7 @@ export class LeaseWorld {
     this.now = until
   }
 
-  /** What all nodes believe to have, as of now. */
+  /** The sum of all nodes' shares. */
   get share(): number {
     let share = 0
     for (const node of this.nodes) {
@@ -96,7 +96,7 @@ export class LeaseWorld {
     this.#handle(node, { kind: 'cancel', ticket, key })
   }
 
-  /** Nodes of different groups do not hear each other, and notice after a while, each for itself. */
+  /** Partitions the nodes. Each detects it after its own delay. */
   part(groups: ReadonlyMap<string, number>): void {
     this.#parted.clear()
     for (const [peer, group] of groups) this.#parted.set(peer, group)
@@ -115,7 +115,7 @@ export class LeaseWorld {
     for (const node of this.nodes) for (const other of this.nodes) if (other !== node) this.#meet(node, other, 2_000)
   }
 
-  /** Dies without a word. */
+  /** Crashes a node. */
   crash(node: Node): void {
     node.up = false
     for (const other of this.nodes) {
@@ -124,7 +124,7 @@ export class LeaseWorld {
     }
   }
 
-  /** Takes its leave: what it had pledged is over, and everybody who hears it knows. */
+  /** Leaves gracefully, which ends the node's pledges. */
   leave(node: Node): void {
     node.up = false
     for (const other of this.nodes) {
@@ -213,7 +213,7 @@ export class LeaseWorld {
   }
 }
 
-/** The most tokens by which any window exceeds `rate` (a second) times its length: of all windows at once. */
+/** The largest excess over `rate` (per second) in any time window. */
 export function excess(ended: readonly Ended[], key: string, rate: number): number {
   let level = 0
   let most = 0

@@ -1,9 +1,11 @@
+/** Raft membership configurations and the two steps of joint consensus. */
+
 import type { Configuration } from './types.ts'
 
-/** What a configuration is to become. */
+/** The membership that a change leads to. */
 export interface TargetConfiguration {
   readonly voters: readonly string[]
-  /** Have the log and no vote (thesis 4.2.1). */
+  /** Members that replicate the log but do not vote (thesis 4.2.1). */
   readonly learners: readonly string[]
 }
 
@@ -19,14 +21,14 @@ export function isJoint({ outgoing }: Configuration): boolean {
   return outgoing.length > 0
 }
 
-/** Everybody whom a leader sends its log to, each once. */
+/** All voters and learners, without duplicates. */
 export function members({ voters, outgoing, learners }: Configuration): string[] {
   return [...new Set([...voters, ...outgoing, ...learners])]
 }
 
 /**
- * The first step of a change: joint, or at once the target where the voters stay the same (thesis 4.3). Undefined where
- * a group would have no voter, or somebody two parts.
+ * Returns the joint configuration, or the target itself if the voters are unchanged (thesis 4.3). Returns undefined if
+ * the target has no voters or lists a member twice.
  */
 export function enterJoint(
   current: Configuration,
@@ -38,7 +40,7 @@ export function enterJoint(
   return { voters, outgoing: same ? [] : current.voters, learners }
 }
 
-/** The second step: the new voters are among themselves. */
+/** Drops the outgoing voters. */
 export function leaveJoint({ voters, learners }: Configuration): Configuration {
   return { voters, outgoing: [], learners }
 }

@@ -1,9 +1,11 @@
+/** Raft leader election with pre-vote. */
+
 import { lead } from './leader.ts'
 import { voteResult } from './quorum.ts'
 import type { RaftState } from './state.ts'
 import type { MessageOf } from './types.ts'
 
-/** Asks first who would vote for it, so that a node that cannot win raises nobody's term (thesis 9.6). */
+/** Starts a pre-vote, so that a node that cannot win does not raise the term (thesis 9.6). */
 export function campaign(state: RaftState): void {
   if (state.role === 'leader' || !state.electable) return
   state.becomePreCandidate()
@@ -12,7 +14,7 @@ export function campaign(state: RaftState): void {
   poll(state)
 }
 
-/** An election at once. `force`: the leader asked for it, whom its followers need not stand by any more (thesis 3.10). */
+/** Starts an election. `force` marks a leadership transfer, which overrides leader stickiness (thesis 3.10). */
 export function startElection(state: RaftState, force: boolean): void {
   if (state.role === 'leader' || !state.electable) return
   state.becomeCandidate()
@@ -29,16 +31,16 @@ function request(state: RaftState, pre: boolean, force: boolean): void {
   }
 }
 
-/** While a leader is heard of, nobody else is voted for, nor is its term believed (thesis 4.2.3, 6.2). */
+/** Leader stickiness: vote requests and their terms are ignored while a leader is active (thesis 4.2.3, 6.2). */
 export function hasLiveLeader(state: RaftState, { term, force }: MessageOf<'vote'>): boolean {
   if (force || term <= state.term) return false
   return state.role === 'leader' || state.sinceLeader < state.options.electionTicks
 }
 
 /**
- * A rule of our own: the way to the leader broke, as it does when its process ends. Whoever suspects it rightly need not wait as long as for
- * one that is only silent. A leader that lives is heard of again before anybody stands, and where it reaches a quorum its
- * followers refuse the pre-vote. With leases it is owed all of the time.
+ * Extension to Raft: shortens the election timeout when the link to the leader breaks, as it does when its process
+ * exits. A live leader is heard again before the timeout, and its other followers refuse the pre-vote. Disabled with
+ * leases, which rely on the full timeout.
  */
 export function suspectLeader(state: RaftState): void {
   if (state.options.lease !== undefined) return
@@ -46,7 +48,7 @@ export function suspectLeader(state: RaftState): void {
   state.shortenTimer()
 }
 
-/** Whoever asks is answered, a voter of the own configuration or not: it may know of a later one (thesis 4.2.2). */
+/** Answers even a candidate outside the local configuration, since it may have a newer one (thesis 4.2.2). */
 export function onVote(state: RaftState, { from, term, pre, lastIndex, lastTerm }: MessageOf<'vote'>): void {
   const free = state.vote === from || (state.vote === undefined && state.leader === undefined)
   const granted = (free || (pre && term > state.term)) && state.log.isUpToDate(lastIndex, lastTerm)
@@ -67,7 +69,7 @@ export function onVoteReply(state: RaftState, { from, pre, granted }: MessageOf<
   poll(state)
 }
 
-/** Its own vote counts as any other does: once it cannot be forgotten. */
+/** A candidate's own vote counts only once it is on disk. */
 export function countOwnVote(state: RaftState): void {
   if (state.role !== 'candidate' || state.log.writes.term !== state.term) return
   state.votes.set(state.id, true)
@@ -85,7 +87,7 @@ function poll(state: RaftState): void {
 export function tickFollower(state: RaftState): void {
   if (++state.elapsed >= state.patience) {
     state.restartTimer()
-    // Who may not stand says at least that it hears of nobody: a learner, or one that was left out and not told.
+    // A learner or removed member cannot campaign, but reports that it has no leader.
     if (state.electable) campaign(state)
     else state.leader = undefined
   }

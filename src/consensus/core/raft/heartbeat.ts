@@ -1,21 +1,24 @@
+/** Sends and handles Raft heartbeats. */
+
 import type { RaftState } from './state.ts'
 import type { MessageOf } from './types.ts'
 
-/** A round of heartbeats: the leader is there, and asks whether it still is the leader. */
+/** Starts a heartbeat round, which also confirms leadership for reads. */
 export function sendHeartbeats(state: RaftState): void {
   state.sinceHeartbeat = 0
   state.reads.begin(state.now)
   for (const [to, progress] of state.progress) {
-    // No more than it is known to have: its log may differ above (thesis, figure 3.1).
+    // The follower's log may differ above its match index (thesis, figure 3.1).
     const commit = Math.min(progress.match, state.commit)
     state.sendAtOnce(to, { kind: 'heartbeat', commit, round: state.reads.round })
   }
 }
 
-/** Throws where what this node once had on disk is not there: it has forgotten what others count on. */
+/** Throws if this node has lost an entry that it acknowledged. */
 export function onHeartbeat(state: RaftState, { from, commit, round }: MessageOf<'heartbeat'>): void {
   const { last } = state.log
-  if (commit > last) throw new RangeError(`entry ${commit} is committed, and was here; the log ends with ${last}`)
+  if (commit > last)
+    throw new RangeError(`Committed entry ${commit} was acknowledged here, but the log ends at ${last}.`)
   // A log that went back in time may hold entries that this leader has since replaced. Only an entry of the current term
   // proves that the log matches. Until there is one, appends carry the commit index.
   if (state.log.lastTerm === state.term) state.commit = Math.max(state.commit, commit)

@@ -1,9 +1,9 @@
 /**
- * What is under way to a follower: the last entry of each append and its bytes, oldest first. Bounded by both.
+ * The appends in flight to one follower, bounded by count and size.
  *
- * A follower takes appends in their order only. Where they overtake each other each window is sent for little, and each append that
- * is answered may have another one sent; so the bound is halved by each loss, and raised by one with each window that
- * has arrived, as TCP's is (Jacobson, "Congestion Avoidance and Control", SIGCOMM 1988).
+ * A follower accepts appends only in order, so loss or reordering wastes the window. The limit therefore halves on each
+ * loss and grows by one per acknowledged window, as in TCP (Jacobson, "Congestion Avoidance and Control", SIGCOMM
+ * 1988).
  */
 export class Inflights {
   readonly #messages: number
@@ -11,9 +11,9 @@ export class Inflights {
   readonly #last: number[] = []
   readonly #sizes: number[] = []
   #size = 0
-  /** Messages at most, at present. */
+  /** The current limit on appends. */
   #limit: number
-  /** That have arrived since the limit was changed. */
+  /** Appends acknowledged since the limit changed. */
   #arrived = 0
 
   constructor(messages: number, bytes: number) {
@@ -31,7 +31,7 @@ export class Inflights {
     this.#size += bytes
   }
 
-  /** All up to `index` have arrived. */
+  /** Releases the appends up to `index`. */
   free(index: number): void {
     while (this.#last.length > 0 && this.#last[0]! <= index) {
       this.#freeFirst()
@@ -41,7 +41,7 @@ export class Inflights {
     }
   }
 
-  /** Something was lost, or was overtaken. */
+  /** Halves the limit after loss or reordering. */
   shrink(): void {
     this.#limit = Math.max(1, Math.floor(this.#limit / 2))
     this.#arrived = 0

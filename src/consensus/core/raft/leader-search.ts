@@ -1,28 +1,30 @@
+/** Chooses which replica a consensus client contacts next. */
+
 import type { Random } from '../../../base/core/machine.ts'
 
-/** ms between two rounds of asking everybody: so much at first, doubling to the most, half of it by lot. Guesses: a tenth of an election. */
-const BACKOFF = { first: 25, most: 100 } as const
+/** Exponential backoff between rounds, in ms, up to a tenth of an election timeout. Half of it is jitter. */
+const BACKOFF_MS = { first: 25, most: 100 } as const
 
-/** Rounds in vain after which members that answer may know no more than those that do not. A guess: three seconds at least. */
-const CLUELESS = 40
+/** After this many failed rounds (a few seconds), the known members are assumed to be out of date. */
+const MAX_FAILED_ROUNDS = 40
 
 export interface SearchComponents {
   readonly self: string
   readonly members: readonly string[]
   readonly random: Random
-  /** As far as is known: those who may be dead are asked last. */
+  /** Peers that may be dead are tried last. */
   isAlive(peer: string): boolean
-  /** Who says that it is a member. */
+  /** The peers that announce themselves as members. */
   claimants(): readonly string[]
 }
 
 /**
- * Whom a client asks next, until somebody answers as its leader: itself first, where it is a member, then whoever is named
- * as the leader, then the members in turn. Each is asked once a round; a round without success ends in a pause.
+ * Leader discovery. It tries the local replica first, then any leader hint, then the other members. Each is tried once
+ * per round, and a failed round ends with a pause.
  *
- * The members may all be others by now, and those that are known gone, or left out without a word. Where none of them has said
- * anything in a round, or none knows a leader for longer than elections take, one is asked that only claims to be a member:
- * nobody can bring that about who cannot keep the group from having a leader.
+ * All known members may have been replaced. If none answers in a round, or none knows a leader for longer than an
+ * election takes, it tries a peer that only claims membership. An attacker can trigger this only if it can already keep
+ * the group leaderless.
  */
 export class LeaderSearch {
   readonly #self: string
@@ -31,9 +33,9 @@ export class LeaderSearch {
   readonly #claimants: () => readonly string[]
   #members: readonly string[]
   #target: string
-  /** Asked in this round, in vain. */
+  /** The peers that failed in this round. */
   #asked = new Set<string>()
-  /** Those of them that did not answer at all: others name them as the leader for a while, and they are passed over for a round. */
+  /** The peers that did not answer. Stale hints may still name them, so the next round skips them. */
   #silent = new Set<string>()
   #rounds = 0
   #found = false
@@ -55,19 +57,19 @@ export class LeaderSearch {
     return this.#members
   }
 
-  /** The target, where it was the one when it was asked last. */
+  /** The target, if its last call succeeded. */
   get found(): string | undefined {
     return this.#found ? this.#target : undefined
   }
 
-  /** The group's members are others now. */
+  /** Updates the member list. */
   changed(members: readonly string[]): void {
     if (members.length === 0) return
     this.#members = members
     if (!members.includes(this.#target)) this.#target = this.#next() ?? this.#target
   }
 
-  /** The target did what was asked of it. */
+  /** Records a successful call. */
   answered(): void {
     this.#asked.clear()
     this.#silent.clear()
@@ -75,7 +77,7 @@ export class LeaderSearch {
     this.#found = true
   }
 
-  /** Somebody who should know names the leader. Whether that is news. */
+  /** Follows a leader hint. Returns whether the target changed. */
   hint(leader: string): boolean {
     if (leader === this.#target || this.#asked.has(leader)) return false
     this.#target = leader
@@ -83,35 +85,35 @@ export class LeaderSearch {
     return true
   }
 
-  /** The target is not the one. Returns the ms to wait before the next is asked. */
+  /** Records a refusal. Returns the delay before the next attempt, in ms. */
   refused(hint: string | undefined): number {
     this.#asked.add(this.#target)
     this.#found = false
-    return hint !== undefined && this.hint(hint) ? 0 : this.#go()
+    return hint !== undefined && this.hint(hint) ? 0 : this.#advance()
   }
 
-  /** The target does not answer. The same. */
+  /** Records a timeout. Returns the delay before the next attempt, in ms. */
   silent(): number {
     this.#asked.add(this.#target)
     this.#silent.add(this.#target)
     this.#found = false
-    return this.#go()
+    return this.#advance()
   }
 
-  #go(): number {
+  #advance(): number {
     const next = this.#next()
     if (next !== undefined) {
       this.#target = next
       return 0
     }
     const isAnybodyThere = this.#members.some((member) => !this.#silent.has(member))
-    const mayKnow = isAnybodyThere && this.#rounds < CLUELESS
-    const claimant = mayKnow ? undefined : this.#any(this.#claimants())
+    const mayKnow = isAnybodyThere && this.#rounds < MAX_FAILED_ROUNDS
+    const claimant = mayKnow ? undefined : this.#pick(this.#claimants())
     this.#asked = this.#silent
     this.#silent = new Set()
     if (!isAnybodyThere) this.#asked.clear()
     this.#target = claimant ?? this.#next() ?? this.#self
-    const pause = Math.min(BACKOFF.most, BACKOFF.first * 2 ** Math.min(this.#rounds++, 8))
+    const pause = Math.min(BACKOFF_MS.most, BACKOFF_MS.first * 2 ** Math.min(this.#rounds++, 8))
     return pause * (0.5 + this.#random() / 2)
   }
 
@@ -119,10 +121,10 @@ export class LeaderSearch {
     if (this.#members.includes(this.#self) && !this.#asked.has(this.#self)) return this.#self
     const left = this.#members.filter((member) => !this.#asked.has(member))
     const alive = left.filter(this.#isAlive)
-    return alive.length > 0 ? this.#any(alive) : this.#any(left)
+    return alive.length > 0 ? this.#pick(alive) : this.#pick(left)
   }
 
-  #any(peers: readonly string[]): string | undefined {
+  #pick(peers: readonly string[]): string | undefined {
     return peers[Math.floor(this.#random() * peers.length)]
   }
 }

@@ -1,3 +1,5 @@
+/** The Raft leader's timer and its handling of replies. */
+
 import { advanceCommit } from './commit.ts'
 import { sendHeartbeats } from './heartbeat.ts'
 import type { Progress } from './progress.ts'
@@ -9,7 +11,7 @@ import type { RaftState } from './state.ts'
 import { handOver, yieldToDisks } from './transfer.ts'
 import type { MessageOf } from './types.ts'
 
-/** An empty entry of the new term: with it all before it is committed (thesis 3.6.2), and reads may begin (6.4). */
+/** Becomes leader and appends an empty entry, which commits earlier terms (thesis 3.6.2) and enables reads (6.4). */
 export function lead(state: RaftState): void {
   state.becomeLeader()
   append(state, [{ kind: 'empty' }])
@@ -35,7 +37,7 @@ export function tickLeader(state: RaftState): void {
   }
 }
 
-/** A leader whom no quorum answers may have been replaced, and keeps its clients from finding the new one (thesis 6.2). */
+/** CheckQuorum: an isolated leader must step down so that its clients look for the new one (thesis 6.2). */
 function heardQuorum(state: RaftState): boolean {
   const active = new Map([[state.id, true]])
   for (const [id, progress] of state.progress) {
@@ -50,7 +52,7 @@ export function onAppendReply(state: RaftState, { from, index, rejected }: Messa
   if (progress === undefined) return
   progress.active = true
   if (rejected !== undefined) {
-    // Both sides pass over whole terms (thesis 3.5).
+    // Both sides skip whole terms (thesis 3.5).
     const { index: candidate } = state.log.hint(rejected.index, rejected.term)
     if (progress.fallBack(index, candidate)) replicate(state, from, progress)
     return
@@ -58,13 +60,13 @@ export function onAppendReply(state: RaftState, { from, index, rejected }: Messa
   const news = progress.reached(index)
   if (agrees(state, progress, index)) progress.toReplicate()
   if (news) advanceCommit(state)
-  // It was committed that this node leads no more.
+  // The commit may have removed this leader.
   if (state.role !== 'leader') return
   replicate(state, from, progress)
   handOver(state)
 }
 
-/** What was looked for has been found: where the logs agree, or the end of the snapshot, be the log compacted again or not. */
+/** Whether the probe has found the match point or the snapshot has arrived, even if the log was compacted meanwhile. */
 function agrees(state: RaftState, progress: Progress, index: number): boolean {
   const { match, snapshot } = progress
   if (snapshot !== undefined) return match >= snapshot.index || state.log.term(match) !== undefined

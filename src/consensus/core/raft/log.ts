@@ -1,21 +1,23 @@
+/** The in-memory Raft log. */
+
 import { ConfigurationHistory } from './configuration-history.ts'
 import type { Entry, Hint, Snapshot } from './types.ts'
 import { WriteTracker } from './write-tracker.ts'
 
-/** What an entry counts for beside its data, in bytes: index, term and kind, estimated from above. */
+/** An upper bound on the encoded index, term and kind of an entry. */
 const ENTRY_OVERHEAD = 24
 
-/** The log as it stands in memory: the entries since it was compacted, and the latest snapshot. */
+/** Holds the latest snapshot and the entries since the last compaction. */
 export class RaftLog {
   snapshot: Snapshot
   readonly writes: WriteTracker
   configurations: ConfigurationHistory
-  /** The entry before the first, which is known by its term only. */
+  /** The index before the first entry. Only its term is known. */
   #offset: number
   #offsetTerm: number
   #entries: Entry[] = []
 
-  /** `entries` follow the snapshot without a gap and are on disk, as is `term`; older ones are passed over. */
+  /** `entries` must be contiguous and, like `term`, on disk. Those covered by the snapshot are skipped. */
   constructor(snapshot: Snapshot, entries: readonly Entry[], term: number) {
     this.snapshot = snapshot
     this.#offset = snapshot.index
@@ -33,7 +35,7 @@ export class RaftLog {
     return this.#entries.at(-1)?.term ?? this.#offsetTerm
   }
 
-  /** Undefined where the entry is not there, or not any more. */
+  /** Returns undefined if the entry is compacted or does not exist. */
   term(index: number): number | undefined {
     return index === this.#offset ? this.#offsetTerm : this.#entries[index - this.#offset - 1]?.term
   }
@@ -42,20 +44,20 @@ export class RaftLog {
     return this.term(index) === term
   }
 
-  /** Whether a log that ends so is at least as up to date as this one (thesis 3.6.1). */
+  /** Whether a log with this last entry is at least as up to date as this one (thesis 3.6.1). */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.last)
   }
 
   append(entry: Entry): void {
-    if (entry.index !== this.last + 1) throw new RangeError(`entry ${entry.index} after ${this.last}`)
+    if (entry.index !== this.last + 1) throw new RangeError(`Entry ${entry.index} cannot follow entry ${this.last}.`)
     this.#entries.push(entry)
     this.configurations.add(entry)
   }
 
   /**
-   * Takes what follows an entry that matches. Only a conflict cuts anything off (thesis, figure 3.1): an append that
-   * comes late must not take away what came after it. Never at or below `commit`.
+   * Appends entries after a matching one. It truncates only on a conflict, so a delayed append cannot remove newer
+   * entries (thesis, figure 3.1). It never truncates at or below `commit`.
    */
   merge(entries: readonly Entry[], commit: number): void {
     for (const entry of entries) {
@@ -67,15 +69,16 @@ export class RaftLog {
   }
 
   #cutFrom(index: number, commit: number): void {
-    if (index <= commit) throw new RangeError(`entry ${index} of ${commit} committed ones would be cut off`)
+    if (index <= commit)
+      throw new RangeError(`Cannot truncate at entry ${index}: the log is committed up to ${commit}.`)
     this.#entries.length = index - this.#offset - 1
     this.configurations.cutFrom(index)
     this.writes.cutFrom(index)
   }
 
   /**
-   * The last entry at or before `index` whose term is not above `term`. By it both sides pass over a whole term with
-   * one rejection (thesis 3.5): nothing above it can agree with a log that has `term` at `index`.
+   * Finds the last entry at or before `index` with a term of at most `term`. No later entry can match the peer's log,
+   * so one rejection skips a whole term (thesis 3.5).
    */
   hint(index: number, term: number): Hint {
     let at = Math.min(index, this.last)
@@ -83,7 +86,7 @@ export class RaftLog {
     return { index: at, term: this.term(at) ?? 0 }
   }
 
-  /** From `first` to `last`, as many as `maxBytes` hold but at least one. */
+  /** Returns entries from `first` to `last` inclusive, limited to `maxBytes` but at least one. */
   slice(first: number, last: number, maxBytes: number): Entry[] {
     const found: Entry[] = []
     let bytes = 0
@@ -96,12 +99,12 @@ export class RaftLog {
     return found
   }
 
-  /** What the disk has not been given. */
+  /** The entries not yet submitted to storage. */
   unwritten(): readonly Entry[] {
     return this.#entries.slice(this.writes.next - this.#offset - 1)
   }
 
-  /** Forgets the entries up to `index`, which `snapshot` stands for. */
+  /** Discards the entries up to `index`, which `snapshot` covers. */
   compact(index: number, snapshot: Snapshot): void {
     this.snapshot = snapshot
     if (index <= this.#offset) return
@@ -111,7 +114,7 @@ export class RaftLog {
     this.configurations.compact(index)
   }
 
-  /** A snapshot that the log does not lead to takes its place (thesis 5.1). */
+  /** Replaces the whole log with a snapshot (thesis 5.1). */
   restore(snapshot: Snapshot): void {
     this.snapshot = snapshot
     this.#offset = snapshot.index
@@ -122,11 +125,11 @@ export class RaftLog {
   }
 }
 
-/** Bytes an entry adds to a message, estimated. */
+/** Estimates an entry's encoded size. */
 export function sizeOf(entry: Entry): number {
   if (entry.kind === 'command') return ENTRY_OVERHEAD + entry.data.byteLength
   let bytes = ENTRY_OVERHEAD
-  // Not nothing: a message of many would pass every bound of a frame.
+  // Configurations must count too, or a batch of them could exceed the frame limit.
   if (entry.kind === 'configuration')
     for (const ids of Object.values<readonly string[]>({ ...entry.configuration }))
       for (const id of ids) bytes += 2 + id.length

@@ -1,20 +1,22 @@
+/** Tuning options of the Raft state machine. */
+
 export interface RaftOptions {
-  /** Least ticks without a leader after which a follower stands for election; each time drawn from [T, 2T). Default 10, as etcd has it. */
+  /** The minimum election timeout T in ticks. Each timeout is drawn from [T, 2T). Default 10, as in etcd. */
   electionTicks: number
   /** Ticks between heartbeats. Default 1. */
   heartbeatTicks: number
-  /** Bytes of the entries in one append, and in one batch to apply; a larger entry goes alone. Default 256 KiB: a guess. */
+  /** Maximum size of an append or a batch to apply. A larger entry is sent alone. Default 256 KiB. */
   maxAppendBytes: number
-  /** Appends under way to a follower, at most. Default 256, as in etcd's example. */
+  /** Maximum appends in flight per follower. Default 256, as in etcd's example. */
   maxInflight: number
-  /** Bytes under way to a follower; the append that reaches them is the last. Default 4 MiB: a guess. */
+  /** Bytes in flight per follower at which appends pause. Default 4 MiB. */
   maxInflightBytes: number
-  /** Bytes of a snapshot's part. Default 256 KiB: a guess. */
+  /** The size of a snapshot chunk. Default 256 KiB. */
   chunkBytes: number
   /**
-   * ms for which a leader whose heartbeats a quorum has answered serves reads without asking again, from when those left
-   * (thesis 6.4.1). Must be less than `electionTicks` − 1 ticks last on the fastest clock of the group, and be set on
-   * all of its nodes. Default undefined: every read is confirmed, and no clock is trusted.
+   * Read lease in ms, counted from the sending of a heartbeat that a quorum answered (thesis 6.4.1). It must be set on
+   * all nodes, and be shorter than `electionTicks` − 1 ticks on the fastest clock. By default every read is confirmed
+   * and no clock is trusted.
    */
   lease: number | undefined
 }
@@ -31,6 +33,7 @@ const DEFAULTS: RaftOptions = {
 
 export function withDefaults(options: Partial<RaftOptions>): RaftOptions {
   const all = { ...DEFAULTS, ...options }
-  if (all.heartbeatTicks >= all.electionTicks) throw new RangeError('a follower must outwait a heartbeat')
+  if (all.heartbeatTicks >= all.electionTicks)
+    throw new RangeError('electionTicks must be greater than heartbeatTicks.')
   return all
 }

@@ -3,32 +3,32 @@ import { SnapshotBackoff } from './snapshot-backoff.ts'
 import type { Snapshot } from './types.ts'
 
 /**
- * What a leader knows of one follower; the states are those of etcd's `tracker.Progress`.
+ * The leader's replication state for one follower, modelled on etcd's `tracker.Progress`.
  *
- * `probe`: where its log agrees is being found out, one append at a time. `replicate`: it agrees up to `match`, and
- * appends go out one after the other (pipelined and batched: thesis 10.2.2). `snapshot`: it lacks what the log does not have any more, and is sent the
- * snapshot; nothing else meanwhile.
+ * - `probe`: searches for the match point, one append at a time.
+ * - `replicate`: pipelines batched appends after `match` (thesis 10.2.2).
+ * - `snapshot`: sends only the snapshot, because the needed entries are compacted.
  */
 export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe'
-  /** Up to here its log, on its disk, is the leader's. Never falls within a term. */
+  /** The last index that matches and is on the follower's disk. It never decreases within a term. */
   match = 0
-  /** The next entry to send; above `match`. In `replicate` those between are under way. */
+  /** The next index to send. It is always above `match`. */
   next: number
-  /** No append until it gives a sign: one probe at a time, and none into a full window. */
+  /** No append is sent until the follower replies. */
   paused = false
-  /** It was heard of since the last check of the quorum (thesis 6.2). A new follower is given the benefit of the doubt. */
+  /** Whether it replied since the last quorum check (thesis 6.2). A new follower starts as active. */
   active = true
-  /** The latest round of heartbeats that it has answered. */
+  /** The latest heartbeat round that it answered. */
   round = 0
-  /** Its next sign tells what was lost: one each heartbeat. Those to rounds for reads come by the hundred, while all is still under way. */
+  /** Allows one loss check per heartbeat interval. Replies to read rounds are too frequent to indicate loss. */
   due = true
-  /** The commit index that it was told last, as far as it is known to have the entries. */
+  /** The last commit index sent, capped by the entries sent. */
   sentCommit = 0
-  /** In `snapshot`: what it is sent, and how many bytes of it have arrived. */
+  /** The snapshot being sent. `received` counts its acknowledged bytes. */
   snapshot: Snapshot | undefined
   received = 0
-  /** With the part that is under way. */
+  /** Retransmission timeout of the chunk in flight. */
   readonly patience = new SnapshotBackoff()
   readonly window: Inflights
 
@@ -63,7 +63,7 @@ export class Progress {
     this.window.clear()
   }
 
-  /** An append that ends with `last` is on its way; without entries, `last` is what it asks about. */
+  /** Records an append that ends at `last`. For an empty append, `last` is its `prevIndex`. */
   sent(last: number, bytes: number, commit: number): void {
     this.sentCommit = Math.max(this.sentCommit, Math.min(commit, last))
     if (this.state === 'probe') {
@@ -75,7 +75,7 @@ export class Progress {
     this.window.add(last, bytes)
   }
 
-  /** It has the log up to `index`. False where that is no news. */
+  /** Records an acknowledgement up to `index`. Returns whether `match` advanced. */
   reached(index: number): boolean {
     this.window.free(index)
     if (index <= this.match) return false
@@ -84,11 +84,11 @@ export class Progress {
     return true
   }
 
-  /** It does not have `prevIndex`; `candidate` may be where it agrees. False where the rejection is stale: of nothing that was sent since. */
+  /** Handles a rejection of `prevIndex` by probing at `candidate`. Returns false if the rejection is stale. */
   fallBack(prevIndex: number, candidate: number): boolean {
     if (this.state === 'snapshot' || prevIndex <= this.match || prevIndex >= this.next) return false
     if (this.state === 'probe' && prevIndex !== this.next - 1) return false
-    // What was sent after a loss, or overtook what was before it, is sent again: where that goes on, less of it the next time.
+    // Loss or reordering wastes the rest of the window, so use a smaller one.
     if (this.state === 'replicate') this.window.shrink()
     this.toProbe(Math.min(prevIndex, candidate + 1))
     return true

@@ -1,17 +1,19 @@
+/** Majority calculations for simple and joint configurations. */
+
 import type { Configuration } from './types.ts'
 
-/** The number that a voter has reached: of an entry, or of a round of heartbeats. */
+/** Returns a voter's match index or heartbeat round. */
 export type Reached = (voter: string) => number
 
 export type VoteResult = 'won' | 'lost' | 'pending'
 
-/** The greatest number that a quorum has reached: of both sets while the configuration is joint (thesis 4.3). */
+/** The highest value reached by a quorum. A joint configuration needs a majority of both sets (thesis 4.3). */
 export function quorumReached(configuration: Configuration, reached: Reached): number {
   const { voters, outgoing } = configuration
   return Math.min(majorityReached(voters, reached), majorityReached(outgoing, reached))
 }
 
-/** Nobody has to agree where nobody is: infinite. */
+/** An empty set imposes no limit. */
 function majorityReached(voters: readonly string[], reached: Reached): number {
   if (voters.length === 0) return Number.POSITIVE_INFINITY
   const numbers: number[] = []
@@ -24,7 +26,7 @@ function majorityReached(voters: readonly string[], reached: Reached): number {
   return numbers[Math.floor(voters.length / 2)]!
 }
 
-/** Won by a majority of both sets, lost as soon as one of them cannot be won any more. */
+/** An election is won with a majority of both sets, and lost once either majority is impossible. */
 export function voteResult(configuration: Configuration, votes: ReadonlyMap<string, boolean>): VoteResult {
   const results = [majorityVote(configuration.voters, votes), majorityVote(configuration.outgoing, votes)]
   if (results.includes('lost')) return 'lost'

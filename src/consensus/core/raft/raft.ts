@@ -1,3 +1,8 @@
+/**
+ * Entry point of the pure Raft state machine. "Thesis" in this feature means Ongaro, "Consensus: Bridging Theory and
+ * Practice" (2014).
+ */
+
 import type { Machine, Random, Sink } from '../../../base/core/machine.ts'
 import { advanceCommit } from './commit.ts'
 import { enterJoint, isJoint, type TargetConfiguration } from './configuration.ts'
@@ -23,19 +28,19 @@ import { transferTo } from './transfer.ts'
 import type { EntryContent, HardState, Message, Role, Snapshot, SnapshotMeta } from './types.ts'
 
 export type RaftInput =
-  /** So much time has passed. Never more of them than really has: promises to leaders are counted in ticks. */
+  /** One tick has elapsed. Ticks must never run fast, because leases and leader stickiness count them. */
   | { kind: 'tick' }
   | { kind: 'receive'; message: Message }
   | { kind: 'propose'; data: readonly Uint8Array[] }
   | { kind: 'reconfigure'; target: TargetConfiguration }
   | { kind: 'read'; context: number }
   | { kind: 'transfer'; to: string }
-  /** Something sent to that peer is lost for sure. */
+  /** A message to the peer is known to be lost. */
   | { kind: 'unreachable'; peer: string }
   | { kind: 'snapshot-status'; peer: string; ok: boolean }
-  /** The snapshot is on disk; entries up to `index`, which is not above it, are not needed any more. */
+  /** The snapshot is on disk. Discards entries up to `index`, which must not exceed the snapshot's index. */
   | { kind: 'compact'; index: number; snapshot: Snapshot }
-  /** The write of that number and all before it are on disk. */
+  /** This write and all earlier ones are on disk. */
   | { kind: 'persisted'; number: number }
   | { kind: 'applied'; index: number }
   | { kind: 'campaign' }
@@ -52,29 +57,28 @@ export type RaftView = Readonly<
 export type Refusal = 'not-leader' | 'transferring' | 'changing' | 'invalid'
 
 export type RaftEffect =
-  /** The first of what was proposed stands at `index`. It is committed once an entry of that index and term is. */
+  /** The proposed entries start at `index`. They succeed if entries with these indexes and this term commit. */
   | { kind: 'accepted'; index: number; term: number }
-  /** `leader`, where known, is who to ask. */
+  /** `leader` is the current leader, if known. */
   | { kind: 'refused'; reason: Refusal; leader: string | undefined }
 
 /**
- * One node of one Raft group (Ongaro's thesis, 2014), without disk, network and clock.
+ * One node of a Raft group, without I/O or a clock. After one or more inputs, the driver calls `take` until it returns
+ * undefined. For each result it must:
  *
- * What its driver owes it. After one input or several it calls `take` until that gives nothing, and
- * 1. sends `atOnce` whenever it likes: a leader's appends need not wait for its own disk (thesis 10.2.1); and `commits`, later
- *    or never where the same follower was sent another append since;
- * 2. makes each `write` whole, in the order of the numbers: the snapshot voids the log on disk, the first entry voids
- *    whatever stands at or after its index; then it hands in `persisted`. Only from then on the node counts itself, its
- *    vote too. The number stands for index and term, since those do not tell two writes of the same entry apart;
- * 3. sends `afterPersist` once that write and all before it are on disk, also where its batch has no write;
- * 4. restores the state machine from a snapshot once it is on disk, and applies what is committed, in the order of the
- *    batches, and hands in `applied`: the next ones to apply come only then;
- * 5. serves a read of `reads` once its index is applied, and asks the leader again for those abandoned.
- * A write that fails ends the node: it must not go on as though it had not been asked for one. Proposals and reads are
- * taken by the leader alone; whoever is refused forwards them. Messages may be lost, doubled and overtake each other.
+ * 1. Send `atOnce` at any time, since appends need not wait for the leader's disk (thesis 10.2.1). It may delay
+ *    `commits`, or drop one that a later append supersedes.
+ * 2. Store each `write` atomically and in order, then input `persisted`. A snapshot replaces the stored log, and
+ *    entries replace everything from their first index. Only then does the node count its own vote and entries.
+ * 3. Send `afterPersist` once all writes so far are on disk, even if this result has no write.
+ * 4. In order, restore snapshots that are on disk and apply `committed`. Then input `applied` to get the next batch.
+ * 5. Serve each of `reads` once its index is applied, and retry abandoned reads at the next leader.
  *
- * A snapshot is the driver's to make: it takes the state machine as of an index that is applied, adds `describe(index)`,
- * writes both to disk, and hands in `compact`. Its data must not change afterwards.
+ * A failed write must stop the node. Only the leader accepts proposals and reads. Messages may be lost, duplicated or
+ * reordered.
+ *
+ * To take a snapshot, the driver stores the state at an applied index together with `describe(index)`, then inputs
+ * `compact`. The snapshot's data must not change afterwards.
  *
  * @example
  * const raft = new Raft({ id, hardState, snapshot, entries }, {}, random)
@@ -150,23 +154,23 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
     }
   }
 
-  /** What is to be done, once; undefined where that is nothing. */
+  /** Returns and clears the pending output, or undefined if there is none. */
   take(): Ready | undefined {
     return this.#outlet.take(this.#state)
   }
 
   /**
-   * What a snapshot of the state machine as of `index` is to say of itself. Undefined where the log does not have that
-   * entry: it is compacted, or a leader's snapshot, perhaps not yet on disk, has taken its place. Not above what is applied.
+   * Returns the snapshot metadata for an applied index. Returns undefined if that entry was compacted or replaced by a
+   * leader's snapshot.
    */
   describe(index: number): SnapshotMeta | undefined {
     const { log, applied } = this.#state
-    if (index > applied) throw new RangeError(`entry ${index} of ${applied} that are applied`)
+    if (index > applied) throw new RangeError(`Entry ${index} is above the applied index ${applied}.`)
     const term = log.term(index)
     return term === undefined ? undefined : { index, term, configuration: log.configurations.at(index) }
   }
 
-  /** Whether the peer is a member of a configuration that may count. */
+  /** Whether the peer is in the last committed configuration or a later one. */
   knows(peer: string): boolean {
     const { log, commit } = this.#state
     return log.configurations.knows(peer, commit)
@@ -190,7 +194,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
     if (message.term > state.term) {
       if (message.kind === 'vote' && hasLiveLeader(state, message)) return
       if (message.kind === 'vote' && message.force) state.sinceLeader = state.options.electionTicks
-      // A pre-vote, asked for or granted, is about a term that nobody has begun (thesis 9.6).
+      // Pre-vote requests and grants carry a term that has not started (thesis 9.6).
       const asks =
         message.kind === 'vote' ? message.pre : message.kind === 'vote-reply' && message.pre && message.granted
       if (!asks) state.becomeFollower(message.term, undefined)
@@ -207,7 +211,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
       case 'append':
       case 'heartbeat':
       case 'snapshot':
-        // Of one term there is one leader (thesis 3.4).
+        // A term has at most one leader (thesis 3.4).
         if (state.role !== 'follower') state.becomeFollower(state.term, message.from)
         state.heardLeader(message.from)
         if (message.kind === 'append') onAppend(state, message)
@@ -247,7 +251,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
     }
   }
 
-  /** One change at a time, and none before the leader's term has anything committed (thesis 4.1). */
+  /** Allows one change at a time, and only after an entry of the leader's term has committed (thesis 4.1). */
   #reconfigure(target: TargetConfiguration, sink: Sink<RaftEffect>): void {
     const state = this.#state
     const { configurations } = state.log
@@ -274,8 +278,8 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
   #compact(index: number, snapshot: Snapshot): void {
     const { log, applied } = this.#state
     if (index > snapshot.index || snapshot.index > applied)
-      throw new RangeError(`compaction up to ${index} of ${applied}`)
-    // One that a leader sent meanwhile may stand for more.
+      throw new RangeError(`Invalid compaction up to entry ${index} with applied index ${applied}.`)
+    // A newer snapshot may have arrived from the leader meanwhile.
     if (snapshot.index > log.snapshot.index) log.compact(index, snapshot)
   }
 }
@@ -287,19 +291,19 @@ export interface Status extends Pick<HardState, 'term' | 'vote' | 'commit'> {
   readonly applied: number
   readonly last: number
   readonly configuration: Snapshot['configuration']
-  /** A leader's. */
+  /** Empty unless this node is the leader. */
   readonly followers: readonly {
     peer: string
     state: string
     match: number
-    /** Bytes that it has of the snapshot that it is sent. */
+    /** The acknowledged bytes of the snapshot being sent. */
     received: number
-    /** Or will have with the part that is under way: it says nothing until it has that on its disk. */
+    /** The last chunk has been sent. The follower stays silent until the snapshot is on its disk. */
     hasAll: boolean
   }[]
 }
 
-/** A leader that was replaced learns it; else a node ahead of everybody's term could never follow again (thesis 6.2). */
+/** Tells a stale leader the current term. Otherwise a node with a higher term could never rejoin (thesis 6.2). */
 function answerStale(state: RaftState, message: Message): void {
   const { kind, from } = message
   if (kind === 'append' || kind === 'heartbeat' || kind === 'snapshot') {

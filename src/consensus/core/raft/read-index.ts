@@ -2,7 +2,7 @@ import { sendHeartbeats } from './heartbeat.ts'
 import { quorumReached } from './quorum.ts'
 import type { RaftState } from './state.ts'
 
-/** A leader's read: of what was committed when it began, once it is known that nobody else led by then (thesis 6.4). */
+/** ReadIndex: serves a linearizable read at the current commit index once a quorum confirms the leader (thesis 6.4). */
 export function readIndex(state: RaftState, context: number): void {
   const { reads, options } = state
   if (!knowsCommit(state)) {
@@ -18,17 +18,17 @@ export function readIndex(state: RaftState, context: number): void {
   confirmReads(state)
 }
 
-/** A leader knows what is committed as soon as something of its own term is (thesis 6.4, step 1). */
+/** A leader knows the commit index once an entry of its term has committed (thesis 6.4, step 1). */
 export function knowsCommit(state: RaftState): boolean {
   return state.log.term(state.commit) === state.term
 }
 
-/** Something was committed: reads that came before may begin. */
+/** Starts the reads that arrived before the leader knew the commit index. */
 export function beginEarlyReads(state: RaftState): void {
   if (knowsCommit(state)) for (const context of state.reads.takeEarly()) readIndex(state, context)
 }
 
-/** The leader itself follows itself in every round. */
+/** Releases the reads whose round a quorum has answered. The leader counts itself. */
 export function confirmReads(state: RaftState): void {
   const { reads } = state
   const round = quorumReached(state.configuration, (id) =>

@@ -1,6 +1,8 @@
+/** The leader's queue of ReadIndex requests and heartbeat rounds. */
+
 /** A read that may be served from the state machine once `index` is applied (thesis 6.4). */
 export interface ReadState {
-  /** The driver's own name for it. */
+  /** An ID chosen by the driver. */
   readonly context: number
   readonly index: number
 }
@@ -9,37 +11,37 @@ interface Waiting extends ReadState {
   readonly round: number
 }
 
-/** A leader's reads, from when they begin until a quorum has said that there is no newer leader. */
+/** Holds each read until a quorum confirms that no newer leader exists. */
 export class ReadIndexQueue {
   /** The latest round of heartbeats. */
   round = 0
-  /** The next read needs a round of its own: what has left already may have been answered before it began. */
-  #gone = true
-  /** When the rounds left that are not yet answered by a quorum, the oldest first, as of `#firstRound`. */
-  readonly #left: number[] = []
+  /** The current round has been sent. A new read needs another, since replies to this one may predate it. */
+  #roundSent = true
+  /** The send times of the unconfirmed rounds, starting with `#firstRound`. */
+  readonly #sentAt: number[] = []
   #firstRound = 1
-  /** Monotonic ms when the latest round left that a quorum has answered. */
+  /** The send time of the latest confirmed round, in monotonic ms. */
   #answered = Number.NEGATIVE_INFINITY
   readonly #waiting: Waiting[] = []
-  /** Asked before the leader knew what is committed: nothing of its own term was. */
+  /** Reads that arrived before the first commit of the term. */
   #early: number[] = []
   confirmed: ReadState[] = []
   abandoned: number[] = []
 
-  /** Whether heartbeats have to leave for a read that begins now. */
+  /** Whether a new read needs a new heartbeat round. */
   get needsRound(): boolean {
-    return this.#gone
+    return this.#roundSent
   }
 
   begin(now: number): void {
     this.round++
-    this.#left.push(now)
-    this.#gone = false
+    this.#sentAt.push(now)
+    this.#roundSent = false
   }
 
-  /** What was sent has left. */
+  /** Marks the current round as sent. */
   sealRound(): void {
-    this.#gone = true
+    this.#roundSent = true
   }
 
   tooEarly(context: number): void {
@@ -60,10 +62,10 @@ export class ReadIndexQueue {
     this.confirmed.push({ context, index })
   }
 
-  /** A quorum has answered a round: it follows this leader, or did when the round reached it. */
+  /** Records that a quorum has answered `round`. */
   answered(round: number): void {
-    while (this.#firstRound <= round && this.#left.length > 0) {
-      this.#answered = this.#left.shift()!
+    while (this.#firstRound <= round && this.#sentAt.length > 0) {
+      this.#answered = this.#sentAt.shift()!
       this.#firstRound++
     }
     while (this.#waiting.length > 0 && this.#waiting[0]!.round <= round) {
@@ -72,20 +74,20 @@ export class ReadIndexQueue {
     }
   }
 
-  /** Whether a quorum has promised `lease` ms to this leader, which are not over (thesis 6.4.1). */
+  /** Whether the read lease is still valid (thesis 6.4.1). */
   holdsLease(now: number, lease: number): boolean {
     return now < this.#answered + lease
   }
 
-  /** Whatever waits is for the next leader to answer. */
+  /** Abandons all pending reads after a role change. */
   abandon(): void {
     for (const { context } of this.#waiting) this.abandoned.push(context)
     this.abandoned.push(...this.#early)
     this.#waiting.length = 0
     this.#early = []
-    this.#left.length = 0
+    this.#sentAt.length = 0
     this.#firstRound = this.round + 1
     this.#answered = Number.NEGATIVE_INFINITY
-    this.#gone = true
+    this.#roundSent = true
   }
 }

@@ -1,16 +1,18 @@
+/** Collects Raft's output for its driver, like etcd's `Ready`. */
+
 import type { ReadState } from './reads.ts'
 import type { RaftState } from './state.ts'
 import type { Entry, HardState, Message, Role, Snapshot } from './types.ts'
 
-/** One write, all of it or nothing. Writes are made in the order of their numbers, and told as `persisted`. */
+/** An atomic write. The driver stores writes in order and reports them with `persisted`. */
 export interface Write {
   readonly number: number
-  /** False where only `commit` has changed: it need not be synced before what depends on it leaves. */
+  /** False if only the commit index changed, which needs no sync. */
   readonly sync: boolean
   readonly hardState: HardState | undefined
-  /** Takes the place of the whole log on disk; `entries` follow it. */
+  /** Replaces the whole stored log. `entries` follow it. */
   readonly snapshot: Snapshot | undefined
-  /** Whatever the disk has from the first of them on is void. */
+  /** Replace all stored entries from their first index on. */
   readonly entries: readonly Entry[]
 }
 
@@ -18,22 +20,22 @@ export interface Ready {
   readonly write: Write | undefined
   readonly atOnce: readonly Message[]
   /**
-   * Appends that only tell a follower what is committed: nobody is waiting for it as whoever proposed it waits for the
-   * answer. May leave later; need not leave where another append to the same follower has left since.
+   * Appends that only carry the commit index. They may be delayed, or dropped after another append to the same
+   * follower.
    */
   readonly commits: readonly Message[]
-  /** May leave once `write`, and every one before it, is on disk. */
+  /** May be sent once `write` and all earlier writes are on disk. */
   readonly afterPersist: readonly Message[]
-  /** To be applied, after the snapshot of this batch or one before it; on disk already. */
+  /** Entries to apply after any pending snapshot. They are already on disk. */
   readonly committed: readonly Entry[]
   readonly reads: readonly ReadState[]
-  /** Contexts of reads that no leader will confirm: to be asked again. */
+  /** The contexts of reads that must be retried. */
   readonly abandonedReads: readonly number[]
-  /** Only where it has changed. */
+  /** Set only if it changed. */
   readonly soft: { readonly role: Role; readonly leader: string | undefined } | undefined
 }
 
-/** Where what a node decided leaves it, each piece once. */
+/** Emits each piece of output exactly once. */
 export class ReadyBuilder {
   #hard: HardState
   #role: Role
@@ -45,7 +47,7 @@ export class ReadyBuilder {
     this.#leader = leader
   }
 
-  /** Undefined where nothing is to be done. */
+  /** Returns undefined if there is no output. */
   take(state: RaftState): Ready | undefined {
     const { reads } = state
     const ready: Ready = {
@@ -93,7 +95,10 @@ export class ReadyBuilder {
   }
 }
 
-/** As much as a batch holds, once the one before is applied. Never what the own disk does not have: after a crash it would be applied twice or differ. */
+/**
+ * Returns the next batch once the previous one is applied. It includes only entries on the local disk, which a crash
+ * cannot take back.
+ */
 function committed(state: RaftState): Entry[] {
   const { log, commit, handedOut, applied, options } = state
   if (applied < handedOut) return []

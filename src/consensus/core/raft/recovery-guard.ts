@@ -1,3 +1,5 @@
+/** Keeps Raft safe after a replica is restored from a backup or a group is rebuilt from a minority. */
+
 import type { Sink } from '../../../base/core/machine.ts'
 import { isJoint, isMember, isVoter, members } from './configuration.ts'
 import { fencedEpoch, opensEpoch, predatesEpoch } from './epoch.ts'

@@ -1,10 +1,14 @@
+/** Raft log replication (AppendEntries), on both leader and follower. */
+
 import { sizeOf } from './log.ts'
 import type { Progress } from './progress.ts'
 import { sendSnapshot } from './snapshot.ts'
 import type { RaftState } from './state.ts'
 import type { EntryContent, MessageOf } from './types.ts'
 
-/** A leader's new entries. It counts them itself once they are on its disk, and sends them before (thesis 10.2.1). */
+/**
+ * Appends entries on the leader. It may send them immediately, but counts its own copy only on disk (thesis 10.2.1).
+ */
 export function append(state: RaftState, contents: readonly EntryContent[]): void {
   for (const content of contents) {
     state.log.append({ ...content, index: state.log.last + 1, term: state.term })
@@ -12,18 +16,18 @@ export function append(state: RaftState, contents: readonly EntryContent[]): voi
   }
 }
 
-/** To every follower what it lacks, and how far the log is committed. */
+/** Sends each follower its missing entries and the commit index. */
 export function broadcast(state: RaftState): void {
   for (const [to, progress] of state.progress) replicate(state, to, progress)
 }
 
-/** As much as its window holds. `ask`: something in any case, whose answer tells what was lost. */
+/** Fills the follower's window. `ask` forces an append, whose reply reveals any loss. */
 export function replicate(state: RaftState, to: string, progress: Progress, ask = false): void {
   let must = ask
   while (sendAppend(state, to, progress, must)) must = false
 }
 
-/** True where another may follow. */
+/** Returns whether another append may follow. */
 function sendAppend(state: RaftState, to: string, progress: Progress, must: boolean): boolean {
   const { log, commit, options } = state
   if (progress.paused || progress.state === 'snapshot') return false
@@ -45,13 +49,13 @@ function sendAppend(state: RaftState, to: string, progress: Progress, must: bool
   return entries.length > 0 && progress.state === 'replicate'
 }
 
-/** A follower's side (thesis, figure 3.1): agrees only where the entry before is the leader's, by induction all before too. */
+/** Accepts entries only if the preceding one matches, which implies that all earlier ones do (thesis, figure 3.1). */
 export function onAppend(state: RaftState, message: MessageOf<'append'>): void {
   const { log } = state
   const { from, prevIndex, prevTerm, entries } = message
   if (prevIndex <= state.commit) checkCommitted(state, message)
   if (prevIndex < state.commit) {
-    // What is committed agrees with any leader (thesis 3.6.3), whether it is still there or not.
+    // Committed entries match every leader's log, even if they are compacted (thesis 3.6.3).
     state.send(from, { kind: 'append-reply', index: state.commit, rejected: undefined })
     return
   }

@@ -1,36 +1,36 @@
 /**
- * With a part of a snapshot that is under way, counted in signs of its follower. On a slow way a part takes longer than a heartbeat:
- * sent again with each of them, it would wait behind itself ever longer. So the bound is doubled by each part that is
- * sent again, and lowered by one with each that arrives without.
+ * Retransmission timeout for a snapshot chunk, counted in heartbeat replies. On a slow link a chunk takes longer than a
+ * heartbeat, so resending at each one would build an ever longer queue. The timeout doubles on each retransmission and
+ * falls by one for each chunk that needs none.
  */
 export class SnapshotBackoff {
-  #most = 1
-  #signs = 0
-  #again = false
+  #timeout = 1
+  #replies = 0
+  #resent = false
 
-  /** Another part leaves. */
+  /** Restarts the timeout for a new chunk. */
   sent(): void {
-    this.#signs = 0
-    this.#again = false
+    this.#replies = 0
+    this.#resent = false
   }
 
-  /** The part is there, and the next one leaves. */
+  /** Records that the chunk was acknowledged. */
   arrived(): void {
-    if (!this.#again) this.#most = Math.max(1, this.#most - 1)
+    if (!this.#resent) this.#timeout = Math.max(1, this.#timeout - 1)
     this.sent()
   }
 
-  /** The part is lost for sure: the next sign has it sent again. */
+  /** Makes the next reply trigger a retransmission. */
   lost(): void {
-    this.#signs = this.#most
+    this.#replies = this.#timeout
   }
 
-  /** The follower gives a sign. Whether the part is to be sent again. */
+  /** Counts a heartbeat reply. Returns whether to retransmit. */
   isOver(): boolean {
-    if (++this.#signs <= this.#most) return false
-    this.#signs = 0
-    this.#most *= 2
-    this.#again = true
+    if (++this.#replies <= this.#timeout) return false
+    this.#replies = 0
+    this.#timeout *= 2
+    this.#resent = true
     return true
   }
 }

@@ -1,17 +1,19 @@
+/** Chunked snapshot transfer (InstallSnapshot), on both leader and follower. */
+
 import type { Progress } from './progress.ts'
 import type { RaftState } from './state.ts'
 import type { MessageOf, Snapshot } from './types.ts'
 
-/** A leader's: the follower needs what the log has no more (thesis 5.3). */
+/** Starts a transfer to a follower that needs compacted entries (thesis 5.3). */
 export function sendSnapshot(state: RaftState, to: string, progress: Progress): void {
   const { snapshot } = state.log
-  // It would wait for nothing: whoever is silent is asked by heartbeats first.
+  // Wait until an inactive follower answers a heartbeat.
   if (!progress.active) return
   progress.toSnapshot(snapshot)
   sendPart(state, to, progress, snapshot)
 }
 
-/** One part is under way at a time. */
+/** Only one chunk is in flight at a time. */
 function sendPart(state: RaftState, to: string, progress: Progress, snapshot: Snapshot): void {
   const { index, term, configuration, data } = snapshot
   const offset = progress.received
@@ -24,7 +26,7 @@ function sendPart(state: RaftState, to: string, progress: Progress, snapshot: Sn
   })
 }
 
-/** A follower's answer to a part: the next one goes. Less than before tells that it has begun again. */
+/** Sends the next chunk. A lower `received` means that the follower has started again. */
 export function onSnapshotReply(state: RaftState, { from, index, received }: MessageOf<'snapshot-reply'>): void {
   const progress = state.progress.get(from)
   if (progress?.snapshot?.index !== index || received === progress.received) return
@@ -33,12 +35,12 @@ export function onSnapshotReply(state: RaftState, { from, index, received }: Mes
   sendPart(state, from, progress, progress.snapshot)
 }
 
-/** The follower gives a sign: what it has not taken for so many of them was lost. */
+/** Resends the current chunk if this heartbeat reply ends its timeout. */
 export function resumeSnapshot(state: RaftState, to: string, progress: Progress): void {
   if (progress.snapshot !== undefined && progress.patience.isOver()) sendPart(state, to, progress, progress.snapshot)
 }
 
-/** Said by whoever carries the parts, or brought the snapshot another way. After a failure the follower is probed again. */
+/** Handles the transport's report on a transfer and resumes probing. */
 export function onSnapshotStatus(state: RaftState, peer: string, ok: boolean): void {
   const progress = state.progress.get(peer)
   if (progress?.snapshot === undefined) return
@@ -46,7 +48,7 @@ export function onSnapshotStatus(state: RaftState, peer: string, ok: boolean): v
   progress.paused = true
 }
 
-/** A follower's: takes parts in order, and says what it has, so that the leader knows which is next. */
+/** Accepts chunks in order and replies with the offset of the next one. */
 export function onSnapshot(state: RaftState, message: MessageOf<'snapshot'>): void {
   const { from, term, meta, offset, total, data } = message
   if (meta.index <= state.commit) {
@@ -57,7 +59,7 @@ export function onSnapshot(state: RaftState, message: MessageOf<'snapshot'>): vo
   let { incoming } = state
   const known = incoming?.from === from && incoming.term === term && incoming.index === meta.index
   if (incoming === undefined || !known || incoming.total !== total) {
-    // Two nodes may write the same state in different bytes: parts of both do not fit.
+    // Two leaders may encode the same state differently, so their chunks must not be mixed.
     incoming = state.incoming = { from, term, index: meta.index, total, parts: [], received: 0 }
   }
   if (offset === incoming.received) {
@@ -73,7 +75,7 @@ export function onSnapshot(state: RaftState, message: MessageOf<'snapshot'>): vo
   state.send(from, { kind: 'append-reply', index: meta.index, rejected: undefined })
 }
 
-/** A log that has the snapshot's last entry only learns that it is committed (thesis, figure 5.3, step 6). */
+/** If the log already has the snapshot's last entry, only the commit index moves (thesis, figure 5.3, step 6). */
 export function install(state: RaftState, snapshot: Snapshot): void {
   state.commit = snapshot.index
   if (state.log.matches(snapshot.index, snapshot.term)) return

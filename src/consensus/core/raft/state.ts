@@ -1,3 +1,5 @@
+/** The mutable state of a Raft node and its role transitions. */
+
 import type { Random } from '../../../base/core/machine.ts'
 import { isVoter, members } from './configuration.ts'
 import { RaftLog } from './log.ts'
@@ -7,76 +9,75 @@ import { quorumReached } from './quorum.ts'
 import { ReadIndexQueue } from './reads.ts'
 import type { Configuration, Entry, HardState, Message, MessageContent, Role, Snapshot } from './types.ts'
 
-/** What was on disk when the node started. `snapshot` at index 0 is the group's first configuration. */
+/** The state loaded from disk. A snapshot at index 0 holds the initial configuration. */
 export interface Start {
   readonly id: string
   readonly hardState: HardState
   readonly snapshot: Snapshot
-  /** In order and without a gap; those that the snapshot stands for are passed over. */
+  /** Contiguous entries. Those covered by the snapshot are skipped. */
   readonly entries: readonly Entry[]
-  /** What the state machine has on disk; that of the snapshot by default. Beyond it, it is given everything again. */
+  /** The index that the state machine has persisted; later entries are applied again. Defaults to the snapshot's. */
   readonly applied?: number
 }
 
-/** The parts of a snapshot that is coming in: of one leader, in its term, one after the other. */
+/** A partly received snapshot from one leader and term. */
 export interface Incoming {
   readonly from: string
   readonly term: number
   readonly index: number
-  /** Bytes of all of it. */
+  /** The full size in bytes. */
   readonly total: number
   readonly parts: Uint8Array[]
   received: number
 }
 
-/** What one node of a group knows: what its rules read and change. */
 export class RaftState {
   readonly id: string
   readonly options: RaftOptions
   readonly log: RaftLog
   readonly reads = new ReadIndexQueue()
   readonly #random: Random
-  /** Never falls; on disk before anybody hears of it (thesis, figure 3.1). */
+  /** Never decreases, and is persisted before it is sent (thesis, figure 3.1). */
   term: number
-  /** Whom the node voted for in `term`; never changes within it, and is on disk before anybody hears of it. */
+  /** The vote in `term`. It is cast once, and persisted before it is sent. */
   vote: string | undefined
   role: Role = 'follower'
   leader: string | undefined
-  /** Never falls, nor passes the end of the log. */
+  /** Never decreases or exceeds the last log index. */
   commit: number
-  /** As the driver says. */
+  /** As reported by the driver. */
   applied: number
-  /** Up to here the driver was given what to apply; never above `commit`. */
+  /** The last index given to the driver to apply. Never above `commit`. */
   handedOut: number
-  /** ms, as of the input under way. */
+  /** The time of the current input, in ms. */
   now = 0
-  /** Ticks since the last sign of a leader or the last election; on a leader, since the quorum was checked. */
+  /** Ticks since the election timer was reset or, on a leader, since the last quorum check. */
   elapsed = 0
-  /** Ticks since a leader of this term was heard: below `electionTicks` nobody else is voted for (thesis 6.2). */
+  /** Ticks since the leader was heard. Vote requests are ignored below `electionTicks` (thesis 6.2). */
   sinceLeader: number
   sinceHeartbeat = 0
-  /** Ticks without a leader after which this node stands for election: drawn again each time (thesis 3.4). */
+  /** The randomised election timeout in ticks (thesis 3.4). */
   patience = 0
   readonly votes = new Map<string, boolean>()
-  /** A leader's: everybody else in the configuration. */
+  /** On a leader, the progress of every other member. */
   readonly progress = new Map<string, Progress>()
-  /** Whom leadership is handed to, and for how many ticks yet (thesis 3.10). */
+  /** The target and remaining ticks of a leadership transfer (thesis 3.10). */
   transfer: { to: string; ticks: number } | undefined
-  /** A leader's: the first committed entry that its own disk has not had, and for how many ticks. */
+  /** On a leader, a committed index that its own disk has yet to reach, and the ticks spent waiting. */
   awaited = { index: 0, ticks: 0 }
-  /** An election by force may be under way in this term: no lease holds any more. */
+  /** A forced election may be running, so leases are invalid for this term. */
   forced = false
   /** The replica is restored or fenced, and must not campaign. */
   abstains = false
   incoming: Incoming | undefined
-  /** What has taken the log's place and is not yet given to the disk. */
+  /** An installed snapshot that has not been submitted to storage. */
   installed: Snapshot | undefined
-  /** Leave at once, and only after the batch that is to be persisted. */
+  /** Outgoing messages. See `Ready`. */
   atOnce: Message[] = []
   afterPersist: Message[] = []
-  /** Appends that only tell how far the log is committed. */
+  /** Appends that only carry the commit index. */
   commits: Message[] = []
-  /** Index of the log up to which a voter's disk has it: what a leader counts. Its own counts only once it is stable. */
+  /** The last index on a voter's disk, including the leader's own. */
   readonly matched = (id: string): number =>
     id === this.id ? this.log.writes.stable : (this.progress.get(id)?.match ?? 0)
 
@@ -89,7 +90,7 @@ export class RaftState {
     this.log = new RaftLog(snapshot, entries, hardState.term)
     this.applied = this.handedOut = Math.max(snapshot.index, applied)
     this.commit = Math.max(this.applied, Math.min(hardState.commit, this.log.last))
-    // Whoever starts again does not know when it last heard of a leader, which may rely on it.
+    // A restarted node may have granted a lease just before it stopped.
     this.sinceLeader = this.options.lease === undefined ? this.options.electionTicks : 0
     this.restartTimer()
   }
@@ -98,17 +99,17 @@ export class RaftState {
     return this.log.configurations.current
   }
 
-  /** Whether its vote could count: whoever may not stand for election waits for a leader. */
+  /** Whether this node may campaign. */
   get electable(): boolean {
     return !this.abstains && this.log.configurations.mayVote(this.id, this.commit)
   }
 
-  /** The entry up to which a quorum has the log on disk. */
+  /** The last index that a quorum has on disk. */
   get quorumMatched(): number {
     return quorumReached(this.configuration, this.matched)
   }
 
-  /** What promises nothing that a crash could break, or what a leader says of entries that it does not count itself. */
+  /** Queues a message that does not depend on this node's pending writes. */
   sendAtOnce(to: string, content: MessageContent, term = this.term): void {
     this.atOnce.push({ ...content, from: this.id, to, term })
   }
@@ -127,7 +128,7 @@ export class RaftState {
     this.patience = electionTicks + Math.floor(this.#random() * electionTicks)
   }
 
-  /** To two heartbeats at least, in which a leader that lives has been heard, and about half an election's time at most. */
+  /** Leaves at least two heartbeats for a live leader to be heard, plus up to half an election timeout. */
   shortenTimer(): void {
     const { electionTicks, heartbeatTicks } = this.options
     const left = 2 * heartbeatTicks + Math.floor((this.#random() * electionTicks) / 2)
@@ -154,7 +155,7 @@ export class RaftState {
     this.#enter('pre-candidate')
   }
 
-  /** The vote for itself counts once it is on disk, as any vote does. */
+  /** The node's own vote is counted once it is on disk. */
   becomeCandidate(): void {
     this.term++
     this.vote = this.id
@@ -169,7 +170,7 @@ export class RaftState {
     this.followMembers()
   }
 
-  /** Of each member of the configuration there is a progress, and of nobody else. */
+  /** Makes `progress` match the current configuration. */
   followMembers(): void {
     const now = members(this.configuration)
     for (const id of this.progress.keys()) if (!now.includes(id)) this.progress.delete(id)

@@ -2,7 +2,9 @@ import { isVoter } from './configuration.ts'
 import { replicate } from './replication.ts'
 import type { RaftState } from './state.ts'
 
-/** Hands leadership to another voter (thesis 3.10): no proposal is taken until it has the log, or an election's time is over. */
+/**
+ * Starts a leadership transfer (thesis 3.10). Proposals are refused until it completes or an election timeout passes.
+ */
 export function transferTo(state: RaftState, to: string): boolean {
   const progress = state.progress.get(to)
   if (progress === undefined || !isVoter(state.configuration, to)) return false
@@ -13,9 +15,9 @@ export function transferTo(state: RaftState, to: string): boolean {
 }
 
 /**
- * A rule of our own. A leader applies, and so answers, only what its own disk has: where that stands still, all that the others have
- * committed waits for it, while its heartbeats keep anybody else from leading. After an election's time of that it hands over to whoever has
- * most of the log. Where the others' disks are no quicker nothing is committed, and there is nobody to hand over to.
+ * Extension to Raft: transfers leadership away from a stalled disk. A leader applies only entries on its own disk, so
+ * it would block committed proposals while its heartbeats prevent an election. After an election timeout it transfers
+ * to the most up-to-date voter. If all disks are slow, nothing commits and no transfer happens.
  */
 export function yieldToDisks(state: RaftState): void {
   const { log, commit, options } = state
@@ -24,15 +26,15 @@ export function yieldToDisks(state: RaftState): void {
   if (stable >= commit || ++state.awaited.ticks < options.electionTicks) return
   state.awaited.ticks = 0
   const followers = [...state.progress].filter(([id]) => isVoter(state.configuration, id))
-  const [heir] = followers.sort(([, a], [, b]) => b.match - a.match)
-  if (heir !== undefined && state.transfer === undefined) transferTo(state, heir[0])
+  const [successor] = followers.sort(([, a], [, b]) => b.match - a.match)
+  if (successor !== undefined && state.transfer === undefined) transferTo(state, successor[0])
 }
 
-/** Once it has all of the log, the heir need not wait for its election timer. */
+/** Tells the target to campaign once it has the whole log. */
 export function handOver(state: RaftState): void {
   const { transfer } = state
   if (transfer === undefined || state.progress.get(transfer.to)?.match !== state.log.last) return
   state.sendAtOnce(transfer.to, { kind: 'timeout-now' })
-  // However late it comes, it overrides what followers have promised: no lease in this term (thesis 6.4.1).
+  // Even a delayed timeout-now overrides leases, so none is valid in this term (thesis 6.4.1).
   state.forced = true
 }

@@ -1,3 +1,5 @@
+/** Basic Raft types. */
+
 import type { MessageContent, SnapshotMeta } from '../../../../protocols/raft/messages.ts'
 
 export type {
@@ -9,7 +11,7 @@ export type {
   SnapshotMeta
 } from '../../../../protocols/raft/messages.ts'
 
-/** What a node must remember beside its log (thesis, figure 3.1). `commit` is only remembered to start sooner. */
+/** Raft's persistent state (thesis, figure 3.1). `commit` is stored only to speed up restarts. */
 export interface HardState {
   readonly term: number
   readonly vote: string | undefined
@@ -22,7 +24,7 @@ export interface Snapshot extends SnapshotMeta {
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
 
-/** `term` is the sender's, except in a pre-vote and its grant: there it is the one that would be begun. */
+/** `term` is the sender's term. In a pre-vote request or grant it is the proposed next term. */
 export type Message = MessageContent & { readonly from: string; readonly to: string; readonly term: number }
 
 export type MessageOf<Kind extends Message['kind']> = Extract<Message, { kind: Kind }>

@@ -1,59 +1,58 @@
+/** Tracks which part of the Raft log has reached the disk. */
+
 interface Batch {
   readonly number: number
-  /** The last entry that is on disk with this batch and is still in the log. */
+  /** The last index of the write that has not been truncated since. */
   last: number
   readonly term: number
 }
 
-/**
- * What the disk has been given, and what it has. Batches have numbers, since an index and a term do not tell which of two
- * writes of the same entry has ended when in between another one took its place.
- */
+/** Writes are numbered because index and term are ambiguous: an entry can be written, replaced and written again. */
 export class WriteTracker {
-  /** Up to here the log is on disk. */
+  /** The last index on disk. */
   stable: number
-  /** The term, and with it the vote, that is on disk. */
+  /** The term on disk, which is stored with its vote. */
   term: number
-  /** Up to here the log was given to the disk. */
-  #given: number
+  /** The last index submitted to storage. */
+  #submitted: number
   #last = 0
-  readonly #underWay: Batch[] = []
+  readonly #inFlight: Batch[] = []
 
   constructor(last: number, term: number) {
-    this.stable = this.#given = last
+    this.stable = this.#submitted = last
     this.term = term
   }
 
-  /** The first entry that the disk has not been given. */
+  /** The first index not yet submitted. */
   get next(): number {
-    return this.#given + 1
+    return this.#submitted + 1
   }
 
   give(last: number, term: number): number {
-    this.#given = last
-    this.#underWay.push({ number: ++this.#last, last, term })
+    this.#submitted = last
+    this.#inFlight.push({ number: ++this.#last, last, term })
     return this.#last
   }
 
-  /** That batch and all before it are on disk. */
+  /** Records that this write and all earlier ones are on disk. */
   persisted(number: number): void {
-    while (this.#underWay.length > 0 && this.#underWay[0]!.number <= number) {
-      const batch = this.#underWay.shift()!
+    while (this.#inFlight.length > 0 && this.#inFlight[0]!.number <= number) {
+      const batch = this.#inFlight.shift()!
       this.stable = Math.max(this.stable, batch.last)
       this.term = batch.term
     }
   }
 
-  /** Whatever the disk has from `index` on is not what the log has. */
+  /** Invalidates the stored entries from `index` on. */
   cutFrom(index: number): void {
     this.stable = Math.min(this.stable, index - 1)
-    this.#given = Math.min(this.#given, index - 1)
-    for (const batch of this.#underWay) batch.last = Math.min(batch.last, index - 1)
+    this.#submitted = Math.min(this.#submitted, index - 1)
+    for (const batch of this.#inFlight) batch.last = Math.min(batch.last, index - 1)
   }
 
-  /** A snapshot takes the place of the log. All that it stands for is committed, so that nobody has to wait for it. */
+  /** Restarts after a snapshot. It covers only committed entries, so it counts as stable immediately. */
   restart(index: number): void {
     this.cutFrom(index + 1)
-    this.stable = this.#given = index
+    this.stable = this.#submitted = index
   }
 }

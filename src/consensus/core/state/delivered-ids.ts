@@ -1,3 +1,5 @@
+/** Bounded set of delivered message IDs, for deduplication across hosts. */
+
 import { parseId } from '../../../../protocols/envelope/id.ts'
 import { DeliverySource } from './delivery-source.ts'
 import { LruList } from './lru-list.ts'
@@ -5,25 +7,25 @@ import { NamedTable } from './named-table.ts'
 import { listOf, malformed } from './validation.ts'
 
 const MAX_SOURCES = 65_536
-/** Ranges and texts of all sources: 16 to 50 MB. */
+/** Limit on the ranges and custom IDs of all sources: 16 to 50 MB. */
 const MAX_WEIGHT = 262_144
 
 /**
- * Which messages were delivered, named by source and id, in bounded memory:
+ * Messages are identified by source and ID.
  *
- * - Of ids that nodes make, and other UUIDs of version 7, it keeps the ranges that they form, 16,384 of a source: what a source
- *   says to nobody but the group is one range an hour however much it is, and of ids with gaps the last 12,288 at least are known.
- *   What is below, or as old, is `undefined`: it may or may not have been delivered, and whoever has to be safe refuses it.
- * - Of ids of a sender's own, which have no order, the last 2,048 of a source are known, and what is older counts as not delivered.
- * - A source of which nothing was recorded for longest is forgotten where 65,536 others, or 262,144 ranges and texts, came
- *   since: what it sent counts as not delivered.
+ * - Generated IDs and other UUIDv7 values are stored as up to 16,384 ranges per source. Consecutive IDs take one range
+ *   per page; with gaps, at least the last 12,288 are known. For evicted IDs the answer is undefined, and the caller
+ *   must refuse the message to be safe.
+ * - Custom IDs have no order. At least the last 2,048 per source are known, and older ones count as undelivered.
+ * - Beyond 65,536 sources, or 262,144 ranges and custom IDs, the least recently used source is evicted. Its messages
+ *   count as undelivered.
  */
 export class DeliveredIds {
   readonly #sources = new NamedTable<DeliverySource>()
   readonly #recency = new LruList<DeliverySource>()
   #weight = 0
 
-  /** Undefined where nobody knows any more. */
+  /** Returns undefined if the record has been evicted. */
   has(delivery: string): boolean | undefined {
     const { name, id } = split(delivery)
     const source = this.#sources.get(name)
@@ -32,7 +34,7 @@ export class DeliveredIds {
     return place === undefined ? source.hasText(id) : source.has(place)
   }
 
-  /** The delivery must be known not to be in it. */
+  /** Requires that `has` returned false. */
   add(delivery: string, index: number): void {
     const { name, id } = split(delivery)
     const source = this.#sources.get(name) ?? this.#open(name, index)
@@ -45,7 +47,7 @@ export class DeliveredIds {
     while (this.#isOverfull()) this.#drop(this.#recency.oldest!)
   }
 
-  /** One source alone never is: it bounds itself. */
+  /** A single source cannot exceed these limits, because it has lower ones of its own. */
   #isOverfull(): boolean {
     return this.#weight > MAX_WEIGHT || this.#sources.size > MAX_SOURCES
   }
@@ -63,7 +65,7 @@ export class DeliveredIds {
     this.#weight -= source.weight
   }
 
-  /** From the source on of which nothing was recorded for longest. */
+  /** Least recently used first. */
   toData(): unknown[] {
     return Array.from(this.#recency, (source) => source.toData())
   }
@@ -74,7 +76,7 @@ export class DeliveredIds {
     this.#weight = 0
     for (const item of listOf(data, 'the sources')) {
       const source = DeliverySource.fromData(item)
-      if (this.#sources.get(source.name) !== undefined) throw malformed('a source twice')
+      if (this.#sources.get(source.name) !== undefined) throw malformed('duplicate source')
       this.#sources.set(source.name, source)
       this.#recency.add(source, source.used)
       this.#weight += source.weight
@@ -82,7 +84,7 @@ export class DeliveredIds {
   }
 }
 
-/** `<source> <id>`: a source is a URI, which has no spaces. */
+/** Splits `<source> <id>`. A source is a URI and has no spaces. */
 function split(delivery: string): { name: string; id: string } {
   const at = delivery.indexOf(' ')
   return { name: delivery.slice(0, Math.max(at, 0)), id: delivery.slice(at + 1) }

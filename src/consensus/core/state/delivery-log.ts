@@ -1,47 +1,48 @@
+/** Replicated state machine for coordinated exactly-once delivery and shared agent state. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import { DeliveredIds } from './delivered-ids.ts'
 import type { Locks } from './locks.ts'
 import type { ApplyContext, StateMachine } from './types.ts'
 import { fieldsOf, integerOf, listOf, malformed, textOf } from './validation.ts'
 
-/** What hosts share of an agent's state. */
+/** A value of shared agent state. */
 interface Shared {
   readonly value: Uint8Array
-  /** The entry that wrote it. */
+  /** The index of the entry that wrote it. */
   readonly version: number
 }
 
 type Change = readonly [key: string, value: Uint8Array | undefined]
 type Read = readonly [key: string, version: number]
 
-/** The lock of a delivery, in the part `locks`. No other lock should begin with `delivery `. */
+/** The name of a delivery's lock. The prefix `delivery ` is reserved for these. */
 export function lockOf(delivery: string): string {
   return `delivery ${delivery}`
 }
 
 /**
- * The log of deliveries that hosts share, and the agents' state that changes with them. A delivery is `<source> <id>`.
+ * The command `{ step: { delivery, token, reads, changes } }` atomically records a delivery (`<source> <id>`) and
+ * updates state. `reads` lists `[key, version]` and `changes` lists `[key, bytes]`, where undefined deletes; both may
+ * be empty. `delivery` and `token` are omitted for a plain update. Otherwise the token must hold `lockOf(delivery)`,
+ * which the step releases. It fails with:
  *
- * `{ step: { delivery, token, reads, changes } }` happens at once or not at all: the delivery is recorded, and each key gets its
- * next value. `reads` are `[key, version]`, `changes` are `[key, bytes]`, bytes undefined to delete; both may be empty. `delivery`
- * and `token` are left out where nothing was delivered; else `lockOf(delivery)` must be held under the token, and is released
- * by it. It is refused with
- * - `ERR_COORDINATION_TIMEOUT`, where the lock is not held under that token any more;
- * - `ERR_SETTLED`, where the delivery is recorded already;
- * - `ERR_GAP`, where that is not known any more: it might be a second time (`DeliveredIds` says when);
- * - `ERR_CONFLICT`, where a key of `reads` has another version.
+ * - `ERR_COORDINATION_TIMEOUT` if the token no longer holds the lock;
+ * - `ERR_SETTLED` if the delivery is already recorded;
+ * - `ERR_GAP` if the record was evicted, so the delivery might be a duplicate;
+ * - `ERR_CONFLICT` if a key in `reads` has changed.
  *
- * Whoever holds the lock sees, at its token's index, all that holders before did: a token is the index of an entry.
+ * A token is a log index, so a holder that reads at that index sees the effects of all earlier holders.
  *
- * Questions: `{ delivered: delivery }`, `ERR_GAP` as above; `{ get: key }`, `{ value, version }` or undefined; `{ entries: prefix }`,
- * `[key, { value, version }]` in the order of the keys, and looks at every key for it. The version of what is absent is 0.
+ * Queries: `{ delivered: delivery }` returns a boolean or throws `ERR_GAP`. `{ get: key }` returns `{ value, version }`
+ * or undefined. `{ entries: prefix }` scans all keys and returns sorted pairs. An absent key has version 0.
  */
 export class DeliveryLog implements StateMachine {
   readonly #locks: Locks
   readonly #delivered = new DeliveredIds()
   #shared = new Map<string, Shared>()
 
-  /** `locks`: the part of the same state. */
+  /** `locks` must belong to the same replicated state. */
   constructor(locks: Locks) {
     this.#locks = locks
   }
@@ -58,13 +59,13 @@ export class DeliveryLog implements StateMachine {
     }
   }
 
-  /** Nothing is changed unless all of it may be. */
+  /** Runs all checks before changing anything. */
   #record(delivery: string, token: number, reads: readonly Read[], index: number): void {
     const lock = lockOf(delivery)
     if (!this.#locks.holds(lock, token)) {
-      throw new MeshError('ERR_COORDINATION_TIMEOUT', `the lock of ${delivery} is lost`)
+      throw new MeshError('ERR_COORDINATION_TIMEOUT', `The lock for delivery ${delivery} was lost.`)
     }
-    if (this.#isDelivered(delivery)) throw new MeshError('ERR_SETTLED', `${delivery} was delivered`)
+    if (this.#isDelivered(delivery)) throw new MeshError('ERR_SETTLED', `Message ${delivery} was already delivered.`)
     this.#checkReads(reads)
     this.#delivered.add(delivery, index)
     this.#locks.release(lock, token, index)
@@ -79,7 +80,7 @@ export class DeliveryLog implements StateMachine {
   #isDelivered(delivery: string): boolean {
     const delivered = this.#delivered.has(delivery)
     if (delivered === undefined)
-      throw new MeshError('ERR_GAP', `whether ${delivery} was delivered is not known any more`)
+      throw new MeshError('ERR_GAP', `Message ${delivery} is too old to check for an earlier delivery.`)
     return delivered
   }
 
@@ -87,11 +88,11 @@ export class DeliveryLog implements StateMachine {
     const { delivered, get, entries } = fieldsOf(question)
     if (typeof delivered === 'string') return this.#isDelivered(delivered)
     if (typeof get === 'string') return this.#shared.get(get)
-    if (typeof entries !== 'string') throw malformed('no question to deliveries')
+    if (typeof entries !== 'string') throw malformed('unknown deliveries query')
     return [...this.#shared].filter(([key]) => key.startsWith(entries)).sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
-  /** How many sources, the sources, and `key, value, version` of each key. */
+  /** Layout: the source count, the sources, then `key, value, version` for each key. */
   snapshot(): unknown[] {
     const sources = this.#delivered.toData()
     const flat: unknown[] = [sources.length, ...sources]
@@ -101,8 +102,8 @@ export class DeliveryLog implements StateMachine {
 
   restore(state: unknown): void {
     const flat = listOf(state, 'the deliveries')
-    const first = 1 + integerOf(flat[0], 'how many sources')
-    if (first > flat.length) throw malformed('fewer sources than it says')
+    const first = 1 + integerOf(flat[0], 'the source count')
+    if (first > flat.length) throw malformed('the source list is truncated')
     this.#delivered.restore(flat.slice(1, first))
     this.#shared = new Map()
     for (let i = first; i < flat.length; i += 3) {
@@ -115,7 +116,7 @@ export class DeliveryLog implements StateMachine {
 
 function changeOf(change: unknown): Change {
   const [key, value] = listOf(change, 'a change')
-  if (value !== undefined && !(value instanceof Uint8Array)) throw malformed('a value that is no bytes')
+  if (value !== undefined && !(value instanceof Uint8Array)) throw malformed('a value must be a byte array')
   return [textOf(key, 'a key'), value]
 }
 

@@ -1,36 +1,32 @@
+/** The delivered IDs of one node in one time window, stored as counter ranges. */
+
 import { RangeSet } from '../../../base/core/range-set.ts'
 import { integerOf, listOf, malformed, textOf } from './validation.ts'
 
-/** An id's place among those of one source: when it was made, and by counting. */
+/** The fields of a generated message ID. */
 export interface PagePosition {
   readonly ms: number
   readonly counter: number
   readonly lineage: string
 }
 
-/**
- * 35 minutes. A counter of 32 bits starts over, and within a page it must not: that would take a million ids a second from one
- * node, all the while.
- */
+/** 35 minutes. Exhausting the 32-bit counter range within a page would take a million IDs per second. */
 const PAGE_MS = 2 ** 21
-/** Relative to the first, counters are numbers of 32 bits with a sign. */
+/** Counters are signed 32-bit offsets from the page's base. */
 const LOWEST = -(2 ** 31)
 
-/** Of the page that holds the place. */
+/** The name of the page that holds an ID. */
 export function pageNameOf({ ms, lineage }: PagePosition): string {
   return `${Math.floor(ms / PAGE_MS)} ${lineage}`
 }
 
-/**
- * Ids that one node made within half an hour, as the ranges that their counters form. Counters are taken relative to the first
- * that came, so that they rise across the start of a new round.
- */
+/** Counters are relative to the first one recorded, so they keep increasing across a wraparound. */
 export class DeliveryPage {
   readonly name: string
   readonly #base: number
-  /** ms of the youngest id that was recorded. */
+  /** The timestamp of the newest recorded ID, in ms. */
   #latest = 0
-  /** Below is forgotten what was recorded and what was not. */
+  /** Records below this offset have been evicted. */
   #floor = LOWEST
   #ranges = new RangeSet()
 
@@ -47,7 +43,7 @@ export class DeliveryPage {
     return this.#ranges.count
   }
 
-  /** Undefined where nobody knows any more. */
+  /** Returns undefined if the record has been evicted. */
   has({ counter }: PagePosition): boolean | undefined {
     const number = this.#numberOf(counter)
     return number < this.#floor ? undefined : this.#ranges.has(number)
@@ -58,7 +54,7 @@ export class DeliveryPage {
     if (ms > this.#latest) this.#latest = ms
   }
 
-  /** Forgets a quarter of the ranges, the lowest. */
+  /** Evicts the lowest quarter of the ranges. */
   shed(): void {
     const { bounds, count } = this.#ranges
     this.#floor = bounds[2 * Math.ceil(count / 4) - 1]! + 1
@@ -76,7 +72,7 @@ export class DeliveryPage {
   static fromData(data: unknown): DeliveryPage {
     const [name, base, latest, floor, bounds] = listOf(data, 'a page')
     const page = new DeliveryPage(textOf(name, 'a page'), integerOf(base, 'the base'))
-    page.#latest = integerOf(latest, 'the latest of a page')
+    page.#latest = integerOf(latest, "the page's latest timestamp")
     page.#floor = integerOf(floor, 'the floor of a page', LOWEST)
     page.#ranges = rangesOf(bounds)
     return page
@@ -88,6 +84,6 @@ function rangesOf(data: unknown): RangeSet {
   const rising = bounds.every(
     (bound, i) => i === 0 || (i % 2 === 1 ? bound >= bounds[i - 1]! : bound > bounds[i - 1]! + 1)
   )
-  if (bounds.length % 2 !== 0 || !rising) throw malformed('ranges that are none')
+  if (bounds.length % 2 !== 0 || !rising) throw malformed('ranges must be sorted, disjoint pairs')
   return new RangeSet(bounds)
 }

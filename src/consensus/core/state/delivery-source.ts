@@ -1,21 +1,22 @@
+/** The delivered message IDs of one source. */
+
 import { DeliveryPage, type PagePosition, pageNameOf } from './delivery-page.ts'
 import { GenerationalMap } from './generational-map.ts'
 import type { LruNode } from './lru-list.ts'
 import { NamedTable } from './named-table.ts'
 import { integerOf, listOf, textOf } from './validation.ts'
 
-/** Ranges of one source; then it forgets its own lowest, and nobody else's. */
+/** Beyond this, a source evicts its own lowest ranges. */
 export const MAX_RANGES = 16_384
-/** Ids of senders' own, of which no order is known. */
+/** The generation size for custom IDs, which cannot form ranges. */
 export const MAX_TEXTS = 2_048
 
-/** What was delivered of one source's messages. */
 export class DeliverySource implements LruNode<DeliverySource> {
   readonly name: string
   used = 0
   older: DeliverySource | undefined
   newer: DeliverySource | undefined
-  /** ms: of the youngest id on a page that was forgotten. What is on no page and not younger is not known. */
+  /** The newest timestamp on an evicted page. Older IDs without a page are unknown. */
   #floor = -1
   readonly #pages = new NamedTable<DeliveryPage>()
   #texts: GenerationalMap | undefined
@@ -25,19 +26,19 @@ export class DeliverySource implements LruNode<DeliverySource> {
     this.name = name
   }
 
-  /** Ranges and texts. */
+  /** The number of ranges and custom IDs. */
   get weight(): number {
     return this.#ranges + (this.#texts?.size ?? 0)
   }
 
-  /** Undefined where nobody knows any more. */
+  /** Returns undefined if the record has been evicted. */
   has(place: PagePosition): boolean | undefined {
     const page = this.#pages.get(pageNameOf(place))
     if (page !== undefined) return page.has(place)
     return place.ms <= this.#floor ? undefined : false
   }
 
-  /** The place must be known not to be in it. */
+  /** Requires that `has` returned false. */
   add(place: PagePosition): void {
     const name = pageNameOf(place)
     const page = this.#pages.get(name) ?? new DeliveryPage(name, place.counter)
@@ -57,7 +58,7 @@ export class DeliverySource implements LruNode<DeliverySource> {
     this.#texts.add(id, index)
   }
 
-  /** `page`: the one that was begun before all others. */
+  /** Evicts ranges from the oldest page. */
   #shed(page: DeliveryPage): void {
     const before = page.count
     page.shed()
@@ -75,7 +76,7 @@ export class DeliverySource implements LruNode<DeliverySource> {
   static fromData(data: unknown): DeliverySource {
     const [name, used, floor, pages, texts] = listOf(data, 'a source')
     const source = new DeliverySource(textOf(name, 'a source'))
-    source.used = integerOf(used, 'the use of a source', 1)
+    source.used = integerOf(used, "the source's last-used index", 1)
     source.#floor = integerOf(floor, 'the floor of a source', -1)
     for (const page of listOf(pages, 'the pages').map(DeliveryPage.fromData)) {
       source.#pages.set(page.name, page)

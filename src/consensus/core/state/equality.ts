@@ -1,7 +1,7 @@
 /**
- * Whether two values are the same data: members and entries in whatever order, NaN equal to itself, 0 not to -0, bytes by
- * their bytes. A key or an item that has parts is looked for among those of the other side that are left, from the first on:
- * quick where both have the same order.
+ * Deep equality for compare-and-set. It ignores the order of properties and entries, compares byte arrays by content,
+ * and treats numbers like `Object.is`. Object keys and set items are matched by linear search, which is fast if both
+ * sides have the same order.
  */
 export function equal(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true
@@ -22,7 +22,7 @@ interface Moment {
   getTime(): number
 }
 
-/** The global `Date` is a clock, which this floor has none of. */
+/** Avoids the global `Date`, which core code may not use. */
 function isDate(value: object): value is Moment {
   return Object.prototype.toString.call(value) === '[object Date]'
 }

@@ -1,16 +1,16 @@
 import { listOf, malformed, textOf } from './validation.ts'
 
 /**
- * What was said of names lately: of the last `most` of them surely, of twice as many at most. Two maps, of which the older is
- * dropped whole, so that nothing is deleted one by one (`IdTable` says what that costs).
+ * Bounded map with two generations. It keeps at least the latest generation's worth of entries and at most twice that.
+ * Dropping a whole generation avoids the cost of single deletions (see `IdTable`).
  */
 export class GenerationalMap {
-  readonly #most: number
+  readonly #generationSize: number
   #younger = new Map<string, number>()
   #older = new Map<string, number>()
 
-  constructor(most: number) {
-    this.#most = most
+  constructor(generationSize: number) {
+    this.#generationSize = generationSize
   }
 
   get size(): number {
@@ -21,9 +21,9 @@ export class GenerationalMap {
     return this.#younger.get(name) ?? this.#older.get(name)
   }
 
-  /** The name must not be in it. */
+  /** The name must be absent. */
   add(name: string, number: number): void {
-    if (this.#younger.size === this.#most) {
+    if (this.#younger.size === this.#generationSize) {
       this.#older = this.#younger
       this.#younger = new Map()
     }
@@ -48,7 +48,7 @@ export class GenerationalMap {
       if (typeof number !== 'number') throw malformed('a name without a number')
       names.set(textOf(flat[i], 'a name'), number)
     }
-    if (names.size > this.#most) throw malformed('a generation of too many')
+    if (names.size > this.#generationSize) throw malformed('a generation exceeds its size limit')
     return names
   }
 }

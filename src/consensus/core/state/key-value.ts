@@ -3,15 +3,15 @@ import type { StateMachine } from './types.ts'
 import { fieldsOf, listOf, malformed, textOf } from './validation.ts'
 
 /**
- * The state machine of a group that is given no other: values by key, all of them in memory.
+ * Creates the default state machine of a group: an in-memory key-value store. Values can be any message data.
  *
- * - `{ put: key, value }` sets it; undefined is no value, so putting that deletes the key.
- * - `{ delete: key }`
- * - `{ compare: key, expected, value }` puts the value where the key's is `expected`, and gives whether it did. Compared is
- *   the data: members of objects and entries of Maps and Sets in whatever order; `expected: undefined` where there is none.
+ * - `{ put: key, value }` sets a key, or deletes it if `value` is undefined.
+ * - `{ delete: key }` deletes a key.
+ * - `{ compare: key, expected, value }` sets the key if it deeply equals `expected`, and returns whether it did. The
+ *   order of properties and entries is ignored, and undefined matches an absent key.
  *
- * Questions: `{ get: key }`, and `{ entries: prefix }`, which gives `[key, value]` pairs in the order of the keys, by UTF-16 unit,
- * and looks at every key for it. Whatever else it is told is `ERR_MALFORMED`. A value may be anything that a message carries.
+ * The queries are `{ get: key }` and `{ entries: prefix }`. The latter scans all keys and returns `[key, value]` pairs
+ * sorted by UTF-16 code unit. Anything else fails with `ERR_MALFORMED`.
  *
  * @example
  * const config = await node.consensus('config', { voters, machine: keyValue() })
@@ -21,7 +21,7 @@ export function keyValue(): KeyValueMachine {
   return new KeyValue()
 }
 
-/** What `keyValue` makes. */
+/** The type returned by `keyValue()`. */
 export interface KeyValueMachine extends StateMachine {
   readonly kind: 'key-value'
 }
@@ -39,7 +39,7 @@ class KeyValue implements KeyValueMachine {
     if (typeof put === 'string') this.#put(put, value)
     else if (typeof remove === 'string') this.#values.delete(remove)
     else if (typeof compare === 'string') return this.#compare(compare, expected, value)
-    else throw malformed('no command of a key-value machine')
+    else throw malformed('Unknown key-value command. Use "put", "delete" or "compare".')
     return undefined
   }
 
@@ -57,11 +57,11 @@ class KeyValue implements KeyValueMachine {
   query(question: unknown): unknown {
     const { get, entries } = fieldsOf(question)
     if (typeof get === 'string') return this.#values.get(get)
-    if (typeof entries !== 'string') throw malformed('no question to a key-value machine')
+    if (typeof entries !== 'string') throw malformed('Unknown key-value query. Use "get" or "entries".')
     return [...this.#values].filter(([key]) => key.startsWith(entries)).sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
-  /** `[key, value, key, value …]`; values are replaced and never changed, so a copy of the table is enough. */
+  /** Returns `[key, value, key, value, ...]`. Values are never mutated, so a shallow copy suffices. */
   snapshot(): unknown[] {
     const flat: unknown[] = []
     for (const [key, value] of this.#values) flat.push(key, value)

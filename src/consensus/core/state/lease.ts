@@ -1,19 +1,21 @@
+/** The replicated record of a lock's holder or waiter. */
+
 import type { LruNode } from './lru-list.ts'
 import { integerOf, listOf, malformed, textOf } from './validation.ts'
 
-/** ms: a day. A lock that should outlive its holder by more than that is no lock but a fact, which a key can state. */
-const MAX_TTL = 86_400_000
+/** One day. Ownership that must outlive its holder for longer belongs in a key. */
+const MAX_TTL_MS = 86_400_000
 
-/** Of one waiter for one lock, whether it holds it or waits for it; `used` is the entry that renewed it last. */
+/** `used` is the index of the last renewal. */
 export class Lease implements LruNode<Lease> {
   readonly lock: string
   readonly waiter: string
-  /** ms that its waiter may be silent. */
+  /** How long it lasts without a renewal, in ms. */
   ttl: number
-  /** The entry with which it began to wait, or that granted it: then this is its token. */
+  /** The index at which it began to wait or, for a holder, was granted. The latter is the fencing token. */
   since: number
   holds: boolean
-  /** Since `since`. */
+  /** The number of renewals after index `since`. */
   renewals = 0
   used = 0
   older: Lease | undefined
@@ -27,7 +29,7 @@ export class Lease implements LruNode<Lease> {
     this.holds = holds
   }
 
-  /** What whoever keeps time proposes once `ttl` ms have passed in which it was not renewed; a renewal voids it. */
+  /** The command that the leader proposes when the TTL runs out. A renewal in between makes it a no-op. */
   get expiry(): unknown {
     const { lock, waiter, since, renewals } = this
     return this.holds ? { expire: lock, token: since, renewals } : { forget: lock, waiter, since, renewals }
@@ -42,13 +44,13 @@ export class Lease implements LruNode<Lease> {
     const name = textOf(lock, 'a lock')
     const lease = new Lease(name, textOf(waiter, 'a waiter'), ttl, integerOf(since, 'a lease', 1), holds === true)
     lease.renewals = integerOf(renewals, 'the renewals')
-    lease.used = integerOf(used, 'the use of a lease', 1)
+    lease.used = integerOf(used, "the lease's last-used index", 1)
     return lease
   }
 }
 
 export function ttlOf(ttl: unknown): number {
   const ms = integerOf(ttl, 'the ttl', 1)
-  if (ms > MAX_TTL) throw malformed(`a ttl of more than ${MAX_TTL} ms`)
+  if (ms > MAX_TTL_MS) throw malformed(`the ttl exceeds ${MAX_TTL_MS} ms`)
   return ms
 }

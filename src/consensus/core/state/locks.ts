@@ -1,3 +1,5 @@
+/** Replicated state machine for fair locks with fencing tokens. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import { Lease, ttlOf } from './lease.ts'
 import { LruList } from './lru-list.ts'
@@ -5,31 +7,34 @@ import { NamedTable } from './named-table.ts'
 import type { ApplyContext, StateMachine } from './types.ts'
 import { type Fields, fieldsOf, integerOf, listOf, malformed, textOf } from './validation.ts'
 
-/** Who waits for one lock. */
+/** Per lock. */
 const MAX_WAITERS = 1_024
-/** Of all locks together. */
+/** Across all locks. */
 const MAX_LEASES = 65_536
 
-/** Exists while somebody holds it. */
+/** Exists only while it is held. */
 interface Lock {
   holder: Lease
-  /** First come, first served: `since` rises. */
+  /** In FIFO order, so `since` increases. */
   readonly waiting: Lease[]
 }
 
 /**
- * Locks with fencing tokens: a token is the index of the entry that granted it, so a later holder's is greater, of any lock.
+ * A token is the index of the granting entry, so tokens increase across all locks.
  *
- * - `{ acquire: name, waiter, ttl }`: the token, or undefined while it waits. Saying it again renews, whether it holds or waits.
- *   `waiter` names one attempt: two with one name are one. `ttl` is whole ms, at most a day.
- * - `{ renew: name, token }` and `{ release: name, token }`: whether it held. The next in line gets what was released.
- * - `{ leave: name, waiter }`: neither waits nor holds any more; whether it did.
- * - `{ expire: name, token, renewals }` and `{ forget: name, waiter, since, renewals }`: as the former two, unless it was renewed.
+ * - `{ acquire: name, waiter, ttl }` returns the token, or undefined while waiting. Repeating it renews the lease.
+ *   `waiter` identifies one attempt, and `ttl` is in whole ms, up to a day.
+ * - `{ renew: name, token }` and `{ release: name, token }` return whether the token held the lock. A release grants it
+ *   to the next waiter.
+ * - `{ leave: name, waiter }` removes a holder or waiter and returns whether it existed.
+ * - `{ expire: name, token, renewals }` and `{ forget: name, waiter, since, renewals }` remove a holder or waiter
+ *   unless it has renewed since.
  *
- * There is no time here. Who keeps it (the leader) asks `{ deadlines: index }` for the leases that were renewed by later entries,
- * `[ttl, command]` each, and proposes the command once so much of its own time has passed since it learnt of it.
+ * The machine has no clock. The leader queries `{ deadlines: index }` for the `[ttl, command]` of each lease renewed
+ * after that index, and proposes the command when the TTL has passed on its own clock.
  *
- * Questions: `{ granted: name, waiter }`, the token or undefined; `{ holder: name }`, `{ waiter, token, ttl }` or undefined.
+ * `{ granted: name, waiter }` returns the token, and `{ holder: name }` returns `{ waiter, token, ttl }`. Both may
+ * return undefined.
  */
 export class Locks implements StateMachine {
   readonly #locks = new NamedTable<Lock>()
@@ -45,10 +50,9 @@ export class Locks implements StateMachine {
     if (typeof leave === 'string') return this.#end(this.#find(leave, textOf(fields['waiter'], 'the waiter')), index)
     if (typeof expire === 'string') return this.#expire(expire, fields, index)
     if (typeof forget === 'string') return this.#forget(forget, fields, index)
-    throw malformed('no command to locks')
+    throw malformed('unknown locks command')
   }
 
-  /** Under this token. */
   holds(name: string, token: number): boolean {
     return this.#locks.get(name)?.holder.since === token
   }
@@ -69,10 +73,11 @@ export class Locks implements StateMachine {
   #join(name: string, waiter: string, ttl: unknown, index: number): number | undefined {
     const lock = this.#locks.get(name)
     const lease = new Lease(name, waiter, ttl, index, lock === undefined)
-    if (this.#count >= MAX_LEASES) throw new MeshError('ERR_LIMIT', `there are ${MAX_LEASES} leases of locks`)
+    if (this.#count >= MAX_LEASES)
+      throw new MeshError('ERR_LIMIT', `The group has reached its limit of ${MAX_LEASES} lock holders and waiters.`)
     if (lock === undefined) this.#locks.set(name, { holder: lease, waiting: [] })
     else if (lock.waiting.length < MAX_WAITERS) lock.waiting.push(lease)
-    else throw new MeshError('ERR_LIMIT', `${MAX_WAITERS} wait for the lock`)
+    else throw new MeshError('ERR_LIMIT', `The lock has reached its limit of ${MAX_WAITERS} waiters.`)
     this.#leases.add(lease, index)
     this.#count++
     return lease.holds ? index : undefined
@@ -96,7 +101,7 @@ export class Locks implements StateMachine {
 
   #forget(name: string, fields: Fields, index: number): boolean {
     const lease = this.#find(name, textOf(fields['waiter'], 'the waiter'))
-    // What was seen of who waits says nothing of the holder that it became.
+    // A waiter's expiry does not apply once it has become the holder.
     return this.#isAsSeen(lease, fields['since'], fields['renewals']) && !lease!.holds && this.#end(lease, index)
   }
 
@@ -105,7 +110,7 @@ export class Locks implements StateMachine {
     return lease?.since === seen[0] && lease?.renewals === seen[1]
   }
 
-  /** Whoever is next in line gets what it held. */
+  /** Removes a lease and, if it held the lock, grants that to the next waiter. */
   #end(lease: Lease | undefined, index: number): boolean {
     if (lease === undefined) return false
     this.#leases.delete(lease)
@@ -143,7 +148,7 @@ export class Locks implements StateMachine {
       const lease = this.#locks.get(holder)?.holder
       return lease && { waiter: lease.waiter, token: lease.since, ttl: lease.ttl }
     }
-    if (deadlines === undefined) throw malformed('no question to locks')
+    if (deadlines === undefined) throw malformed('unknown locks query')
     return this.#deadlines(integerOf(deadlines, 'the index'))
   }
 
@@ -155,7 +160,7 @@ export class Locks implements StateMachine {
     return found
   }
 
-  /** In the order of their renewals; the lines follow from the leases, since whoever waits longer began before. */
+  /** Lists the leases in renewal order. Wait queues are rebuilt from `since`. */
   snapshot(): unknown[] {
     return Array.from(this.#leases, (lease) => lease.toData())
   }
@@ -173,7 +178,7 @@ export class Locks implements StateMachine {
     }
     for (const lease of leases.filter(({ holds }) => !holds).sort((a, b) => a.since - b.since)) {
       const lock = this.#locks.get(lease.lock)
-      if (lock === undefined) throw malformed('who waits for a lock that nobody holds')
+      if (lock === undefined) throw malformed('a lock has a waiter but no holder')
       lock.waiting.push(lease)
     }
   }

@@ -1,4 +1,6 @@
-/** Something that is used now and then; `used` is the index of the entry that did so last. */
+/** Intrusive LRU list for replicated state. */
+
+/** A list node. `used` is the log index of its last use. */
 export interface LruNode<T> {
   used: number
   older: T | undefined
@@ -6,8 +8,8 @@ export interface LruNode<T> {
 }
 
 /**
- * What was used, in that order: a list through the members themselves, so that using one again costs no memory. The order
- * follows from the log alone, so a snapshot that names the members from the oldest on restores it.
+ * Using a member allocates nothing. The order depends only on the log, so a snapshot restores it by listing the oldest
+ * first.
  */
 export class LruList<T extends LruNode<T>> {
   #oldest: T | undefined
@@ -21,7 +23,7 @@ export class LruList<T extends LruNode<T>> {
     return this.#newest
   }
 
-  /** It must not be in it. */
+  /** The member must not be in the list. */
   add(member: T, index: number): void {
     member.used = index
     member.older = this.#newest
@@ -38,7 +40,7 @@ export class LruList<T extends LruNode<T>> {
     }
   }
 
-  /** It must be in it. */
+  /** The member must be in the list. */
   delete(member: T): void {
     const { older, newer } = member
     if (older === undefined) this.#oldest = newer
@@ -54,7 +56,7 @@ export class LruList<T extends LruNode<T>> {
     this.#newest = undefined
   }
 
-  /** From the oldest on. Nothing may be used meanwhile. */
+  /** Oldest first. Do not modify the list while iterating. */
   *[Symbol.iterator](): Iterator<T> {
     for (let member = this.#oldest; member !== undefined; member = member.newer) yield member
   }

@@ -1,38 +1,40 @@
+/** Replicated state machine for the control plane's cluster members and agent placements. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import type { ApplyContext, StateMachine } from './types.ts'
 import { fieldsOf, integerOf, listOf, malformed, textOf } from './validation.ts'
 
-/** Of either. */
+/** Applies to members and placements separately. */
 const MAX_RECORDS = 65_536
 
 interface Member {
-  /** The entry with which it joined. */
+  /** The log index at which it joined. */
   readonly since: number
   readonly info: unknown
 }
 
 interface Placement {
   readonly at: string
-  /** The entry that placed it there; rises with each move, so it fences off who had it before. */
+  /** The log index of the placement. It increases with each move and fences off earlier hosts. */
   readonly since: number
-  /** Where it is to move to; there only while it is. */
+  /** The destination of a move in progress. */
   readonly to?: string
 }
 
 /**
- * What the control plane has on record: who belongs to the cluster, and where agents are.
+ * Commands:
  *
- * - `{ joined: peer, info }` gives since when (the index of an entry); whoever is on record stays so since then, with the new info.
- * - `{ left: peer }` gives whether it was on record. Where agents are placed stays on record: they are to be placed anew.
- * - `{ place: agent, at: peer }` gives since when. `ERR_CONFLICT` where it is at another peer that is not known to have left: then it
- *   has to move. That is known where peers are on record, and it is not.
- * - `{ moving: agent, from, to }` says that it is to move, so that its host lets go of it; gives since when it is at `from`, `ERR_CONFLICT` where
- *   it is not. With another `to` it is to move there instead, with `from` it is to stay.
- * - `{ move: agent, from, to }` gives since when; `ERR_CONFLICT` where it is not at `from`.
- * - `{ remove: agent, from }` gives whether it was there.
+ * - `{ joined: peer, info }` adds a member or updates its info, and returns its original `since`.
+ * - `{ left: peer }` returns whether it was a member. Its placements remain until they are reassigned.
+ * - `{ place: agent, at }` returns `since`. It fails with `ERR_CONFLICT` if the agent is at another peer, unless that
+ *   peer is missing from a non-empty member list.
+ * - `{ moving: agent, from, to }` starts or redirects a move, or cancels it if `to` equals `from`. It returns `since`.
+ * - `{ move: agent, from, to }` completes a move and returns the new `since`. Both move commands fail with
+ *   `ERR_CONFLICT` unless the agent is at `from`.
+ * - `{ remove: agent, from }` returns whether the agent was there.
  *
- * Questions: `{ member: peer }`, `{ placement: agent }`, and all in the order of their names: `{ members: true }` gives
- * `[peer, { since, info }]`, `{ placements: true }` `[agent, { at, since, to }]`, `to` only while it is to move.
+ * The queries `{ member: peer }` and `{ placement: agent }` return one record. `{ members: true }` and
+ * `{ placements: true }` return `[name, record]` pairs sorted by name.
  */
 export class MemberRegistry implements StateMachine {
   #members = new Map<string, Member>()
@@ -42,18 +44,18 @@ export class MemberRegistry implements StateMachine {
     const { joined, info, left, place, at, moving, move, from, to, remove } = fieldsOf(command)
     if (typeof joined === 'string') return this.#join(joined, info, index)
     if (typeof left === 'string') return this.#members.delete(left)
-    if (typeof place === 'string') return this.#place(place, textOf(at, 'the place'), index)
+    if (typeof place === 'string') return this.#place(place, textOf(at, 'the host'), index)
     if (typeof moving === 'string') {
-      return this.#begin(moving, textOf(from, 'the place'), textOf(to, 'the place'))
+      return this.#begin(moving, textOf(from, 'the host'), textOf(to, 'the host'))
     }
-    if (typeof move === 'string') return this.#move(move, textOf(from, 'the place'), textOf(to, 'the place'), index)
-    if (typeof remove !== 'string') throw malformed('no command to members')
-    return this.#placements.get(remove)?.at === textOf(from, 'the place') && this.#placements.delete(remove)
+    if (typeof move === 'string') return this.#move(move, textOf(from, 'the host'), textOf(to, 'the host'), index)
+    if (typeof remove !== 'string') throw malformed('unknown members command')
+    return this.#placements.get(remove)?.at === textOf(from, 'the host') && this.#placements.delete(remove)
   }
 
   #join(peer: string, info: unknown, index: number): number {
     const since = this.#members.get(peer)?.since ?? index
-    checkRoom(this.#members, peer)
+    checkCapacity(this.#members, peer)
     this.#members.set(peer, { since, info })
     return since
   }
@@ -62,15 +64,15 @@ export class MemberRegistry implements StateMachine {
     const placed = this.#placements.get(agent)
     if (placed?.at === at) return placed.since
     const gone = placed !== undefined && this.#members.size > 0 && !this.#members.has(placed.at)
-    if (placed !== undefined && !gone) throw elsewhere(agent, placed)
-    checkRoom(this.#placements, agent)
+    if (placed !== undefined && !gone) throw placementConflict(agent, placed)
+    checkCapacity(this.#placements, agent)
     this.#placements.set(agent, { at, since: index })
     return index
   }
 
   #begin(agent: string, from: string, to: string): number {
     const placed = this.#placements.get(agent)
-    if (placed?.at !== from) throw elsewhere(agent, placed)
+    if (placed?.at !== from) throw placementConflict(agent, placed)
     const { at, since } = placed
     this.#placements.set(agent, to === at ? { at, since } : { at, since, to })
     return since
@@ -78,7 +80,7 @@ export class MemberRegistry implements StateMachine {
 
   #move(agent: string, from: string, to: string, index: number): number {
     const placed = this.#placements.get(agent)
-    if (placed?.at !== from) throw elsewhere(agent, placed)
+    if (placed?.at !== from) throw placementConflict(agent, placed)
     this.#placements.set(agent, { at: to, since: index })
     return index
   }
@@ -89,10 +91,10 @@ export class MemberRegistry implements StateMachine {
     if (typeof placement === 'string') return this.#placements.get(placement)
     if (members === true) return byName(this.#members)
     if (placements === true) return byName(this.#placements)
-    throw malformed('no question to members')
+    throw malformed('unknown members query')
   }
 
-  /** How many members, the members, the placements. */
+  /** Layout: the member count, the members, then the placements. */
   snapshot(): unknown[] {
     const members = Array.from(this.#members, ([peer, { since, info }]) => [peer, since, info])
     const placements = Array.from(this.#placements, ([agent, { at, since, to }]) =>
@@ -103,8 +105,8 @@ export class MemberRegistry implements StateMachine {
 
   restore(state: unknown): void {
     const flat = listOf(state, 'the records')
-    const first = 1 + integerOf(flat[0], 'how many members')
-    if (first > flat.length) throw malformed('fewer members than it says')
+    const first = 1 + integerOf(flat[0], 'the member count')
+    if (first > flat.length) throw malformed('the member list is truncated')
     this.#members = new Map(flat.slice(1, first).map(memberFrom))
     this.#placements = new Map(flat.slice(first).map(placementFrom))
   }
@@ -117,17 +119,20 @@ function memberFrom(data: unknown): [string, Member] {
 
 function placementFrom(data: unknown): [string, Placement] {
   const [agent, at, since, to] = listOf(data, 'a placement')
-  const placed = { at: textOf(at, 'its place'), since: integerOf(since, 'a placement', 1) }
-  return [textOf(agent, 'an agent'), to === undefined ? placed : { ...placed, to: textOf(to, 'the next place') }]
+  const placed = { at: textOf(at, "the placement's host"), since: integerOf(since, 'a placement', 1) }
+  return [textOf(agent, 'an agent'), to === undefined ? placed : { ...placed, to: textOf(to, 'the destination host') }]
 }
 
-function checkRoom(records: ReadonlyMap<string, unknown>, name: string): void {
+function checkCapacity(records: ReadonlyMap<string, unknown>, name: string): void {
   if (records.size < MAX_RECORDS || records.has(name)) return
-  throw new MeshError('ERR_LIMIT', `${MAX_RECORDS} are on record`)
+  throw new MeshError('ERR_LIMIT', `The control plane has reached its limit of ${MAX_RECORDS} records.`)
 }
 
-function elsewhere(agent: string, placed: Placement | undefined): MeshError {
-  return new MeshError('ERR_CONFLICT', placed === undefined ? `${agent} has no place` : `${agent} is at ${placed.at}`)
+function placementConflict(agent: string, placed: Placement | undefined): MeshError {
+  return new MeshError(
+    'ERR_CONFLICT',
+    placed === undefined ? `${agent} has no placement` : `${agent} is at ${placed.at}`
+  )
 }
 
 function byName<T>(records: ReadonlyMap<string, T>): [name: string, record: T][] {

@@ -1,9 +1,11 @@
-/** Deletions after which the table is made anew, unless more than that is in it. A guess: a copy of so few takes 50 µs. */
-const MIN = 1_024
+/** An insertion-ordered map for entries with high turnover. */
+
+/** The minimum number of deletions between rebuilds. */
+const MIN_DELETIONS = 1_024
 
 /**
- * What is open now, by name, in the order in which it was added. A Map that is copied after as many deletions as it is large: one
- * in which names come and go keeps, once it is old, what was ever in it (`IdTable` says why).
+ * A long-lived `Map` can retain deleted values (see `IdTable`), so this one is rebuilt after as many deletions as it
+ * has entries.
  */
 export class NamedTable<T> {
   #entries = new Map<string, T>()
@@ -13,7 +15,7 @@ export class NamedTable<T> {
     return this.#entries.size
   }
 
-  /** What was added before all others. */
+  /** The oldest entry. */
   get first(): T | undefined {
     for (const entry of this.#entries.values()) return entry
     return undefined
@@ -29,7 +31,7 @@ export class NamedTable<T> {
 
   delete(name: string): void {
     if (!this.#entries.delete(name)) return
-    if (++this.#deletions <= Math.max(MIN, this.#entries.size)) return
+    if (++this.#deletions <= Math.max(MIN_DELETIONS, this.#entries.size)) return
     this.#entries = new Map(this.#entries)
     this.#deletions = 0
   }

@@ -1,3 +1,5 @@
+/** Command outcomes, and how client sessions store them for deduplication. */
+
 import { pack, unpack } from '../../../../protocols/envelope/messagepack.ts'
 import { toRemoteShape } from '../../../../protocols/errors.ts'
 import type { Outcome } from './types.ts'
@@ -13,22 +15,19 @@ export function success(value: unknown): Outcome {
   return value === false ? FALSE : { ok: true, value }
 }
 
-/** UTF-16 units of a message that are kept: what is in every replica's memory should not be as long as a command. */
-const MAX_MESSAGE = 1_024
+/** In UTF-16 code units. Every replica keeps the message in memory. */
+const MAX_MESSAGE_LENGTH = 1_024
 
-/** Never throws, whatever was thrown. */
+/** Accepts any thrown value and never throws. */
 export function failure(error: unknown): Outcome {
   const { code, message } = toRemoteShape(error)
-  return { ok: false, code: code.toWellFormed(), message: message.slice(0, MAX_MESSAGE).toWellFormed() }
+  return { ok: false, code: code.toWellFormed(), message: message.slice(0, MAX_MESSAGE_LENGTH).toWellFormed() }
 }
 
-/**
- * An outcome as a session keeps it: of a value that has parts its bytes, so that nobody changes it, and a snapshot can hold
- * it however deep it nests.
- */
+/** Structured values are stored encoded, so they are immutable and fit in a snapshot at any nesting depth. */
 export type StoredOutcome = Outcome | Uint8Array
 
-/** Throws `ERR_UNREPRESENTABLE` where no client could be told it. */
+/** Throws `ERR_UNREPRESENTABLE` if the value cannot be encoded. */
 export function storeOutcome(outcome: Outcome): StoredOutcome {
   if (!outcome.ok) return outcome
   switch (typeof outcome.value) {
@@ -52,7 +51,7 @@ export function restoreOutcome(kept: StoredOutcome): Outcome {
   return kept instanceof Uint8Array ? { ok: true, value: unpack(kept) } : kept
 }
 
-/** As data: bytes for bytes, a pair for a failure, and any other value is itself. */
+/** Snapshot form: encoded bytes, a primitive value, or `[code, message]` for a failure. */
 export function outcomeToData(kept: StoredOutcome): unknown {
   if (kept instanceof Uint8Array) return kept
   return kept.ok ? kept.value : [kept.code, kept.message]
@@ -62,6 +61,6 @@ export function outcomeFromData(data: unknown): StoredOutcome {
   if (data instanceof Uint8Array) return data
   if (!Array.isArray(data)) return success(data)
   const [code, message] = data
-  if (typeof code !== 'string' || typeof message !== 'string') throw malformed('no outcome')
+  if (typeof code !== 'string' || typeof message !== 'string') throw malformed('invalid stored outcome')
   return { ok: false, code, message }
 }

@@ -1,3 +1,5 @@
+/** The complete state of a consensus group: named state machines ("parts") and client sessions. */
+
 import { MeshError } from '../../../../protocols/errors.ts'
 import { type Command, decodeCommand } from './command.ts'
 import { failure, restoreOutcome, type StoredOutcome, storeOutcome, success } from './outcome.ts'
@@ -8,38 +10,37 @@ import { framesOf, join, type PartState, statesOf } from './snapshot.ts'
 import type { ApplyContext, Outcome, StateMachine } from './types.ts'
 import { malformed } from './validation.ts'
 
-/** The part that is always there. */
+/** The built-in part. */
 const SESSIONS = 'sessions'
 
-/** The user's part. */
+/** The application's part. */
 export const MACHINE = 'machine'
 
 export type Applied = Pick<Command, 'part' | 'body'>
 
 /**
- * What a group's replicas hold: parts, each a state machine, and the sessions of the clients, because of which a command
- * that is in the log twice is done once. Replicas that applied the same entries have equal snapshots, byte for byte, wherever
- * on the way each of them was restored.
+ * Sessions ensure that a command logged twice is applied once. Replicas of one version that applied the same entries
+ * produce identical snapshots, regardless of when each was restored.
  *
- * All replicas of a group must have the same parts. Every command has an outcome; nothing that the log says can throw.
+ * All replicas must have the same parts. Applying never throws: every command has an outcome.
  */
 export class ReplicatedState {
   readonly #parts: ReadonlyMap<string, StateMachine>
   readonly #sessions = new ClientSessions()
   #applied: Applied | undefined
 
-  /** `ERR_CONFIG` for a part that is named 'sessions'. */
+  /** Throws `ERR_CONFIG` if a part is named 'sessions'. */
   constructor(parts: Readonly<Record<string, StateMachine>>) {
-    if (Object.hasOwn(parts, SESSIONS)) throw new MeshError('ERR_CONFIG', `'${SESSIONS}' is the name of another part`)
+    if (Object.hasOwn(parts, SESSIONS)) throw new MeshError('ERR_CONFIG', `The part name '${SESSIONS}' is reserved.`)
     this.#parts = new Map(Object.entries(parts).sort(([a], [b]) => (a < b ? -1 : 1)))
   }
 
-  /** The command that the last `apply` was the first to apply; undefined where it was a repeat, or none. */
+  /** The command executed by the last `apply`. Undefined if it was a duplicate or was not executed. */
   get applied(): Applied | undefined {
     return this.#applied
   }
 
-  /** The bytes are not needed afterwards. */
+  /** Does not retain `data`. */
   apply(data: Uint8Array, at: ApplyContext): Outcome {
     this.#applied = undefined
     let command: Command
@@ -51,15 +52,14 @@ export class ReplicatedState {
     return command.session === 0 ? this.#perform(command, at) : this.#once(command, at)
   }
 
-  /** What a part answers; throws what it throws. `ERR_MALFORMED` where there is no such part. */
+  /** Throws what the part throws, or `ERR_MALFORMED` for an unknown part. */
   query(part: string, question: unknown): unknown {
     return this.#part(part).query(question)
   }
 
   /**
-   * What is held now, as bytes that are made bit by bit while they are asked for, whatever is applied meanwhile: joined they are
-   * what `snapshot` gives. At once only the parts' tables are copied. Asking throws `ERR_UNREPRESENTABLE` where a
-   * part gave what is no data.
+   * Takes a shallow copy now and encodes it lazily, unaffected by later commands. Iterating throws
+   * `ERR_UNREPRESENTABLE` if a part's state cannot be encoded.
    */
   capture(): Iterable<Uint8Array> {
     const states: PartState[] = [[SESSIONS, this.#sessions.toData()]]
@@ -72,12 +72,12 @@ export class ReplicatedState {
     for (const part of this.#parts.values()) if (part instanceof Sequences) part.skipTo(epoch)
   }
 
-  /** All of it at once. */
+  /** Like `capture`, but encodes everything at once. */
   snapshot(): Uint8Array {
     return join(this.capture())
   }
 
-  /** Takes the place of all that was held. `ERR_CORRUPT`: then nothing that it holds counts. */
+  /** Replaces the whole state. After `ERR_CORRUPT` the state is unusable. */
   restore(bytes: Uint8Array): void {
     try {
       const [sessions, ...parts] = statesOf(bytes)
@@ -93,7 +93,7 @@ export class ReplicatedState {
     const names = [...this.#parts.keys()]
     const given = parts.map(([name]) => name)
     if (given.length !== names.length || given.some((name, i) => name !== names[i])) {
-      throw malformed(`a snapshot of the parts ${given.join()} instead of ${names.join()}`)
+      throw malformed(`the snapshot has the parts ${given.join()} instead of ${names.join()}`)
     }
     for (const [name, state] of parts) this.#parts.get(name)!.restore(state)
   }
@@ -125,7 +125,7 @@ export class ReplicatedState {
     this.#applied = command
     try {
       if (part !== SESSIONS) return success(this.#part(part).apply(body, at))
-      if (session !== 0) throw malformed('a session is opened outside of any')
+      if (session !== 0) throw malformed('a session cannot be opened inside another')
       return success(this.#sessions.apply(body, at))
     } catch (error) {
       return failure(error)
@@ -139,7 +139,7 @@ export class ReplicatedState {
   }
 }
 
-/** What one part holds, of what `snapshot` gave. Throws `ERR_MALFORMED` where there is no such part. */
+/** Extracts one part's state from a snapshot. Throws `ERR_MALFORMED` for an unknown part. */
 export function partOfSnapshot(snapshot: Uint8Array, name: string): unknown {
   const part = statesOf(snapshot).find(([its]) => its === name)
   if (part === undefined) throw malformed(`there is no part '${name}'`)
@@ -150,8 +150,8 @@ function refusal(code: 'ERR_SESSION_EXPIRED' | 'ERR_SETTLED' | 'ERR_LIMIT', mess
   return failure(new MeshError(code, message))
 }
 
-/** Nothing was done now; what the session sent before may have been. */
-const EXPIRED = refusal('ERR_SESSION_EXPIRED', 'the session is not known, or not any more')
-const SETTLED = refusal('ERR_SETTLED', 'its outcome is known to the session')
-/** Is not kept: once the oldest was settled, the same number can be used. */
-const BEYOND = refusal('ERR_LIMIT', `a session waits for at most ${SESSION_WINDOW} numbers`)
+/** This copy was not applied, but an earlier one may have been. */
+const EXPIRED = refusal('ERR_SESSION_EXPIRED', 'The client session is unknown or has expired.')
+const SETTLED = refusal('ERR_SETTLED', 'The client session has already settled this command.')
+/** Not stored, so the number can be retried once the window advances. */
+const BEYOND = refusal('ERR_LIMIT', `A client session can have at most ${SESSION_WINDOW} commands in flight.`)

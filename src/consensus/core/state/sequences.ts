@@ -1,43 +1,43 @@
+/** Replicated state machine that assigns total-order sequence numbers. */
+
 import { GenerationalMap } from './generational-map.ts'
 import type { ApplyContext, StateMachine } from './types.ts'
 import { fieldsOf, integerOf, listOf, malformed, textOf } from './validation.ts'
 
-/** Keys used last that are surely remembered; twice as many at most. About 100 bytes each. */
+/** The generation size for keys. Up to twice as many are kept, at about 100 bytes each. */
 const REMEMBERED_KEYS = 524_288
-/** Ids that came last, of all keys together. */
+/** The generation size for message IDs, across all keys. */
 export const REMEMBERED_IDS = 65_536
 
 /**
- * One order for all that is said under a key: `{ next: key, id, data }` gives its number, one more than the last, from 1 on. The same
- * id takes none, and is told by `{ again: number }` which it had, while no more than 65,536 others came after it; a session
- * recognises what comes sooner anyway. `data` is not kept: who follows the log reads it there, and knows by its number what it
- * has had; who missed some of it, by the snapshot, of which keys and up to which number.
+ * `{ next: key, id, data }` returns the key's next number, starting at 1. An ID repeated within 65,536 others returns
+ * `{ again: number }` instead. `data` is not stored: readers take it from the log, and use the snapshot to find out
+ * what they missed.
  *
- * Keys that were not used for long are forgotten, as `GenerationalMap` does it. One that is used again must not have a number twice, or its
- * readers would take what is new for what they had: so from then on keys that are not known begin behind the highest number that any
- * ever had, and say so by `{ first: number }`.
+ * Idle keys are evicted. A returning key must not reuse a number, which readers would discard as a duplicate. After an
+ * eviction, unknown keys therefore start above all evicted numbers and return `{ first: number }`.
  *
- * Questions: `{ last: key }`, 0 where nothing is known, and `{ number: key, id }`, undefined where that is not known.
+ * The query `{ last: key }` returns the last number or 0. `{ number: key, id }` returns the ID's number, if known.
  */
 export class Sequences implements StateMachine {
-  readonly #most: number
+  readonly #generationSize: number
   readonly #ids = new GenerationalMap(REMEMBERED_IDS)
-  /** What was used since the older ones were last dropped, and before. */
+  /** The current and previous generation of keys. */
   #younger = new Map<string, Last>()
   #older = new Map<string, Last>()
-  /** Of all that was ever given. */
+  /** The highest number ever assigned. */
   #highest = 0
-  /** No key that is forgotten had a higher one. */
+  /** No evicted key had a higher number. */
   #floor = 0
 
-  /** `most`: keys that are surely remembered. */
-  constructor(most = REMEMBERED_KEYS) {
-    this.#most = most
+  /** The argument is the generation size for keys. */
+  constructor(generationSize = REMEMBERED_KEYS) {
+    this.#generationSize = generationSize
   }
 
   apply(command: unknown, { index }: ApplyContext): number | First | Again {
     const { next, id } = fieldsOf(command)
-    if (typeof next !== 'string') throw malformed('no command to sequences')
+    if (typeof next !== 'string') throw malformed('unknown sequences command')
     const name = nameOf(next, textOf(id, 'the id'))
     const known = this.#ids.get(name)
     if (known !== undefined) return { again: known }
@@ -61,7 +61,7 @@ export class Sequences implements StateMachine {
   }
 
   #note(key: string, last: Last): void {
-    if (this.#younger.size === this.#most && !this.#younger.has(key)) {
+    if (this.#younger.size === this.#generationSize && !this.#younger.has(key)) {
       if (this.#older.size > 0) this.#floor = this.#highest
       this.#older = this.#younger
       this.#younger = new Map()
@@ -74,10 +74,10 @@ export class Sequences implements StateMachine {
     const { last, number, id } = fieldsOf(question)
     if (typeof last === 'string') return this.#lastOf(last)?.number ?? 0
     if (typeof number === 'string') return this.#ids.get(nameOf(number, textOf(id, 'the id')))
-    throw malformed('no question to sequences')
+    throw malformed('unknown sequences query')
   }
 
-  /** The ids, with the floor and how many of the keys are older ones; and of each key `key, number, index` of what was said last. */
+  /** Layout: `[...ID generations, floor, older key count]`, then `key, number, index` for each key. */
   snapshot(): unknown[] {
     const flat: unknown[] = [undefined]
     let older = 0
@@ -96,7 +96,7 @@ export class Sequences implements StateMachine {
     this.#ids.restore(flat[0])
     const [, , floor = 0, older = 0] = listOf(flat[0], 'the ids')
     this.#floor = this.#highest = integerOf(floor, 'the floor')
-    let left = integerOf(older, 'how many keys are older')
+    let left = integerOf(older, 'the older key count')
     this.#older = new Map()
     this.#younger = new Map()
     for (const { key, number, index } of lastOf(flat)) {
@@ -107,12 +107,12 @@ export class Sequences implements StateMachine {
   }
 }
 
-/** What `next` gives for an id that has its number already. */
+/** The result for an ID that already has a number. */
 export interface Again {
   readonly again: number
 }
 
-/** What it gives for a key of which nothing is known, where others were forgotten: nothing below it is said or waited for any more. */
+/** The result for an unknown key after an eviction. Receivers must not wait for lower numbers. */
 export interface First {
   readonly first: number
 }
@@ -126,20 +126,20 @@ export function numberIn(result: unknown): number {
 
 interface Last {
   readonly number: number
-  /** Of its entry in the log. */
+  /** The log index. */
   readonly index: number
 }
 
-/** What was said last under each key, of a snapshot. Throws `ERR_MALFORMED`. */
+/** Yields the last number of each key in a snapshot. Throws `ERR_MALFORMED`. */
 export function* lastOf(state: unknown): Generator<Last & { readonly key: string }> {
   const flat = listOf(state, 'the sequences')
   for (let i = 1; i < flat.length; i += 3) {
-    const number = integerOf(flat[i + 1], 'the last of a key', 1)
+    const number = integerOf(flat[i + 1], "a key's last number", 1)
     yield { key: textOf(flat[i], 'a key'), number, index: integerOf(flat[i + 2], 'its index', 1) }
   }
 }
 
-/** No other key and id have the same. */
+/** The length prefix makes the name unambiguous. */
 function nameOf(key: string, id: string): string {
   return `${key.length} ${key}${id}`
 }

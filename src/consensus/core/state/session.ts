@@ -1,26 +1,25 @@
+/** One client session in the replicated state (thesis 6.3). */
+
 import type { LruNode } from './lru-list.ts'
 import { outcomeFromData, outcomeToData, type StoredOutcome } from './outcome.ts'
 import { integerOf, listOf, malformed } from './validation.ts'
 
-/** Numbers from the oldest that is waited for up to the last that may be used. */
+/** The maximum span of unsettled command numbers. */
 export const SESSION_WINDOW = 1_024
 
-const MIN = 4
+const INITIAL_CAPACITY = 4
 
-/**
- * What one client had done (thesis 6.3): outcomes by the number of their command, in a ring that holds the window.
- * A number below `oldest` was settled: its client knows the outcome and nobody else may have it done again.
- */
+/** Caches command outcomes in a ring buffer. Numbers below `oldest` are settled and are never applied again. */
 export class ClientSession implements LruNode<ClientSession> {
-  /** Index of the entry that opened it. */
+  /** The index of the entry that opened the session. */
   readonly number: number
   readonly nonce: string
   used = 0
   older: ClientSession | undefined
   newer: ClientSession | undefined
   #oldest = 1
-  /** A power of two long. Of the numbers from `oldest` on, and of no other. */
-  #outcomes: (StoredOutcome | undefined)[] = new Array(MIN).fill(undefined)
+  /** Outcomes from `oldest` on. The length is a power of two. */
+  #outcomes: (StoredOutcome | undefined)[] = new Array(INITIAL_CAPACITY).fill(undefined)
 
   constructor(number: number, nonce: string) {
     this.number = number
@@ -31,7 +30,7 @@ export class ClientSession implements LruNode<ClientSession> {
     return this.#oldest
   }
 
-  /** Nobody waits any more for what is below. */
+  /** Discards the outcomes that the client no longer awaits. */
   forgetBelow(oldest: number): void {
     const outcomes = this.#outcomes
     const mask = outcomes.length - 1
@@ -74,8 +73,8 @@ export class ClientSession implements LruNode<ClientSession> {
     const [number, nonce, used, oldest, outcomes] = listOf(data, 'a session')
     if (typeof nonce !== 'string') throw malformed('a session without a nonce')
     const session = new ClientSession(integerOf(number, 'a session', 1), nonce)
-    session.used = integerOf(used, 'the use of a session', 1)
-    session.#oldest = integerOf(oldest, 'the oldest of a session', 1)
+    session.used = integerOf(used, "the session's last-used index", 1)
+    session.#oldest = integerOf(oldest, "the session's oldest number", 1)
     const pairs = listOf(outcomes, 'the outcomes of a session')
     for (let i = 0; i < pairs.length; i += 2) {
       const at = integerOf(pairs[i], 'the number of an outcome', session.#oldest)

@@ -1,3 +1,5 @@
+/** The table of client sessions that deduplicates commands (thesis 6.3). */
+
 import { IdTable } from '../../../base/core/id-table.ts'
 import { LruList } from './lru-list.ts'
 import { NamedTable } from './named-table.ts'
@@ -5,28 +7,23 @@ import { ClientSession } from './session.ts'
 import type { ApplyContext } from './types.ts'
 import { fieldsOf, listOf, malformed, textOf } from './validation.ts'
 
-/** Sessions that are remembered. A session that does nothing costs about 300 bytes. */
+/** An idle session takes about 300 bytes. */
 export const MAX_SESSIONS = 10_000
 
-/** UTF-16 units. */
-const MAX_NONCE = 64
+/** In UTF-16 code units. */
+const MAX_NONCE_LENGTH = 64
 
-/**
- * The clients of a group, so that a command that comes twice is done once (thesis 6.3). Whoever was idle longest, counted in
- * entries of the log, is forgotten when there is one too many; what it sends afterwards is refused and never done twice.
- */
+/** At the limit, the least recently used session expires. Its later commands are refused, so none is applied twice. */
 export class ClientSessions {
   readonly #byNumber = new IdTable<ClientSession>(0)
   readonly #byNonce = new NamedTable<ClientSession>()
   readonly #recency = new LruList<ClientSession>()
 
-  /**
-   * `{ open: nonce }`: the index of the entry that opened it. The same nonce opens no second one, so that a client that lost
-   * the answer asks again.
-   */
+  /** `{ open: nonce }` returns the session ID, which is a log index. It is idempotent, so a client can retry it. */
   apply(command: unknown, { index }: ApplyContext): number {
     const nonce = textOf(fieldsOf(command)['open'], 'the nonce')
-    if (nonce === '' || nonce.length > MAX_NONCE) throw malformed(`a nonce has 1 to ${MAX_NONCE} characters`)
+    if (nonce === '' || nonce.length > MAX_NONCE_LENGTH)
+      throw malformed(`a nonce must have 1 to ${MAX_NONCE_LENGTH} characters`)
     const known = this.#byNonce.get(nonce)
     if (known !== undefined) {
       this.#recency.use(known, index)
@@ -37,7 +34,7 @@ export class ClientSessions {
     return index
   }
 
-  /** The session, used by the entry `index`. Undefined where it is not known, or not any more. */
+  /** Returns the session, if it exists, and marks it as used at `index`. */
   use(number: number, index: number): ClientSession | undefined {
     const session = this.#byNumber.get(number)
     if (session !== undefined) this.#recency.use(session, index)
@@ -56,7 +53,7 @@ export class ClientSessions {
     this.#recency.delete(session)
   }
 
-  /** From the least recently used on. */
+  /** Least recently used first. */
   toData(): unknown[] {
     return Array.from(this.#recency, (session) => session.toData())
   }
@@ -66,7 +63,7 @@ export class ClientSessions {
     for (const item of listOf(data, 'the sessions')) {
       const session = ClientSession.fromData(item)
       const known = this.#byNumber.get(session.number) !== undefined || this.#byNonce.get(session.nonce) !== undefined
-      if (known) throw malformed('a session twice')
+      if (known) throw malformed('duplicate session')
       this.#add(session, session.used)
     }
   }

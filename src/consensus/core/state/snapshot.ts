@@ -3,26 +3,26 @@ import { withOwnBytes } from './copy-bytes.ts'
 import { integerOf, listOf, malformed, textOf } from './validation.ts'
 
 /**
- * A snapshot's bytes: frames, each a length of 4 bytes (big-endian) and MessagePack. The first says what comes,
- * `[FORMAT, [name, items, name, items …]]`; then, for each part in this order, `[name, items]` as often as it takes to carry the
- * list that the part gave, or `[name, state]` once where that is no list and `items` is -1.
+ * Snapshot encoding: a series of frames, each a 4-byte big-endian length followed by MessagePack. The header is
+ * `[FORMAT, [name, count, ...]]`. Each part follows as `[name, items]` frames totalling `count` items, or as one
+ * `[name, state]` frame if its state is not an array and `count` is -1.
  */
 const FORMAT = 1
 const NO_LIST = -1
 
-/** Items of a list in one frame. A guess: half a ms of work where they are small. */
-const MAX_ITEMS = 256
+/** Keeps the encoding time of one frame short. */
+const MAX_FRAME_ITEMS = 256
 
 export type PartState = readonly [name: string, state: unknown]
 
-/** Encodes as much as one frame carries each time it is asked. `ERR_UNREPRESENTABLE`, with a path that starts with the part's name. */
+/** Encodes one frame per iteration. Throws `ERR_UNREPRESENTABLE` with a path that starts with the part's name. */
 export function* framesOf(states: readonly PartState[]): Generator<Uint8Array, void> {
   yield frame([FORMAT, states.flatMap(([name, state]) => [name, Array.isArray(state) ? state.length : NO_LIST])])
   for (const [name, state] of states) {
     if (!Array.isArray(state)) yield frame([name, state], name)
     else
-      for (let from = 0; from < state.length; from += MAX_ITEMS) {
-        yield frame([name, state.slice(from, from + MAX_ITEMS)], name)
+      for (let from = 0; from < state.length; from += MAX_FRAME_ITEMS) {
+        yield frame([name, state.slice(from, from + MAX_FRAME_ITEMS)], name)
       }
   }
 }
@@ -38,18 +38,18 @@ export function join(frames: Iterable<Uint8Array>): Uint8Array {
   return bytes
 }
 
-/** The parts in their order, sharing no memory with the bytes. `ERR_MALFORMED` unless they are all there, and nothing else. */
+/** Decodes all parts without sharing memory with `bytes`. Throws `ERR_MALFORMED` for missing or extra data. */
 export function statesOf(bytes: Uint8Array): PartState[] {
   const frames = new FrameReader(bytes)
   const [format, announced] = frames.next()
-  if (format !== FORMAT) throw malformed(`a snapshot that is not of format ${FORMAT}`)
+  if (format !== FORMAT) throw malformed(`unsupported snapshot format; expected ${FORMAT}`)
   const names = listOf(announced, 'the parts')
   const states: PartState[] = []
   for (let i = 0; i < names.length; i += 2) {
     const name = textOf(names[i], 'the name of a part')
-    states.push([name, stateOf(frames, name, integerOf(names[i + 1], 'its items', NO_LIST))])
+    states.push([name, stateOf(frames, name, integerOf(names[i + 1], 'the item count', NO_LIST))])
   }
-  if (!frames.ended) throw malformed('a snapshot of more than it says')
+  if (!frames.ended) throw malformed('the snapshot has trailing data')
   return states
 }
 
@@ -57,7 +57,7 @@ function stateOf(frames: FrameReader, name: string, count: number): unknown {
   if (count === NO_LIST) return frames.of(name)
   const items: unknown[] = []
   while (items.length < count) for (const item of someOf(frames.of(name))) items.push(item)
-  if (items.length > count) throw malformed(`more items of ${name} than it says`)
+  if (items.length > count) throw malformed(`part ${name} has more items than its header declares`)
   return items
 }
 
@@ -90,17 +90,17 @@ class FrameReader {
   next(): readonly unknown[] {
     const bytes = this.#bytes
     const start = this.#at + 4
-    if (start > bytes.length) throw malformed('a snapshot that ends too early')
+    if (start > bytes.length) throw malformed('the snapshot is truncated')
     const end = start + new DataView(bytes.buffer, bytes.byteOffset + this.#at, 4).getUint32(0)
-    if (end > bytes.length) throw malformed('a snapshot that ends too early')
+    if (end > bytes.length) throw malformed('the snapshot is truncated')
     this.#at = end
     return listOf(withOwnBytes(unpack(bytes.subarray(start, end)), Infinity), 'a frame')
   }
 
-  /** What the next frame carries, which must be one of the part. */
+  /** Reads the next frame, which must belong to `part`. */
   of(part: string): unknown {
     const [name, content, ...more] = this.next()
-    if (name !== part || more.length > 0) throw malformed(`no frame of ${part}`)
+    if (name !== part || more.length > 0) throw malformed(`expected a frame of part ${part}`)
     return content
   }
 }

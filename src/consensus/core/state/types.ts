@@ -1,28 +1,32 @@
-/** The entry of the log that is being applied. */
+/** The interface of replicated state machines. */
+
+/** The log entry being applied. */
 export interface ApplyContext {
-  /** Rises from command to command, and is the same on every replica. */
+  /** Increases with each command and is the same on every replica. */
   readonly index: number
   readonly term: number
 }
 
 /**
- * A part of what a group's replicas hold. Each replica applies the same commands in the same order, so it must be
- * deterministic: no clock, no dice, nothing that a snapshot does not restore, iteration order included.
+ * A state machine replicated by a consensus group. It must be deterministic: no clock, no randomness, and no state that
+ * a snapshot does not restore, including iteration order.
  *
- * Data is plain: what MessagePack of the envelope carries, Map, Set, Date, bytes and undefined included. What it is given and
- * what it gives is shared and never changed: whoever hands it to a person hands out a copy.
+ * Commands, results and snapshots are plain message data, including Map, Set, Date, bytes and undefined. Arguments and
+ * results are shared and must not be mutated; the group gives its callers copies.
  */
 export interface StateMachine {
   /**
-   * What it throws is the command's outcome, with the error's code and message; the same on every replica. A command
-   * nests at most 124 levels, and shares no memory with the bytes that it came in.
+   * Applies a command, which is nested at most 124 levels deep and may be retained. A thrown error's code and message
+   * become the outcome, and must be the same on every replica.
    */
   apply(command: unknown, at: ApplyContext): unknown
-  /** Changes nothing. May throw. */
+  /** Must not change the state. May throw. */
   query(question: unknown): unknown
-  /** Does not change afterwards, whatever is applied then. A list is encoded a few items at a time, everything else at once. */
+  /**
+   * Later commands must not change the returned value. An array is encoded incrementally, and anything else at once.
+   */
   snapshot(): unknown
-  /** Takes the place of all that it held; the state is its own. Whatever it throws refuses the snapshot. */
+  /** Replaces the whole state and takes ownership of `state`. Throwing rejects the snapshot. */
   restore(state: unknown): void
 }
 

@@ -1,9 +1,9 @@
-/** How far a reader's reader is: all up to `position` was done with, in whatever order that happened. */
+/** Completion cursor in a group's log. All entries up to `position` are settled, in any order. */
 export class CompletionCursor {
   readonly #open: { readonly index: number; done: boolean }[] = []
   #next: number
 
-  /** All before `next` is done with. */
+  /** Starts with all entries before `next` settled. */
   constructor(next: number) {
     this.#next = next
   }
@@ -12,12 +12,12 @@ export class CompletionCursor {
     return (this.#open[0]?.index ?? this.#next) - 1
   }
 
-  /** It was handed out; indexes do not fall. */
+  /** Records a delivery. Indexes must not decrease. */
   handed(index: number): void {
     this.#open.push({ index, done: false })
   }
 
-  /** All before `next` was handed out. */
+  /** Records that all entries before `next` were delivered. */
   passed(next: number): void {
     this.#next = Math.max(this.#next, next)
   }

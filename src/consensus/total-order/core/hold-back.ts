@@ -1,21 +1,25 @@
+/** Hold-back queue that delivers point-to-point messages in total order. */
+
 import { DeadlineHeap, type Due } from '../../../base/core/deadline-heap.ts'
 
-/** What comes with a place in a sequence. */
+/** An item with a position in a sequence. */
 export interface SequencedItem {
-  /** Which sequence: each is apart. */
+  /** The name of the sequence. Sequences are independent. */
   readonly sequence: string
-  /** From 1 on; a group gave each number once. */
+  /** A unique number from 1, assigned by a consensus group. */
   readonly number: number
-  /** Its sender knows that all up to here have met their end, wherever that was. Below `number`. */
+  /** The sender knows that all numbers up to this one are settled on some node. It is below `number`. */
   readonly settled: number
 }
 
 export type HoldBackEffect<T extends SequencedItem> =
-  /** It is its turn; `ended` is to say how it went. */
+  /** The item is next. The driver reports its outcome with `ended`. */
   | { readonly kind: 'deliver'; readonly item: T }
-  /** `'void'`: its number was given up, another is needed. `'full'`: too much waits here, or another copy of it does. */
+  /**
+   * `'void'`: the number was skipped, so the sender needs a new one. `'full'`: the queue is full or holds a duplicate.
+   */
   | { readonly kind: 'refuse'; readonly item: T; readonly reason: 'void' | 'full' }
-  /** What these numbers stand for did not come in time: from now on it comes too late. */
+  /** These numbers timed out and will be refused from now on. */
   | { readonly kind: 'void'; readonly sequence: string; readonly from: number; readonly to: number }
 
 export interface HoldBackSink<T extends SequencedItem> {
@@ -23,21 +27,21 @@ export interface HoldBackSink<T extends SequencedItem> {
 }
 
 export interface HoldBackLimits {
-  /** ms for which a number that is missing is waited for while a later one is here. */
+  /** How long to wait for a missing number while a later one is held, in ms. */
   gapTimeout: number
-  /** Messages that wait, of all sequences together. */
+  /** Maximum held messages across all sequences. */
   waiting: number
-  /** Sequences that are remembered; of those that are idle the ones used least lately go. */
+  /** Maximum tracked sequences. The least recently used idle one is evicted. */
   sequences: number
 }
 
-/** One sequence. `next`: all below have met their end, or are void. */
-class Line<T extends SequencedItem> implements Due {
+/** The state of one sequence. All numbers below `next` are settled or void. */
+class SequenceQueue<T extends SequencedItem> implements Due {
   readonly name: string
   next: number
-  /** The number whose handler is at work; 0: none. */
+  /** The number being handled, or 0. */
   running = 0
-  /** By number, rising; none below `next`. */
+  /** Sorted by number, with none below `next`. */
   readonly held: T[] = []
   advancing = false
   at = 0
@@ -50,139 +54,139 @@ class Line<T extends SequencedItem> implements Due {
 }
 
 /**
- * A hold-back queue (Birman, Schiper and Stephenson, "Lightweight Causal and Atomic Group Multicast", 1991) for numbers
- * that somebody else gives without a gap: hands out n once n - 1 has met its end. A number that is missing for too long,
- * since its sender died with it or it went to another host, is void for good: should it come after all it is refused, so
- * that its sender asks for another.
+ * Delivers number n once n - 1 is settled (Birman, Schiper and Stephenson, "Lightweight Causal and Atomic Group
+ * Multicast", 1991). A number may never arrive because its sender died or chose another host. After a timeout it
+ * becomes void; if it arrives later, its sender must get a new one.
  *
- * A sequence that is not known begins behind what the first message's sender knows to be settled. That is the truth:
- * whoever was told that m was handled was told so by a host that had seen the end of all below m.
+ * An unknown sequence starts after the first message's `settled`. This is safe because a host acknowledges m only after
+ * all numbers below m are settled.
  *
- * Invariants: of a sequence at most one is at work; numbers are handed out in rising order, but for one that failed and comes
- * again before the next; none is handed out that was void; a deadline runs exactly while something waits and nothing is at work.
+ * Invariants: each sequence has at most one running handler. Numbers are delivered in increasing order, apart from
+ * retries of the current one. A void number is never delivered. The gap timer runs exactly while messages are held and
+ * no handler runs.
  */
 export class HoldBack<T extends SequencedItem> {
   readonly #limits: HoldBackLimits
-  readonly #lines = new Map<string, Line<T>>()
-  readonly #deadlines = new DeadlineHeap<Line<T>>()
+  readonly #queues = new Map<string, SequenceQueue<T>>()
+  readonly #deadlines = new DeadlineHeap<SequenceQueue<T>>()
   #waiting = 0
 
   constructor(limits: HoldBackLimits) {
     this.#limits = limits
   }
 
-  /** Messages that wait. */
+  /** The number of held messages. */
   get waiting(): number {
     return this.#waiting
   }
 
-  /** When `tick` is due (monotonic ms); Infinity where nothing waits for a number. */
+  /** When `tick` is next due, in monotonic ms, or Infinity. */
   get wakeAt(): number {
     return this.#deadlines.next
   }
 
   arrive(item: T, now: number, sink: HoldBackSink<T>): void {
-    const line = this.#line(item)
-    this.#pass(line, item.settled + 1, sink)
-    // Another copy of what is at work is to come again: then it is known how that went.
-    if (item.number === line.running) sink.push({ kind: 'refuse', item, reason: 'full' })
-    else if (item.number < line.next) sink.push({ kind: 'refuse', item, reason: 'void' })
-    else if (item.number === line.next && line.running === 0) {
-      this.#hand(line, item, sink)
-    } else this.#hold(line, item, sink)
-    this.#advance(line, now, sink)
+    const queue = this.#queueOf(item)
+    this.#pass(queue, item.settled + 1, sink)
+    // A duplicate of the running message must be retried once its outcome is known.
+    if (item.number === queue.running) sink.push({ kind: 'refuse', item, reason: 'full' })
+    else if (item.number < queue.next) sink.push({ kind: 'refuse', item, reason: 'void' })
+    else if (item.number === queue.next && queue.running === 0) {
+      this.#deliver(queue, item, sink)
+    } else this.#hold(queue, item, sink)
+    this.#advance(queue, now, sink)
   }
 
-  /** What was handed out was handled, or will never be (`over`); else it comes again. */
+  /** Reports that a handler has finished. `over` is false if the message will be retried. */
   ended({ sequence, number }: SequencedItem, over: boolean, now: number, sink: HoldBackSink<T>): void {
-    const line = this.#lines.get(sequence)
-    if (line === undefined || line.running !== number) return
-    line.running = 0
-    if (over) this.#pass(line, number + 1, sink)
-    this.#advance(line, now, sink)
+    const queue = this.#queues.get(sequence)
+    if (queue === undefined || queue.running !== number) return
+    queue.running = 0
+    if (over) this.#pass(queue, number + 1, sink)
+    this.#advance(queue, now, sink)
   }
 
-  /** Passes over what was waited for in vain. */
+  /** Skips the gaps that have timed out. */
   tick(now: number, sink: HoldBackSink<T>): void {
-    for (let line = this.#deadlines.take(now); line !== undefined; line = this.#deadlines.take(now)) {
-      const to = line.held[0]!.number - 1
-      sink.push({ kind: 'void', sequence: line.name, from: line.next, to })
-      line.next = to + 1
-      this.#advance(line, now, sink)
+    for (let queue = this.#deadlines.take(now); queue !== undefined; queue = this.#deadlines.take(now)) {
+      const to = queue.held[0]!.number - 1
+      sink.push({ kind: 'void', sequence: queue.name, from: queue.next, to })
+      queue.next = to + 1
+      this.#advance(queue, now, sink)
     }
   }
 
-  /** Everything that waits, which is forgotten. */
+  /** Removes and returns all held messages. */
   clear(): T[] {
-    const held = [...this.#lines.values()].flatMap((line) => line.held.splice(0))
-    for (const line of this.#lines.values()) this.#deadlines.remove(line)
+    const held = [...this.#queues.values()].flatMap((queue) => queue.held.splice(0))
+    for (const queue of this.#queues.values()) this.#deadlines.remove(queue)
     this.#waiting = 0
     return held
   }
 
-  #line({ sequence, settled }: SequencedItem): Line<T> {
-    let line = this.#lines.get(sequence)
-    // The one used last stands at the end.
-    if (line !== undefined) this.#lines.delete(sequence)
+  #queueOf({ sequence, settled }: SequencedItem): SequenceQueue<T> {
+    let queue = this.#queues.get(sequence)
+    // Mark it as most recently used.
+    if (queue !== undefined) this.#queues.delete(sequence)
     else {
-      if (this.#lines.size >= this.#limits.sequences) this.#evict()
-      line = new Line(sequence, settled + 1)
+      if (this.#queues.size >= this.#limits.sequences) this.#evict()
+      queue = new SequenceQueue(sequence, settled + 1)
     }
-    this.#lines.set(sequence, line)
-    return line
+    this.#queues.set(sequence, queue)
+    return queue
   }
 
   #evict(): void {
-    for (const { name, held, running } of this.#lines.values()) {
+    for (const { name, held, running } of this.#queues.values()) {
       if (held.length > 0 || running > 0) continue
-      this.#lines.delete(name)
+      this.#queues.delete(name)
       return
     }
   }
 
-  /** All below `next` are known to be over: what waits of them is too late. */
-  #pass(line: Line<T>, next: number, sink: HoldBackSink<T>): void {
-    if (next <= line.next) return
-    line.next = next
-    this.#deadlines.remove(line)
-    while (line.held.length > 0 && line.held[0]!.number < next) {
+  /** Advances to `next` and refuses the held messages below it. */
+  #pass(queue: SequenceQueue<T>, next: number, sink: HoldBackSink<T>): void {
+    if (next <= queue.next) return
+    queue.next = next
+    this.#deadlines.remove(queue)
+    while (queue.held.length > 0 && queue.held[0]!.number < next) {
       this.#waiting--
-      sink.push({ kind: 'refuse', item: line.held.shift()!, reason: 'void' })
+      sink.push({ kind: 'refuse', item: queue.held.shift()!, reason: 'void' })
     }
   }
 
-  #hold(line: Line<T>, item: T, sink: HoldBackSink<T>): void {
-    const at = line.held.findIndex(({ number }) => number >= item.number)
-    // Its sender took the other one for lost.
-    const copy = at >= 0 && line.held[at]!.number === item.number
+  #hold(queue: SequenceQueue<T>, item: T, sink: HoldBackSink<T>): void {
+    const at = queue.held.findIndex(({ number }) => number >= item.number)
+    // A retransmission replaces the held copy.
+    const copy = at >= 0 && queue.held[at]!.number === item.number
     if (this.#waiting >= this.#limits.waiting && !copy) {
       sink.push({ kind: 'refuse', item, reason: 'full' })
       return
     }
-    const [former] = line.held.splice(at < 0 ? line.held.length : at, copy ? 1 : 0, item)
+    const [former] = queue.held.splice(at < 0 ? queue.held.length : at, copy ? 1 : 0, item)
     if (former === undefined) this.#waiting++
     else sink.push({ kind: 'refuse', item: former, reason: 'full' })
   }
 
-  #hand(line: Line<T>, item: T, sink: HoldBackSink<T>): void {
-    line.running = item.number
+  #deliver(queue: SequenceQueue<T>, item: T, sink: HoldBackSink<T>): void {
+    queue.running = item.number
     sink.push({ kind: 'deliver', item })
   }
 
-  /** Hands out what may go. A handler may be over before `push` returns: then this goes on, and not from within. */
-  #advance(line: Line<T>, now: number, sink: HoldBackSink<T>): void {
-    if (line.advancing) return
-    line.advancing = true
-    while (line.running === 0 && line.held[0]?.number === line.next) {
+  /** Delivers all ready messages. A handler may finish synchronously, so this loops instead of recursing. */
+  #advance(queue: SequenceQueue<T>, now: number, sink: HoldBackSink<T>): void {
+    if (queue.advancing) return
+    queue.advancing = true
+    while (queue.running === 0 && queue.held[0]?.number === queue.next) {
       this.#waiting--
-      this.#hand(line, line.held.shift()!, sink)
+      this.#deliver(queue, queue.held.shift()!, sink)
     }
-    line.advancing = false
-    const waits = line.running === 0 && line.held.length > 0
-    if (!waits) this.#deadlines.remove(line)
-    else if (line.slot < 0) {
-      line.at = now + this.#limits.gapTimeout
-      this.#deadlines.add(line)
+    queue.advancing = false
+    const waits = queue.running === 0 && queue.held.length > 0
+    if (!waits) this.#deadlines.remove(queue)
+    else if (queue.slot < 0) {
+      queue.at = now + this.#limits.gapTimeout
+      this.#deadlines.add(queue)
     }
   }
 }

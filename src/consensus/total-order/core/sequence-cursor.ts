@@ -1,40 +1,42 @@
-/** What a group said last under a key, and where in its log. */
+/** Tracks a reader's position in a group's log and detects gaps in its sequences. */
+
+/** The last number of a sequence and its log index. */
 export interface LastOf {
   readonly key: string
   readonly number: number
   readonly index: number
 }
 
-/** Numbers that cannot be had any more: from `from` on (undefined: nobody here knows) up to `to`. */
+/** An unavailable range of numbers. `from` is undefined if its start is unknown. */
 export interface Missing {
   readonly sequence: string
   readonly from: number | undefined
   readonly to: number
 }
 
-/** Sequences of which it is remembered how far they were read: only that names the first number that is missing. */
-const REMEMBERED = 65_536
+/** The position in a sequence is needed to report where a gap starts. */
+const MAX_TRACKED_SEQUENCES = 65_536
 
 /**
- * How far a reader of a group's log is. Of each sequence it passes every number once, in order, or says which are missing:
- * the log is the order, and where it was cut off the state says what was said last under each key, and when.
+ * Passes each number of a sequence once and in order, or reports it as missing. After compaction, the snapshot supplies
+ * the last number of each sequence.
  */
 export class SequenceCursor {
-  /** The index from which on it reads. */
+  /** The next log index to read. */
   next: number
   #last = new Map<string, number>()
-  /** All before it is of no concern, be it there or not. */
+  /** False while a reader that starts at the oldest retained entry has read nothing. */
   #begun: boolean
 
-  /** `begun`: what the log has forgotten from `next` on is missing. */
+  /** With `begun`, compacted entries from `next` on are reported as missing. */
   constructor(next: number, begun: boolean) {
     this.next = next
     this.#begun = begun
   }
 
   /**
-   * The number is the next of its sequence; false where it was passed before. `missing`: what should have come before. `isFirst`: nothing
-   * should, since the group has forgotten the sequence.
+   * Accepts a number and returns any gap before it, or false for a duplicate. `isFirst` means that the group has
+   * restarted an evicted sequence, which is not a gap.
    */
   pass(sequence: string, number: number, index: number, isFirst = false): { missing: Missing | undefined } | false {
     this.next = Math.max(this.next, index)
@@ -46,13 +48,13 @@ export class SequenceCursor {
     return { missing: gap ? { sequence, from: known + 1, to: number - 1 } : undefined }
   }
 
-  /** All before that index was read. */
+  /** Records that all entries before `next` were read. */
   read(next: number): void {
     this.next = Math.max(this.next, next)
     this.#begun = true
   }
 
-  /** The log has forgotten what it was to go on with: what it holds goes on behind `index`. */
+  /** Skips to a snapshot at `index` and returns the missed ranges. */
   skip(index: number, last: Iterable<LastOf>): Missing[] {
     const missing: Missing[] = []
     for (const { key: sequence, number, index: at } of last) {
@@ -72,7 +74,7 @@ export class SequenceCursor {
 
   #note(sequence: string, number: number): void {
     this.#last.delete(sequence)
-    if (this.#last.size >= REMEMBERED) this.#last.delete(this.#last.keys().next().value!)
+    if (this.#last.size >= MAX_TRACKED_SEQUENCES) this.#last.delete(this.#last.keys().next().value!)
     this.#last.set(sequence, number)
   }
 }

@@ -5,7 +5,7 @@ const heartbeat = { kind: 'heartbeat', commit: 0, round: 1 } as const
 const vote = { kind: 'vote', pre: false, force: false, lastIndex: 9, lastTerm: 9 } as const
 
 describe('an election', () => {
-  it('is asked for first, without a new term (thesis 9.6)', () => {
+  it('starts with a pre-vote that does not raise the term (thesis 9.6)', () => {
     const node = new LoneNode()
     node.handle({ kind: 'campaign' })
     const asked = node.sent('vote')
@@ -23,7 +23,7 @@ describe('an election', () => {
     assert.equal(node.status.role, 'leader')
   })
 
-  it('begins after T to 2T ticks without a leader, not always the same (thesis 3.4)', () => {
+  it('starts after a random T to 2T ticks without a leader (thesis 3.4)', () => {
     const node = new LoneNode({ options: { electionTicks: 10 } })
     const patience = new Set<number>()
     for (let round = 0; round < 40; round++) {
@@ -37,7 +37,7 @@ describe('an election', () => {
     assert.ok(patience.size > 3)
   })
 
-  it('begins sooner where the way to the leader broke, but not before a leader that lives is heard', () => {
+  it("starts sooner when the leader's link breaks, but leaves time for a heartbeat", () => {
     const node = new LoneNode({ options: { electionTicks: 10 } })
     const patience = new Set<number>()
     for (let round = 0; round < 40; round++) {
@@ -59,7 +59,7 @@ describe('an election', () => {
     assert.equal(node.status.role, 'follower')
   })
 
-  it('grants a pre-vote to others once the way to the leader broke, unless leases promise the leader its time', () => {
+  it("grants pre-votes after the leader's link breaks, unless leases are enabled", () => {
     for (const lease of [undefined, 50]) {
       const node = new LoneNode({ options: { electionTicks: 10, lease } })
       node.receive('b', 1, heartbeat)
@@ -73,7 +73,7 @@ describe('an election', () => {
     }
   })
 
-  it('counts the own vote once it is on disk (thesis, figure 3.1)', () => {
+  it("counts the candidate's own vote once it is on disk (thesis, figure 3.1)", () => {
     const node = new LoneNode({ voters: ['a'] })
     node.handle({ kind: 'campaign' })
     const write = node.take()[0]!.write!
@@ -83,7 +83,7 @@ describe('an election', () => {
     assert.equal(node.status.role, 'leader')
   })
 
-  it('gets one vote a term, which leaves once it is on disk (thesis 3.4)', () => {
+  it('grants one vote per term, and persists it before replying (thesis 3.4)', () => {
     const node = new LoneNode()
     node.receive('b', 9, vote)
     node.receive('c', 9, vote)
@@ -99,7 +99,7 @@ describe('an election', () => {
     )
   })
 
-  it('remembers the vote of a former life', () => {
+  it('remembers its vote across a restart', () => {
     const node = new LoneNode({ hardState: { term: 9, vote: 'b' } })
     node.receive('c', 9, vote)
     node.receive('b', 9, vote)
@@ -109,7 +109,7 @@ describe('an election', () => {
     )
   })
 
-  it('is won by nobody whose log is behind (thesis 3.6.1)', () => {
+  it('rejects a candidate whose log is behind (thesis 3.6.1)', () => {
     for (const [lastTerm, lastIndex, granted] of [
       [3, 3, true],
       [3, 4, true],
@@ -123,7 +123,7 @@ describe('an election', () => {
     }
   })
 
-  it('disturbs nobody who hears a leader, unless that leader asks for it (thesis 4.2.3, 3.10)', () => {
+  it('is ignored while a leader is active, except for a transfer (thesis 4.2.3, 3.10)', () => {
     const node = new LoneNode({ options: { electionTicks: 10 } })
     node.receive('b', 1, heartbeat)
     node.flush()
@@ -134,7 +134,7 @@ describe('an election', () => {
     assert.equal(node.sent('vote-reply')[0]!.granted, true)
   })
 
-  it('is not for learners, nor for those outside', () => {
+  it('excludes learners and non-members', () => {
     for (const setting of [{ voters: ['b'], learners: ['a'] }, { voters: ['b', 'c'] }]) {
       const node = new LoneNode(setting)
       node.ticks(50)
@@ -142,7 +142,7 @@ describe('an election', () => {
     }
   })
 
-  it('is what a learner waits for in vain: it says that it hears of no leader any more', () => {
+  it('timeout makes a learner report that it has no leader', () => {
     const node = new LoneNode({ voters: ['b'], learners: ['a'] })
     node.receive('b', 1, heartbeat)
     assert.equal(node.status.leader, 'b')
@@ -150,7 +150,7 @@ describe('an election', () => {
     assert.equal(node.status.leader, undefined)
   })
 
-  it('is for one who leaves, as long as that is not committed (thesis 4.2.2)', () => {
+  it('includes a voter whose removal is uncommitted (thesis 4.2.2)', () => {
     const configuration = { voters: ['b', 'c'], outgoing: [], learners: [] }
     const log = [...logOf(1), { index: 2, term: 1, kind: 'configuration', configuration } as const]
     const node = new LoneNode({ log })
@@ -166,7 +166,7 @@ describe('an election', () => {
     assert.deepEqual(settled.sent('vote'), [])
   })
 
-  it('ends the time of a leader that no quorum answers (thesis 6.2)', () => {
+  it('timeout deposes a leader without a quorum (thesis 6.2)', () => {
     const node = new LoneNode({ options: { electionTicks: 10 } })
     node.lead()
     node.ticks(10)
@@ -175,7 +175,7 @@ describe('an election', () => {
     assert.equal(node.status.role, 'follower')
   })
 
-  it('tells a leader of an earlier term that it is over', () => {
+  it('informs a stale leader of the new term', () => {
     const node = new LoneNode({ hardState: { term: 7 } })
     node.receive('b', 3, heartbeat)
     assert.deepEqual(

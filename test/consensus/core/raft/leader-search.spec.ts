@@ -10,7 +10,7 @@ function searchOf(self: string, alive: readonly string[] = MEMBERS, claimants: r
 }
 
 describe('LeaderSearch', () => {
-  it('asks itself first where it is a member, then each once, then pauses longer and longer', () => {
+  it('tries the local replica, then each member once, then backs off', () => {
     const search = searchOf('c')
     assert.equal(search.target, 'c')
     let pauses = 0
@@ -33,14 +33,14 @@ describe('LeaderSearch', () => {
     assert.equal(pauses, 6)
   })
 
-  it('goes where the leader is said to be, but not back to who has just refused', () => {
+  it('follows leader hints, except to a peer that has just refused', () => {
     const search = searchOf('x')
     const first = search.target
     const [named, other] = MEMBERS.filter((member) => member !== first) as [string, string]
     assert.equal(search.refused(named), 0)
     assert.equal(search.target, named)
     assert.equal(search.found, undefined)
-    // It names the first, which knew of no leader but this one: whoever is left is asked.
+    // The two peers name each other, so the remaining one is tried.
     assert.equal(search.refused(first), 0)
     assert(![first, named].includes(search.target))
     search.hint(other)
@@ -63,7 +63,7 @@ describe('LeaderSearch', () => {
     assert.deepEqual(order.slice(2).sort(), ['a', 'c'])
   })
 
-  it('passes over who is silent for a round, though others name it', () => {
+  it('skips a silent peer for one round despite hints', () => {
     const search = searchOf('x')
     const dead = search.target
     assert.equal(search.silent(), 0)
@@ -71,7 +71,7 @@ describe('LeaderSearch', () => {
       while (search.refused(dead) === 0) assert.notEqual(search.target, dead, `round ${round}`)
       if (round === 1) assert.notEqual(search.target, dead)
     }
-    // It may have been slow, and lead all the same.
+    // It may be a slow leader.
     const targets = MEMBERS.map(() => {
       search.refused(dead)
       return search.target
@@ -79,7 +79,7 @@ describe('LeaderSearch', () => {
     assert(targets.includes(dead))
   })
 
-  it('asks who claims to be a member only where those that it knows are silent, or know no leader for long', () => {
+  it('tries claimed members only if known ones are silent or stay leaderless', () => {
     const search = searchOf('x', MEMBERS, ['stranger'])
     const targets = (fail: () => number): string[] =>
       Array.from({ length: 3 * MEMBERS.length }, () => {
@@ -94,11 +94,11 @@ describe('LeaderSearch', () => {
     search.answered()
     const asked = targets(() => search.silent())
     assert(asked.includes('stranger'))
-    // And the members again: they may be back.
+    // The known members may have returned.
     for (const member of MEMBERS) assert(asked.slice(asked.indexOf('stranger')).includes(member))
   })
 
-  it('leaves who is no member any more', () => {
+  it('drops a target that is no longer a member', () => {
     const search = searchOf('c')
     search.changed(['a', 'b'])
     assert(['a', 'b'].includes(search.target))

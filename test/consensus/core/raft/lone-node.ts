@@ -34,11 +34,11 @@ interface Setting {
   snapshot?: Snapshot
 }
 
-/** One node, `a`, whose disk is as quick as the test wants it to be. */
+/** A single node, `a`, whose disk the test controls. */
 export class LoneNode {
   readonly raft: Raft
   now = 0
-  /** What it has put down to leave or to be done, not yet looked at. */
+  /** Output that the test has not inspected yet. */
   readonly readies: Ready[] = []
 
   constructor({ voters = ['a', 'b', 'c'], learners, log = [], hardState, options = {}, snapshot }: Setting = {}) {
@@ -77,7 +77,7 @@ export class LoneNode {
     return this.handle({ kind: 'reconfigure', target })
   }
 
-  /** Takes what is ready, and writes and applies nothing. */
+  /** Takes the output without writing or applying it. */
   take(): Ready[] {
     const taken: Ready[] = []
     for (let ready = this.raft.take(); ready !== undefined; ready = this.raft.take()) taken.push(ready)
@@ -85,7 +85,7 @@ export class LoneNode {
     return taken
   }
 
-  /** Does all there is to do at once, and gives what was sent. */
+  /** Processes all output and returns the sent messages. */
   flush(): Message[] {
     const sent: Message[] = []
     for (let batch = this.take(); batch.length > 0; batch = this.take()) {
@@ -103,7 +103,7 @@ export class LoneNode {
     return this.flush().filter((message): message is MessageOf<Kind> => message.kind === kind)
   }
 
-  /** Is elected, and has its first entry committed by those who agree. Gives the term. */
+  /** Wins an election and commits its first entry. Returns the term. */
   lead(agreeing: readonly string[] = ['b', 'c']): number {
     this.handle({ kind: 'campaign' })
     this.flush()

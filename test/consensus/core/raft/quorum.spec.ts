@@ -6,7 +6,7 @@ const ids = ['a', 'b', 'c', 'd', 'e', 'f', 'g']
 const some = fc.subarray(ids)
 const joint = fc.record({ voters: some.filter(({ length }) => length > 0), outgoing: some, learners: some })
 
-/** As one would say it: some number that more than half of each set has reached, and none greater. */
+/** Naive model: the highest number that a majority of each set has reached. */
 function dumbReached(sets: readonly string[][], reached: ReadonlyMap<string, number>): number {
   const enough = (number: number): boolean =>
     sets.every(
@@ -15,7 +15,7 @@ function dumbReached(sets: readonly string[][], reached: ReadonlyMap<string, num
   return [0, ...reached.values()].filter(enough).reduce((a, b) => Math.max(a, b), 0)
 }
 
-/** As one would say it: what becomes of it if all who have not voted say yes, and if all say no. */
+/** Naive model: compares the results if all missing votes are yes and if all are no. */
 function dumbVote(sets: readonly string[][], votes: ReadonlyMap<string, boolean>): string {
   const wins = (rest: boolean): boolean =>
     sets.every((set) => set.length === 0 || set.filter((id) => votes.get(id) ?? rest).length * 2 > set.length)
@@ -23,7 +23,7 @@ function dumbVote(sets: readonly string[][], votes: ReadonlyMap<string, boolean>
 }
 
 describe('a quorum (thesis 4.3)', () => {
-  it('has reached what more than half of each set has, like a dumb version says', () => {
+  it('computes the same index as a naive model', () => {
     fc.assert(
       fc.property(joint, fc.dictionary(fc.constantFrom(...ids), fc.nat(9)), (configuration, numbers) => {
         const reached = new Map(Object.entries(numbers))
@@ -35,7 +35,7 @@ describe('a quorum (thesis 4.3)', () => {
     )
   })
 
-  it('votes like a dumb version: won, lost or open', () => {
+  it('computes the same vote result as a naive model', () => {
     fc.assert(
       fc.property(joint, fc.dictionary(fc.constantFrom(...ids), fc.boolean()), (configuration, said) => {
         const votes = new Map(Object.entries(said))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { LoneNode, logOf } from './lone-node.ts'
 
-/** The reads that are answered, and those that are given up, as they come. */
+/** Collects confirmed and abandoned reads. */
 function reads(node: LoneNode): { confirmed: string[]; abandoned: number[] } {
   node.readies.length = 0
   node.flush()
@@ -12,7 +12,7 @@ function reads(node: LoneNode): { confirmed: string[]; abandoned: number[] } {
 const read = (node: LoneNode, context: number) => node.handle({ kind: 'read', context })
 
 describe('a read (thesis 6.4)', () => {
-  it('waits until a quorum has answered a heartbeat that left after it began', () => {
+  it('waits for a quorum to answer a heartbeat sent after it began', () => {
     const node = new LoneNode()
     const term = node.lead()
     node.ticks(1)
@@ -26,7 +26,7 @@ describe('a read (thesis 6.4)', () => {
     assert.deepEqual(reads(node).confirmed, ['1 at 1'])
   })
 
-  it('shares a round with all that begin before it leaves', () => {
+  it('shares a round with reads that begin before the round is sent', () => {
     const node = new LoneNode()
     const term = node.lead()
     read(node, 1)
@@ -52,7 +52,7 @@ describe('a read (thesis 6.4)', () => {
     assert.deepEqual(reads(node).confirmed, ['1 at 3'])
   })
 
-  it('is given up when the leader is none any more, and refused by whoever is none', () => {
+  it('is abandoned on leadership loss and refused by followers', () => {
     const node = new LoneNode()
     const term = node.lead()
     read(node, 1)
@@ -61,7 +61,7 @@ describe('a read (thesis 6.4)', () => {
     assert.deepEqual(read(node, 2), [{ kind: 'refused', reason: 'not-leader', leader: 'b' }])
   })
 
-  it('is served at once under a lease, from when the heartbeats left that a quorum answered (6.4.1)', () => {
+  it('is served immediately under a lease, timed from the sending of the heartbeat (6.4.1)', () => {
     const node = new LoneNode({ options: { lease: 80 } })
     const term = node.lead()
     node.now = 1_000
@@ -77,7 +77,7 @@ describe('a read (thesis 6.4)', () => {
     assert.deepEqual(reads(node).confirmed, [])
   })
 
-  it('trusts no lease once an election by force is asked for', () => {
+  it('ignores the lease after a leadership transfer starts', () => {
     const node = new LoneNode({ options: { lease: 80 } })
     const term = node.lead()
     node.ticks(1)
@@ -88,7 +88,7 @@ describe('a read (thesis 6.4)', () => {
     assert.deepEqual(reads(node).confirmed, [])
   })
 
-  it('is what leases rely on that a node just started votes for nobody', () => {
+  it('lease is protected by a restarted node refusing to vote', () => {
     const vote = { kind: 'vote', pre: false, force: false, lastIndex: 9, lastTerm: 9 } as const
     const node = new LoneNode({ options: { lease: 80, electionTicks: 10 } })
     node.receive('b', 9, vote)

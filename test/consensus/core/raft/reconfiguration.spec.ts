@@ -4,7 +4,7 @@ import { first, LoneNode, logOf } from './lone-node.ts'
 const d = { voters: ['a', 'b', 'd'], learners: [] }
 
 describe('a change of the configuration (thesis 4.3)', () => {
-  it('is joint from when it is appended, needs both majorities, and is left by itself', () => {
+  it('is joint once appended, needs both majorities and completes automatically', () => {
     const node = new LoneNode()
     node.lead()
     assert.deepEqual(node.reconfigure(d), [{ kind: 'accepted', index: 2, term: 1 }])
@@ -19,7 +19,7 @@ describe('a change of the configuration (thesis 4.3)', () => {
     assert.equal(node.status.last, 3)
   })
 
-  it('is one at a time, and none before the leader has something committed', () => {
+  it("is refused during another change or before the leader's first commit", () => {
     const node = new LoneNode()
     node.lead()
     node.reconfigure(d)
@@ -38,7 +38,7 @@ describe('a change of the configuration (thesis 4.3)', () => {
     assert.deepEqual([early.status.role, early.reconfigure(d)], ['leader', changing])
   })
 
-  it('has voters, and nobody in two parts', () => {
+  it('requires voters and distinct members', () => {
     const node = new LoneNode()
     node.lead()
     for (const target of [
@@ -50,7 +50,7 @@ describe('a change of the configuration (thesis 4.3)', () => {
     }
   })
 
-  it('is one step where only learners change, who count for nothing', () => {
+  it('takes one step if only learners change', () => {
     const node = new LoneNode()
     node.lead()
     node.reconfigure({ voters: ['a', 'b', 'c'], learners: ['d', 'e'] })
@@ -62,7 +62,7 @@ describe('a change of the configuration (thesis 4.3)', () => {
     assert.equal(node.status.commit, 2)
   })
 
-  it('is led to its end by a leader that is none any more then (4.2.2)', () => {
+  it('is completed by a leader that it removes (4.2.2)', () => {
     const node = new LoneNode()
     node.lead()
     node.reconfigure({ voters: ['b', 'c'], learners: ['a'] })
@@ -78,7 +78,7 @@ describe('a change of the configuration (thesis 4.3)', () => {
     assert.ok(told.includes('b 3') && told.includes('c 3'), 'those who go on know that it is committed')
   })
 
-  it('goes with the entry that is cut off', () => {
+  it('is undone when its entry is truncated', () => {
     const node = new LoneNode({ log: logOf(1) })
     const configuration = { voters: ['a'], outgoing: ['a', 'b', 'c'], learners: [] }
     const change = { index: 2, term: 1, kind: 'configuration', configuration } as const
@@ -91,7 +91,7 @@ describe('a change of the configuration (thesis 4.3)', () => {
 })
 
 describe('a transfer of leadership (thesis 3.10)', () => {
-  it('goes to who has all of the log, and takes no proposal meanwhile', () => {
+  it('waits for the target to catch up and refuses proposals meanwhile', () => {
     const node = new LoneNode({ options: { electionTicks: 10 } })
     const term = node.lead()
     node.propose('x')
@@ -106,7 +106,7 @@ describe('a transfer of leadership (thesis 3.10)', () => {
     assert.equal(node.propose('y')[0]!.kind, 'accepted', 'an election’s time is over')
   })
 
-  it('is what a leader does whose own disk alone holds up what is committed', () => {
+  it("starts when only the leader's disk is stalled", () => {
     for (const agreeing of [['b', 'c'], ['b'], []]) {
       const node = new LoneNode({ options: { electionTicks: 10 } })
       const term = node.lead()
@@ -124,7 +124,7 @@ describe('a transfer of leadership (thesis 3.10)', () => {
     }
   })
 
-  it('is for voters', () => {
+  it('requires a voter as its target', () => {
     const node = new LoneNode({ learners: ['d'] })
     node.lead()
     for (const to of ['a', 'd', 'z']) {
@@ -132,7 +132,7 @@ describe('a transfer of leadership (thesis 3.10)', () => {
     }
   })
 
-  it('makes the heir stand at once and by force', () => {
+  it('makes the target start a forced election', () => {
     const node = new LoneNode()
     node.receive('b', 1, { kind: 'heartbeat', commit: 0, round: 1 })
     node.flush()

@@ -7,7 +7,7 @@ const append = (prevIndex: number, prevTerm: number, entries: readonly Entry[], 
   ({ kind: 'append', prevIndex, prevTerm, entries, commit }) as const
 
 describe('replication', () => {
-  it('sends before the own disk has the entry, and counts it only after (thesis 10.2.1)', () => {
+  it('sends entries before the local write, but counts them only after it (thesis 10.2.1)', () => {
     const node = new LoneNode()
     node.lead()
     assert.deepEqual(node.propose('x'), [{ kind: 'accepted', index: 2, term: 1 }])
@@ -20,14 +20,14 @@ describe('replication', () => {
     assert.equal(node.status.commit, 2)
   })
 
-  it('takes no proposal that proposes nothing: there would be no entry at the index that it was given', () => {
+  it('refuses an empty proposal', () => {
     const node = new LoneNode()
     node.lead()
     assert.deepEqual(node.propose(), [{ kind: 'refused', reason: 'invalid', leader: 'a' }])
     assert.equal(node.status.last, 1)
   })
 
-  it('commits without the own disk what a majority of others has', () => {
+  it("commits with a majority that excludes the leader's disk", () => {
     const node = new LoneNode()
     node.lead()
     node.propose('x')
@@ -62,14 +62,14 @@ describe('replication', () => {
     assert.equal(node.status.commit, 3)
   })
 
-  it('does not go on where a leader knows it to have had more than it has', () => {
+  it('fails on a follower that has lost acknowledged entries', () => {
     const node = new LoneNode({ log: logOf(1, 1) })
     node.receive('b', 1, { kind: 'heartbeat', commit: 2, round: 1 })
     assert.equal(node.status.commit, 2)
     assert.throws(() => node.receive('b', 1, { kind: 'heartbeat', commit: 3, round: 2 }), RangeError)
   })
 
-  it('is refused where the entry before is not there, with a hint that passes over a term (thesis 3.5)', () => {
+  it('rejects a mismatch with a hint that skips a term (thesis 3.5)', () => {
     const node = new LoneNode({ log: logOf(1, 1, 4, 4, 4) })
     node.receive('b', 6, append(9, 6, []))
     node.receive('b', 6, append(5, 3, []))
@@ -82,7 +82,7 @@ describe('replication', () => {
     )
   })
 
-  it('sends less at a time where appends overtake each other, and not ever more of them', () => {
+  it('shrinks the window when appends are reordered', () => {
     const node = new LoneNode({ voters: ['a', 'b'], options: { maxAppendBytes: 1, maxInflight: 100 } })
     const term = node.lead()
     node.propose(...Array.from({ length: 100 }, (_, i) => String(i)))
@@ -110,7 +110,7 @@ describe('replication', () => {
     assert.ok(sent < 1_000, `${sent} appends for 100 entries`)
   })
 
-  it('believes no rejection of what it has not sent since it began anew', () => {
+  it('ignores stale rejections', () => {
     const node = new LoneNode({ voters: ['a', 'b'], options: { maxAppendBytes: 1, maxInflight: 2 } })
     const term = node.lead()
     node.propose('2', '3', '4', '5', '6', '7')
@@ -129,7 +129,7 @@ describe('replication', () => {
     assert.deepEqual(prevs(), [5, 6], 'two again')
   })
 
-  it('finds in a few steps where two logs part', () => {
+  it('finds the divergence of two logs in a few steps', () => {
     const node = new LoneNode({ log: logOf(1, 1, 1, 5, 5, 5, 5, 5, 5) })
     const term = node.lead(['b'])
     node.receive('c', term, { kind: 'append-reply', index: 9, rejected: { index: 9, term: 4 } })
@@ -137,7 +137,7 @@ describe('replication', () => {
     assert.deepEqual({ prevIndex, prevTerm }, { prevIndex: 3, prevTerm: 1 })
   })
 
-  it('cuts off what conflicts, and nothing else (thesis, figure 3.1)', () => {
+  it('truncates only conflicting entries (thesis, figure 3.1)', () => {
     const node = new LoneNode({ log: logOf(1, 1, 1), hardState: { commit: 1 } })
     const log = logOf(1, 2)
     node.receive('b', 2, append(1, 1, [log[1]!]))
@@ -150,7 +150,7 @@ describe('replication', () => {
     assert.equal(node.status.last, 3, 'a late append takes away nothing')
   })
 
-  it('never cuts off what is committed', () => {
+  it('never truncates committed entries', () => {
     const node = new LoneNode({ log: logOf(1, 1), hardState: { commit: 2 } })
     node.receive('b', 2, append(0, 0, logOf(1)))
     assert.equal(node.sent('append-reply')[0]!.index, 2, 'the leader is told what is committed')
@@ -158,7 +158,7 @@ describe('replication', () => {
     assert.throws(() => node.receive('b', 2, append(2, 1, [logOf(2, 2)[1]!])), RangeError)
   })
 
-  it('lets a write count for what is still there, in the order of the writes', () => {
+  it('counts writes in order, excluding truncated entries', () => {
     const node = new LoneNode({ voters: ['a', 'b'] })
     node.receive('b', 1, append(0, 0, logOf(1, 1, 1), 3))
     const before = node.take()[0]!.write!
@@ -181,7 +181,7 @@ describe('replication', () => {
     )
   })
 
-  it('holds no more under way than its window, in appends and bytes', () => {
+  it('limits the appends and bytes in flight', () => {
     const node = new LoneNode({ options: { maxInflight: 2, maxAppendBytes: 1 } })
     node.lead()
     node.flush()
@@ -201,7 +201,7 @@ describe('replication', () => {
     assert.equal(heavy.sent('append').filter(({ to, entries }) => to === 'b' && entries.length > 0).length, 2)
   })
 
-  it('asks again for what was lost, once the follower gives a sign', () => {
+  it('resends lost entries once the follower replies', () => {
     const node = new LoneNode()
     const term = node.lead()
     node.propose('lost')
@@ -212,13 +212,13 @@ describe('replication', () => {
     assert.deepEqual([again!.to, again!.prevIndex, again!.entries.length], ['b', 1, 1])
   })
 
-  it('refuses proposals where no leader is, and names it', () => {
+  it('refuses proposals on a follower and names the leader', () => {
     const node = new LoneNode()
     node.receive('b', 1, { kind: 'heartbeat', commit: 0, round: 1 })
     assert.deepEqual(node.propose('x'), [{ kind: 'refused', reason: 'not-leader', leader: 'b' }])
   })
 
-  it('tells by heartbeat no more to be committed than the follower has (thesis, figure 3.1)', () => {
+  it("caps a heartbeat's commit index at the follower's match index (thesis, figure 3.1)", () => {
     const node = new LoneNode({ options: { heartbeatTicks: 2 } })
     node.lead()
     node.ticks(1)

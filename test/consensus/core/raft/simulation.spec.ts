@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { runSeed } from '../../../../scripts/simulate/campaign.ts'
 import { raft } from '../../../../scripts/simulate/scenarios/raft/raft.ts'
 
-/** Seeds as such are played by test/simulation; here one of each season. */
+/** test/simulation runs many seeds. This runs one for each fault profile. */
 const SEEDS = [2, 3, 4, 5]
 
 const seasons = new Set<string>()
@@ -20,7 +20,7 @@ async function hashOf(seed: number): Promise<string> {
 }
 
 describe('a simulated group', () => {
-  it('leaves the same trace each time a seed is played, and another for each seed', async () => {
+  it('produces a reproducible trace that differs between seeds', async () => {
     const hashes = new Set<string>()
     for (const seed of SEEDS) {
       const hash = await hashOf(seed)

@@ -19,7 +19,7 @@ function compacted(): { node: LoneNode; snapshot: Snapshot } {
 }
 
 describe('a snapshot (thesis 5)', () => {
-  it('says which entry and configuration it stands for', () => {
+  it('records its last entry and configuration', () => {
     const { node, snapshot } = compacted()
     assert.deepEqual({ ...snapshot, data: undefined }, { index: 3, term: 1, configuration, data: undefined })
     assert.equal(node.raft.describe(2), undefined)
@@ -27,7 +27,7 @@ describe('a snapshot (thesis 5)', () => {
     assert.throws(() => node.handle({ kind: 'compact', index: 4, snapshot: { ...snapshot, index: 4 } }), RangeError)
   })
 
-  it('goes in parts to a follower that needs what is gone, each once the one before has arrived', () => {
+  it('is sent one chunk at a time to a follower that needs compacted entries', () => {
     const { node } = compacted()
     node.receive('c', 1, { kind: 'append-reply', index: 3, rejected: { index: 0, term: 0 } })
     const parts = (): string[] =>
@@ -53,7 +53,7 @@ describe('a snapshot (thesis 5)', () => {
     assert.equal(node.status.followers.find(({ peer }) => peer === 'c')!.state, 'replicate')
   })
 
-  it('ends where its carrier says so', () => {
+  it("transfer ends on the transport's status report", () => {
     for (const [ok, prevIndex] of [
       [true, 3],
       [false, undefined]
@@ -69,7 +69,7 @@ describe('a snapshot (thesis 5)', () => {
     }
   })
 
-  it('takes the place of a log that does not lead to it, once it is all there and on disk', () => {
+  it('replaces a mismatching log once it is complete and on disk', () => {
     const node = new LoneNode({ log: logOf(1, 1, 1) })
     node.receive('b', 3, { kind: 'snapshot', meta, offset: 0, total: 6, data: bytes('abc') })
     assert.equal(node.sent('snapshot-reply')[0]!.received, 3)
@@ -86,7 +86,7 @@ describe('a snapshot (thesis 5)', () => {
     assert.deepEqual([node.status.commit, node.status.last], [7, 7])
   })
 
-  it('starts again with another leader, whose bytes may be others', () => {
+  it('transfer restarts with a new leader', () => {
     const node = new LoneNode()
     node.receive('b', 3, { kind: 'snapshot', meta, offset: 0, total: 6, data: bytes('abc') })
     node.receive('c', 4, { kind: 'snapshot', meta, offset: 3, total: 6, data: bytes('def') })
@@ -96,7 +96,7 @@ describe('a snapshot (thesis 5)', () => {
     )
   })
 
-  it('only commits where the log has its last entry, and is nothing where that is committed (figure 5.3)', () => {
+  it('only advances the commit index if the log has its last entry (figure 5.3)', () => {
     const node = new LoneNode({ log: logOf(1, 1, 2, 2, 2, 2, 2, 2) })
     node.receive('b', 3, { kind: 'snapshot', meta, offset: 0, total: 1, data: bytes('x') })
     assert.deepEqual([node.status.commit, node.status.last], [7, 8])
@@ -105,7 +105,7 @@ describe('a snapshot (thesis 5)', () => {
     assert.equal(node.sent('append-reply')[0]!.index, 7)
   })
 
-  it('is where a new life begins, with the entries after it', () => {
+  it('is loaded on restart with the entries after it', () => {
     const snapshot = { ...meta, index: 2, term: 1, data: bytes('') }
     const node = new LoneNode({ snapshot, log: logOf(1, 1, 2, 2), hardState: { commit: 3 } })
     assert.deepEqual([node.status.commit, node.status.applied, node.status.last], [3, 2, 4])

@@ -10,8 +10,8 @@ function restored(delivered: DeliveredIds): DeliveredIds {
   return copy
 }
 
-describe('the set of what was delivered', () => {
-  it('never takes for new what was delivered, and never for delivered what was not', () => {
+describe('the set of delivered IDs', () => {
+  it('gives no false positives or false negatives', () => {
     const place = fc
       .tuple(fc.nat(30), fc.nat(2), fc.constantFrom('a0123456789', 'b0123456789'))
       .map(([n, page, lineage]) => {
@@ -32,7 +32,7 @@ describe('the set of what was delivered', () => {
     )
   })
 
-  it('forgets the source of which nothing was recorded for longest, where there are too many', () => {
+  it('evicts the least recently used source at the source limit', () => {
     let delivered = new DeliveredIds()
     let index = 0
     const add = (what: string) => delivered.add(what, ++index)
@@ -44,7 +44,7 @@ describe('the set of what was delivered', () => {
     assert.deepEqual(known, [true, true, false, true, true])
   })
 
-  it('forgets the source of which nothing was recorded for longest, where it has recorded too much', () => {
+  it('evicts the least recently used source at the size limit', () => {
     let delivered = new DeliveredIds()
     let index = 0
     const fill = (source: string) => {
@@ -56,7 +56,7 @@ describe('the set of what was delivered', () => {
     assert.equal(delivered.has('s0 0'), true)
     fill('more')
     assert.deepEqual([delivered.has('s0 0'), delivered.has('s1 0'), delivered.has('more 0')], [false, true, true])
-    // What was forgotten counts no longer.
+    // Evicted records no longer count towards the limit.
     fill('s0')
     assert.deepEqual([delivered.has('s1 0'), delivered.has('s2 0'), delivered.has('s0 0')], [false, true, true])
   })

@@ -37,7 +37,7 @@ const ground = () => {
 }
 
 describe('a step', () => {
-  it('records the delivery and changes the state, and lets go of the lock', () => {
+  it('records the delivery, changes the state and releases the lock', () => {
     const { replica, step, acquire, ask } = ground()
     const delivery = `${SOURCE} a`
     const token = acquire(delivery)
@@ -73,7 +73,7 @@ describe('a step', () => {
     assert.deepEqual((ask({ get: 'total' }) as { value: Uint8Array }).value, bytes('1'))
   })
 
-  it('changes nothing where what it read has changed', () => {
+  it('has no effect after a read conflict', () => {
     const { replica, step, acquire, ask } = ground()
     told(step({ changes: [['a', bytes('1')]] }))
     const version = replica.index
@@ -95,7 +95,7 @@ describe('a step', () => {
     told(step({ delivery, token, reads: [['a', replica.index - 2]] }))
   })
 
-  it('gives a key another version each time, and 0 to what is deleted', () => {
+  it('gives each write a new version, and deleted keys version 0', () => {
     const { replica, step, ask } = ground()
     const versions = new Set<number>()
     for (let round = 0; round < 3; round++) {
@@ -125,7 +125,7 @@ describe('a step', () => {
     assert.deepEqual(replica.copy().state.query('deliveries', { entries: '' }), ask({ entries: '' }))
   })
 
-  it('refuses what is none, and changes nothing', () => {
+  it('has no effect if it is malformed', () => {
     const { replica, acquire } = ground()
     const token = acquire(`${SOURCE} a`)
     const before = replica.state.snapshot()
@@ -152,7 +152,7 @@ describe('a step', () => {
 })
 
 describe('the log of deliveries', () => {
-  it('keeps one range of all that a source says to the group alone', () => {
+  it('stores consecutive IDs as one range', () => {
     const { replica, deliver, delivered } = ground()
     told(deliver(idOf(7)))
     const before = replica.state.snapshot().length
@@ -162,7 +162,7 @@ describe('the log of deliveries', () => {
     for (const counter of [6, 3_000]) assert.equal(delivered(idOf(counter)), false)
   })
 
-  it('tells sources, lives of a node, and rounds of its counter apart', () => {
+  it('distinguishes sources, incarnations and counter cycles', () => {
     const { deliver, delivered } = ground()
     told(deliver(idOf(7)))
     assert.equal(delivered(idOf(7), 'phoenix://other/agent'), false)
@@ -174,7 +174,7 @@ describe('the log of deliveries', () => {
     assert.equal(delivered(idOf(7)), true)
   })
 
-  it('sees that a counter starts over', () => {
+  it('handles counter wraparound', () => {
     const { replica, deliver, delivered } = ground()
     const counters = [2 ** 32 - 2, 2 ** 32 - 1, 0, 1]
     told(deliver(idOf(counters[0]!)))
@@ -185,7 +185,7 @@ describe('the log of deliveries', () => {
     for (const counter of [2 ** 32 - 3, 2]) assert.equal(delivered(idOf(counter)), false)
   })
 
-  it('refuses what it forgot of ids with gaps, so that none is delivered twice', () => {
+  it('refuses IDs in evicted ranges to prevent duplicates', () => {
     const { replica, deliver, delivered, acquire, step } = ground()
     const total = MAX_RANGES + 1
     for (let i = 0; i < total; i++) told(deliver(idOf(2 * i)))
@@ -205,7 +205,7 @@ describe('the log of deliveries', () => {
     assert.equal(delivered(idOf(0), 'phoenix://other/agent'), true)
   }).timeout(60_000)
 
-  it('forgets by age where each id is a node’s of its own', () => {
+  it('evicts by age if every ID has a different origin', () => {
     const { replica, deliver, delivered } = ground()
     const id = (i: number) => idOf(i, NOW + i, `8${i.toString(16).padStart(10, '0')}`)
     for (let i = 0; i <= MAX_RANGES; i++) told(deliver(id(i)))
@@ -215,7 +215,7 @@ describe('the log of deliveries', () => {
       assert.throws(() => delivered(0), { code: 'ERR_GAP' })
       assert.deepEqual([delivered(1), delivered(MAX_RANGES), delivered(MAX_RANGES + 1)], [true, true, false])
     }
-    // Who was restored forgets the same next.
+    // A restored replica evicts in the same order.
     const delivery = `${SOURCE} ${id(MAX_RANGES + 1)}`
     for (const one of [replica, copy]) {
       const token = told(one.tell('locks', { acquire: lockOf(delivery), waiter: 'host', ttl: 1 }))
@@ -225,7 +225,7 @@ describe('the log of deliveries', () => {
     assert.throws(() => delivered(id(1)), { code: 'ERR_GAP' })
   }).timeout(60_000)
 
-  it('knows the last of a sender’s own ids', () => {
+  it('remembers the latest custom IDs', () => {
     const { deliver, delivered, replica } = ground()
     for (let i = 0; i < 3 * MAX_TEXTS; i++) told(deliver(`order ${i}`))
     for (const one of [replica, replica.copy()]) {
@@ -237,7 +237,7 @@ describe('the log of deliveries', () => {
     assert.equal(delivered(`order ${3 * MAX_TEXTS}`), false)
   })
 
-  it('refuses a snapshot that is none', () => {
+  it('refuses a malformed snapshot', () => {
     const page = ['9 a', 1, 1, -5, [1, 2]]
     const source = ['s', 1, -1, [page], undefined]
     for (const state of [

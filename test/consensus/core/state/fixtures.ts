@@ -2,7 +2,7 @@ import { encodeCommand } from '../../../../src/consensus/core/state/command.ts'
 import { ReplicatedState } from '../../../../src/consensus/core/state/replicated-state.ts'
 import type { Outcome, StateMachine } from '../../../../src/consensus/core/state/types.ts'
 
-/** A replica whose log is what the test writes. */
+/** A replica whose log the test writes directly. */
 export class LoneReplica {
   readonly state: ReplicatedState
   index: number
@@ -32,7 +32,7 @@ export class LoneReplica {
     return told(this.tell('sessions', { open: nonce })) as number
   }
 
-  /** Another replica that begins with what this one holds. */
+  /** A new replica restored from this one's snapshot. */
   copy(): LoneReplica {
     const copy = new LoneReplica(this.#parts, this.index)
     copy.state.restore(this.state.snapshot())

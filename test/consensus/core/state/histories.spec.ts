@@ -33,7 +33,7 @@ const id = fc
   .map(([n, days, own]) => (own ? `order-${n}` : formatId(days * 86_400_000, (n + 0xfffffffd) >>> 0, 'a0123456789')))
 const delivery = fc.tuple(few('s://a', 's://b'), id).map((both) => both.join(' '))
 
-/** A command, by what the replica holds when it is proposed. */
+/** Builds a command from the replica's current state. */
 type Proposal = (replica: LoneReplica) => [part: string, body: unknown]
 
 const holderOf = (replica: LoneReplica, lock: string) =>
@@ -123,7 +123,7 @@ const entry = fc.record({
 })
 
 describe('replicas that apply the same log', () => {
-  it('hold the same, byte for byte, wherever each was restored, and have the same outcomes', () =>
+  it('have identical snapshots and outcomes, regardless of restores', () =>
     fc.assert(
       fc.property(fc.array(entry, { maxLength: 60 }), fc.nat(60), (entries, cut) => {
         const whole = new LoneReplica(parts)
@@ -150,7 +150,7 @@ describe('replicas that apply the same log', () => {
       { numRuns: 300 }
     ))
 
-  it('do what a session says once, and tell the first outcome until it is settled', () =>
+  it("apply a session's command once and repeat its outcome until it is settled", () =>
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(20), fc.nat(20)), { maxLength: 80 }), (commands) => {
         const replica = new LoneReplica(parts)

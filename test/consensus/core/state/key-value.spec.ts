@@ -9,7 +9,7 @@ const ground = () => {
   return { replica, tell, get }
 }
 
-/** Pairs that are the same data, made twice and in another order where order says nothing. */
+/** Pairs of equal values, built in different orders where order is irrelevant. */
 const SAME: [name: string, one: () => unknown, other: () => unknown][] = [
   ['text', () => 'a', () => 'a'],
   ['NaN', () => NaN, () => NaN],
@@ -110,7 +110,7 @@ describe('the key-value machine', () => {
   })
 
   for (const [name, one, other] of SAME) {
-    it(`swaps where the value is the same: ${name}`, () => {
+    it(`swaps an equal value: ${name}`, () => {
       const { tell, get } = ground()
       tell({ put: 'a', value: one() })
       assert.equal(tell({ compare: 'a', expected: other(), value: 'new' }), true)
@@ -119,7 +119,7 @@ describe('the key-value machine', () => {
   }
 
   for (const [name, one, other] of DIFFERENT) {
-    it(`leaves alone what is not the same: ${name}`, () => {
+    it(`keeps an unequal value: ${name}`, () => {
       for (const [before, expected] of [
         [one, other],
         [other, one]
@@ -132,7 +132,7 @@ describe('the key-value machine', () => {
     })
   }
 
-  it('swaps with nothing on either side', () => {
+  it('swaps from and to an absent value', () => {
     const { tell, get } = ground()
     assert.equal(tell({ compare: 'a', expected: undefined, value: 1 }), true)
     assert.equal(tell({ compare: 'a', expected: undefined, value: 2 }), false)
@@ -141,7 +141,7 @@ describe('the key-value machine', () => {
     assert.equal(get('a'), undefined)
   })
 
-  it('refuses what it does not know', () => {
+  it('refuses unknown commands', () => {
     const { replica } = ground()
     for (const body of [{}, { put: 1, value: 1 }, { get: 'a' }, 'put', undefined]) {
       assert.equal(codeOf(replica.tell('machine', body)), 'ERR_MALFORMED')

@@ -22,7 +22,7 @@ const deed = fc.record({
 })
 
 describe('locks', () => {
-  it('are what lines would be, whatever is done, and no token comes twice', () =>
+  it('match a FIFO queue model and never repeat a token', () =>
     fc.assert(
       fc.property(fc.array(deed, { maxLength: 60 }), (deeds) => {
         const { tell, ask, granted, acquire, deadlines } = ground()
@@ -67,7 +67,7 @@ describe('locks', () => {
 })
 
 describe('a lock', () => {
-  it('is its first waiter’s, under the index of the entry that granted it', () => {
+  it('goes to its first waiter, with the log index as token', () => {
     const { replica, acquire, granted, ask } = ground()
     const token = acquire('a')
     assert.equal(token, replica.index)
@@ -79,7 +79,7 @@ describe('a lock', () => {
     assert.equal(granted('a', 'other'), undefined)
   })
 
-  it('goes from one to the next in the order in which they came, with tokens that grow', () => {
+  it('is granted in FIFO order with increasing tokens', () => {
     const { acquire, granted, tell, ask } = ground()
     let token = acquire('a') as number
     for (const waiter of ['b', 'c', 'd']) acquire(waiter)
@@ -94,14 +94,14 @@ describe('a lock', () => {
     assert.ok((acquire('a') as number) > token)
   })
 
-  it('has tokens that grow from lock to lock, and from a replica to the one that follows it', () => {
+  it('has tokens that increase across locks and restores', () => {
     const { replica, acquire } = ground()
     const token = acquire('a') as number
     const copy = replica.copy()
     assert.ok((told(copy.tell('locks', { acquire: 'other', waiter: 'a', ttl: TTL })) as number) > token)
   })
 
-  it('is not renewed or released under a token that is none', () => {
+  it('cannot be renewed or released with a wrong token', () => {
     const { acquire, granted, tell } = ground()
     const first = acquire('a') as number
     acquire('b')
@@ -116,7 +116,7 @@ describe('a lock', () => {
     assert.equal(tell({ renew: 'lock', token: second }), true)
   })
 
-  it('is the same when a waiter asks again', () => {
+  it('has an idempotent acquire', () => {
     const { acquire, granted, tell, replica } = ground()
     const token = acquire('a')
     assert.equal(acquire('a'), token)
@@ -132,7 +132,7 @@ describe('a lock', () => {
     assert.equal(granted('b'), undefined)
   })
 
-  it('is lost when its holder was not heard of, and is the next one’s', () => {
+  it('passes to the next waiter on expiry', () => {
     const { acquire, granted, tell, deadlines } = ground()
     const token = acquire('a')
     acquire('b')
@@ -145,7 +145,7 @@ describe('a lock', () => {
     assert.equal(tell(expiry), false)
   })
 
-  it('is not lost by what was seen before it was renewed', () => {
+  it('ignores an expiry from before its renewal', () => {
     const { acquire, granted, tell, deadlines } = ground()
     const token = acquire('a')
     const [[, first]] = deadlines() as [[number, unknown]]
@@ -160,7 +160,7 @@ describe('a lock', () => {
     assert.equal(granted('a'), undefined)
   })
 
-  it('is waited for by who is heard of', () => {
+  it('keeps only waiters that renew', () => {
     const { acquire, granted, tell, deadlines, replica } = ground()
     const token = acquire('a')
     acquire('b')
@@ -176,11 +176,11 @@ describe('a lock', () => {
     tell({ release: 'lock', token })
     assert.ok(granted('c') !== undefined)
     assert.deepEqual(deadlines(replica.index - 1), [[TTL, { expire: 'lock', token: granted('c'), renewals: 0 }]])
-    // What was seen of a waiter says nothing of the holder that it became.
+    // A waiter's expiry does not apply once it holds the lock.
     assert.equal(tell({ forget: 'lock', waiter: 'c', since: granted('c'), renewals: 0 }), false)
   })
 
-  it('is left by who does not want it any more', () => {
+  it('lets holders and waiters leave', () => {
     const { acquire, granted, tell } = ground()
     const token = acquire('a')
     for (const waiter of ['b', 'c', 'd']) acquire(waiter)
@@ -193,7 +193,7 @@ describe('a lock', () => {
     assert.equal(tell({ leave: 'other', waiter: 'd' }), false)
   })
 
-  it('tells who keeps time of what later entries renewed', () => {
+  it('reports the deadlines of leases renewed after an index', () => {
     const { acquire, tell, deadlines, replica } = ground()
     const a = acquire('a', 'one')
     const b = acquire('b', 'two')
@@ -216,7 +216,7 @@ describe('a lock', () => {
     assert.equal(deadlines().length, 2)
   })
 
-  it('is bounded in who waits', () => {
+  it('limits its waiters', () => {
     const { acquire, replica, tell } = ground()
     const token = acquire('holder')
     for (let i = 0; i < 1_024; i++) acquire(`waiter-${i}`)
@@ -226,7 +226,7 @@ describe('a lock', () => {
     assert.equal(codeOf(replica.tell('locks', one)), undefined)
   })
 
-  it('is one of at most 65,536 leases, as many after a restart', () => {
+  it('counts towards the limit of 65,536 leases, also after a restart', () => {
     const { replica, tell } = ground()
     for (let i = 0; i < 65_535; i++) tell({ acquire: `${i}`, waiter: 'a', ttl: TTL })
     for (const one of [replica.copy(), replica]) {
@@ -237,7 +237,7 @@ describe('a lock', () => {
     }
   })
 
-  it('refuses what it does not know, and changes nothing', () => {
+  it('refuses unknown commands without changes', () => {
     const { acquire, replica } = ground()
     acquire('a')
     const before = replica.state.snapshot()
@@ -265,7 +265,7 @@ describe('a lock', () => {
     }
   })
 
-  it('goes on from a snapshot, lines included', () => {
+  it('is restored from a snapshot with its queue', () => {
     const { acquire, tell, replica, deadlines } = ground()
     const token = acquire('a')
     for (const waiter of ['b', 'c', 'd']) acquire(waiter)

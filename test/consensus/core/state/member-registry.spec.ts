@@ -11,7 +11,7 @@ const ground = () => {
 }
 
 describe('the record of members', () => {
-  it('says who joined and who left', () => {
+  it('tracks joins and departures', () => {
     const { tell, ask } = ground()
     const since = tell({ joined: 'b', info: { zone: 'x' } })
     assert.equal(tell({ joined: 'b', info: { zone: 'y' } }), since)
@@ -28,7 +28,7 @@ describe('the record of members', () => {
 })
 
 describe('the record of placements', () => {
-  it('has an agent at one peer, and says since when', () => {
+  it('assigns an agent to one peer, with the log index', () => {
     const { tell, fail, ask } = ground()
     for (const peer of ['a', 'b']) tell({ joined: peer, info: 1 })
     const since = tell({ place: 'agent', at: 'a' })
@@ -38,7 +38,7 @@ describe('the record of placements', () => {
     assert.equal(ask({ placement: 'other' }), undefined)
   })
 
-  it('moves an agent from where it is, and from nowhere else', () => {
+  it('moves an agent only from its current host', () => {
     const { tell, fail, ask, replica } = ground()
     const since = tell({ place: 'agent', at: 'a' }) as number
     const moved = tell({ move: 'agent', from: 'a', to: 'b' }) as number
@@ -49,7 +49,7 @@ describe('the record of placements', () => {
     assert.deepEqual(replica.copy().state.query('members', { placements: true }), ask({ placements: true }))
   })
 
-  it('has on record that an agent is to move, until it has moved or is to stay', () => {
+  it('tracks a move until it completes or is cancelled', () => {
     const { tell, fail, ask, replica } = ground()
     assert.equal(fail({ moving: 'agent', from: 'a', to: 'b' }), 'ERR_CONFLICT')
     const since = tell({ place: 'agent', at: 'a' })
@@ -64,10 +64,10 @@ describe('the record of placements', () => {
     assert.deepEqual(ask({ placement: 'agent' }), { at: 'b', since: moved })
   })
 
-  it('places an agent anew whose peer is not on record any more', () => {
+  it('reassigns an agent whose host has left', () => {
     const { tell, fail, ask } = ground()
     tell({ place: 'agent', at: 'a' })
-    // Where nobody is on record that says nothing.
+    // An empty member list proves no departure.
     assert.equal(fail({ place: 'agent', at: 'b' }), 'ERR_CONFLICT')
     for (const peer of ['a', 'b']) tell({ joined: peer, info: 1 })
     tell({ left: 'a' })
@@ -75,7 +75,7 @@ describe('the record of placements', () => {
     assert.deepEqual(ask({ placement: 'agent' }), { at: 'b', since })
   })
 
-  it('forgets an agent that is removed from where it is', () => {
+  it('removes an agent only from its current host', () => {
     const { tell, ask } = ground()
     tell({ place: 'agent', at: 'a' })
     assert.equal(tell({ remove: 'agent', from: 'b' }), false)
@@ -84,7 +84,7 @@ describe('the record of placements', () => {
     assert.deepEqual(ask({ placements: true }), [])
   })
 
-  it('refuses what it does not know, and changes nothing', () => {
+  it('refuses unknown commands without changes', () => {
     const { replica, fail, ask, tell } = ground()
     tell({ place: 'agent', at: 'a' })
     const before = replica.state.snapshot()

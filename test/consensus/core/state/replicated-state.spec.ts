@@ -11,7 +11,7 @@ const ground = () => new LoneReplica(() => ({ machine: keyValue() }))
 const nested = (levels: number): unknown => (levels === 0 ? 0 : [nested(levels - 1)])
 
 describe('a command', () => {
-  it('is what was encoded, and shares no memory with its bytes', () => {
+  it('round-trips without sharing memory with its bytes', () => {
     const command = {
       session: 7,
       number: 3,
@@ -30,7 +30,7 @@ describe('a command', () => {
     assert.deepEqual(body, inside)
   })
 
-  it('is an outcome where it is malformed, and changes nothing', () => {
+  it('fails without changes if it is malformed', () => {
     const replica = ground()
     const before = replica.state.snapshot()
     const put = { put: 'a', value: 1 }
@@ -56,7 +56,7 @@ describe('a command', () => {
     assert.throws(() => replica.state.query('nowhere', {}), { code: 'ERR_MALFORMED' })
   })
 
-  it('is an outcome whatever the bytes are', () =>
+  it('has an outcome for any bytes', () =>
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         const replica = ground()
@@ -66,7 +66,7 @@ describe('a command', () => {
       })
     ))
 
-  it('can be in a snapshot wherever it is in the log', () => {
+  it('can be snapshotted if it can be applied', () => {
     const replica = ground()
     const value = nested(123)
     assert.equal(replica.tell('machine', { put: 'deep', value }).ok, true)
@@ -74,8 +74,8 @@ describe('a command', () => {
   })
 })
 
-describe('what replicas hold', () => {
-  it('has parts of other names than the sessions', () => {
+describe('the replicated state', () => {
+  it('reserves the part name "sessions"', () => {
     assert.throws(() => new ReplicatedState({ sessions: keyValue() }), { code: 'ERR_CONFIG' })
   })
 
@@ -89,7 +89,7 @@ describe('what replicas hold', () => {
     assert.deepEqual(one.snapshot(), other.snapshot())
   })
 
-  it('says which command it applied, and that a repeat was none', () => {
+  it('reports the applied command, but not a duplicate', () => {
     const replica = ground()
     const applied = () => replica.state.applied && [replica.state.applied.part, replica.state.applied.body]
     const session = replica.open('mine')
@@ -107,7 +107,7 @@ describe('what replicas hold', () => {
     }
   })
 
-  it('has parts that can be had from a snapshot', () => {
+  it('allows extracting one part from a snapshot', () => {
     const replica = ground()
     replica.tell(MACHINE, { put: 'a', value: new Uint8Array([1]) })
     assert.deepEqual(partOfSnapshot(replica.state.snapshot(), MACHINE), ['a', new Uint8Array([1])])
@@ -125,7 +125,7 @@ describe('what replicas hold', () => {
     assert.deepEqual(copy.state.query('machine', { get: 'a' }), value)
   })
 
-  it('refuses a snapshot that is none', () => {
+  it('refuses a malformed snapshot', () => {
     const replica = ground()
     replica.open('nonce')
     replica.tell('machine', { put: 'a', value: 1 })
@@ -181,7 +181,7 @@ describe('what replicas hold', () => {
     assert.deepEqual(Buffer.concat(frames), Buffer.from(whole))
   })
 
-  it('may have a part whose state is no list', () => {
+  it('supports a part whose state is not an array', () => {
     let count = 0
     const counter: StateMachine = {
       apply: () => ++count,

@@ -11,14 +11,14 @@ const ground = () => {
 }
 
 describe('a sequence', () => {
-  it('numbers what is said under each key, without a gap', () => {
+  it('assigns contiguous numbers per key', () => {
     const { next, ask } = ground()
     assert.deepEqual([next('a', 'x'), next('b', 'x'), next('a', 'y'), next('a', 'z'), next('b', 'z')], [1, 1, 2, 3, 2])
     assert.deepEqual([ask({ last: 'a' }), ask({ last: 'b' }), ask({ last: 'c' })], [3, 2, 0])
     assert.deepEqual([ask({ number: 'a', id: 'y' }), ask({ number: 'b', id: 'y' })], [2, undefined])
   })
 
-  it('gives the same id the same number, and takes none for it', () => {
+  it('returns the same number for a repeated ID', () => {
     const { replica, next, ask } = ground()
     next('a', 'x')
     next('a', 'y')
@@ -35,7 +35,7 @@ describe('a sequence', () => {
     assert.deepEqual([next('1 a', 'b'), next('1', ' ab'), next('', '1 ab')], [1, 2, 2])
   })
 
-  it('recognises as many ids as it says', () => {
+  it('remembers the documented number of IDs', () => {
     const { replica, next } = ground()
     for (let i = 0; i < 2 * REMEMBERED_IDS; i++) next('a', `${i}`)
     next('a', 'one more')
@@ -46,7 +46,7 @@ describe('a sequence', () => {
     assert.equal(next('a', '0'), 2 * REMEMBERED_IDS + 2)
   }).timeout(60_000)
 
-  it('forgets the keys used longest ago, and never gives a key a number twice', () => {
+  it('evicts idle keys without reusing their numbers', () => {
     const most = 8
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 40 }), { minLength: 50, maxLength: 300 }), fc.nat(), (keys, at) => {
@@ -73,7 +73,7 @@ describe('a sequence', () => {
     )
   })
 
-  it('refuses what it does not know', () => {
+  it('refuses unknown commands', () => {
     const { replica, ask } = ground()
     const before = replica.state.snapshot()
     for (const body of [{}, undefined, { next: 'a' }, { next: 1, id: 'x' }]) {

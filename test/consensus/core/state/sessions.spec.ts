@@ -4,7 +4,7 @@ import { MAX_SESSIONS } from '../../../../src/consensus/core/state/sessions.ts'
 import type { StateMachine } from '../../../../src/consensus/core/state/types.ts'
 import { codeOf, LoneReplica, told } from './fixtures.ts'
 
-/** Adds up what it is told, and gives the sum in the shape that is asked for. */
+/** Sums its commands and returns the total in the requested shape. */
 class Adder implements StateMachine {
   sum = 0
   readonly #steps: number[] = []
@@ -37,7 +37,7 @@ const ground = () => new LoneReplica(() => ({ machine: new Adder() }))
 const sumOf = (replica: LoneReplica) => replica.state.query('machine', undefined)
 
 describe('a session', () => {
-  it('has a command done once, and tells its outcome again', () => {
+  it('applies a command once and repeats its outcome', () => {
     const replica = ground()
     const session = replica.open()
     assert.equal(session, 1)
@@ -48,7 +48,7 @@ describe('a session', () => {
     assert.equal(told(replica.copy().in(session, 2, 'machine', { add: 3 })), 5)
   })
 
-  it('is one of many, each with numbers of its own', () => {
+  it('has its own command numbers', () => {
     const replica = ground()
     const [a, b] = [replica.open(), replica.open()]
     assert.notEqual(a, b)
@@ -79,7 +79,7 @@ describe('a session', () => {
     assert.equal(sumOf(replica), sum)
   })
 
-  it('does nothing beyond the window, until the oldest was settled', () => {
+  it('refuses numbers beyond the window until it advances', () => {
     const replica = ground()
     const session = replica.open()
     const beyond = SESSION_WINDOW + 1
@@ -88,7 +88,7 @@ describe('a session', () => {
     assert.equal(told(replica.in(session, beyond, 'machine', { add: 1 }, 2)), 1)
   })
 
-  it('forgets what nobody waits for, and never does it again', () => {
+  it('discards settled outcomes and never reapplies them', () => {
     const replica = ground()
     const session = replica.open()
     for (let number = 1; number <= 40; number++) replica.in(session, number, 'machine', { add: 1, as: 'steps' })
@@ -115,7 +115,7 @@ describe('a session', () => {
     assert.equal(sumOf(replica), 1)
   })
 
-  it('keeps the value that was told, whatever its machine makes of it later', () => {
+  it('keeps a result even if the machine later mutates it', () => {
     const replica = ground()
     const session = replica.open()
     replica.in(session, 1, 'machine', { add: 7, as: 'steps' })
@@ -124,7 +124,7 @@ describe('a session', () => {
     assert.deepEqual(told(replica.copy().in(session, 1, 'machine', { add: 7, as: 'steps' })), [7])
   })
 
-  it('has a failure where no client could be told the value', () => {
+  it('reports an unencodable result as a failure', () => {
     const replica = ground()
     const session = replica.open()
     const codes = [1, 2].map(() => codeOf(replica.in(session, 1, 'machine', { add: 1, as: 'unrepresentable' })))
@@ -132,7 +132,7 @@ describe('a session', () => {
     assert.equal(sumOf(replica), 1)
   })
 
-  it('is forgotten when it was idle longest and there is one too many', () => {
+  it('is evicted in LRU order at the limit', () => {
     const replica = ground()
     const [first, second] = [replica.open(), replica.open()]
     for (let i = 2; i < MAX_SESSIONS; i++) replica.open()
@@ -147,7 +147,7 @@ describe('a session', () => {
     assert.deepEqual(replica.state.snapshot(), copy.state.snapshot())
   })
 
-  it('is another one, once it was forgotten, under the nonce that it had', () => {
+  it('gets a new ID when its nonce is reused after eviction', () => {
     const replica = ground()
     const session = replica.open('mine')
     for (let i = 0; i < MAX_SESSIONS; i++) replica.open()

@@ -47,7 +47,7 @@ function ground(waiting = 10, sequences = 10) {
 }
 
 describe('a hold-back queue', () => {
-  it('hands out a number once the one before has met its end', () => {
+  it('delivers a number once the previous one is settled', () => {
     const { machine, arrive, ended, item } = ground()
     assert.deepEqual(arrive(item(3)), [])
     assert.deepEqual(arrive(item(1)), ['deliver s1'])
@@ -65,7 +65,7 @@ describe('a hold-back queue', () => {
     assert.deepEqual(arrive(item(1, 0, 'a')), ['deliver a1'])
   })
 
-  it('lets what failed come again before the next, and waits no longer than for what is missing', () => {
+  it('waits up to the gap timeout for the retry of a failed message', () => {
     const { arrive, ended, tick, item, machine } = ground()
     arrive(item(1))
     arrive(item(2))
@@ -78,7 +78,7 @@ describe('a hold-back queue', () => {
     assert.deepEqual(arrive(item(1), 200), ['void s1'])
   })
 
-  it('voids what is missing for too long, and refuses it when it comes', () => {
+  it('voids a number after the gap timeout and refuses it later', () => {
     const { arrive, ended, tick, item, machine } = ground()
     arrive(item(4), 5)
     arrive(item(6), 50)
@@ -91,7 +91,7 @@ describe('a hold-back queue', () => {
     assert.deepEqual(ended(5, true, 130), ['deliver s6'])
   })
 
-  it('begins behind what a sender knows to be settled, and passes over what is', () => {
+  it('skips the numbers that a sender reports as settled', () => {
     const { arrive, ended, item, machine } = ground()
     assert.deepEqual(arrive(item(8, 7)), ['deliver s8'])
     assert.deepEqual(ended(8, true), [])
@@ -102,14 +102,14 @@ describe('a hold-back queue', () => {
     assert.equal(machine.waiting, 1)
   })
 
-  it('has one at work, whatever others know', () => {
+  it('runs one handler at a time regardless of settled numbers', () => {
     const { arrive, ended, item } = ground()
     arrive(item(1))
     assert.deepEqual(arrive(item(3, 2)), [])
     assert.deepEqual(ended(1, false), ['deliver s3'])
   })
 
-  it('holds one copy of a number, and the second does no harm', () => {
+  it('holds only one copy of a number', () => {
     const { arrive, ended, item, machine } = ground()
     arrive(item(1))
     arrive(item(2, 0, 's', 'a'))
@@ -120,7 +120,7 @@ describe('a hold-back queue', () => {
     assert.deepEqual(ended(1, true), [])
   })
 
-  it('is bounded: what is next is taken all the same', () => {
+  it('accepts the next number even when it is full', () => {
     const { arrive, item, machine } = ground(2)
     arrive(item(3))
     arrive(item(2, 0, 'b'))
@@ -141,12 +141,12 @@ describe('a hold-back queue', () => {
     }
     arrive(item(2, 0, 'a'))
     arrive(item(1, 0, 'c'))
-    // 'b' is known no more, 'a' still is.
+    // 'b' was evicted, and 'a' was not.
     assert.deepEqual(ended(2, true, 0, 'a'), [])
     assert.deepEqual(arrive(item(3, 0, 'a')), ['deliver a3'])
   })
 
-  it('hands out thousands that are over at once', () => {
+  it('delivers thousands of messages that settle synchronously', () => {
     const machine = new HoldBack<Item>({ gapTimeout: GAP, waiting: 20_000, sequences: 1 })
     const order: number[] = []
     const sink = {
@@ -163,7 +163,7 @@ describe('a hold-back queue', () => {
     assert.deepEqual(order, numbers)
   })
 
-  it('hands out in order and nothing that is void, whatever comes when and fails', () => {
+  it('keeps order and never delivers a void number under random arrivals and failures', () => {
     const move = fc.oneof(
       { weight: 6, arbitrary: fc.record({ kind: fc.constant('arrive'), number: fc.integer({ min: 1, max: 12 }) }) },
       { weight: 4, arbitrary: fc.record({ kind: fc.constant('ended'), over: fc.boolean() }) },
@@ -223,7 +223,7 @@ function judge(moves: readonly Move[]): void {
   }
   for (const move of moves) {
     if (move.kind === 'arrive') {
-      // The receiver recognises what it has handled.
+      // The receiver deduplicates handled messages.
       if (!over.has(move.number) && running?.number !== move.number) arrive(move.number)
     } else if (move.kind === 'ended') end(move.over)
     else {
@@ -234,7 +234,7 @@ function judge(moves: readonly Move[]): void {
     assert.equal(machine.waiting, here.size)
     assert.equal(machine.wakeAt < Number.POSITIVE_INFINITY, running === undefined && here.size > 0)
   }
-  // All that is left goes out in the end.
+  // All remaining messages are eventually delivered.
   while (running !== undefined || here.size > 0) {
     end(true)
     now += GAP

@@ -16,14 +16,14 @@ describe('a cursor in a group’s log', () => {
     assert.equal(cursor.next, 12)
   })
 
-  it('tells numbers that were left out', () => {
+  it('reports skipped numbers', () => {
     const cursor = new SequenceCursor(1, false)
     cursor.pass('a', 1, 1)
     assert.deepEqual(cursor.pass('a', 4, 7), { missing: { sequence: 'a', from: 2, to: 3 } })
     assert.deepEqual(cursor.pass('a', 90, 8, true), { missing: undefined }, 'its group had forgotten it')
   })
 
-  it('says what it missed where the log was cut off: of what was said since, and of nothing else', () => {
+  it('reports only the sequences that advanced in a compacted range', () => {
     const cursor = new SequenceCursor(10, true)
     cursor.pass('a', 3, 10)
     cursor.pass('b', 8, 11)
@@ -43,13 +43,13 @@ describe('a cursor in a group’s log', () => {
     assert.deepEqual(cursor.skip(50, last), [])
   })
 
-  it('misses nothing of what it begins behind', () => {
+  it('reports no gap before its start', () => {
     const cursor = new SequenceCursor(1, false)
     assert.deepEqual(cursor.skip(40, [{ key: 'a', number: 5, index: 30 }]), [])
     assert.deepEqual(cursor.pass('a', 7, 44), { missing: { sequence: 'a', from: 6, to: 6 } })
   })
 
-  it('accounts for every number, wherever the log is cut off', () => {
+  it('accounts for every number under any compaction', () => {
     const step = fc.oneof(
       { weight: 5, arbitrary: fc.record({ say: fc.constantFrom('a', 'b', 'c') }) },
       { weight: 3, arbitrary: fc.record({ read: fc.integer({ min: 1, max: 5 }) }) },
@@ -97,8 +97,8 @@ describe('a cursor in a group’s log', () => {
   })
 })
 
-describe('progress', () => {
-  it('is how far all is done with, whatever is done first', () => {
+describe('a completion cursor', () => {
+  it('tracks the settled prefix under any completion order', () => {
     const progress = new CompletionCursor(5)
     assert.equal(progress.position, 4)
     for (const index of [5, 7, 7, 9]) progress.handed(index)

@@ -6,7 +6,7 @@ import type { Entry, Message, Snapshot } from '../../../../../src/consensus/core
 import { bytes, logOf } from '../lone-node.ts'
 import { configurationText, entryText } from './sentences.ts'
 
-/** Where an actor's messages go, and what it does is told. */
+/** Receives an actor's messages and log lines. */
 export interface Around {
   readonly options: Partial<RaftOptions>
   send(message: Message): void
@@ -23,7 +23,7 @@ export class Actor {
   readonly #around: Around
   #applied: string[] = []
 
-  /** `patience`: the share of an election time that it waits longer than another. */
+  /** `patience` lengthens the election timeout by this fraction. */
   constructor(id: string, snapshot: Snapshot, terms: readonly number[], patience: number, around: Around) {
     this.id = id
     this.#disk = new Disk(snapshot)

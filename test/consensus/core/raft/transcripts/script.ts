@@ -1,11 +1,11 @@
-/** A part of a transcript: what a reader is told, what is done, what came of it. */
+/** One step of a transcript: commentary, commands and output. */
 export interface Act {
   readonly comment: readonly string[]
   readonly commands: readonly string[]
   readonly outcome: readonly string[]
 }
 
-/** What is done stands above this line, what came of it below, up to an empty one (as in CockroachDB's datadriven tests). */
+/** Separates commands from their output, which ends at an empty line (as in CockroachDB's datadriven tests). */
 const LINE = '----'
 
 export function parse(text: string): Act[] {

@@ -1,6 +1,6 @@
 import type { Configuration, Entry, Message } from '../../../../../src/consensus/core/raft/types.ts'
 
-/** What a message says, for a reader who learns. */
+/** Describes a Raft message in words. */
 export function messageText(message: Message): string {
   const { from, to, term } = message
   return `${from} → ${to}  ${contentText(message, term)}`
@@ -42,7 +42,7 @@ function contentText(message: Message, term: number): string {
   }
 }
 
-/** An index and the term of what stands there. */
+/** Formats an index with its term. */
 function at(index: number, term: number): string {
   return index === 0 ? 'the beginning' : `${index} of term ${term}`
 }

@@ -4,17 +4,17 @@ import { bytes, first } from '../lone-node.ts'
 import { Actor, type Around } from './actor.ts'
 import { messageText } from './sentences.ts'
 
-/** A line that tells of a message, and not what a node made of it. */
+/** Matches lines that describe a message rather than its effect. */
 const MESSAGE = /^(lost: )?\w+ → /
 
-/** Plays the commands of one transcript. Nothing moves by itself: neither time nor messages. */
+/** Runs a transcript's commands. Time and messages advance only on command. */
 export class Stage {
   readonly #actors = new Map<string, Actor>()
   readonly #cut = new Set<string>()
   #under: Message[] = []
   #told: string[] = []
 
-  /** What came of a command. */
+  /** Returns a command's output. */
   play(command: string): string[] {
     this.#told = []
     const [verb, ...words] = command.split(' ') as [string, ...string[]]
@@ -93,8 +93,8 @@ export class Stage {
   }
 
   /**
-   * Of what is under way the first `count` messages, or all and what follows from them; with names, only what goes from one of these
-   * to another.
+   * Delivers the first `count` messages in flight, or runs until none is left. Names restrict it to messages among
+   * those nodes.
    */
   #deliver(names: readonly string[], count: number): void {
     const goes = ({ from, to }: Message): boolean => names.length === 0 || (names.includes(from) && names.includes(to))

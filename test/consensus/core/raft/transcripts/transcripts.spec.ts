@@ -4,12 +4,12 @@ import { type Act, format, parse } from './script.ts'
 import { Stage } from './stage.ts'
 
 /**
- * Scenes of Raft to be read: what is done stands above the line, what comes of it below. UPDATE_TRANSCRIPTS=1 rewrites what comes of
- * it; the difference is a change of behaviour, to be reviewed.
+ * Readable Raft scenarios, with commands above the line and output below. UPDATE_TRANSCRIPTS=1 rewrites the output;
+ * review any difference as a change of behaviour.
  */
 const folder = new URL('./', import.meta.url)
 
-/** What the acts are, and what came of them this time. */
+/** Runs the script and returns its steps with their actual output. */
 function played(acts: readonly Act[]): Act[] {
   const stage = new Stage()
   return acts.map((act) => ({ ...act, outcome: act.commands.flatMap((command) => stage.play(command)) }))
@@ -17,7 +17,7 @@ function played(acts: readonly Act[]): Act[] {
 
 describe('the transcript', () => {
   for (const name of readdirSync(folder).filter((file) => file.endsWith('.txt'))) {
-    it(`${name} tells what happens`, () => {
+    it(`${name} matches its recorded output`, () => {
       const file = new URL(name, folder)
       const text = readFileSync(file, 'utf8')
       const now = format(played(parse(text)))
@@ -26,7 +26,7 @@ describe('the transcript', () => {
     })
   }
 
-  it('of a script that asks for what nobody knows how to do is none', () => {
+  it('rejects unknown commands', () => {
     assert.throws(() => played(parse('group a b\n\ndance a\n')), /nobody knows how to dance/)
     assert.throws(() => played(parse('group a b\n\ncampaign c\n')), /nobody is called c/)
   })
