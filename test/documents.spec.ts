@@ -63,7 +63,7 @@ const KINDS = {
 
 describe('the documents', () => {
   for (const [protocol, kinds] of Object.entries(KINDS)) {
-    it(`have the frame kinds of ${protocol}`, () => {
+    it(`list the frame kinds of ${protocol}`, () => {
       const table = rows(readRepositoryFile(`protocols/${protocol}/README.md`), /^0x/)
       const documented = table.map(([kind, name]) => [name!.replaceAll(' ', '').toLowerCase(), Number(kind)])
       const real = Object.entries(kinds).map(([name, kind]) => [name.toLowerCase(), kind])
@@ -71,7 +71,7 @@ describe('the documents', () => {
     })
   }
 
-  it('have the keys that members announce', () => {
+  it('list the keys of the membership view', () => {
     const cells = rows(readRepositoryFile('protocols/overlay/README.md'), /^`[\w-]+(\/|`)/).map(([key]) => key!)
     const documented = cells.flatMap((cell) => Array.from(cell.matchAll(/`([^`]+)`/g), ([, key]) => key!))
     assert.deepEqual(documented, [
@@ -91,33 +91,33 @@ describe('the documents', () => {
     ])
   })
 
-  it('have an id as it is made', () => {
+  it('show a correct example id', () => {
     const [, counter, lineage, id] = readRepositoryFile('protocols/envelope/README.md').match(
       /So ms 1,700,000,000,000, counter (0x\w+) and lineage `(\w+)` are `([\w-]+)`/
     )!
     assert.equal(formatId(1_700_000_000_000, Number(counter), lineage!), id)
   })
 
-  it('have each page in the table of the README, which the package ships', () => {
+  it('are listed in the README and shipped in the package', () => {
     const table = rows(readRepositoryFile('README.md'), /^\[[^\]]+\]\(docs\//)
     assert.deepEqual(table.map(([page]) => page!.match(/\((.+)\)/)![1]).sort(), PAGES.sort())
     assert(JSON.parse(readRepositoryFile('package.json')).files.includes('docs'))
   })
 
-  it('have a threat for each attack that is played', () => {
+  it('list a threat for each attack test', () => {
     const played = readdirSync(join(ROOT, 'test/attacks')).map((name) => `test/attacks/${name}`)
     const text = readRepositoryFile('SECURITY.md')
     assert.deepEqual([...new Set(text.match(/test\/attacks\/[\w-]+\.spec\.ts/g))].sort(), played.sort())
   })
 
-  it('name scripts that there are', () => {
+  it('name only existing npm scripts', () => {
     const { scripts } = JSON.parse(readRepositoryFile('package.json'))
     for (const document of DOCUMENTS)
       for (const [, name] of readRepositoryFile(document).matchAll(/npm run (?:--silent )?([\w:-]+)/g))
         assert(name! in scripts, `${document} has npm run ${name}`)
   })
 
-  it('link to what is there', () => {
+  it('have no broken links', () => {
     for (const document of DOCUMENTS) {
       const text = readRepositoryFile(document)
       for (const [, target] of text.matchAll(/\]\((?!https?:)([^)]+)\)/g)) {
@@ -131,7 +131,7 @@ describe('the documents', () => {
   })
 })
 
-/** As GitHub makes them of headings. */
+/** The anchors that GitHub derives from headings. */
 function anchors(markdown: string): Set<string> {
   return new Set(
     Array.from(markdown.matchAll(/^#+ (.+)$/gm), ([, heading]) =>
