@@ -122,7 +122,7 @@ describe('attack: who should not get through a TLS handshake', function () {
     'an older version': { minVersion: 'TLSv1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' },
     'no forward secrecy': { maxVersion: 'TLSv1.2', ciphers: 'AES256-GCM-SHA384' },
     'a suite that the specification has not': { maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-GCM-SHA256' },
-    'no HTTP/2': { ALPNProtocols: ['http/1.1'] }
+    'no HTTP': { ALPNProtocols: ['imap'] }
   }
   for (const [what, options] of Object.entries(weaker)) {
     it(`wants ${what}`, () => refused(/./, async () => shake({ ...(await credentials('honest')), ...options })))

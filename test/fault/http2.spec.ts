@@ -76,7 +76,7 @@ describe('a node that serves HTTP/2', () => {
     await assert.rejects(
       shake({ ...older, minVersion: 'TLSv1.1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' })
     )
-    await assert.rejects(shake({ ALPNProtocols: ['http/1.1'] }), /no application protocol/)
+    await assert.rejects(shake({ ALPNProtocols: ['imap'] }), /no application protocol/)
     await assert.rejects(shake({ ca: (await authority()).ca }), { code: 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' })
   })
 

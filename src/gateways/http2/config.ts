@@ -1,13 +1,15 @@
 import * as v from 'valibot'
 import { hostAndPort, isLoopback, token } from '../listener-config.ts'
 
-/** Options under `transports.http2`: the HTTP/2 server, and the remote nodes to call over HTTP/2. */
+/** Options under `transports.http2`: the HTTP/1.1 and HTTP/2 server, and the remote nodes to call over HTTP/2. */
 export interface Http2Options {
   /**
    * The `host:port` to serve on. Port 0 picks a free port; see `node.endpoints`. An address other than loopback
-   * requires `mutual` or `tokens`. Default: no server.
+   * requires `mutual` or `tokens`. On loopback, a server without `cert` serves plain HTTP. Default: no server.
    */
   listen?: string | undefined
+  /** Serves plain HTTP under any address and host name, behind a proxy that terminates TLS. Requires `tokens`. */
+  cleartext?: boolean | undefined
   /** The server's certificate, key and trusted authorities, as PEM strings or file paths. */
   cert?: string | undefined
   key?: string | undefined
@@ -79,6 +81,7 @@ export const http2 = v.pipe(
       key: pem,
       ca: pem,
       crl: pem,
+      cleartext: v.optional(v.boolean('must be true or false')),
       mutual: v.optional(v.boolean('must be true or false'), false),
       tokens: v.optional(
         v.record(v.pipe(v.string(), v.minLength(1, 'must have a name')), token, 'must be an object'),
@@ -92,12 +95,33 @@ export const http2 = v.pipe(
     'must be an object'
   ),
   v.forward(
-    v.check(({ listen, cert }) => listen === undefined || cert !== undefined, 'must be given with listen'),
+    v.check(
+      ({ listen, cert, key, mutual }) => listen === undefined || cert !== undefined || (key === undefined && !mutual),
+      'must be given with key or mutual'
+    ),
     ['cert']
   ),
   v.forward(
-    v.check(({ listen, key }) => listen === undefined || key !== undefined, 'must be given with listen'),
+    v.check(
+      ({ listen, cert, key }) => listen === undefined || cert === undefined || key !== undefined,
+      'must be given with cert'
+    ),
     ['key']
+  ),
+  v.forward(
+    v.check(
+      ({ listen, cert, cleartext }) =>
+        listen === undefined || isLoopback(listen.host) || cert !== undefined || cleartext === true,
+      'must be given to listen beyond loopback. Behind a proxy that terminates TLS, set cleartext and tokens instead'
+    ),
+    ['cert']
+  ),
+  v.forward(
+    v.check(
+      ({ cleartext, cert, tokens }) => !cleartext || (cert === undefined && Object.keys(tokens).length > 0),
+      'requires tokens, and cannot be combined with cert'
+    ),
+    ['cleartext']
   ),
   v.forward(
     v.check(

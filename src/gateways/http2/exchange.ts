@@ -1,12 +1,12 @@
-/** One request and its response on the HTTP/2 server. */
+/** One request and its response in either HTTP version. */
 
-import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
+import type { IncomingHttpHeaders } from 'node:http'
 import { MeshError } from '../../../protocols/errors.ts'
 import { coalesceChunks } from '../../../protocols/framing/frame-reader.ts'
 import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
 import { BodyReader } from './body-reader.ts'
 import type { InboundSession } from './inbound-session.ts'
-import { own, receive, resume, type StreamOwner } from './owned-stream.ts'
+import type { StreamOwner } from './owned-stream.ts'
 
 export type ResponseHeaders = Readonly<Record<string, string>>
 
@@ -24,9 +24,14 @@ export interface HttpExchangeHost {
  * Responds at most once, with `answer` or with `open`, `write` and `end`. The server resets the stream of a client that
  * stalls; see `waitingSince`.
  */
-export class HttpExchange implements IntrusiveSetMember, StreamOwner {
+export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   readonly headers: IncomingHttpHeaders
-  readonly visitor: InboundSession
+  readonly session: InboundSession
+  abstract readonly method: string
+  /** The path and the query string. */
+  abstract readonly path: string
+  /** The host and port that the client addressed. */
+  abstract readonly authority: string | undefined
   /** Called if the stream closes before the response has ended. */
   onGone: (() => void) | undefined
   /** Called when the stream has closed: the whole response was written, or the client is gone. */
@@ -35,12 +40,11 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
   waitingSince = Number.POSITIVE_INFINITY
   place = -1
   isReset = false
-  readonly #stream: ServerHttp2Stream
   readonly #host: HttpExchangeHost
   #held = 0
   #ended = false
   /** The whole request has arrived. */
-  #whole = false
+  protected whole = false
   #room: PromiseWithResolvers<void> | undefined
   /** Chunks collected for a pending `body()` call. */
   #chunks: Uint8Array[] | undefined
@@ -49,27 +53,32 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
   /** Set by `chunks()`. */
   #inflow: BodyReader | undefined
 
-  constructor(
-    stream: ServerHttp2Stream,
-    headers: IncomingHttpHeaders,
-    visitor: InboundSession,
-    host: HttpExchangeHost
-  ) {
-    this.#stream = stream
+  constructor(headers: IncomingHttpHeaders, session: InboundSession, host: HttpExchangeHost) {
     this.headers = headers
-    this.visitor = visitor
+    this.session = session
     this.#host = host
-    own(stream, this)
   }
+
+  protected abstract get disconnected(): boolean
+  protected abstract get headersSent(): boolean
+  /** Starts passing the body to `received` and `complete`. */
+  protected abstract startReading(): void
+  protected abstract resumeReading(): void
+  protected abstract sendResponse(status: number, headers: ResponseHeaders, body: Uint8Array | string): void
+  protected abstract sendHeaders(status: number, headers: ResponseHeaders, onDrain: () => void): void
+  /** Returns false if the write buffer is full. */
+  protected abstract sendChunk(bytes: Uint8Array | string): boolean
+  protected abstract sendEnd(): void
+  protected abstract sendReset(stalled: boolean): void
 
   /** The authenticated caller, or undefined if authentication fails. */
   get caller(): string | undefined {
-    return this.visitor.nameOf(this.headers.authorization)
+    return this.session.nameOf(this.headers.authorization)
   }
 
   /** Whether the response has ended or the client has disconnected. */
   get over(): boolean {
-    return this.#ended || this.#stream.destroyed || this.#stream.closed
+    return this.#ended || this.disconnected
   }
 
   /** Buffers the body. Rejects with `ERR_MESSAGE_TOO_LARGE`, `ERR_OVERLOADED`, or `ERR_ABORTED` if it is truncated. */
@@ -80,7 +89,7 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
     this.#chunks = []
     this.#maxBytes = maxBytes
     this.waitingSince = this.#host.next
-    receive(this.#stream)
+    this.startReading()
     return reader.promise
   }
 
@@ -105,9 +114,9 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
   }
 
   complete(): void {
-    if (this.#whole) return
+    if (this.whole) return
     this.waitingSince = Number.POSITIVE_INFINITY
-    this.#whole = true
+    this.whole = true
     this.#inflow?.complete()
     const chunks = this.#chunks
     if (chunks === undefined) return
@@ -119,41 +128,35 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
   chunks(): AsyncIterable<Uint8Array> {
     this.#inflow = new BodyReader({
       brokenOff,
-      resume: () => resume(this.#stream),
+      resume: () => this.resumeReading(),
       waits: (waiting) => {
         this.waitingSince = waiting ? this.#host.next : Number.POSITIVE_INFINITY
       }
     })
-    receive(this.#stream)
+    this.startReading()
     return this.#inflow
   }
 
   /** Sends a complete response. If headers were already sent, resets the stream so that the client sees the failure. */
   answer(status: number, headers: ResponseHeaders, body: Uint8Array | string): void {
     if (this.over) return
-    const stream = this.#stream
-    if (stream.headersSent) {
+    if (this.headersSent) {
       this.reset()
       return
     }
-    const raw = [':status', `${status}`]
-    for (const name in headers) raw.push(name, headers[name]!)
-    const empty = body.length === 0 || this.headers[':method'] === 'HEAD'
-    stream.respond(raw, empty ? EMPTY : undefined)
-    if (!empty) stream.end(body)
+    this.sendResponse(status, headers, body)
     this.#answered()
   }
 
   /** Sends the headers of a streamed response. */
   open(status: number, headers: ResponseHeaders): void {
     if (this.over) return
-    this.#stream.on('drain', () => this.#drained())
-    this.#stream.respond({ ':status': status, ...headers })
+    this.sendHeaders(status, headers, () => this.#drained())
   }
 
   /** Always accepts the bytes. The caller must await `room()` for backpressure. */
   write(bytes: Uint8Array | string): void {
-    if (this.over || this.#stream.write(bytes)) return
+    if (this.over || this.sendChunk(bytes)) return
     this.waitingSince = this.#host.next
     this.#room ??= Promise.withResolvers()
   }
@@ -165,22 +168,18 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
 
   end(): void {
     if (this.over) return
-    this.#stream.end()
+    this.sendEnd()
     this.#answered()
   }
 
   #answered(): void {
-    const stream = this.#stream
     this.#ended = true
     this.waitingSince = this.#host.next
-    // Discard the rest of the request (RFC 9113 §8.1) without buffering it.
-    if (!this.#whole && !stream.readableEnded && !stream.endAfterHeaders)
-      stream.on('finish', () => stream.close()).resume()
   }
 
   /** Resets the stream, which tells the client that the response is incomplete. */
-  reset(code: number = constants.NGHTTP2_INTERNAL_ERROR): void {
-    this.#stream.close(code)
+  reset(stalled = false): void {
+    this.sendReset(stalled)
     this.isReset = true
     // The client gets another timeout period to read the reset.
     this.waitingSince = this.#host.next
@@ -197,6 +196,7 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
     this.#ended = true
     this.#drained()
     if (this.#chunks !== undefined) this.#reader!.reject(brokenOff())
+    this.#chunks = undefined
     this.#inflow?.closed()
     if (this.#held > 0) this.#host.release(this.#held)
     this.#host.ended(this)
@@ -204,8 +204,6 @@ export class HttpExchange implements IntrusiveSetMember, StreamOwner {
     this.onClosed?.()
   }
 }
-
-const EMPTY = { endStream: true }
 
 function brokenOff(): MeshError {
   return new MeshError('ERR_ABORTED', 'The client aborted the request')

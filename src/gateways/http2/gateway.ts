@@ -1,4 +1,4 @@
-/** The HTTP/2 gateway: serves external clients and connects to the agents of remote meshes. */
+/** The HTTP gateway: serves external clients and connects to the agents of remote meshes. */
 
 import { USER_AGENT } from '../../../protocols/http2/constants.ts'
 import type { RandomSource } from '../../base/ports.ts'
@@ -9,8 +9,9 @@ import { RefusalReporter } from '../refusal-reporter.ts'
 import { Http2Peer } from './client/peer.ts'
 import type { Http2Config } from './config.ts'
 import { HttpHandler } from './http-handler.ts'
+import type { HttpMount } from './mount.ts'
 import { RemoteHostMonitor } from './remote-host-monitor.ts'
-import { Http2Server } from './server.ts'
+import { HttpServer } from './server.ts'
 
 /** Time that requests in flight get to finish when the node stops. */
 const STOP_GRACE_MS = 1_000
@@ -23,13 +24,15 @@ export interface Http2GatewayOptions {
   messageBytes: number
   handshakeTimeout: number
   rng: RandomSource
+  /** Handlers of other protocols that share the listener. */
+  mounts?: readonly HttpMount[] | undefined
 }
 
 type Http2PeerConfig = Http2Config['peers'][string]
 
 export class Http2Gateway implements Gateway {
   readonly #options: Http2GatewayOptions
-  #server: Http2Server | undefined
+  #server: HttpServer | undefined
   #handler: HttpHandler | undefined
   #refusals: RefusalReporter | undefined
   #monitors: readonly RemoteHostMonitor[] = []
@@ -90,17 +93,19 @@ export class Http2Gateway implements Gateway {
     { host, port }: { host: string; port: number },
     certificates: TlsCertificates
   ): Promise<void> {
-    const { config, messageBytes, handshakeTimeout } = this.#options
+    const { config, messageBytes, handshakeTimeout, mounts = [] } = this.#options
     const { mutual, tokens } = config
     const open = !mutual && Object.keys(tokens).length === 0
     const refusals = new RefusalReporter(inside, 'http2')
-    const handler = new HttpHandler(inside, refusals, messageBytes)
+    const plain = config.cert === undefined
+    const loopbackOnly = plain && !config.cleartext
+    const handler = new HttpHandler(inside, refusals, { maxBytes: messageBytes, loopbackOnly, mounts })
     this.#handler = handler
     this.#refusals = refusals
-    const server = new Http2Server(
+    const server = new HttpServer(
       {
         ...config,
-        certificates,
+        certificates: plain ? undefined : certificates,
         gate: inside.gate,
         host,
         port,
@@ -115,15 +120,17 @@ export class Http2Gateway implements Gateway {
       inside.clock
     )
     this.#server = server
+    for (const mount of mounts) await mount.start?.(inside)
     await server.start()
   }
 
   async drain(): Promise<void> {
-    await this.#handler?.drain()
+    await Promise.all([this.#handler?.drain(), ...(this.#options.mounts ?? []).map((mount) => mount.drain?.())])
   }
 
   async stop(): Promise<void> {
     for (const outside of this.#monitors) outside.stop()
+    await Promise.allSettled((this.#options.mounts ?? []).map(async (mount) => mount.stop?.()))
     await this.#server?.stop(STOP_GRACE_MS)
     for (const certificates of this.#certificates) certificates.stop()
     this.#refusals?.stop()

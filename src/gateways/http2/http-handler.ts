@@ -1,4 +1,4 @@
-/** Routes the HTTP/2 gateway's requests and turns them into sends, requests, publications and subscriptions. */
+/** Routes the HTTP gateway's requests and turns them into sends, requests, publications and subscriptions. */
 
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
@@ -12,8 +12,10 @@ import { CallsInFlight } from '../calls-in-flight.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { RefusalReporter } from '../refusal-reporter.ts'
 import { AgentListing } from './agent-listing.ts'
+import { BrowserGuard } from './browser-guard.ts'
 import type { HttpExchange } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
+import { type HttpMount, isMountedAt, serveMount } from './mount.ts'
 import {
   type Preferences,
   preferencesOf,
@@ -36,6 +38,14 @@ const PLAIN = { 'accept-encoding': 'identity' }
 const MAX_CACHED_PATHS = 4_096
 const MAX_CACHED_PATH_LENGTH = 256
 
+export interface HttpHandlerOptions {
+  /** Limits one body or one stream element. */
+  maxBytes: number
+  /** Requires a loopback name in the Host header. */
+  loopbackOnly: boolean
+  mounts: readonly HttpMount[]
+}
+
 /** Each request runs through a proxy agent named after the authenticated caller. */
 export class HttpHandler {
   readonly #components: GatewayComponents
@@ -47,9 +57,16 @@ export class HttpHandler {
   readonly #calls = new CallsInFlight()
   readonly #callEnded = (): void => this.#calls.end()
   readonly #paths = new Map<string, Resource>()
+  readonly #guard: BrowserGuard
+  readonly #mounts: readonly HttpMount[]
 
-  /** `maxBytes` limits one body or one stream element. */
-  constructor(components: GatewayComponents, refusals: RefusalReporter, maxBytes: number) {
+  constructor(
+    components: GatewayComponents,
+    refusals: RefusalReporter,
+    { maxBytes, loopbackOnly, mounts }: HttpHandlerOptions
+  ) {
+    this.#guard = new BrowserGuard(loopbackOnly)
+    this.#mounts = mounts
     this.#components = components
     this.#refusals = refusals
     this.#proxies = new ProxyAgents(components)
@@ -73,9 +90,11 @@ export class HttpHandler {
   }
 
   #answer(exchange: HttpExchange): Promise<void> | undefined {
-    const { ':method': method = '', ':path': path = '' } = exchange.headers
+    const { method, path } = exchange
+    const forbidden = this.#guard.check(exchange)
+    if (forbidden !== undefined) return this.#refuseClient(exchange, forbidden)
     const resource = this.#resourceOf(path)
-    if (resource === undefined) return refuse(exchange, usageProblem(404, `No resource at ${path}`))
+    if (resource === undefined) return this.#answerMounted(exchange)
     const allowed = resource.kind === 'topic' ? TOPIC : 'agent' in resource ? AGENT : STATE
     if (!allowed.includes(method)) {
       const allow = allowed.join(', ')
@@ -86,17 +105,12 @@ export class HttpHandler {
       exchange.answer(200, JSON_BODY, JSON.stringify({ status: 'ok' }))
       return undefined
     }
-    const { caller } = exchange
-    if (caller === undefined) return this.#refuseUnauthenticated(exchange)
-    if (exchange.headers['content-encoding'] !== undefined) {
-      // A compressed body could expand past the size limit, so it is refused (RFC 9110 §15.5.16).
-      return refuse(exchange, usageProblem(415, 'a body must not be compressed'), PLAIN)
-    }
+    const caller = this.#admit(exchange)
+    if (caller === undefined) return undefined
     if (resource.kind === 'agents') return void this.#listing.answer(exchange)
     if (resource.kind === 'topic' && method === 'GET')
       return new SseSubscription(this.#components, exchange, resource.topic).run(caller)
-    this.#calls.begin()
-    exchange.onClosed = this.#callEnded
+    this.#count(exchange)
     switch (resource.kind) {
       case 'requests':
         return this.#request(exchange, caller, resource.agent)
@@ -113,9 +127,37 @@ export class HttpHandler {
     }
   }
 
-  #refuseUnauthenticated(exchange: HttpExchange): undefined {
-    const error = new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token or client certificate')
-    this.#refusals.note(exchange.visitor.address, error)
+  #answerMounted(exchange: HttpExchange): Promise<void> | undefined {
+    const { method, path } = exchange
+    const mount = this.#mounts.find((each) => isMountedAt(each, path))
+    if (mount === undefined) return refuse(exchange, usageProblem(404, `No resource at ${path}. See /openapi.json.`))
+    const name = this.#admit(exchange)
+    if (name === undefined) return undefined
+    if (method === 'POST') this.#count(exchange)
+    return serveMount(mount, exchange, { name, agent: (source) => this.#proxies.as(name, source) }, this.#maxBytes)
+  }
+
+  /** Returns the authenticated caller, or refuses the request. */
+  #admit(exchange: HttpExchange): string | undefined {
+    const { caller } = exchange
+    if (caller === undefined) {
+      const error = new MeshError('ERR_UNTRUSTED', 'The request has no valid bearer token or client certificate')
+      return this.#refuseClient(exchange, error)
+    }
+    const encoding = exchange.headers['content-encoding']
+    if (encoding === undefined || /^(?:identity)?$/i.test(encoding)) return caller
+    // A compressed body could expand past the size limit, so it is refused (RFC 9110 §15.5.16).
+    return refuse(exchange, usageProblem(415, 'a body must not be compressed'), PLAIN)
+  }
+
+  /** Makes a drain wait for the exchange. Throws if the drain has begun. */
+  #count(exchange: HttpExchange): void {
+    this.#calls.begin()
+    exchange.onClosed = this.#callEnded
+  }
+
+  #refuseClient(exchange: HttpExchange, error: MeshError): undefined {
+    this.#refusals.note(exchange.session.address, error)
     return refuse(exchange, problemOf(error))
   }
 

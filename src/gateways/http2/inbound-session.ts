@@ -1,40 +1,46 @@
-import type { ServerHttp2Session } from 'node:http2'
+import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { Authenticator } from './authenticator.ts'
 
-/** An inbound HTTP/2 session, with its caller's identity and idle time. */
-export class InboundSession {
-  readonly session: ServerHttp2Session
+/** An inbound connection in either HTTP version, with its caller's identity and idle time. */
+export abstract class InboundSession {
+  readonly socket: Socket
   readonly address: string
   /** Requests in flight. */
   open = 0
   /** Monotonic time at which the last request ended or the session opened. */
   quietSince: number
   readonly #callers: Authenticator
-  readonly #socket: TLSSocket
   /** Caches the last authentication, since consecutive requests usually carry the same credentials. */
   #authorization: string | undefined
   #name: string | undefined
   #known = false
 
-  constructor(session: ServerHttp2Session, socket: TLSSocket, callers: Authenticator, now: number) {
-    this.session = session
-    this.#socket = socket
+  constructor(socket: Socket, callers: Authenticator, now: number) {
+    this.socket = socket
     this.#callers = callers
     this.quietSince = now
     this.address = `${socket.remoteAddress}:${socket.remotePort}`
   }
 
-  /** Also destroys the socket, because the session would wait indefinitely for the client to read pending data. */
+  /** Closes the connection once its requests are answered. */
+  abstract close(): void
+
+  /** Closes an idle connection. Returns true if the client had stalled in the headers of a request. */
+  expire(): boolean {
+    this.close()
+    return false
+  }
+
   cutOff(): void {
-    this.session.destroy()
-    this.#socket.destroy()
+    this.socket.destroy()
   }
 
   /** Returns the caller's name, or undefined if authentication fails. */
   nameOf(authorization: string | undefined): string | undefined {
     if (this.#known && authorization === this.#authorization) return this.#name
-    this.#name = this.#callers.nameOf(authorization, this.#socket)
+    // A plain socket is never `authorized`, so it is not asked for a certificate.
+    this.#name = this.#callers.nameOf(authorization, this.socket as TLSSocket)
     this.#authorization = authorization
     this.#known = true
     return this.#name

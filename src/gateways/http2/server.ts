@@ -1,17 +1,15 @@
-/** HTTP/2 server over TLS with limits on connections, buffered bytes and slow clients. */
+/** HTTP/1.1 and HTTP/2 server with limits on connections, buffered bytes and slow clients. */
 
 import { once } from 'node:events'
 import {
-  constants,
-  createSecureServer,
-  type Http2SecureServer,
-  type IncomingHttpHeaders,
-  type SecureServerOptions,
-  type ServerHttp2Session,
-  type ServerHttp2Stream
-} from 'node:http2'
-import type { AddressInfo, Socket } from 'node:net'
-import type { TLSSocket } from 'node:tls'
+  createServer as createHttp1Server,
+  type Server as Http1Server,
+  type IncomingMessage,
+  type ServerResponse
+} from 'node:http'
+import { performServerHandshake, type ServerOptions } from 'node:http2'
+import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from 'node:net'
+import { createServer as createTlsServer } from 'node:tls'
 import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_FRAME_BYTES, MAX_HEADER_BYTES, PROTOCOLS } from '../../../protocols/http2/constants.ts'
 import { IntrusiveSet } from '../../base/core/intrusive-set.ts'
@@ -20,12 +18,14 @@ import type { Clock, Gatekeeper } from '../../base/ports.ts'
 import type { TlsCertificates } from '../../system/tls/certificates.ts'
 import { refusalOf } from '../../system/tls/refusal.ts'
 import { Authenticator, type AuthenticatorOptions } from './authenticator.ts'
-import { HttpExchange, type HttpExchangeHost } from './exchange.ts'
-import { InboundSession } from './inbound-session.ts'
+import type { HttpExchange, HttpExchangeHost } from './exchange.ts'
+import { Http1Exchange, Http1Session } from './http1-exchange.ts'
+import { Http2Exchange, Http2Session } from './http2-exchange.ts'
+import type { InboundSession } from './inbound-session.ts'
 
-export interface Http2ServerOptions extends AuthenticatorOptions {
-  /** The server certificate and trusted authorities. Must be started. */
-  certificates: TlsCertificates
+export interface HttpServerOptions extends AuthenticatorOptions {
+  /** The server certificate and trusted authorities. Must be started. Undefined serves plain HTTP. */
+  certificates: TlsCertificates | undefined
   gate: Gatekeeper | undefined
   host: string
   /** 0 picks a free port. */
@@ -43,7 +43,7 @@ export interface Http2ServerOptions extends AuthenticatorOptions {
   heldBytes: number
 }
 
-export interface Http2ServerEvents {
+export interface HttpServerEvents {
   /** Handles a request, and must respond to it. */
   asked(exchange: HttpExchange): void
   /** Called when a client's stream or session is closed for a violation. */
@@ -56,22 +56,27 @@ const SESSION_WINDOW = 2 ** 22
 /** Rate limit against the HTTP/2 rapid reset attack (CVE-2023-44487). */
 const RESETS = { streamResetBurst: 200, streamResetRate: 50 }
 const SWEEP_MS = 1_000
+const ALPN = [...PROTOCOLS, 'http/1.1', 'http/1.0']
+/** The start of the HTTP/2 connection preface (RFC 9113 §3.4). No HTTP/1.1 method has this name. */
+const PREFACE = 'PRI '
 
 /** A misbehaving client loses only its own streams or session, and its memory use is bounded. */
-export class Http2Server implements HttpExchangeHost {
-  readonly #options: Http2ServerOptions
-  readonly #events: Http2ServerEvents
+export class HttpServer implements HttpExchangeHost {
+  readonly #options: HttpServerOptions
+  readonly #events: HttpServerEvents
   readonly #clock: Clock
   readonly #authenticator: Authenticator
-  readonly #sessions = new Map<ServerHttp2Session, InboundSession>()
+  readonly #sessions = new Map<Socket, InboundSession>()
   readonly #exchanges = new IntrusiveSet<HttpExchange>()
   /** Includes sockets that have not completed the handshake. */
   readonly #sockets = new Set<Socket>()
-  #server: Http2SecureServer | undefined
+  /** Parses the connections that `#server` hands over. It does not listen itself. */
+  readonly #http1 = this.#createHttp1()
+  #server: Server | undefined
   readonly #rounds: PeriodicCheck
   #held = 0
 
-  constructor(options: Http2ServerOptions, events: Http2ServerEvents, clock: Clock) {
+  constructor(options: HttpServerOptions, events: HttpServerEvents, clock: Clock) {
     this.#options = options
     this.#events = events
     this.#clock = clock
@@ -83,33 +88,25 @@ export class Http2Server implements HttpExchangeHost {
     return this.#rounds.next
   }
 
-  /** `https://host:port`, once it listens. */
+  /** The server's origin, once it listens. */
   get url(): string | undefined {
     const address = this.#server?.address() as AddressInfo | null | undefined
     if (!address) return undefined
-    return `https://${address.family === 'IPv6' ? `[${address.address}]` : address.address}:${address.port}`
+    const scheme = this.#options.certificates === undefined ? 'http' : 'https'
+    return `${scheme}://${address.family === 'IPv6' ? `[${address.address}]` : address.address}:${address.port}`
   }
 
   /** Listens. Rejects with `ERR_LISTEN`. */
   async start(): Promise<void> {
     const server = this.#create()
     this.#server = server
+    this.#options.gate?.attend(server)
     server.maxConnections = this.#options.connections
     server.on('connection', (socket: Socket) => {
       this.#options.gate?.guest(socket)
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))
     })
-    let socket: TLSSocket
-    server.prependListener('secureConnection', (secured: TLSSocket) => {
-      socket = secured
-    })
-    // Emitted synchronously during 'secureConnection', so `socket` belongs to this session.
-    server.on('session', (session) => this.#onSession(session, socket))
-    server.on('stream', (stream, headers) => this.#onStream(stream, headers))
-    server.on('tlsClientError', (error, socket) =>
-      this.#events.refused(socket.remoteAddress ?? '', refusalOf(socket, error))
-    )
     const { host, port } = this.#options
     server.listen({ port, host, exclusive: true })
     try {
@@ -122,54 +119,107 @@ export class Http2Server implements HttpExchangeHost {
     this.#rounds.start()
   }
 
-  #create(): Http2SecureServer {
-    const { certificates, gate, mutual, streams, timeout, handshakeTimeout } = this.#options
-    const options: SecureServerOptions & typeof RESETS = {
+  #create(): Server {
+    const { certificates, mutual, timeout, handshakeTimeout } = this.#options
+    // TCP keep-alive detects clients that vanish while waiting for a response.
+    const tcp = { noDelay: true, keepAlive: true, keepAliveInitialDelay: timeout }
+    if (certificates === undefined) return createTcpServer(tcp, (socket) => this.#detectVersion(socket))
+    const server = createTlsServer({
       ...certificates.secure,
-      ...RESETS,
-      ALPNCallback: ({ protocols }) => PROTOCOLS.find((protocol) => protocols.includes(protocol)),
+      ...tcp,
+      ALPNCallback: ({ protocols }) => ALPN.find((protocol) => protocols.includes(protocol)),
       requestCert: mutual || certificates.secure.ca !== undefined,
       rejectUnauthorized: mutual,
-      handshakeTimeout,
-      // Detects clients that vanish while waiting for a response.
-      keepAlive: true,
-      keepAliveInitialDelay: timeout,
+      handshakeTimeout
+    })
+    server.on('secureConnection', (socket) => {
+      if (!certificates.admit(socket)) socket.destroy()
+      else if (PROTOCOLS.some((protocol) => protocol === socket.alpnProtocol)) this.#serveHttp2(socket)
+      else this.#serveHttp1(socket)
+    })
+    server.on('tlsClientError', (error, socket) => {
+      this.#events.refused(socket.remoteAddress ?? '', refusalOf(socket, error))
+      socket.destroy()
+    })
+    certificates.onChange = (secure) => server.setSecureContext(secure)
+    return server
+  }
+
+  /** Without TLS there is no ALPN, so the first bytes select the version. */
+  #detectVersion(socket: Socket): void {
+    const timer = this.#clock.after(this.#options.timeout, () => socket.destroy())
+    let head = Buffer.alloc(0)
+    const onData = (chunk: Buffer): void => {
+      head = Buffer.concat([head, chunk])
+      if (head.length < PREFACE.length) return
+      timer.cancel()
+      socket.off('data', onData).pause().unshift(head)
+      if (head.toString('latin1', 0, PREFACE.length) === PREFACE) this.#serveHttp2(socket)
+      else this.#serveHttp1(socket.resume())
+    }
+    socket.on('data', onData)
+    socket.on('error', () => socket.destroy())
+    socket.once('close', () => timer.cancel())
+  }
+
+  #serveHttp2(socket: Socket): void {
+    const options: ServerOptions & typeof RESETS = {
+      ...RESETS,
       maxHeaderListPairs: 128,
       settings: {
         enablePush: false,
-        maxConcurrentStreams: streams,
+        maxConcurrentStreams: this.#options.streams,
         maxFrameSize: MAX_FRAME_BYTES,
         maxHeaderListSize: MAX_HEADER_BYTES,
         initialWindowSize: STREAM_WINDOW
       }
     }
-    const server = createSecureServer(options)
-    gate?.attend(server)
-    certificates.onChange = (secure) => server.setSecureContext(secure)
+    const http2 = performServerHandshake(socket, options)
+    const session = new Http2Session(http2, socket, this.#authenticator, this.next)
+    this.#sessions.set(socket, session)
+    http2.setLocalWindowSize(SESSION_WINDOW)
+    http2.on('error', (error) => this.#refuse(session.address, error))
+    http2.on('close', () => this.#sessions.delete(socket))
+    http2.on('stream', (stream, headers) => {
+      // The session may have closed in this event loop iteration.
+      if (stream.session === undefined) stream.on('error', () => {}).close()
+      else this.#begin(new Http2Exchange(stream, headers, session, this))
+    })
+  }
+
+  #serveHttp1(socket: Socket): void {
+    this.#sessions.set(socket, new Http1Session(socket, this.#authenticator, this.next))
+    socket.once('close', () => this.#sessions.delete(socket))
+    this.#http1.emit('connection', socket)
+  }
+
+  #createHttp1(): Http1Server {
+    // The sweep replaces the timeouts of Node.js, so that both versions have the same limits.
+    const server = createHttp1Server({ maxHeaderSize: MAX_HEADER_BYTES, keepAliveTimeout: 0, requestTimeout: 0 })
+    const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
+      const session = this.#sessions.get(request.socket) as Http1Session | undefined
+      if (session === undefined || !session.socket.writable) return
+      // The previous request still counts until its response has been flushed.
+      if (session.open <= this.#options.streams) this.#begin(new Http1Exchange(request, response, session, this))
+      else {
+        this.#events.refused(session.address, new MeshError('ERR_LIMIT', 'The client pipelined too many requests'))
+        session.cutOff()
+      }
+    }
+    server.on('request', onRequest).on('checkContinue', onRequest)
+    server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
+      const session = this.#sessions.get(socket as Socket) as Http1Session | undefined
+      if (session === undefined || !error.code?.startsWith('HPE_')) socket.destroy()
+      else if (socket.writable) {
+        this.#refuse(session.address, error)
+        session.reject(error.code === 'HPE_HEADER_OVERFLOW' ? 431 : 400, new MeshError('ERR_PROTOCOL', error.message))
+      }
+    })
     return server
   }
 
-  #onSession(session: ServerHttp2Session, socket: TLSSocket): void {
-    const visitor = new InboundSession(session, socket, this.#authenticator, this.next)
-    if (!this.#options.certificates.admit(socket)) {
-      visitor.cutOff()
-      return
-    }
-    this.#sessions.set(session, visitor)
-    session.setLocalWindowSize(SESSION_WINDOW)
-    session.on('error', (error) => this.#refuse(visitor.address, error))
-    session.on('close', () => this.#sessions.delete(session))
-  }
-
-  #onStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
-    const visitor = this.#sessions.get(stream.session as ServerHttp2Session)
-    if (visitor === undefined) {
-      // The session closed in this event loop iteration.
-      stream.on('error', () => {}).close()
-      return
-    }
-    const exchange = new HttpExchange(stream, headers, visitor, this)
-    visitor.open++
+  #begin(exchange: HttpExchange): void {
+    exchange.session.open++
     this.#exchanges.add(exchange)
     this.#events.asked(exchange)
   }
@@ -184,10 +234,10 @@ export class Http2Server implements HttpExchangeHost {
   }
 
   ended(exchange: HttpExchange): void {
-    const { visitor } = exchange
+    const { session } = exchange
     this.#exchanges.delete(exchange)
-    visitor.open--
-    visitor.quietSince = this.next
+    session.open--
+    session.quietSince = this.next
   }
 
   /**
@@ -199,22 +249,22 @@ export class Http2Server implements HttpExchangeHost {
     const lost = late - this.#options.timeout
     for (const exchange of this.#exchanges.values()) {
       if (exchange.waitingSince > late) continue
-      if (exchange.isReset) this.#cutOff(exchange.visitor)
+      if (exchange.isReset) this.#cutOff(exchange.session)
       else {
-        if (!exchange.over) this.#events.refused(exchange.visitor.address, this.#slow())
-        exchange.reset(constants.NGHTTP2_ENHANCE_YOUR_CALM)
+        if (!exchange.over) this.#events.refused(exchange.session.address, this.#slow())
+        exchange.reset(true)
       }
     }
-    for (const visitor of this.#sessions.values()) {
-      if (visitor.open > 0 || visitor.quietSince >= late) continue
-      if (visitor.quietSince >= lost) visitor.session.close()
-      else this.#cutOff(visitor)
+    for (const session of this.#sessions.values()) {
+      if (session.open > 0 || session.quietSince >= late) continue
+      if (session.quietSince < lost) this.#cutOff(session)
+      else if (session.expire()) this.#events.refused(session.address, this.#slow())
     }
   }
 
-  #cutOff(visitor: InboundSession): void {
-    this.#events.refused(visitor.address, this.#slow())
-    visitor.cutOff()
+  #cutOff(session: InboundSession): void {
+    this.#events.refused(session.address, this.#slow())
+    session.cutOff()
   }
 
   #slow(): MeshError {
@@ -232,9 +282,9 @@ export class Http2Server implements HttpExchangeHost {
     if (server === undefined) return
     const closed = once(server, 'close')
     server.close()
-    for (const session of this.#sessions.keys()) session.close()
+    for (const session of this.#sessions.values()) session.close()
     const timer = this.#clock.after(timeout, () => {
-      for (const visitor of this.#sessions.values()) visitor.cutOff()
+      for (const session of this.#sessions.values()) session.cutOff()
       for (const socket of this.#sockets) socket.destroy()
     })
     await closed

@@ -1,0 +1,82 @@
+/** The extension point by which other protocols share the HTTP listener. */
+
+import { MeshError } from '../../../protocols/errors.ts'
+import type { Agent } from '../../agent/agent.ts'
+import type { GatewayComponents } from '../gateway.ts'
+import type { HttpExchange } from './exchange.ts'
+
+/** The authenticated client of a request. */
+export interface HttpCaller {
+  /** The name of the token or certificate, or `anonymous` on a loopback listener without credentials. */
+  readonly name: string
+  /** The shared proxy agent for this caller and a CloudEvents source such as `/mcp`. Do not keep or close it. */
+  agent(source: string): Agent
+}
+
+/**
+ * A web-standard handler behind the listener's Host and Origin checks, authentication, size limit and timeouts.
+ *
+ * The request body is already buffered, and the response body is streamed with backpressure. If the client disconnects,
+ * `request.signal` is aborted and the response body is cancelled. A thrown error becomes problem details. A drain waits
+ * for the responses to POST requests and refuses new ones with 503. Other methods are served until the node stops.
+ */
+export interface HttpMount {
+  /** Exact paths such as `/mcp`, or prefixes with a trailing slash such as `/a2a/`. Built-in routes take precedence. */
+  readonly paths: readonly string[]
+  handle(request: Request, caller: HttpCaller): Response | Promise<Response>
+  /** Called before the listener opens. */
+  start?(components: GatewayComponents): void | Promise<void>
+  /** Resolves when work that outlives its request is done. */
+  drain?(): Promise<void>
+  /** Called before the listener closes, even if `start` was not. */
+  stop?(): void | Promise<void>
+}
+
+/** Headers that belong to the connection. HTTP/2 forbids most of them. */
+const FRAMING = new Set(['connection', 'keep-alive', 'transfer-encoding', 'upgrade', 'content-length'])
+
+export function isMountedAt({ paths }: HttpMount, pathAndQuery: string): boolean {
+  const path = pathAndQuery.split('?', 1)[0]!
+  return paths.some((each) => (each.endsWith('/') ? path.startsWith(each) : path === each))
+}
+
+export async function serveMount(
+  mount: HttpMount,
+  exchange: HttpExchange,
+  caller: HttpCaller,
+  maxBytes: number
+): Promise<void> {
+  const gone = new AbortController()
+  exchange.onGone = () => gone.abort()
+  const body = exchange.method === 'GET' || exchange.method === 'HEAD' ? null : await exchange.body(maxBytes)
+  const request = toRequest(exchange, body)
+  // A Request follows a given signal only until it is garbage collected, and a handler may keep just the signal.
+  Object.defineProperty(request, 'signal', { value: gone.signal })
+  const response = await mount.handle(request, caller)
+  const headers = Object.fromEntries([...response.headers].filter(([name]) => !FRAMING.has(name)))
+  if (response.body === null || exchange.method === 'HEAD' || exchange.over) {
+    exchange.answer(response.status, headers, '')
+    await response.body?.cancel()
+    return
+  }
+  exchange.open(response.status, headers)
+  const write = (chunk: Uint8Array): Promise<void> | undefined => {
+    exchange.write(chunk)
+    return exchange.room()
+  }
+  await response.body.pipeTo(new WritableStream({ write }), { signal: gone.signal })
+  exchange.end()
+}
+
+function toRequest({ method, path, authority, headers, session }: HttpExchange, body: Uint8Array | null): Request {
+  const scheme = 'encrypted' in session.socket || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http'
+  const fields = Object.entries({ ...headers, host: authority })
+    .filter(([name]) => !name.startsWith(':'))
+    .map(([name, value]): [string, string] => [name, String(value)])
+  try {
+    const { origin } = new URL(`${scheme}://${authority ?? ''}`)
+    return new Request(origin + path, { method, headers: fields, body: body as Uint8Array<ArrayBuffer> | null })
+  } catch (cause) {
+    throw new MeshError('ERR_MALFORMED', `The request is invalid: ${(cause as Error).message}`, { cause })
+  }
+}
