@@ -1,4 +1,4 @@
 import { rm } from 'node:fs/promises'
 
-// What a former build left must not end up in the package.
+// Deletes the previous build output, so that stale files are not packaged.
 await rm(new URL('../dist', import.meta.url), { recursive: true, force: true })

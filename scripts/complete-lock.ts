@@ -1,7 +1,7 @@
 import { readFile, writeFile } from 'node:fs/promises'
 
-// npm leaves out of the lock file what the registry did not have at the moment: a mirror often lacks the builds for
-// other platforms. `npm ci` then calls the lock file out of step with package.json. Run this after `npm install NAME`.
+// Adds missing platform-specific packages to the lock file. npm omits those that the registry did not have, which makes
+// `npm ci` fail. Run this after `npm install NAME`.
 
 interface Locked {
   version?: string
@@ -35,7 +35,7 @@ const sorted = Object.entries(packages).sort(([a], [b]) => a.localeCompare(b, 'e
 lock.packages = { ...(project && { '': project }), ...Object.fromEntries(sorted) }
 await writeFile(file, `${JSON.stringify(lock, null, 2)}\n`)
 
-/** What such a package is for stands in its name. */
+/** The package's name gives its platform. */
 function entry(name: string, version: string, dev: boolean): Locked {
   const words = name.split(/[/-]/)
   const { os, cpu, libc } = PLATFORMS

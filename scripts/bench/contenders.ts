@@ -1,6 +1,6 @@
 import type { Contender, Solo } from './harness/types.ts'
 
-/** Loaded by name in the process that needs it, and only there. */
+/** The implementations under test. Each is loaded by name, only in the process that runs it. */
 const PAIRS: Record<string, () => Promise<Contender>> = {
   plain: async () => (await import('./baselines/libp2p-loops.ts')).plain,
   batched: async () => (await import('./baselines/libp2p-loops.ts')).batched,

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 
-/** Payloads of `bytes` bytes, no two in a row alike: the sequence is stamped on a block of noise. */
+/** Generates payloads of `bytes` bytes by stamping a sequence number onto a block of noise. */
 export function payloads(bytes: number): () => Uint8Array {
   const block = randomBytes(bytes)
   let sequence = 0

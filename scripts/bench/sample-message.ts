@@ -1,4 +1,4 @@
-/** What one agent tells another within a node: about 128 bytes in MessagePack. */
+/** A sample payload for local messages, about 128 bytes in MessagePack. */
 export interface SampleMessage {
   sensor: string
   sequence: number

@@ -1,3 +1,5 @@
+/** Runs fuzz targets in worker processes and collects their results. */
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'

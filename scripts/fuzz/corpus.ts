@@ -2,7 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 
 const FOLDER = new URL('./corpus/', import.meta.url)
 
-/** Inputs that were found to reach what no shorter one does: a line of base64 each. */
+/** The fuzzer's corpus: the shortest inputs that add coverage, one base64 line each. */
 export function readCorpus(name: string): Uint8Array[] {
   const file = fileOf(name)
   if (!existsSync(file)) return []

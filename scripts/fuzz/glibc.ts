@@ -1,3 +1,5 @@
+/** Finds a way to run Node.js with a C library recent enough for Jazzer.js. */
+
 import { spawnSync } from 'node:child_process'
 import { globSync } from 'node:fs'
 import { createRequire } from 'node:module'

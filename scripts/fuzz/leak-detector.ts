@@ -1,13 +1,14 @@
+/** Detects growth of retained memory during fuzzing. */
+
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
-/** MiB that may be held beyond what was held before: all decoders together take 2. A guess. */
+/** Tolerated growth in MiB. All decoders together retain about 2. */
 const BOUND = 32
 
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
 
-/** Notices that more and more is held. */
 export class LeakDetector {
   #held = heldMiB()
 

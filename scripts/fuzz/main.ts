@@ -1,12 +1,12 @@
 /**
- * Looks for bytes from a stranger that a decoder crashes, hangs or grows on, or reads as what it does not write: guided by
- * what of the code each input runs, from the inputs in `corpus/`, to which it adds.
+ * Coverage-guided fuzzing of the decoders. Looks for crashes, hangs, memory leaks and values that do not survive a
+ * round trip. Starts from the inputs in `corpus/` and adds new ones.
  *
- *   npm run fuzz                                    a minute, shared by all that reads the wire
- *   npm run fuzz -- --seconds 3600 --only raft      an hour for those whose name has this in it
- *   npm run fuzz -- --only raft --input BASE64      one input again
+ *   npm run fuzz                                    one minute, shared by all targets
+ *   npm run fuzz -- --seconds 3600 --only raft      one hour for targets whose name contains "raft"
+ *   npm run fuzz -- --only raft --input BASE64      replay one input
  *
- * The exit code is 1 where anything was found. The short form is test/fuzz.
+ * The exit code is 1 if a fault was found. test/fuzz runs a short version.
  */
 import { argumentsOf } from '../arguments.ts'
 import { fuzz, replayInput } from './campaign.ts'

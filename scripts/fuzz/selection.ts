@@ -1,6 +1,6 @@
 import type { Target } from './targets/target.ts'
 
-/** Inputs without which less would run than does with the seeds, short ones before long ones. */
+/** Minimises the corpus: keeps the inputs that add coverage beyond the seeds, preferring short ones. */
 export function worthKeeping(target: Target, inputs: readonly Uint8Array[]): Uint8Array[] {
   // One for each module, with a byte for each branch. It never goes back to 0 by itself.
   const counters: readonly Uint8Array[] = Fuzzer.coverageTracker['moduleCounters']

@@ -1,4 +1,4 @@
-/** A loader that hands on JavaScript: Jazzer.js's own, which comes after it, passes over TypeScript. */
+/** A loader that strips types, because Jazzer.js does not instrument TypeScript. */
 import { type LoadHook, stripTypeScriptTypes } from 'node:module'
 
 export const load: LoadHook = async (url, context, next) => {

@@ -1,4 +1,4 @@
-/** The process that plays targets, one after the other, and tells its parent what became of each. */
+/** The worker process that fuzzes targets one after another and reports to its parent. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { register } from 'node:module'
 import { join } from 'node:path'

@@ -1,3 +1,5 @@
+/** Runs a scenario over a range of seeds and summarises the outcomes. */
+
 import type { Scenario } from './scenarios/types.ts'
 import { SimulationRun } from './simulation-run.ts'
 import { Violation } from './violation.ts'

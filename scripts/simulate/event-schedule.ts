@@ -1,6 +1,6 @@
 import { EventQueue } from '../../src/testing/event-queue.ts'
 
-/** What is to happen when, in virtual ms, where machines are played without nodes: in order, what falls together in that of planning. */
+/** A virtual-time event queue for simulating state machines without nodes. Ties run in insertion order. */
 export class EventSchedule {
   now = 0
   readonly #queue = new EventQueue()

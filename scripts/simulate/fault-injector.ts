@@ -1,3 +1,5 @@
+/** Injects random partitions, link cuts, crashes and restarts while a workload runs. */
+
 import type { Mesh } from '../../src/testing/index.ts'
 import type { SimulationRun } from './simulation-run.ts'
 import type { TrackedPromise } from './tracked-promise.ts'
@@ -18,7 +20,6 @@ export interface FaultInjectorOptions {
 const FAULTS = 0.2
 const PACE = 400
 
-/** Partitions, cut links, crashes and restarts, drawn by lot; whoever has it on their mind works in between. */
 export class FaultInjector {
   readonly #play: SimulationRun
   readonly #mesh: Mesh

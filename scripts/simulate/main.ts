@@ -1,13 +1,13 @@
 /**
- * Every claim of the mesh over many seeds: nodes of production, a network in memory, a virtual clock, faults by lot.
+ * Checks the mesh's guarantees by running production nodes on a simulated network with seeded random faults.
  *
- *   npm run simulate                                          10,000 seeds over all scenarios: the long form
+ *   npm run simulate                                          10,000 seeds spread over all scenarios
  *   npm run simulate -- --scenario flow --seeds 500           one scenario
- *   npm run simulate -- --scenario flow --seed 4711 --trace   one seed again, with everything that crossed the network
- *   npm run simulate -- --scenario hyparview-10000           an experiment, once, with its figures
- *   npm run simulate -- --json                                one object a line
+ *   npm run simulate -- --scenario flow --seed 4711 --trace   replay one seed and print its network trace
+ *   npm run simulate -- --scenario hyparview-10000            run an experiment once and print its figures
+ *   npm run simulate -- --json                                one JSON object per line
  *
- * The exit code is 1 if any invariant was violated. The short form is test/simulation.
+ * The exit code is 1 if an invariant was violated. test/simulation runs a short version.
  */
 import { cpus } from 'node:os'
 import { argumentsOf } from '../arguments.ts'

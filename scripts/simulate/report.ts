@@ -1,7 +1,9 @@
+/** Formats simulation results. */
+
 import { inspect } from 'node:util'
 import type { Outcome, Summary } from './campaign.ts'
 
-/** What to type to see that failure again. */
+/** The command that replays a failure. */
 export function replay({ scenario, seed }: Pick<Outcome, 'scenario' | 'seed'>): string {
   return `npm run simulate -- --scenario ${scenario} --seed ${seed} --trace`
 }

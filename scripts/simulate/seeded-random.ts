@@ -1,6 +1,6 @@
 import { seededRng } from '../../src/testing/random.ts'
 
-/** What a scenario draws by lot: the same seed draws the same. */
+/** Seeded random choices for scenarios. */
 export class SeededRandom {
   readonly #random: () => number
 

@@ -1,3 +1,5 @@
+/** One seeded run of a scenario: creates its meshes, checks its invariants and keeps its counters. */
+
 import { createMesh, type Mesh, type MeshOptions } from '../../src/testing/index.ts'
 import { SeededRandom } from './seeded-random.ts'
 import { TrackedPromise } from './tracked-promise.ts'
@@ -18,7 +20,6 @@ export interface Part {
   readonly trace: readonly string[]
 }
 
-/** One run of a scenario: all chance from its seed, every claim checked here, everything counted. */
 export class SimulationRun {
   readonly seed: number
   readonly chance: SeededRandom

@@ -1,4 +1,4 @@
-/** What became of a promise, and when: virtual ms. */
+/** Records a promise's outcome and the virtual time at which it settled. */
 export class TrackedPromise<T> {
   readonly what: string
   readonly began: number

@@ -1,4 +1,4 @@
-/** An invariant that did not hold: what the simulation is for. */
+/** The error thrown when a scenario's invariant does not hold. */
 export class Violation extends Error {
   override readonly name = 'Violation'
   readonly invariant: string

@@ -1,3 +1,5 @@
+/** Bundles the entry points that tests start as child processes, because module loading dominates their run time. */
+
 import { globSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -7,13 +9,12 @@ import { ROOT } from '../../test/kit/project.ts'
 
 const FOLDER = join(ROOT, 'node_modules', '.cache', 'bundles')
 
-/** What the tests start as processes of their own, again and again. */
 const ENTRIES = ['src/cli/main.ts', 'test/kit/host.ts', '{test,scripts}/**/{many-nodes,*script,*scripts}.ts']
 
-/** Natives, and those that look for their own files. */
+/** Native modules, and packages that load their own files. */
 const APART = ['@chainsafe/libp2p-quic', 'msgpackr', 'pino', 'phoenix-mesh']
 
-/** A module in a bundle is where it was: what it finds from there is still found. */
+/** Bundled modules keep their original URL, so relative paths still resolve. */
 const whereabouts: Plugin = {
   name: 'whereabouts',
   setup: ({ onLoad }) =>
@@ -24,12 +25,9 @@ const whereabouts: Plugin = {
     })
 }
 
-/**
- * Most of what a host's process does in a test is to load 1,800 modules; in a few files they take a third of the time. Returns the
- * folder in which each entry stands where it stands in the repository.
- */
+/** Returns a folder in which each bundle has its entry's repository path. */
 export async function bundle(): Promise<string> {
-  // What was an entry once would be taken for what it was then.
+  // Remove stale bundles, which would otherwise still be used.
   await rm(FOLDER, { recursive: true, force: true })
   await build({
     absWorkingDir: ROOT,

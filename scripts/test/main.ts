@@ -1,12 +1,12 @@
 /**
- * All tests, several files side by side: most of them wait, for clocks, disks and other processes.
+ * Runs the test files in parallel.
  *
  *   npm run mocha                                every file
- *   npm run mocha -- integration node/causal     those whose path has one of these in it
- *   npm run mocha -- --jobs 1 --times            one after the other, and how long each took
+ *   npm run mocha -- integration causality       files whose path contains one of these words
+ *   npm run mocha -- --jobs 1 --times            one file at a time, with durations
  *
- * A dot is a file; what fails is told at once. The last line is `N passed, N failed, N skipped`. Where `CI` is set a
- * skipped test fails the run: there, everything that a test needs is installed.
+ * Prints a dot per file, failures as they occur, and finally `N passed, N failed, N skipped`. If `CI` is set, a
+ * skipped test fails the run, because CI installs everything that the tests need.
  */
 import { globSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -14,9 +14,9 @@ import { argumentsOf } from '../arguments.ts'
 import { bundle } from './bundles.ts'
 import { runFiles } from './worker-pool.ts'
 
-/** They start many processes, which would starve each other were there more than a few. */
+/** These start many processes, so only a few run at once. */
 const CROWDED = /^test\/(bench|cli|integration|package|quickstart|readme)/
-/** They take long, and begin first so that they are not left alone at the end. */
+/** Slow files start first, so that they do not run alone at the end. */
 const LONG = /^test\/(simulation|bench\/short|cli\/commands|integration\/(transport-choice|partial-views))/
 
 const { values: options, positionals: parts } = argumentsOf(import.meta.url, {

@@ -1,11 +1,11 @@
-/** What became of the tests of one file. */
+/** The results of one test file. */
 export interface Report {
   readonly passed: number
   /** Each with its title as its first line. */
   readonly failures: readonly string[]
   /** Titles. */
   readonly skipped: readonly string[]
-  /** s that it took, and s of them in which the process that played it computed. */
+  /** Wall time and CPU time, in seconds. */
   readonly took: number
   readonly computed: number
 }

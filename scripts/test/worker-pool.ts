@@ -1,3 +1,5 @@
+/** Runs test files in a pool of worker processes. */
+
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { failed, type Report } from './report.ts'
@@ -6,10 +8,9 @@ const PLAYER = new URL('./worker.ts', import.meta.url)
 
 type Told = (file: string, report: Report) => void
 
-/** Files that may be under way at a time of those that start many processes; one more once nothing else is left. */
+/** Concurrency limit for files that start many processes. One more may run when no other file is left. */
 const CROWDS = 2
 
-/** Plays files in so many processes side by side, each of which takes the next one when it is done with one. */
 export async function runFiles(crowded: string[], others: string[], processes: number, told: Told): Promise<void> {
   const work = async (...queues: string[][]): Promise<void> => {
     const next = (): string | undefined => queues.find(({ length }) => length > 0)?.shift()

@@ -1,4 +1,4 @@
-/** A process that plays files of tests, one after the other, as its parent names them. */
+/** A worker process that runs the test files that its parent assigns. */
 import { AssertionError } from 'node:assert'
 import { inspect } from 'node:util'
 import Mocha from 'mocha'
@@ -7,10 +7,10 @@ import { failed, type Report } from './report.ts'
 
 for (const file of settings.require) await import(new URL(`../../${file}`, import.meta.url).href)
 
-/** ms that may pass from the last test until the process has nothing left to do: a guess. */
+/** How long the process may stay busy after the last test, in ms. */
 const GRACE = 15_000
 
-/** What was thrown while no test was under way, when mocha does not hear it. */
+/** Errors thrown between tests, which mocha does not report. */
 const leftovers: string[] = []
 let isPlaying = false
 
@@ -52,7 +52,7 @@ async function play(file: string): Promise<Report> {
   return { passed: runner.stats!.passes, failures, skipped, took, computed }
 }
 
-/** Of an assertion its message has all that was compared. */
+/** An assertion's message already contains the compared values. */
 function told(title: string, error: unknown): string {
   return `${title}\n${error instanceof AssertionError ? error.stack : inspect(error)}`
 }

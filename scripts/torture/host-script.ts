@@ -1,4 +1,4 @@
-/** What the hosts of the torture are asked to do, each in its own process. */
+/** The functions that the delivery torture test calls in each host process. */
 import { appendFileSync } from 'node:fs'
 import type { Agent, MeshError, Node } from '../../src/index.ts'
 

@@ -1,13 +1,14 @@
 /**
- * Durable messages between two processes that are killed with `kill -9` again and again: none lost, none applied twice.
+ * Sends durable messages between two processes, kills them repeatedly, and checks for losses and duplicate effects.
  *
- *   npm run torture                                      100,000 messages, each guarantee on each disk
- *   npm run torture -- --messages 5000 --kills 10        less of it
+ *   npm run torture                                      100,000 messages for each guarantee and disk
+ *   npm run torture -- --messages 5000 --kills 10        a shorter run
  *   npm run torture -- --guarantee exactly-once --disk unsynced
  *
- * Disks: `file` is the operating system's, whose page cache outlives a killed process; `unsynced` drops with the process
- * whatever it had not synced; `failing` fails one sync of fifty besides. The exit code is 1 where a promise was broken.
- * The short form is test/integration/torture.spec.ts.
+ * Disks: `file` is the real disk, whose page cache survives a kill. `unsynced` loses all unsynced writes in a kill.
+ * `failing` also fails one sync in 50.
+ *
+ * The exit code is 1 if a guarantee was violated. test/integration/torture.spec.ts runs a short version.
  */
 import { argumentsOf } from '../arguments.ts'
 import type { Guarantee } from './host-script.ts'

@@ -1,3 +1,5 @@
+/** Repeatedly kills two processes while one sends durable messages to the other, and counts losses and duplicates. */
+
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -42,7 +44,6 @@ export interface Report {
   kills: Record<Role, number>
 }
 
-/** Two processes with a data folder each, killed again and again while one sends durable messages to the other. */
 export class Torture implements AsyncDisposable {
   readonly #options: TortureOptions
   readonly #folder: string

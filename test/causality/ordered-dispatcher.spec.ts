@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { OrderedDispatcher } from '../../src/causality/ordered-dispatcher.ts'
 import type { OrderedMessage } from '../../src/causality/ordered-message.ts'
 
-describe('the handing out of what is in order', () => {
+describe('OrderedDispatcher', () => {
   function setUp() {
     const ends: (() => void)[] = []
     const out = new OrderedDispatcher({ endOfTurn: (end) => void ends.push(end) })
@@ -19,7 +19,7 @@ describe('the handing out of what is in order', () => {
     return { out, told, item, turn }
   }
 
-  it('keeps messages behind the publications of their turn, and what came later behind those', () => {
+  it('defers messages that follow a publication in the same turn, in order', () => {
     const { out, told, item, turn } = setUp()
     out.hand(item('first'), undefined, true)
     out.hand(item('news', true), undefined, true)
@@ -30,7 +30,7 @@ describe('the handing out of what is in order', () => {
     assert.deepEqual(told.slice(3), ['second', 'more'])
   })
 
-  it('lets no late copy overtake what it is a copy of', () => {
+  it('does not let a late duplicate overtake the original', () => {
     const { out, told, item, turn } = setUp()
     out.hand(item('news', true), undefined, true)
     out.hand(item('one'), undefined, false)
@@ -43,7 +43,7 @@ describe('the handing out of what is in order', () => {
     assert.equal(told.at(-1), 'three, late')
   })
 
-  it('hands out all at once when it is stopped', () => {
+  it('delivers all deferred messages when stopped', () => {
     const { out, told, item } = setUp()
     out.hand(item('news', true), undefined, true)
     out.hand(item('one'), undefined, false)

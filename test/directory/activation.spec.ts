@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { Node } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 
-describe('the table of the directory', () => {
+describe('directory activation', () => {
   let mesh: Mesh
   afterEach(() => mesh.stop())
 
@@ -15,7 +15,7 @@ describe('the table of the directory', () => {
     return (await mesh.run(asker.request('worker', 0, { type: 'who' }))).data === stranger.name
   }
 
-  it('is told of agents by hosts that know everybody, once somebody does not', async () => {
+  it('makes all hosts announce their agents once any view is full', async () => {
     const nodes = Array.from({ length: 8 }, (_, i) => (i === 5 ? { limits: { members: 3 } } : {}))
     mesh = await createMesh({ nodes, seed: 3, ready: false })
     await mesh.advance(20_000)

@@ -57,7 +57,7 @@ describe('the directory', () => {
       assert.equal(table.count('withdraw /phoenix-agent/worker'), 1)
     })
 
-    it('tries again where nobody is there, or where every put is refused without an error', async () => {
+    it('retries when there are no peers or none accepts the record', async () => {
       directory.start()
       table.refusesPuts = true
       directory.provide('worker')
@@ -104,7 +104,7 @@ describe('the directory', () => {
       )
     })
 
-    it('says so where a name is not provided, or the caller waits no more', async () => {
+    it('rejects when the name is not provided or the caller aborts', async () => {
       await assert.rejects(directory.provided('nobody'), { code: 'ERR_NO_RESPONDERS' })
       directory.provide('worker')
       const waiting = new AbortController()
@@ -114,7 +114,7 @@ describe('the directory', () => {
       assert.throws(() => directory.provide(''), { code: 'ERR_LIMIT' })
     })
 
-    it('leaves nobody waiting for an announcement that will not come', async () => {
+    it('rejects the waiters of an abandoned announcement', async () => {
       directory.provide('worker')
       const withdrawn = directory.provided('worker')
       directory.withdraw('worker')
@@ -130,7 +130,7 @@ describe('the directory', () => {
   describe('finding', () => {
     beforeEach(() => table.providers.set('/phoenix-agent/worker', [...peers, 'self']))
 
-    it('gives hosts with a good record, and not ourselves', async () => {
+    it('returns other hosts that have a valid record', async () => {
       assert.deepEqual((await find('worker')).sort(), [...peers].sort())
     })
 
@@ -145,7 +145,7 @@ describe('the directory', () => {
       assert.deepEqual(await find('worker'), [])
     })
 
-    it('asks once in 30 s for what it found, once in 2 s for nobody', async () => {
+    it('caches found hosts for 30 s and empty results for 2 s', async () => {
       for (let i = 0; i < 5; i++) await find('worker')
       assert.equal(table.count('find'), 1)
       await clock.advance(30_000)
@@ -158,14 +158,14 @@ describe('the directory', () => {
       assert.deepEqual(await find('nobody'), peers.slice(0, 1))
     })
 
-    it('asks anew for a name and a host that were forgotten', async () => {
+    it('repeats the lookup after forget()', async () => {
       await find('worker')
       directory.forget('worker', peers[0]!)
       assert.deepEqual((await find('worker')).sort(), [...peers].sort())
       assert.deepEqual([table.count('find'), table.count('get')], [2, peers.length + 1])
     })
 
-    it('does not take a failed search for nobody', async () => {
+    it('does not cache a failed search as empty', async () => {
       table.failure = unreachable
       await assert.rejects(find('nobody'), { code: 'ERR_PEER_UNREACHABLE' })
       table.failure = undefined
@@ -178,7 +178,7 @@ describe('the directory', () => {
       assert.deepEqual((await find('worker')).sort(), [...peers].sort())
     })
 
-    it('gives the first host while the search goes on, and ends with its caller', async () => {
+    it('yields the first host early and stops when the caller does', async () => {
       let ended = false
       table.findProviders = async function* () {
         try {

@@ -26,7 +26,7 @@ async function recordOf(
   return signRecord(record, (bytes) => host.sign(bytes))
 }
 
-describe('the directory over a real table', () => {
+describe('the directory on a real DHT', () => {
   const loopback = new Loopback()
   afterEach(() => loopback.stop())
 
@@ -52,7 +52,7 @@ describe('the directory over a real table', () => {
     atA.provide('worker')
     await atA.provided('worker')
     const { record } = await signed
-    // Kademlia answers no announcement: the other one may still be on its way to hearing of it.
+    // Kademlia does not acknowledge announcements, so this one may still be in flight.
     await until(async () => (await collect(atB, 'worker')).size > 0)
     assert.deepEqual(await collect(atB, 'worker'), new Map([[a!.host.peer, record.addresses]]))
     assert.deepEqual(await collect(atB, 'nobody'), new Map())
@@ -60,7 +60,7 @@ describe('the directory over a real table', () => {
     for (const directory of [atA, atB]) directory.stop()
   })
 
-  it('works with twelve, and gives every host of a name', async () => {
+  it('finds every host of a name among twelve nodes', async () => {
     const nodes = await loopback.startMany(12)
     const directories = await Promise.all(nodes.map((node) => directoryOf(node)))
     for (const index of [3, 7]) directories[index]!.provide('worker')
@@ -73,10 +73,10 @@ describe('the directory over a real table', () => {
     for (const directory of directories) directory.stop()
   })
 
-  it('refuses what a forger stores: another key, another signer, expired, immortal, oversized, garbage', async () => {
+  it('rejects records with a wrong key, signer, expiry, size or encoding', async () => {
     const [a, b, forger] = await loopback.startMany(3)
     const directories = await Promise.all([a!, b!].map((node) => directoryOf(node)))
-    // The forger's own node has no scruples, or it would refuse to send.
+    // Disable the forger's own validation, which would block the put.
     forger!.routing.validate('/phoenix-host/', async () => true)
     const good = await recordOf(a!)
     assert.ok((await a!.routing.put(hostKey(a!.host.peer), good.blob)) > 0)
@@ -99,7 +99,7 @@ describe('the directory over a real table', () => {
     for (const directory of directories) directory.stop()
   })
 
-  it('gives nothing that has expired since it was stored', async () => {
+  it('omits records that expired after they were stored', async () => {
     const [a, b, c] = await loopback.startMany(3)
     const directories = await Promise.all([a!, b!, c!].map((node) => directoryOf(node)))
     const key = hostKey(a!.host.peer)
@@ -116,7 +116,7 @@ describe('the directory over a real table', () => {
     const [old, fresh] = [await recordOf(a!), await recordOf(a!, { incarnation: 2, addresses: [] })]
     const key = hostKey(a!.host.peer)
     await a!.routing.put(key, fresh.blob)
-    // A peer that holds the old one hands it out too.
+    // A peer may still return the old record.
     await c!.routing.put(key, old.blob)
     await a!.routing.put(key, fresh.blob)
     assert.deepEqual(await b!.routing.get(key), fresh.blob)

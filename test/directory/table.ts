@@ -3,7 +3,7 @@ import { signRecord } from '../../protocols/overlay/record.ts'
 import type { Clock, Host, Timer } from '../../src/base/ports.ts'
 import type { ProviderTable } from '../../src/directory/types.ts'
 
-/** A clock that moves when told to. */
+/** A manually advanced clock. */
 export class ManualClock implements Clock {
   #now = 0
   #timers: Array<{ at: number; fn: () => void }> = []
@@ -35,7 +35,7 @@ export class ManualClock implements Clock {
 
 const settle = () => new Promise((resolve) => setImmediate(resolve))
 
-/** A table in memory that counts what it is asked, refuses or keeps waiting as told. */
+/** An in-memory DHT that counts calls and can be set to fail or block. */
 export class TableInMemory implements ProviderTable {
   readonly providers = new Map<string, string[]>()
   readonly values = new Map<string, Uint8Array>()

@@ -1,10 +1,12 @@
+/** Runs a real Erlang VM that evaluates expressions for tests. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { decodeTerm, encodeTerm } from '../../protocols/envelope/erlang-term/codec.ts'
 import { type Atom, type Term, Tuple } from '../../protocols/envelope/erlang-term/terms.ts'
 
-/** Evaluates what comes on descriptor 3, each in a process of its own, and ends with whoever started it. */
+/** Evaluates each request from descriptor 3 in its own Erlang process, and exits with the parent. */
 const LOOP = `
   process_flag(trap_exit, true),
   Port = open_port({fd, 3, 3}, [binary, {packet, 4}]),
@@ -28,8 +30,6 @@ const LOOP = `
   end)().`
 
 /**
- * A real Erlang system that evaluates Erlang.
- *
  * @example
  * await using beam = await startBeam(['-name', 'shop@127.0.0.1'])
  * await beam.run('X + 1', { X: 1 })     // 2
@@ -59,7 +59,7 @@ export class Beam implements AsyncDisposable {
     return this.#child.pid!
   }
 
-  /** What the last of the expressions in `source` gives, where the variables in `given` are bound. */
+  /** Evaluates `source` with the variables in `given`, and returns the last expression's value. */
   run(source: string, given: Record<string, Term> = {}): Promise<Term> {
     const call = this.#next++
     const answer = Promise.withResolvers<Term>()

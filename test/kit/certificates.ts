@@ -1,3 +1,5 @@
+/** A certificate authority for TLS tests. */
+
 import { execFile } from 'node:child_process'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -20,7 +22,7 @@ export interface Authority {
 
 export const LOOPBACK = 'DNS:localhost,IP:127.0.0.1'
 
-/** Certificates that only those believe who are given `ca`. */
+/** Issues certificates that are trusted only by clients given `ca`. */
 export async function authority(): Promise<Authority> {
   await using folder = await temporaryFolder()
   const [caKey, caCert] = [join(folder.path, 'ca.key'), join(folder.path, 'ca.crt')]

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 
-/** A way to a TCP port of this machine on which each byte takes `ms` more, in both directions. */
+/** A local TCP proxy that adds `ms` of delay in each direction. */
 export async function delayProxy(port: number, ms: number): Promise<{ port: number } & Disposable> {
   const sockets = new Set<Socket>()
   const carry = (from: Socket, to: Socket): void => {

@@ -1,7 +1,7 @@
 import { FrameWriter } from '../../protocols/framing/frame-writer.ts'
 import { encodeHello } from '../../protocols/framing/messages.ts'
 
-/** One frame as it stands on a stream. */
+/** Encodes one link frame. */
 export function frame(kind: number, body: Uint8Array): Uint8Array {
   const writer = new FrameWriter(body.length + 16)
   const at = writer.begin(kind, body.length)
@@ -13,5 +13,5 @@ export function frame(kind: number, body: Uint8Array): Uint8Array {
 export const helloOf = (version: number): Uint8Array =>
   frame(0, encodeHello({ version, frames: 100, bytes: 100_000, maxFrame: 1 << 20, formats: ['messagepack'] }))
 
-/** What each stream begins with. */
+/** The first frame of every stream. */
 export const HELLO = helloOf(1)

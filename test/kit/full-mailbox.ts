@@ -1,15 +1,17 @@
+/** Helpers for testing full mailboxes and subscriptions. */
+
 /** A mailbox or subscription that a handful of messages fill. */
 export const SMALL = { maxQueue: { messages: 10 }, highWatermark: 8, lowWatermark: 2 } as const
 
 export interface BlockedHandler {
-  /** Ends what it began, and whatever comes from then on at once. */
+  /** Releases the blocked calls and stops blocking. */
   open(): void
-  /** What has ended, in order. */
+  /** The completed messages, in order. */
   readonly handled: number[]
   readonly receive: (message: { data: number }) => Promise<void>
 }
 
-/** A handler that ends nothing until it is let. */
+/** A handler that blocks until it is released. */
 export function blockedHandler(): BlockedHandler {
   const { promise, resolve } = Promise.withResolvers<void>()
   const handled: number[] = []

@@ -1,14 +1,16 @@
+/** Checks that legitimate requests keep succeeding during an attack. */
+
 import assert from 'node:assert/strict'
 import type { Node } from '../../src/index.ts'
 
-/** ms that a busy machine may take for one request. */
+/** Request timeout in ms, allowing for a busy machine. */
 const timeout = 60_000
-/** Requests that come after each other at least, however short the attack. */
+/** Minimum requests, however short the attack is. */
 const MIN = 20
 
 /**
- * Plays an attack while an agent `honest-client` on one node asks `honest-server` on another one thing after the other; fails
- * where one of its requests does. Where rules exist they have to let the two talk. `peer`: what the other is called, where it is outside the mesh.
+ * Runs an attack while `honest-client` sends sequential requests to `honest-server`, and fails if any request does.
+ * Access rules must allow these agents. `peer` names the server's host if it is outside the mesh.
  *
  * @example
  * await besideHonest(a, b, async () => { await assert.rejects(forger.send(altered)) })

@@ -10,7 +10,7 @@ const HOST = new URL('./host.ts', import.meta.url)
 type Arguments<Deed> = Deed extends (node: Node, ...args: infer Args) => unknown ? Args : never
 
 /**
- * A node in a process of its own, which can be asked, frozen, thawed and killed.
+ * A node in a child process that tests can call, suspend, resume and kill.
  *
  * @example
  * await using host = await hostProcess<typeof import('./scripts.ts')>(scriptUrl, { bootstrap })
@@ -34,7 +34,7 @@ export class HostProcess<S extends Script> implements AsyncDisposable {
     this.#child = fork(bundled(HOST), given, {
       serialization: 'advanced',
       stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
-      // `ip` becomes the process itself: it is the same that is killed.
+      // `ip` execs the command, so killing the child kills the node.
       ...(namespace !== undefined && {
         execPath: 'ip',
         execArgv: ['netns', 'exec', namespace, process.execPath, ...process.execArgv]
@@ -66,7 +66,7 @@ export class HostProcess<S extends Script> implements AsyncDisposable {
     return answer.promise as Promise<Awaited<ReturnType<S[Name]>>>
   }
 
-  /** As a power cut would end it. Resolves when the process is gone. */
+  /** Sends SIGKILL and waits for the exit. */
   async kill(): Promise<void> {
     if (this.exited) return
     const exit = once(this.#child, 'exit')
@@ -109,8 +109,8 @@ export class HostProcess<S extends Script> implements AsyncDisposable {
 }
 
 /**
- * Starts a host; resolves when it listens and, where it has a bootstrap peer, knows the mesh. With `faults`, even `{}`,
- * whatever it has not synced is lost when it is killed. With `namespace` it lives in that network namespace.
+ * Starts a host and waits until it listens and has joined any bootstrap peer. With `faults`, even `{}`, a kill loses
+ * unsynced writes. `namespace` selects a network namespace.
  */
 export function hostProcess<S extends Script>(
   script: URL,

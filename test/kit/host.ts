@@ -1,4 +1,4 @@
-/** The process behind `HostProcess`: a node, and the deeds of a script on it. */
+/** The child process behind `HostProcess`. It runs a node and calls a script's exports on it. */
 import { flushCompileCache } from 'node:module'
 import type { NodeOptions } from '../../src/index.ts'
 import { createNodeOn } from '../../src/node/create.ts'
@@ -21,7 +21,7 @@ process.on('message', async ({ call, name, args }: ToHost) => {
     tell({ kind: 'threw', call, error: { code, message } })
   }
 })
-// Its parent is gone: nobody would ever stop it.
+// Exit with the parent.
 process.on('disconnect', () => process.exit())
 
 if (given.bootstrap !== undefined && given.bootstrap.length > 0) await node.ready({ timeout: 60_000 })

@@ -1,3 +1,5 @@
+/** A raw HTTP/2 client that can send arbitrary frames. */
+
 import { once } from 'node:events'
 import { connect, type TLSSocket } from 'node:tls'
 
@@ -7,7 +9,6 @@ export const Flag = { endStream: 1, endHeaders: 4 } as const
 
 const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
 
-/** A client that says on an HTTP/2 connection whatever it likes, frame by frame. */
 export class Frames implements Disposable {
   readonly socket: TLSSocket
 
@@ -44,13 +45,13 @@ export class Frames implements Disposable {
   }
 }
 
-/** Headers as HPACK has them that were never seen before and need not be remembered (RFC 7541 §6.2.2). */
+/** HPACK literal headers without indexing (RFC 7541 §6.2.2). */
 export function literal(headers: Record<string, string>): Buffer {
   const text = (value: string): Buffer => Buffer.concat([integer(value.length), Buffer.from(value)])
   return Buffer.concat(Object.entries(headers).flatMap(([name, value]) => [Buffer.of(0), text(name), text(value)]))
 }
 
-/** One header that is remembered, and then named again and again by its place, a byte each time (RFC 7541 §6.1). */
+/** One indexed header followed by many one-byte references to it (RFC 7541 §6.1). */
 export function repeated(name: string, value: string, times: number): Buffer {
   const first = literal({ [name]: value })
   first[0] = 0x40

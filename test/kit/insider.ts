@@ -12,13 +12,13 @@ import { systemClock } from '../../src/system/clock.ts'
 import { systemRng } from '../../src/system/random.ts'
 import { until } from './until.ts'
 
-/** A member of the mesh whose insides a test can reach: it says and does what no honest node would. */
+/** A mesh member with exposed internals, so that tests can make it misbehave. */
 export interface Insider extends AsyncDisposable {
   readonly peer: string
   readonly services: Services
   readonly network: Libp2pNetwork
   readonly events: readonly NodeEvent[]
-  /** A publication in anybody's name, for `services.pubsub`. */
+  /** A publication with an arbitrary source, for `services.pubsub`. */
   message(source: string, topic: string, data: unknown): PublishedMessage
 }
 

@@ -1,6 +1,8 @@
+/** Extracts code blocks and tables from Markdown, for testing the documentation. */
+
 import { readFileSync } from 'node:fs'
 
-/** A fenced block, and the heading of level 2 that it stands under. */
+/** A fenced block with its enclosing level-2 heading. */
 export interface Fence {
   section: string
   language: string

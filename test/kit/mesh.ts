@@ -6,7 +6,7 @@ export interface Mesh<Options extends readonly MeshOptions[] = MeshOptions[]> ex
   readonly nodes: { readonly [Place in keyof Options]: Node }
 }
 
-/** Nodes over libp2p on loopback, all of which know each other; the first is everybody's bootstrap peer. */
+/** Starts a fully joined mesh over libp2p on loopback. The first node is the bootstrap peer. */
 export async function meshOf<const Options extends readonly MeshOptions[]>(
   ...options: Options
 ): Promise<Mesh<Options>> {

@@ -4,22 +4,22 @@ import { promisify } from 'node:util'
 const run = promisify(execFile)
 let made = 0
 
-/** Network namespaces of this process, by names or numbers; all of them go with `dispose`. Needs root, `ip` and `nft`. */
+/** Creates network namespaces and deletes them on disposal. Needs root, `ip` and `nft`. */
 export class Namespaces implements AsyncDisposable {
   readonly #prefix = `px${process.pid.toString(36)}${(made++).toString(36)}`
   readonly #places: (string | number)[] = []
 
-  /** Whether this process may make any. */
+  /** Whether this process may create namespaces. */
   static async allowed(): Promise<boolean> {
     await using spaces = new Namespaces()
-    // Awaited here: they are gone when this function returns.
+    // Await here, because the namespaces are deleted when this function returns.
     return await spaces.add('try').then(
       () => true,
       () => false
     )
   }
 
-  /** What `ip netns exec` calls it. */
+  /** The name to pass to `ip netns exec`. */
   nameOf(place: string | number): string {
     return `${this.#prefix}-${place}`
   }
@@ -30,14 +30,14 @@ export class Namespaces implements AsyncDisposable {
     await this.ip(place, 'link set lo up')
   }
 
-  /** One that joins all that are plugged into it, as a switch does. */
+  /** Creates a namespace that acts as a switch. */
   async addSwitch(place: string): Promise<void> {
     await this.add(place)
     await this.ip(place, 'link add bridge type bridge')
     await this.ip(place, 'link set bridge up')
   }
 
-  /** Gives a place the interface `name` at `address` (`'10.0.0.1/24'`), plugged into a switch. */
+  /** Connects a namespace to a switch through the interface `name` at `address` (`'10.0.0.1/24'`). */
   async plug(place: string | number, name: string, address: string, into: string): Promise<void> {
     const port = `${this.#places.indexOf(place)}-${name}`
     await this.ip(into, `link add ${port} type veth peer name ${name} netns ${this.nameOf(place)}`)

@@ -1,14 +1,15 @@
+/**
+ * A test network of hosts behind NAT routers (namespaces `'home-0'`, …) and public hosts (`'public-0'`, …). The routers
+ * drop unsolicited traffic.
+ */
+
 import { Namespaces } from './namespaces.ts'
 
-/** How a home's router translates: it keeps a host's port where it can, or takes another at random for each destination. */
+/** Whether a router preserves source ports or picks a random one per destination. */
 export type NatType = 'preserving' | 'symmetric'
 
 const PUBLIC = '55.0.0'
 
-/**
- * Homes on a public network: in each a host with a private address behind a router that translates it, and lets in nothing
- * that was not asked for. Beside them hosts with public addresses. `'home-0'` and `'public-0'` are names of namespaces.
- */
 export class NatNetwork implements AsyncDisposable {
   readonly #spaces = new Namespaces()
 
@@ -33,12 +34,12 @@ export class NatNetwork implements AsyncDisposable {
     return `${PUBLIC}.${i + 1}`
   }
 
-  /** As others see the host at home. */
+  /** The host's public address. */
   routerAddress(i: number): string {
     return `${PUBLIC}.${i + 101}`
   }
 
-  /** Nothing gets from one home to the other directly, until `join`. */
+  /** Blocks direct traffic between the private networks until `join`. */
   async part(one: number, other: number): Promise<void> {
     await this.#spaces.nft(`router-${one}`, `add rule ip home apart ip daddr ${this.routerAddress(other)} drop`)
   }

@@ -8,13 +8,13 @@ import { HostKey } from '../../src/security/keys/host-key.ts'
 import { systemClock } from '../../src/system/clock.ts'
 import { systemRng } from '../../src/system/random.ts'
 
-/** A node over libp2p, and its parts: for those who attack from within. */
+/** A libp2p node with its internal services exposed. */
 export interface NodeInternals extends AsyncDisposable {
   readonly node: Node
   readonly services: Services
   readonly peer: string
   readonly host: HostKey
-  /** ms that its wall clock is ahead of the machine's. */
+  /** Wall-clock skew in ms. */
   readonly clock: { ahead: number }
 }
 

@@ -1,4 +1,4 @@
-/** So many whole numbers from `from` on. */
+/** Consecutive integers starting at `from`. */
 export function numbers(count: number, from = 0): number[] {
   return Array.from({ length: count }, (_, i) => from + i)
 }

@@ -1,3 +1,5 @@
+/** A non-member sender that lets tests choose sequence numbers, and so reorder or duplicate messages. */
+
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { IdSource } from '../../protocols/envelope/id.ts'
 import type { Delivery } from '../../protocols/envelope/message.ts'
@@ -37,10 +39,6 @@ export interface Numbered {
 /** How a transmission was answered: `'done'`, `'again'`, or an error's code. */
 export type Answer = string
 
-/**
- * A host that sends numbered messages and decides itself which number comes when, and how often: what a sender does
- * only by accident. It is no member of the mesh.
- */
 export class TestProducer implements AsyncDisposable {
   readonly #host: Host
   readonly #links: LinkTable
@@ -113,7 +111,7 @@ export class TestProducer implements AsyncDisposable {
     return promise
   }
 
-  /** Breaks the stream: no answer comes over it any longer. */
+  /** Aborts the stream, so no more answers arrive on it. */
   cut(): void {
     for (const link of this.#links.all()) link.abort(new MeshError('ERR_LINK_CLOSED', 'cut'))
   }

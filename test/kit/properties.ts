@@ -1,7 +1,4 @@
 import fc from 'fast-check'
 
-/**
- * Loaded by mocha before the tests: properties are tried with the same values each time, so that none fails by chance.
- * `SEED=17` tries others.
- */
+/** Mocha setup: fixes the seed of property tests, so that they are repeatable. Set `SEED=17` to try other values. */
 fc.configureGlobal({ seed: Number(process.env['SEED'] ?? 1) })

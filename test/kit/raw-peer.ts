@@ -9,7 +9,7 @@ import type { Node } from '../../src/index.ts'
 
 const MANY = 100_000
 
-/** A libp2p host that speaks none of our protocols, but for what a test says on their streams, and opens all of them. */
+/** A bare libp2p host on which tests write raw bytes to any mesh protocol. */
 export class RawPeer implements AsyncDisposable {
   readonly libp2p: Libp2p
   readonly connection: Connection
@@ -19,7 +19,7 @@ export class RawPeer implements AsyncDisposable {
     this.connection = connection
   }
 
-  /** `services`: what it speaks after all; `privateKey`: who it is. */
+  /** `services` adds libp2p services, and `privateKey` sets the identity. */
   static async to(address: string, services: ServiceFactoryMap = {}, privateKey?: PrivateKey): Promise<RawPeer> {
     const libp2p = await createLibp2p({
       ...(privateKey && { privateKey }),

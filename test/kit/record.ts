@@ -1,6 +1,6 @@
 import { until } from './until.ts'
 
-/** What an endless source told so far, and the way to wait for what it will tell. */
+/** Records the items of an endless async iterable and lets tests wait for a match. */
 export interface Recording<T> {
   readonly all: readonly T[]
   /** The first element that matches, now or later. */

@@ -1,7 +1,4 @@
-/**
- * Loaded by mocha before the tests: a rejection that nobody handles fails the test that is under way, as it would end the
- * process of a node. By itself mocha passes over it.
- */
+/** Mocha setup: makes an unhandled rejection fail the current test, since it would end a real node's process. */
 process.on('unhandledRejection', (reason) => {
   throw reason
 })

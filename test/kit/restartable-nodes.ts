@@ -2,18 +2,18 @@ import { join } from 'node:path'
 import { createNode, type Node, type NodeOptions } from '../../src/index.ts'
 import { temporaryFolder } from './folder.ts'
 
-/** Nodes with data folders that end and begin again; after each test all are stopped, and what they kept is gone. */
+/** Nodes with data folders that tests can restart. They are stopped and their data is deleted after each test. */
 export interface RestartableNodes {
   dataDir(name: string): string
-  /** The node of that name, in its first life or in a later one; it knows the others. */
+  /** Starts or restarts the named node and joins it to the others. */
   life(name: string, others?: readonly Node[], options?: NodeOptions): Promise<Node>
-  /** The same for a node that the test made by itself. */
+  /** Manages a node that the test created. */
   settle(node: Node, others: readonly Node[]): Promise<Node>
-  /** Stops it at once, as a crash would but for what is on its way to disk. */
+  /** Stops a node without draining. Unlike in a crash, pending writes complete. */
   end(node: Node): Promise<void>
 }
 
-/** For the tests of the `describe` that calls it. */
+/** Call it inside a `describe` block. */
 export function restartableNodes(): RestartableNodes {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>
   const living = new Set<Node>()

@@ -1,4 +1,4 @@
-/** What a host can be asked to do: the exports of a module, called there with its node, which its `create` makes if it has one. */
+/** A module whose exports a host process calls with its node. An optional `create` export builds the node. */
 // biome-ignore lint/suspicious/noExplicitAny: each script names its own arguments
 export type Script = Record<string, (first: any, ...args: any[]) => unknown>
 

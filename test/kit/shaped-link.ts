@@ -1,3 +1,8 @@
+/**
+ * Two network namespaces joined by a link with adjustable delay and loss. It uses `wirefilter`, which needs no `netem`
+ * in the kernel and adds about 0.1 ms.
+ */
+
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -17,16 +22,12 @@ export interface Shape {
 
 const MIDDLE = 'middle'
 
-/**
- * Two hosts, 0 and 1, in network namespaces, and a link between them whose delay and loss can be set. The delay is a user process
- * that every packet passes (`wirefilter`): this works where the kernel has no `netem`, and costs some 0.1 ms.
- */
 export class ShapedLink implements AsyncDisposable {
   readonly #spaces = new Namespaces()
   readonly #processes: ChildProcess[] = []
   #folder = ''
 
-  /** Whether this process may make any, and has what it takes. */
+  /** Whether the required privileges and programs are available. */
   static async allowed(): Promise<boolean> {
     const programs = await promisify(execFile)('sh', ['-c', 'command -v vde_switch && command -v wirefilter']).then(
       () => true,
@@ -54,7 +55,7 @@ export class ShapedLink implements AsyncDisposable {
     return `10.8.0.${host + 1}`
   }
 
-  /** What holds from now on. */
+  /** Changes the link's conditions. */
   async shape({ delay = 0, loss = 0 }: Shape): Promise<void> {
     await this.#command(`delay ${delay}`)
     await this.#command(`loss ${loss * 100}`)
@@ -104,7 +105,7 @@ export class ShapedLink implements AsyncDisposable {
     await until('the filter', () => answers(join(this.#folder, 'filter')))
   }
 
-  /** Its standard input stays open: both end with it. */
+  /** Keep standard input open, because both processes exit when it closes. */
   #run(...command: string[]): void {
     const inside = ['netns', 'exec', this.#spaces.nameOf(MIDDLE), ...command]
     this.#processes.push(spawn('ip', inside, { stdio: ['pipe', 'ignore', 'ignore'] }))

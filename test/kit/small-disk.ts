@@ -1,3 +1,5 @@
+/** Mounts a small file system for full-disk tests. */
+
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { temporaryFolder } from './folder.ts'
@@ -6,11 +8,11 @@ const run = promisify(execFile)
 
 export interface SmallDisk extends AsyncDisposable {
   readonly path: string
-  /** Gives it another size, or makes it read-only: options of `mount`. */
+  /** Remounts with `mount` options, to resize it or make it read-only. */
   remount(options: string): Promise<void>
 }
 
-/** A file system of so many bytes; undefined where this process may not mount one. */
+/** Returns undefined if this process may not mount. */
 export async function smallDisk(bytes: number): Promise<SmallDisk | undefined> {
   const folder = await temporaryFolder()
   const { path } = folder

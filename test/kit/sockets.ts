@@ -1,6 +1,6 @@
 import { readdir, readFile, readlink } from 'node:fs/promises'
 
-/** The sockets of a protocol that this process has, by the kernel's own tables: what a program says of itself proves nothing. */
+/** Lists this process's sockets from the kernel's tables, independently of what the node reports. */
 export async function socketsOf(protocol: 'tcp' | 'udp'): Promise<Set<string>> {
   const own = await Promise.all(
     (await readdir('/proc/self/fd')).map((fd) => readlink(`/proc/self/fd/${fd}`).catch(() => ''))

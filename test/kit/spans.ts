@@ -1,6 +1,6 @@
 import type { ReadableSpan, SpanExporter } from '@opentelemetry/sdk-trace'
 
-/** Keeps the spans that it is given. */
+/** An in-memory span exporter. */
 export class Spans implements SpanExporter {
   readonly all: ReadableSpan[] = []
 
@@ -25,7 +25,7 @@ export class Spans implements SpanExporter {
     return this.all.map(({ name }) => name)
   }
 
-  /** Each span below the one that it follows from, by their names. */
+  /** The span names as a tree. */
   tree(): string[] {
     const ids = new Map(this.all.map((span) => [span.spanContext().spanId, span]))
     const path = (span: ReadableSpan): string => {

@@ -1,8 +1,10 @@
+/** Runs the documentation's console examples in a shell and checks their output. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { until } from './until.ts'
 
-/** A command of a `console` block, and the lines that it is said to print. */
+/** A command from a `console` block, with its expected output. */
 export interface Typed {
   command: string
   lines: string[]
@@ -18,14 +20,14 @@ export function typed(block: string): Typed[] {
   return all
 }
 
-/** A shell that commands are typed into, one after the other, as a person would: the next when the last has answered. */
+/** A shell that runs one command after another. */
 export class Terminal implements AsyncDisposable {
   readonly #shell: ChildProcess
   #screen = ''
   #marks = 0
 
   constructor(cwd: string, env: NodeJS.ProcessEnv) {
-    // A group of its own, so that what runs in it can be ended with it.
+    // Use a separate process group, so that its children can be stopped with it.
     this.#shell = spawn('bash', [], { cwd, env, detached: true })
     for (const stream of [this.#shell.stdout!, this.#shell.stderr!]) {
       stream.setEncoding('utf8').on('data', (text: string) => (this.#screen += text))
@@ -36,7 +38,7 @@ export class Terminal implements AsyncDisposable {
     return this.#screen
   }
 
-  /** Types a command and waits until it has printed what it is said to; `…` stands for anything. */
+  /** Runs a command and waits for its expected output. `…` matches anything. */
   async type({ command, lines }: Typed): Promise<void> {
     const from = this.#screen.length
     const mark = `--- ${++this.#marks}`
@@ -46,7 +48,7 @@ export class Terminal implements AsyncDisposable {
     if (!runsOn(command)) await until(`the success of ${command}`, () => ended.test(this.#screen), 60_000)
   }
 
-  /** Types what stays in the foreground until the terminal is closed. */
+  /** Starts a command that runs until the terminal closes. */
   start({ command }: Typed): void {
     this.#shell.stdin!.write(`${command}\n`)
   }
@@ -59,7 +61,7 @@ export class Terminal implements AsyncDisposable {
     })
   }
 
-  /** Ctrl-C, and the window closed. */
+  /** Sends Ctrl-C and closes the terminal. */
   async [Symbol.asyncDispose](): Promise<void> {
     const exit = once(this.#shell, 'exit')
     this.#shell.stdin!.end()

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
-/** Waits for what must come to be. The deadline (ms) only bounds a failure, which says what never came. */
+/** Polls until a condition holds. At the deadline (ms) it fails with the condition's description. */
 export async function until(
   what: string,
   condition: () => boolean | Promise<boolean>,

@@ -1,8 +1,13 @@
+/**
+ * A real folder that receives only synced writes and directory changes, so that `kill -9` loses what a power failure
+ * would.
+ */
+
 import type { Disk, DiskFile } from '../../src/base/ports.ts'
 import { VolatileFile } from './volatile-file.ts'
 
 export interface DiskFaults {
-  /** Share of fdatasyncs that fail, having lost half of what they were to sync. Default 0. */
+  /** Fraction of fdatasyncs that fail and lose half of their writes. Default 0. */
   syncFailure?: number
 }
 
@@ -11,16 +16,12 @@ type Renaming =
   | { readonly kind: 'removed'; readonly name: string }
   | { readonly kind: 'renamed'; readonly from: string; readonly to: string }
 
-/**
- * A real folder to which only what was synced ever gets, bytes and names alike. The kernel keeps what a process has
- * written when that process is killed; over this disk `kill -9` loses what a power cut would have lost.
- */
 export class VolatileDisk implements Disk {
   readonly #disk: Disk
   readonly #faults: DiskFaults
-  /** Those that this process has opened, and whether each is one under which programs know a file still. */
+  /** The names that this process has opened, and whether each still exists. */
   readonly #files = new Map<string, VolatileFile>()
-  /** Names on the disk, less what was changed here and not yet synced. */
+  /** Names on disk, except those with unsynced changes. */
   #names: Set<string> | undefined
   #unsynced: Renaming[] = []
 
@@ -67,7 +68,7 @@ export class VolatileDisk implements Disk {
       if (change.kind === 'made') await change.file.born(await this.#disk.open(change.name))
       else if (change.kind === 'removed') await this.#disk.remove(change.name)
       else await this.#disk.rename(change.from, change.to)
-      // One by one, in their order: killed in between it leaves what a journal would.
+      // Apply in order, so that a kill leaves a prefix, as a journal would.
       await this.#disk.sync()
     }
   }

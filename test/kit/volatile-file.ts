@@ -1,15 +1,16 @@
+/** A file whose writes stay in this process until they are synced. */
+
 import type { DiskFile } from '../../src/base/ports.ts'
 
-/** Bytes written somewhere, or the file cut to a size. */
+/** A write or a truncation. */
 type Deed = { readonly bytes: Uint8Array; readonly at: number } | { readonly size: number }
 
-/** A file whose writes stay in this process until they are synced. */
 export class VolatileFile {
-  /** Where its bytes go; undefined until its name was synced. */
+  /** The real file. Undefined until its name is synced. */
   #file: DiskFile | undefined
   /** In their order. */
   #withheld: Deed[] = []
-  /** So many of them were synced, and wait for the file to have its name. */
+  /** The number of synced operations that wait for the file's name to be synced. */
   #synced = 0
   #size: number
 
@@ -52,7 +53,7 @@ export class VolatileFile {
     await this.#flush()
   }
 
-  /** A sync that fails: of each write half the time nothing is left, and none waits for another sync. */
+  /** Simulates a failed sync. Each write is lost with probability 1/2 and is never retried. */
   async failSync(random: () => number): Promise<void> {
     this.#withheld = this.#withheld.filter(() => random() < 0.5)
     await this.sync()

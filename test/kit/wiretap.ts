@@ -1,6 +1,6 @@
 import type { Channel, Host } from '../../src/base/ports.ts'
 
-/** Puts somebody between a host and those that it opens secure channels to: `tap` sees each write, and says what goes on. */
+/** Intercepts a host's outgoing secure channels. `tap` sees each write and decides what is forwarded. */
 export function tapSecure(host: Host, tap: (bytes: Uint8Array, channel: Channel) => Uint8Array[]): void {
   const open = host.open.bind(host)
   host.open = async (peer, protocol, options) => {

@@ -6,7 +6,7 @@ import { createMembership } from '../../src/membership/create.ts'
 import type { MembershipDriver, MembershipDriverOptions } from '../../src/membership/types.ts'
 import { seeded } from '../base/core/seeded.ts'
 
-/** A clock that moves when told, and lets promises settle between two of its steps. */
+/** A manually advanced clock that lets promises settle between steps. */
 class VirtualClock implements Clock {
   time = 0
   #order = 0
@@ -197,7 +197,7 @@ export class FakeHost implements Host, Links {
     })
   }
 
-  /** A frame from a peer, as the links hand it in: an error costs the stream. */
+  /** Delivers a frame as the links do. An error aborts the stream. */
   take(from: string, kind: number, body: Uint8Array): void {
     const link = this.#link(from, () => {})
     try {
@@ -238,7 +238,7 @@ export class FakeHost implements Host, Links {
   }
 }
 
-/** Stands for a signature: a digest that only the named peer is supposed to make. */
+/** A digest that stands in for the peer's signature. */
 function seal(peer: string, bytes: Uint8Array): Uint8Array {
   return createHash('sha256').update(peer).update(bytes).digest()
 }

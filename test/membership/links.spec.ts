@@ -21,7 +21,7 @@ interface Resident {
   refused: unknown[]
 }
 
-/** The driver over the links of production, on simulated hosts. */
+/** The driver with production links on simulated hosts. */
 async function settle(world: World, label: string, options: MembershipDriverOptions): Promise<Resident> {
   const { network, clock, rng } = await world.place(label)
   const { host } = network
@@ -68,7 +68,7 @@ describe('membership over links', () => {
     }
   })
 
-  it('brings ten thousand entries to everybody', async () => {
+  it('replicates 10,000 entries to every member', async () => {
     const { world, nodes } = await mesh(3, { seed: 2, latency: [1, 5] })
     await world.time.advance(3_000)
     const [a, b] = nodes
@@ -83,7 +83,7 @@ describe('membership over links', () => {
     )
   })
 
-  it('notices a machine that is gone without a word, and a process that was killed', async () => {
+  it('detects a silent machine failure and a killed process', async () => {
     const { world, nodes, bootstrap } = await mesh(5, { seed: 3, latency: [1, 5] })
     await world.time.advance(5_000)
     world.crash('m4', { silent: true })

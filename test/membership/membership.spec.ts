@@ -63,7 +63,7 @@ describe('membership driver', () => {
     }
   })
 
-  it('holds back announced while one member does not answer, and lets go of it when that one is dead', async () => {
+  it('blocks announced() on a silent member until it is declared dead', async () => {
     const { network, nodes, clock } = await mesh(['a', 'b', 'c'])
     network.hosts.get('c')!.mute = true
     let done = false
@@ -78,7 +78,7 @@ describe('membership driver', () => {
     assert.deepEqual(peers(nodes[0]!.membership), ['b'])
   })
 
-  it('resolves announced where nobody else is: at once while stopped, and when it has looked', async () => {
+  it('resolves announced() without peers: immediately while stopped, otherwise after the join attempt', async () => {
     const network = new FakeNetwork(1)
     const { membership } = network.node('a')
     await membership.announced(membership.set('k', 1))
@@ -89,7 +89,7 @@ describe('membership driver', () => {
     await membership.stop({ leave: true })
   })
 
-  it('notices a half-open peer within the failure timeout, hangs up, and takes it back when it speaks again', async () => {
+  it('disconnects a half-open peer within the failure timeout and readmits it later', async () => {
     const { network, nodes, clock } = await mesh(['a', 'b', 'c'])
     const events: MembershipEvent[] = []
     nodes[0]!.membership.subscribe((event) => events.push(event))
@@ -105,7 +105,7 @@ describe('membership driver', () => {
     for (const { membership } of nodes) assert.equal(peers(membership).length, 2)
   })
 
-  it('leaves on stop, at once for the others, and comes back in a new life', async () => {
+  it('leaves immediately on stop and rejoins with a new incarnation', async () => {
     const { nodes, clock } = await mesh(['a', 'b', 'c'])
     const events: MembershipEvent[] = []
     const b = nodes[1]!
@@ -127,7 +127,7 @@ describe('membership driver', () => {
     assert.deepEqual(peers(b.membership), ['a', 'c'])
   })
 
-  it('bounds the farewell where nobody answers, and rejects who still waits', async () => {
+  it('times out an unacknowledged leave and rejects pending waits', async () => {
     const { network, nodes, clock } = await mesh(['a', 'b'])
     network.hosts.get('b')!.mute = true
     const a = nodes[0]!.membership
@@ -163,7 +163,7 @@ describe('membership driver', () => {
     assert.equal(nodes[0]!.membership.rtt('nobody'), undefined)
   })
 
-  it('redials bootstrap with growing waits until somebody is there', async () => {
+  it('redials bootstrap addresses with backoff until one answers', async () => {
     const network = new FakeNetwork(3)
     const errors: string[] = []
     const b = network.node('b', { bootstrap }, (error) => errors.push(error.code))
@@ -186,7 +186,7 @@ describe('membership driver', () => {
     assert.deepEqual(host.dials, [])
   })
 
-  it('refuses a record that its owner did not sign, and who hands it on loses the stream', async () => {
+  it('rejects a forged record and aborts the stream that carried it', async () => {
     const { network, nodes, clock } = await mesh(['a', 'b'])
     const record = { ...nodes[1]!.membership.self, name: 'false', incarnation: Number.MAX_SAFE_INTEGER, expires: 2e12 }
     const record2 = await signRecord(record, async () => new Uint8Array(32))
@@ -221,7 +221,7 @@ describe('membership driver', () => {
     assert.equal(nodes[0]!.membership.member('b')?.state, 'alive')
   })
 
-  it('takes garbage as the loss of a stream, not more', async () => {
+  it('aborts only the stream on malformed input', async () => {
     const { network, nodes } = await mesh(['a', 'b'])
     const host = network.hosts.get('a')!
     host.take('b', KIND.delta, Uint8Array.of(0xdd, 0xff, 0xff, 0xff, 0xff))
@@ -246,7 +246,7 @@ describe('membership driver', () => {
     assert.ok(host.dials.length - dials < 6, 'a peer that is of no use is not dialled over and over')
   })
 
-  it('copies what is announced, and refuses what cannot be', async () => {
+  it('copies announced values and rejects unencodable ones', async () => {
     const network = new FakeNetwork(1)
     const { membership } = network.node('a')
     const circle: Record<string, unknown> = {}
@@ -270,7 +270,7 @@ describe('membership driver', () => {
     }
   })
 
-  it('signs its record anew at half of its life, in the same incarnation', async () => {
+  it('renews its record halfway through its lifetime, in the same incarnation', async () => {
     const network = new FakeNetwork(1)
     const nodes = ['a', 'b'].map((name) => network.node(name, { bootstrap, recordLifetime: 20_000 }))
     await Promise.all(nodes.map(({ membership }) => membership.start()))

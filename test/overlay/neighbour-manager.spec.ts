@@ -4,8 +4,8 @@ import type { Clock, Host } from '../../src/base/ports.ts'
 import type { Link, Links } from '../../src/links/types.ts'
 import { NeighbourManager } from '../../src/overlay/neighbour-manager.ts'
 
-describe('an overlay’s neighbours', () => {
-  it('tell where somebody unknown listens, and nothing of a member, who says so itself', () => {
+describe('NeighbourManager', () => {
+  it('accepts second-hand addresses only for non-members', () => {
     const learned: string[] = []
     const neighbours = new NeighbourManager({
       host: { peer: 'self', learn: (peer: string) => learned.push(peer) } as unknown as Host,

@@ -9,10 +9,10 @@ import { systemClock } from '../../src/system/clock.ts'
 import { systemRng as rng } from '../../src/system/random.ts'
 import { Loopback, type Record, record, until } from '../network/loopback.ts'
 
-/** No circuit relay takes anybody in: what cannot be dialled is reached by a detour or not at all. */
+/** Circuit relays accept no reservations, so only overlay paths reach undiallable peers. */
 const limits = { relays: 0, relayReservations: 0, dialTimeout: 15_000 }
 
-describe('a detour', () => {
+describe('OverlayRelay', () => {
   const loopback = new Loopback()
   afterEach(() => loopback.stop())
 
@@ -33,7 +33,7 @@ describe('a detour', () => {
     return nodes
   }
 
-  /** The first asks the second for a way to the third. */
+  /** The first node asks the second for a path to the third. */
   async function ask([first, second, third]: Libp2pNetwork[], path = [first!.host.peer]): Promise<Record> {
     const seen = record(await first!.host.open(second!.host.peer, DETOUR))
     seen.channel.write(encodeRequest({ target: third!.host.peer, ttl: 2, path }))
@@ -41,7 +41,7 @@ describe('a detour', () => {
     return seen
   }
 
-  it('leads over two peers to one that nobody can dial, secured end to end', async () => {
+  it('reaches an undiallable peer through two relays, secured end to end', async () => {
     const [first, , , last] = (await row(4)) as [Libp2pNetwork, Libp2pNetwork, Libp2pNetwork, Libp2pNetwork]
     last.host.handle('/echo', (channel) => {
       channel.onBytes = (bytes) => void channel.write(bytes)
@@ -61,7 +61,7 @@ describe('a detour', () => {
     await seen.channel.close()
   })
 
-  it('is looked for to a few at once, however many cannot be reached, who all fail without waiting for it', async () => {
+  it('limits concurrent searches, and fails dials without waiting for them', async () => {
     const { host } = await loopback.start(undefined, limits)
     const sought: string[] = []
     host.detour = (peer) => {
@@ -76,7 +76,7 @@ describe('a detour', () => {
     assert.equal(sought.length, 2)
   })
 
-  it('ends where there is none, and has no loop', async () => {
+  it('fails without looping when no path exists', async () => {
     const [first, second, third] = (await row(3)) as [Libp2pNetwork, Libp2pNetwork, Libp2pNetwork]
     const { host: nobody } = await loopback.start([], limits)
     await nobody.stop()
@@ -86,7 +86,7 @@ describe('a detour', () => {
     assert.equal(await answer([first.host.peer]), ANSWER.through)
   })
 
-  it('leads over nobody who does not relay, or not for that peer, and no further than its relay allows', async () => {
+  it('respects the relay switch, allow list and limits', async () => {
     for (const relay of [
       { ...defaultRelay, server: false },
       { ...defaultRelay, peers: ['somebody else'] }

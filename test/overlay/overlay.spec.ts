@@ -15,7 +15,7 @@ const types = (mesh: Mesh) => mesh.nodes.map(({ overlay }) => overlay.type)
 const connections = (node: Node) => node.peers().filter(({ transport }) => transport !== undefined).length
 
 describe('an overlay', () => {
-  it('is HyParView once there are more nodes than a full mesh may have, and connections that nothing uses go', async () => {
+  it('switches to HyParView above the full-mesh limit and closes idle connections', async () => {
     const limits = { fullMesh: 8 }
     await using mesh = await createMesh({ nodes: Array.from({ length: 14 }, () => ({ limits })) })
     await mesh.advance(10_000)
@@ -30,7 +30,7 @@ describe('an overlay', () => {
     for (const node of mesh.nodes) assert.equal(node.peers().length, 13)
   })
 
-  it('is changed by hand, and keeps its neighbours until it has others', async () => {
+  it('keeps its neighbours after a manual change until it has new ones', async () => {
     await using mesh = await createMesh({ nodes: 6 })
     const events = record(mesh.nodes[0]!)
     for (const node of mesh.nodes) node.overlay.use({ type: 'tree', fanout: 2 })
@@ -45,7 +45,7 @@ describe('an overlay', () => {
     assert.deepEqual(told, ['tree', 'full-mesh'])
   })
 
-  it('that others do not have is told of, and broadcasts reach them all the same', async () => {
+  it('reports peers with a different overlay and still broadcasts to them', async () => {
     const limits = { directFanout: 0 }
     const nodes = Array.from({ length: 6 }, () => ({ limits, overlay: { type: 'full-mesh' } as const }))
     await using mesh = await createMesh({ nodes })

@@ -6,7 +6,7 @@ import { PlumtreeBroadcast } from '../../src/overlay/plumtree.ts'
 import { CountingClock } from '../base/counting-clock.ts'
 
 describe('broadcast over Plumtree', () => {
-  it('has one timer, however long payloads go on being announced by one neighbour before another pushes them', () => {
+  it('uses one timer while announcements keep preceding payloads', () => {
     const clockwork = new CountingClock()
     const to = (peer: string) => ({ peer, send: () => {}, consumed: () => {} }) as unknown as Link
     const links = { register: () => {}, to } as unknown as Links

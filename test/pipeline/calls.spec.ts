@@ -3,8 +3,8 @@ import type { Template } from '../../src/messaging/templates.ts'
 import { resolveConfig } from '../../src/node/config/config.ts'
 import { type PipelineCallsComponents, pipelineCalls } from '../../src/pipeline/calls.ts'
 
-describe('calls of pipelines', () => {
-  it('share what they have in common, which is forgotten once there were many others', async () => {
+describe('pipeline calls', () => {
+  it('share templates in a bounded cache', async () => {
     const templates: Template[] = []
     const parts = {
       self: 'self',

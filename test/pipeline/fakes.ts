@@ -47,7 +47,7 @@ class ManualClock implements Clock {
   }
 }
 
-/** Lets everything that is ready happen. */
+/** Runs all ready callbacks. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 3; i++) await new Promise((resolve) => setImmediate(resolve))
 }
@@ -65,7 +65,7 @@ class FakeMesh implements PipelinePort {
     this.agents.set(agent, { ...this.agents.get(agent), [type]: handler })
   }
 
-  /** The host of that agent dies: calls under way fail, handlers are aborted. */
+  /** Crashes the agent's host: calls in flight fail and handlers are aborted. */
   kill(agent: string): void {
     this.agents.delete(agent)
     this.#failing.get(agent)?.(new MeshError('ERR_LINK_CLOSED', 'the link closed'))

@@ -32,7 +32,7 @@ describe('node/pipeline: send', () => {
     assert.equal(pipeline.stats().completed, 3)
   })
 
-  it('takes an item as it is when it is given, whatever its owner makes of it then', async () => {
+  it('copies an item on submission', async () => {
     const { mesh, pipelines } = setUp()
     mesh.stage('a', 'one', async ({ n }: { n: number }) => n)
     const pipeline = await pipelines.create('p', { ...one(), highWatermark: 2 })
@@ -85,7 +85,7 @@ describe('node/pipeline: send', () => {
     assert.equal(await later, 3)
   })
 
-  it('waits with overflow buffer, first come first served, and refuses when as many wait as it holds', async () => {
+  it('queues in FIFO order with overflow buffer, and rejects when that queue is full', async () => {
     const { mesh, pipelines } = setUp()
     const { stage, open } = gate()
     mesh.stage('a', 'one', stage)
@@ -128,7 +128,7 @@ describe('node/pipeline: send', () => {
     assert.equal(pipeline.stats().inFlight, 0)
   })
 
-  it('withdraws what a remote feeder gave up', async () => {
+  it('withdraws an item that a remote submitter cancels', async () => {
     const { mesh, pipelines, elsewhere } = setUp()
     const { stage } = gate()
     mesh.stage('a', 'one', stage)
@@ -144,7 +144,7 @@ describe('node/pipeline: send', () => {
     assert.equal(pipeline.stats().inFlight, 0)
   })
 
-  it('tells a remote feeder what was not finished when the coordinator dies', async () => {
+  it('reports the unfinished item to a remote submitter when the coordinator dies', async () => {
     const { mesh, pipelines, elsewhere } = setUp()
     const { stage } = gate()
     mesh.stage('a', 'one', stage)
@@ -171,7 +171,7 @@ describe('node/pipeline: send', () => {
 })
 
 describe('node/pipeline: close and reconfigure', () => {
-  it('drains what is in flight, refuses what comes, and is gone', async () => {
+  it('drains items in flight, rejects new ones and unregisters', async () => {
     const { mesh, pipelines, elsewhere } = setUp()
     const { stage, open } = gate()
     mesh.stage('a', 'one', stage)
@@ -251,7 +251,7 @@ describe('node/pipeline: options', () => {
     })
   }
 
-  it('refuses what is no id, and an id that is taken', async () => {
+  it('rejects invalid and duplicate ids', async () => {
     const { pipelines } = setUp()
     for (const id of ['', 'a b', 'x'.repeat(129), 'é', 5 as never]) {
       await assert.rejects(pipelines.create(id, one()), { code: 'ERR_CONFIG' })

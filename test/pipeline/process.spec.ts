@@ -54,7 +54,7 @@ describe('node/pipeline: process', () => {
     assert.deepEqual(await pipe(numbers(3), pipeline, pipeline.process, collect), [0, 4, 8])
   })
 
-  it('says what a stage is called for: pipeline, run and sequence, type, timeout', async () => {
+  it('passes the pipeline, run, sequence, type and timeout to each stage call', async () => {
     const { mesh, pipelines } = setUp()
     mesh.stage('a', 'one', (n) => n)
     mesh.stage('b', 'two', (n) => n)
@@ -146,7 +146,7 @@ describe('node/pipeline: process', () => {
     assert.deepEqual(await collect(pipeline.process([7])), [7], 'the pipeline goes on')
   })
 
-  it('leaves early although the source owes an item', async () => {
+  it('returns early while a source read is pending', async () => {
     const { mesh, pipelines } = setUp()
     mesh.stage('a', 'one', (n) => n)
     const pipeline = await pipelines.create('p', { stages: [{ name: 'one', agent: 'a' }] })
@@ -160,7 +160,7 @@ describe('node/pipeline: process', () => {
     }
   })
 
-  it('throws a source’s error after the results of what came before', async () => {
+  it('throws a source error after the earlier results', async () => {
     const { mesh, pipelines } = setUp()
     mesh.stage('a', 'one', async (n) => {
       await settle()
@@ -242,7 +242,7 @@ describe('node/pipeline: process', () => {
     assert.equal(events[0]?.kind, 'pipeline-stopped')
   })
 
-  it('skip and dead-letter leave the item out, and say so', async () => {
+  it('skip and dead-letter omit the item and report it', async () => {
     const { mesh, pipelines, events } = setUp()
     mesh.stage('a', 'parse', (n: number) => {
       if (n === 1) throw new Error('unreadable')

@@ -11,7 +11,7 @@ import type { Node } from '../../src/index.ts'
 // biome-ignore lint/suspicious/noExplicitAny: what a handler takes and gives is its own
 type Handler = (message: { data: unknown }) => any
 
-/** Takes the agents' handlers and hands them to the test: no mesh. */
+/** Captures the agents' handlers, so that the test needs no mesh. */
 function desk() {
   const handlers: Record<string, Handler> = {}
   const published: [topic: string, alert: Alert][] = []
@@ -25,7 +25,7 @@ function desk() {
 }
 
 describe('the quickstart’s agents', () => {
-  it('find in the data what the recomputation finds, and count a record once', async () => {
+  it('match the independent computation and count each record once', async () => {
     const { node, published, ask } = desk()
     for (const agent of [parser, enricher, aggregator]) await agent(node, 'here')
     const expected = expectations()

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 describe('npm start', () => {
-  it('stays up, says how to talk to it, and leaves nothing behind after Ctrl-C', async function () {
+  it('stays up, prints example commands and cleans up after Ctrl-C', async function () {
     this.timeout(240_000)
     const folder = await mkdtemp(join(tmpdir(), 'phoenix-test-'))
     const child = spawn(process.execPath, ['scripts/quickstart/main.ts'], {

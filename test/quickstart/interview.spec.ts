@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { interview } from '../../scripts/quickstart/agents/interview.ts'
 import { type Agent, MeshError } from '../../src/index.ts'
 
-/** An agent whose requests fail with what `failure` gives for the n-th, and are answered where it gives nothing. */
+/** An agent whose nth request fails with `failure(n)`, unless that is undefined. */
 function asking(failure: (n: number) => Error | undefined): Agent {
   let n = 0
   const request = async () => {
@@ -13,15 +13,15 @@ function asking(failure: (n: number) => Error | undefined): Agent {
   return { request } as unknown as Agent
 }
 
-describe('the quickstart’s interview', () => {
-  it('asks again what a busy host refused', async () => {
+describe('the quickstart’s request loop', () => {
+  it('retries requests that a busy host refused', async () => {
     const agent = asking((n) => (n < 2 ? new MeshError('ERR_OVERLOADED', 'busy') : undefined))
     const { airports, latency } = await interview(agent).end()
     assert.deepEqual(airports, { asked: 1, answeredBy: { seattle: 1 } })
     assert.equal(latency.statistics.count, 1)
   })
 
-  it('tells whoever ends it what went wrong, and nobody before', async () => {
+  it('reports errors only from end()', async () => {
     const questions = interview(asking(() => new MeshError('ERR_NO_HANDLER', 'nobody handles it')))
     await new Promise((resolve) => setTimeout(resolve))
     await assert.rejects(questions.end(), { code: 'ERR_NO_HANDLER' })

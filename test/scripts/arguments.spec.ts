@@ -10,16 +10,19 @@ function run(option: string) {
 }
 
 describe('a script', () => {
-  it('says how it is used where it is asked, and where it is not used so', () => {
+  it('prints its usage for --help and for an unknown option', () => {
     const asked = run('--help')
     assert.deepEqual([asked.status, asked.stderr], [0, ''])
-    assert.match(asked.stdout, /^Whether a history is linearizable.*\n {2}npm run linearizable -- history.jsonl\n/s)
+    assert.match(
+      asked.stdout,
+      /^Checks whether a history .* is linearizable.*\n {2}npm run linearizable -- history.jsonl\n/s
+    )
     const wrong = run('--nonsense')
     assert.deepEqual([wrong.status, wrong.stdout], [2, ''])
-    assert.match(wrong.stderr, /^Unknown option '--nonsense'.*\n\nWhether a history/s)
+    assert.match(wrong.stderr, /^Unknown option '--nonsense'.*\n\nChecks whether a history/s)
   })
 
-  it('reads its options in the one way that does so', () => {
+  it('parses its options only through argumentsOf', () => {
     const others = globSync('scripts/**/*.ts').filter((file) => readFileSync(file, 'utf8').includes('parseArgs('))
     assert.deepEqual(others, ['scripts/arguments.ts'])
   })

@@ -10,7 +10,7 @@ import { type LinkHost, linkHosts } from '../links/fixtures.ts'
 
 const TRANSPORTS = ['tcp', 'quic'] as const
 
-/** Two stations that talk by the protocol whose links are chosen, and what was chosen at the first. */
+/** Two hosts exchanging messages, with the first one's transport choices. */
 async function ground(latency: readonly [number, number], own: readonly ConnectionTransport[] = TRANSPORTS) {
   const { world, time, a, b } = await linkHosts(2, { streamsPerPeer: 64 }, { latency, transports: TRANSPORTS })
   const handler: LinkHandler = {
@@ -41,8 +41,8 @@ async function ground(latency: readonly [number, number], own: readonly Connecti
 const opened = ({ place }: LinkHost, peer: string): string[] =>
   place.network.host.connections(peer).map(({ transport }) => transport)
 
-describe('the paths to a peer', () => {
-  it('are not measured where nobody would notice the difference: near peers keep their one connection', async () => {
+describe('PathMonitor', () => {
+  it('opens no second connection to a nearby peer', async () => {
     const { a, b, paths, talk } = await ground([0.2, 0.3])
     await talk(20_000)
     assert.deepEqual(opened(a, b.peer), ['tcp'])
@@ -50,7 +50,7 @@ describe('the paths to a peer', () => {
     assert.equal(paths.explain(b.peer, 'normal')?.transport, 'tcp')
   })
 
-  it('are left for the one that the matrix prefers, where peers near each other met over another', async () => {
+  it('moves nearby peers to the preferred transport', async () => {
     const { time, a, b, paths, changes, talk } = await ground([0.2, 0.3])
     const { host } = a.place.network
     await time.run(host.open(b.peer, `${PROTOCOL}/control`, { transport: 'quic' }), 1_000)
@@ -60,7 +60,7 @@ describe('the paths to a peer', () => {
     assert.equal(paths.transport(b.peer, 'normal') ?? host.transportTo(b.peer), 'tcp')
   })
 
-  it('are left for a better one, and come back when that fails', async () => {
+  it('switches to a better transport, and back when it fails', async () => {
     const { world, a, b, paths, changes, talk } = await ground([20, 25])
     world.detour('quic', 0.3)
     await talk(20_000)
@@ -78,7 +78,7 @@ describe('the paths to a peer', () => {
     )
   })
 
-  it('are measured as long as one is taken that the host would not take by itself, however short the others become', async () => {
+  it('keeps probing a non-default transport while it is in use', async () => {
     const { world, b, paths, talk } = await ground([1.2, 1.3])
     world.detour('quic', 0.4)
     await talk(20_000)
@@ -91,7 +91,7 @@ describe('the paths to a peer', () => {
     assert.equal(paths.transport(b.peer, 'normal'), undefined)
   })
 
-  it('are tried ever more seldom where one leads nowhere, and taken when it does again', async () => {
+  it('backs off from a broken transport and uses it once it recovers', async () => {
     const { world, a, b, paths, talk } = await ground([20, 25])
     const { host } = a.place.network
     const open = host.open.bind(host)
@@ -109,7 +109,7 @@ describe('the paths to a peer', () => {
     assert.equal(paths.transport(b.peer, 'normal'), 'quic')
   })
 
-  it('are weighed where much is sent, which then takes the one that carries most', async () => {
+  it('selects the highest throughput under bulk load', async () => {
     const { world, time, a, b, paths, changes } = await ground([100, 120])
     world.detour('quic', 0.3)
     const part = new Uint8Array(65_536)
@@ -126,7 +126,7 @@ describe('the paths to a peer', () => {
     assert.match(`${reason} ${runnersUp[0]!.reason}`, /MiB.*MiB/)
   })
 
-  it('are left in peace when nobody talks any more', async () => {
+  it('stops probing idle peers', async () => {
     const { world, time, b, paths, talk } = await ground([20, 25])
     await talk(5_000)
     await time.advance(65_000)
@@ -136,13 +136,13 @@ describe('the paths to a peer', () => {
     assert.equal(paths.explain(b.peer, 'normal'), undefined)
   })
 
-  it('cost nothing where this node has one transport', async () => {
+  it('does nothing with a single transport', async () => {
     const { paths, b, talk } = await ground([20, 25], ['tcp'])
     await talk(5_000)
     assert.equal(paths.explain(b.peer, 'normal'), undefined)
   })
 
-  it('are not taken for broken where this process stood still itself', async () => {
+  it('does not mistake a local stall for a path failure', async () => {
     const clockwork = new CountingClock()
     const { clock } = clockwork
     let answering = true

@@ -22,8 +22,8 @@ async function rotten(): Promise<RestartableStore> {
   return lives
 }
 
-describe('a store whose bytes rot while it is open', () => {
-  it('gives no value that was not written, and goes on with all others', async () => {
+describe('a store corrupted while it is open', () => {
+  it('never returns a corrupt value and still serves the others', async () => {
     const lives = await rotten()
     await assert.rejects(lives.run(lives.store.get('rotten')), { code: 'ERR_CORRUPT' })
     assert.equal(text(await lives.run(lives.store.get('behind'))), 'intact')

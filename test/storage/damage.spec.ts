@@ -4,12 +4,12 @@ import { HEADER_BYTES, sealRecord } from '../../src/storage/record.ts'
 import { LogFixture } from './log-fixture.ts'
 
 const RECORD = 'x'.repeat(76)
-/** What a file that ends too early is reported with. */
+/** The report for a truncated file. */
 const END = { bytes: 0 } as const
 /** In the file. */
 const RECORD_BYTES = HEADER_BYTES + RECORD.length
 
-/** All of it is on disk, and nothing says where it ends: as after a crash. */
+/** Fully synced but without an end marker, as after a crash. */
 async function filled(groups: number, records = 1): Promise<LogFixture> {
   const ground = new LogFixture()
   await ground.open()
@@ -112,7 +112,7 @@ describe('a damaged log', () => {
     })
   }
 
-  it('misses what was cut off to nothing but the header of its file', async () => {
+  it('detects a segment truncated to its header', async () => {
     const ground = await filled(2)
     await ground.open()
     await ground.add(RECORD)
@@ -125,7 +125,7 @@ describe('a damaged log', () => {
     assert.deepEqual(damage, [{ ...END, file, offset: HEADER_BYTES }])
   })
 
-  it('has lost silently, after a crash, what was cut off its end between two records: nobody may have been promised it', async () => {
+  it('cannot detect truncation between the last records after a crash', async () => {
     const ground = await filled(4)
     const handle = await ground.run(ground.disk.attach(ground.time.clock()).open(ground.files[0]!))
     await ground.run(handle.truncate(offsetOf(4)))
@@ -176,7 +176,7 @@ describe('a damaged log', () => {
     assert.equal((await ground.records(5))[0]?.[1], 'again')
   })
 
-  it('takes nothing from behind a hole in the last group, which perhaps nobody was promised, and keeps it aside', async () => {
+  it('discards and sets aside the records after a hole in the last group', async () => {
     const ground = await filled(1, 5)
     const handle = await ground.run(ground.disk.attach(ground.time.clock()).open(ground.files[0]!))
     await ground.run(handle.write(Buffer.alloc(RECORD_BYTES), offsetOf(3)))
@@ -188,7 +188,7 @@ describe('a damaged log', () => {
     )
   })
 
-  it('takes no payload of a damaged record for a record', async () => {
+  it('does not mistake a damaged payload for a record', async () => {
     const ground = await filled(2)
     await ground.open()
     const forged = Buffer.alloc(2 * HEADER_BYTES)
@@ -206,7 +206,7 @@ describe('a damaged log', () => {
     assert.equal(damage.length, 1)
   })
 
-  it('that a newer version wrote is not touched', async () => {
+  it('is left unchanged if a newer version wrote it', async () => {
     const ground = await filled(1)
     const disk = ground.disk.attach(ground.time.clock())
     const [file] = ground.files

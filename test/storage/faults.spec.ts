@@ -21,13 +21,13 @@ async function refusal(promise: Promise<unknown>): Promise<MeshError> {
 }
 
 describe('a store whose disk fails', () => {
-  it('refuses all that was on its way when a sync fails, and none of it is there then or after a crash', async () => {
+  it('rejects and permanently discards all pending writes when a sync fails', async () => {
     for (let seed = 0; seed < 50; seed++) {
       const ground = await lives(seed)
       ground.disk.conditions.syncFailure = 1
       const refused = [change('a', 'refused'), change('b', 'refused')].map((changes) => refusal(ground.write(changes)))
       await ground.time.advance(0.5)
-      // It reads what is on its way, and waits for the next sync, which would succeed.
+      // This write depends on the pending one, although its own sync would succeed.
       refused.push(refusal(ground.write(change('c', 'refused'))))
       const versions = ['a', 'b', 'c'].map((key) => ground.store.version(key))
       await ground.time.advance(0.6)
@@ -39,13 +39,13 @@ describe('a store whose disk fails', () => {
       await later
       assert.ok(!versions.includes(ground.store.version('b')), 'a version means two values')
       ground.crash()
-      // Judges by itself what may be there.
+      // This checks the recovered content itself.
       await ground.open()
       assert.equal((await ground.contents()).get('b'), later && 'later')
     }
   })
 
-  it('keeps nothing of what a full disk took a part of, though it had no room for a new file', async () => {
+  it('discards a partial write on a full disk, even without space for a new segment', async () => {
     for (let seed = 0; seed < 50; seed++) {
       const ground = await lives(seed)
       const used = [...ground.disk.files().values()].reduce((sum, size) => sum + size, 0)
@@ -60,7 +60,7 @@ describe('a store whose disk fails', () => {
     }
   })
 
-  it('works again once there is room again', async () => {
+  it('recovers when space is freed', async () => {
     const ground = await lives()
     ground.disk.conditions.capacity = 2_000
     const big = 'x'.repeat(3_000)
@@ -77,7 +77,7 @@ describe('a store whose disk fails', () => {
     assert.equal((await ground.contents()).get('b'), big)
   })
 
-  it('keeps what it had when it is opened on a disk that is full or read-only, and says which', async () => {
+  it('keeps its data and names the cause when opened on a full or read-only disk', async () => {
     for (const [conditions, reason] of [
       [{ capacity: 10 }, 'ENOSPC'],
       [{ readOnly: true }, 'EROFS']

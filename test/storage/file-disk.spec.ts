@@ -13,14 +13,14 @@ import { VolatileDisk } from '../kit/volatile-disk.ts'
 
 const simulated = new SimulatedDisk(seededRng('disk').random, { syncLatency: [0, 0] }).attach(systemClock)
 
-/** All must do the same as long as nobody is killed. */
+/** All implementations must behave alike without a crash. */
 const disks: [string, (path: string) => Disk][] = [
   ['a folder of the operating system', (path) => new FileDisk(path)],
   ['a folder that gets only what was synced', (path) => new VolatileDisk(new FileDisk(path))],
   ['simulated', (path) => simulated.folder(path)]
 ]
 
-describe('the disk that is', () => {
+describe('the real disk', () => {
   for (const [name, diskOf] of disks) {
     it(`${name}: makes, reads, writes, renames and removes files`, async () => {
       await using folder = await temporaryFolder()

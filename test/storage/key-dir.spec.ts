@@ -4,8 +4,8 @@ import type { Segment } from '../../src/storage/segment.ts'
 
 const segment = { number: 1 } as Segment
 
-describe('the directory of the store', () => {
-  it('knows the keys that stay while tens of thousands come and go', () => {
+describe('KeyDir', () => {
+  it('keeps long-lived keys under heavy churn', () => {
     const directory = new KeyDir()
     const stay = Array.from({ length: 1_000 }, (_, i) => `stays/${i}`)
     for (const [i, key] of stay.entries()) directory.set(key, i + 1, segment, i, 10, 5, 3)

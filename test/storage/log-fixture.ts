@@ -7,7 +7,7 @@ import { SimulatedDisk } from '../../src/testing/disk.ts'
 import { seededRng } from '../../src/testing/random.ts'
 import { type StoppableClock, VirtualTime } from '../../src/testing/time.ts'
 
-/** A log on a simulated disk whose syncs take 1 ms each, through its lives. */
+/** A restartable log on a simulated disk whose syncs take 1 ms. */
 export class LogFixture {
   readonly time = new VirtualTime()
   readonly disk = new SimulatedDisk(seededRng('log').random, { syncLatency: [1, 1] })

@@ -5,7 +5,7 @@ import { createMemoryStore } from '../../src/storage/memory-store.ts'
 const batch = fc.array(fc.tuple(fc.nat(5), fc.option(fc.string(), { nil: undefined })), { maxLength: 4 })
 
 describe('the store in memory', () => {
-  it('holds what a map would hold, and gives each write of a key another version', () =>
+  it('behaves like a map and changes the version on each write', () =>
     fc.assert(
       fc.asyncProperty(fc.array(batch, { maxLength: 30 }), async (batches) => {
         const store = createMemoryStore()

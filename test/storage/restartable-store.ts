@@ -1,3 +1,5 @@
+/** A restartable store on a simulated disk, checked against a map. */
+
 import assert from 'node:assert/strict'
 import type { Change } from '../../src/base/core/change.ts'
 import { openStore } from '../../src/storage/store.ts'
@@ -14,11 +16,10 @@ export type Contents = ReadonlyMap<string, string>
 interface Written {
   readonly changes: readonly Change[]
   state: 'pending' | 'acknowledged' | 'refused'
-  /** Refused by a disk that might refuse as well the new segment, which would have denied it for good. */
+  /** Rejected writes that may reappear, because the disk may also have refused the segment that fences them off. */
   doubtful: boolean
 }
 
-/** A store on a simulated disk through its lives, beside what a map would hold. */
 export class RestartableStore {
   readonly time = new VirtualTime()
   readonly disk: SimulatedDisk
@@ -34,7 +35,7 @@ export class RestartableStore {
     this.disk = new SimulatedDisk(seededRng(`${seed}/disk`).random, { syncLatency: [1, 1] })
   }
 
-  /** From now on syncs and writes fail now and then, or no longer. */
+  /** Turns random sync and write failures on or off. */
   set faults(faulty: boolean) {
     this.#faulty = faulty
     Object.assign(
@@ -43,7 +44,7 @@ export class RestartableStore {
     )
   }
 
-  /** The next life of the store, which must hold what was promised. */
+  /** Reopens the store and checks that acknowledged writes survived. */
   async open(): Promise<void> {
     this.#clock = this.time.clock()
     const disk = this.disk.attach(this.#clock).folder('store')
@@ -76,7 +77,7 @@ export class RestartableStore {
     return writing
   }
 
-  /** What readers must see: all that was acknowledged, and all that is on its way. */
+  /** The expected view: acknowledged and pending writes. */
   get expected(): Contents {
     return this.#later.reduce<Contents>(
       (contents, { changes, state }) => (state === 'refused' ? contents : applied(contents, changes)),
@@ -120,8 +121,8 @@ export class RestartableStore {
   }
 
   /**
-   * All that was acknowledged, and some first of what was on its way; or some first of what was refused, if it was
-   * refused by a disk that takes nothing else either.
+   * A valid state has all acknowledged writes, plus a prefix of the pending ones or of the rejected ones that could not
+   * be fenced off.
    */
   #possible(): Contents[] {
     const possible: Contents[] = [this.#acknowledged]

@@ -27,7 +27,7 @@ describe('a segment log', () => {
     assert.deepEqual(ground.events, [])
   })
 
-  it('gives one fdatasync to all that was appended while another was under way', async () => {
+  it('shares one fdatasync among the records appended during the previous one', async () => {
     const ground = new LogFixture()
     const log = await ground.open()
     const begun = ground.time.now
@@ -50,7 +50,7 @@ describe('a segment log', () => {
     )
   })
 
-  it('lets go of the segments whose every record is older, and of no other', async () => {
+  it('drops only segments that lie entirely before the index', async () => {
     const ground = await filled(40)
     await ground.run(ground.log.dropBefore(20))
     const { first } = ground.log
@@ -62,7 +62,7 @@ describe('a segment log', () => {
     assert.deepEqual(await ground.records(), numbered(first, 40))
   })
 
-  it('goes on reading a segment that is let go of meanwhile', async () => {
+  it('finishes reading a segment that is dropped meanwhile', async () => {
     const ground = await filled(40)
     const reading = ground.log.read(1)
     await ground.run(reading.next())

@@ -11,7 +11,7 @@ interface Item {
   guarded: boolean
 }
 
-/** One life of a queue on a disk that outlives it. */
+/** Opens a queue on a disk that survives restarts. */
 class Life {
   readonly stored = new Set<number>()
   readonly failed = new Set<number>()
@@ -42,8 +42,8 @@ function idOf(bytes: Uint8Array): number {
   return Buffer.from(bytes).readUInt32LE(0)
 }
 
-describe('a queue on disk', () => {
-  it('hands everything out in order, and of a crash loses what was in memory, and nothing twice', async () => {
+describe('SpillQueue', () => {
+  it('delivers in order without duplicates, and loses only in-memory items in a crash', async () => {
     const step = fc.oneof(
       { weight: 5, arbitrary: fc.record({ push: fc.integer({ min: 1, max: 20 }), guarded: fc.boolean() }) },
       { weight: 3, arbitrary: fc.record({ take: fc.integer({ min: 1, max: 30 }) }) },
@@ -57,7 +57,7 @@ describe('a queue on disk', () => {
         let life = new Life(disk, time)
         let next = 0
         const out: number[] = []
-        /** Own items that were on disk and not handed out: what no crash may take. */
+        /** Stored, undelivered items that must survive a crash. */
         const kept = new Set<number>()
         const settle = async (): Promise<void> => {
           await time.advance(20)
@@ -107,7 +107,7 @@ describe('a queue on disk', () => {
     )
   })
 
-  it('says what could not be written, and goes on when it can be again', async () => {
+  it('reports failed writes and recovers', async () => {
     const time = new VirtualTime()
     const disk = new SimulatedDisk(seeded(1))
     const life = new Life(disk, time)
@@ -129,7 +129,7 @@ describe('a queue on disk', () => {
     )
   })
 
-  it('keeps no file open once it is closed, also where it was read in part', async () => {
+  it('closes all files, even after a partial read', async () => {
     const time = new VirtualTime()
     const open = new Set<object>()
     const watched = (disk: Disk): Disk => {
@@ -153,7 +153,7 @@ describe('a queue on disk', () => {
     assert.equal(open.size, 0)
   })
 
-  it('leaves what is read as it is closed to whoever has the folder next', async () => {
+  it('leaves items read during close for the next owner', async () => {
     const time = new VirtualTime()
     const disk = new SimulatedDisk(seeded(1))
     const life = new Life(disk, time)

@@ -64,13 +64,13 @@ async function live(seed: number, steps: readonly Step[]): Promise<void> {
 const steps = (step: fc.Arbitrary<Step>) => fc.array(step, { minLength: 20, maxLength: 100, size: 'max' })
 
 describe('the store on a disk', () => {
-  it('holds what a map would hold, through crashes and restarts', () =>
+  it('behaves like a map across crashes and restarts', () =>
     fc.assert(fc.asyncProperty(fc.nat(), steps(calm), live), { numRuns: RUNS }))
 
   it('loses nothing that was acknowledged, and keeps nothing that was refused, when writes and syncs fail', () =>
     fc.assert(fc.asyncProperty(fc.nat(), steps(stormy), live), { numRuns: RUNS }))
 
-  it('makes one record of small batches that come together, of which a value is read alone', async () => {
+  it('merges small concurrent batches into one record and reads their values individually', async () => {
     const lives = new RestartableStore(1)
     await lives.open()
     const size = (): number => [...lives.disk.files().values()].reduce((sum, bytes) => sum + bytes, 0)

@@ -3,8 +3,8 @@ import { ValueCache } from '../../src/storage/value-cache.ts'
 
 const MiB = 1_048_576
 
-describe('recent values', () => {
-  it('are those asked for last, in bounded memory, none of them large', () => {
+describe('ValueCache', () => {
+  it('keeps recently read small values in bounded memory', () => {
     const recent = new ValueCache()
     const kept = (8 * MiB) / 4_096
     for (let i = 0; i < kept; i++) recent.add(`${i}`, new Uint8Array(4_096))
@@ -16,7 +16,7 @@ describe('recent values', () => {
     assert.equal(recent.get('large'), undefined)
   })
 
-  it('follow the writes of what they hold, and of nothing else', () => {
+  it('updates only cached keys', () => {
     const recent = new ValueCache()
     recent.add('a', Buffer.from('old'))
     recent.update('a', Buffer.from('new'))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { WriteBehind } from '../../src/storage/write-behind.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
-/** A disk that notes what it is given, and fails as often as it is told. */
+/** Records writes and fails a given number of times. */
 function disk() {
   const written: string[][] = []
   const self = {
@@ -17,7 +17,7 @@ function disk() {
 }
 
 describe('write-behind', () => {
-  it('writes what has changed once, in a while, and at the end', async () => {
+  it('writes each changed key once, after a delay and on close', async () => {
     const [time, to] = [new VirtualTime(), disk()]
     const behind = new WriteBehind({ clock: time.clock(), linger: 100, write: to.write })
     for (const key of ['a', 'b', 'a']) behind.changed(key)
@@ -32,7 +32,7 @@ describe('write-behind', () => {
     assert.deepEqual(to.written, [['a', 'b'], ['c']])
   })
 
-  it('writes again what failed: after a while, or with the next change where nothing else is asked for', async () => {
+  it('retries a failed write after the retry delay, or otherwise at the next change', async () => {
     for (const retry of [500, undefined]) {
       const [time, to] = [new VirtualTime(), disk()]
       const behind = new WriteBehind({ clock: time.clock(), linger: 100, retry, write: to.write })

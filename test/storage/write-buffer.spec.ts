@@ -7,8 +7,8 @@ const KEYS = ['a', 'b', 'c', 'd']
 /** A key to set in the open group, or what happens to the groups. */
 const step = fc.oneof(fc.constantFrom(...KEYS), fc.constantFrom('write' as const, 'written' as const, 'fail' as const))
 
-describe('values on their way to disk', () => {
-  it('are the newest of the groups that are not there yet, whatever comes in which order', () => {
+describe('WriteBuffer', () => {
+  it('returns the newest uncommitted value for any order of operations', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
         const overlay = new WriteBuffer<{ version: number }>()

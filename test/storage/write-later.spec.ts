@@ -7,7 +7,7 @@ import { VirtualTime } from '../../src/testing/time.ts'
 
 const put = (key: string) => [{ key, value: Buffer.from('value') }]
 
-describe('what is written to a store later', () => {
+describe('a deferred store write', () => {
   let time: VirtualTime
   let disk: SimulatedDisk
   let store: Store
@@ -42,7 +42,7 @@ describe('what is written to a store later', () => {
     await open()
   }
 
-  it('is read at once, and waits for a write however long that takes', async () => {
+  it('is readable immediately and waits indefinitely for the next write', async () => {
     store.writeLater(put('a'))
     assert.ok(store.version('a') > 0)
     await time.advance(60_000)
@@ -58,7 +58,7 @@ describe('what is written to a store later', () => {
     assert.deepEqual(await keys(), ['a', 'b'])
   })
 
-  it('goes to disk once somebody asks for that, which writes nothing where all is there', async () => {
+  it('goes to disk on sync(), which writes nothing if the store is clean', async () => {
     store.writeLater(put('a'))
     await time.run(store.sync(), 60_000)
     const before = [...disk.files().values()]
@@ -68,7 +68,7 @@ describe('what is written to a store later', () => {
     assert.deepEqual(await keys(), ['a'])
   })
 
-  it('goes to disk when there is much of it, and when the store is closed', async () => {
+  it('goes to disk when the buffer is large or the store closes', async () => {
     for (let i = 100; i < 200; i++) store.writeLater([{ key: `${i}`, value: Buffer.alloc(5_000) }])
     await time.advance(10)
     store.writeLater(put('last'))
@@ -77,7 +77,7 @@ describe('what is written to a store later', () => {
     assert.equal((await keys()).length, 101)
   })
 
-  it('fails with a write that it would have gone with', async () => {
+  it('fails together with its group', async () => {
     store.writeLater(put('a'))
     Object.assign(disk.conditions, { syncFailure: 1 })
     await assert.rejects(time.run(store.write(put('b')), 60_000), { code: 'ERR_STORAGE' })

@@ -1,9 +1,9 @@
-/** Writes numbers until it is killed, and says which are acknowledged. What it has not synced dies with it. */
+/** Writes numbers until it is killed, and reports the acknowledged ones. Unsynced writes are lost. */
 import { FileDisk } from '../../src/storage/file-disk.ts'
 import { openStore } from '../../src/storage/store.ts'
 import { VolatileDisk } from '../kit/volatile-disk.ts'
 
-// Its parent is gone: nobody would ever stop it.
+// Exit with the parent.
 process.on('disconnect', () => process.exit())
 
 const store = await openStore(new VolatileDisk(new FileDisk(process.argv[2]!)), { segmentBytes: 4_096 })

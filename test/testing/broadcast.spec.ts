@@ -18,7 +18,7 @@ async function line(count: number, options: WorldOptions = {}) {
 }
 
 describe('a simulated broadcast', () => {
-  it('reaches everybody who joined along the connections, once each, and not the publisher', async () => {
+  it('reaches each connected subscriber once, excluding the publisher', async () => {
     const { world, broadcasts, heard } = await line(4)
     for (const broadcast of broadcasts) broadcast.join('news')
     await world.time.advance(100)
@@ -27,7 +27,7 @@ describe('a simulated broadcast', () => {
     assert.deepEqual(heard, [[], ['news: hello'], ['news: hello'], ['news: hello']])
   })
 
-  it('tells the directly connected who has joined, and who left', async () => {
+  it('announces joins and leaves to connected peers', async () => {
     const { world, nodes, broadcasts } = await line(3)
     broadcasts[2]!.join('news')
     await world.time.advance(100)
@@ -40,7 +40,7 @@ describe('a simulated broadcast', () => {
     assert.deepEqual(broadcasts[1]!.subscribers('news'), [])
   })
 
-  it('tells a new connection what was joined before it', async () => {
+  it('announces existing subscriptions on a new connection', async () => {
     const { world, places } = await hosts(2)
     places[1]!.network.broadcast.join('news')
     await world.time.run(places[0]!.network.host.dial(places[1]!.network.host.peer), 1_000)
@@ -48,7 +48,7 @@ describe('a simulated broadcast', () => {
     assert.equal(places[0]!.network.broadcast.subscribers('news').length, 1)
   })
 
-  it('does not reach whom the news of the publisher itself did not: a first message can be missed', async () => {
+  it('misses a subscriber whose join has not arrived yet', async () => {
     const { world, broadcasts, heard } = await line(2, { latency: [10, 10] })
     broadcasts[1]!.join('news')
     await broadcasts[0]!.publish('news', text('too early'))
@@ -56,7 +56,7 @@ describe('a simulated broadcast', () => {
     assert.deepEqual(heard[1], [])
   })
 
-  it('loses its share of messages for good', async () => {
+  it('drops the configured fraction of messages', async () => {
     const { world, broadcasts, heard } = await line(2, { loss: 0.25, seed: 5 })
     broadcasts[1]!.join('news')
     await world.time.advance(10_000)

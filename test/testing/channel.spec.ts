@@ -42,7 +42,7 @@ describe('a simulated channel', () => {
     )
   })
 
-  it('makes what follows a lost segment wait for its retransmission', async () => {
+  it('delays data behind a lost segment until its retransmission', async () => {
     const { world, near, far } = await pair({ seed: 3, loss: 0.5, latency: [1, 1], retransmission: 200 })
     const start = world.time.now
     for (let i = 0; i < 20; i++) near.channel.write(text('x'))
@@ -52,7 +52,7 @@ describe('a simulated channel', () => {
     assert.equal(far.chunks.length, 20)
   })
 
-  it('takes as long as the bandwidth says', async () => {
+  it('respects the bandwidth', async () => {
     const { world, near, far } = await pair({ latency: [0, 0], bandwidth: 1_000_000, fragmentation: 0 })
     near.channel.write(new Uint8Array(100_000))
     await world.time.advance(99)
@@ -75,7 +75,7 @@ describe('a simulated channel', () => {
     assert.equal(near.channel.write(text('x')), true)
   })
 
-  it('hands over nothing while it is paused, not even to a handler that pauses in its midst', async () => {
+  it('delivers nothing while paused, even when paused from a handler', async () => {
     const { world, near, far } = await pair({ fragmentation: 0 })
     far.channel.onBytes = (chunk) => {
       far.chunks.push(chunk)
@@ -102,7 +102,7 @@ describe('a simulated channel', () => {
     assert.deepEqual(near.closes, ['good order'])
   })
 
-  it('closes at the far side only when its owner has read everything', async () => {
+  it('closes the remote end only after all data is read', async () => {
     const { world, near, far } = await pair()
     far.channel.pause()
     near.channel.write(text('unread'))
@@ -113,7 +113,7 @@ describe('a simulated channel', () => {
     assert.deepEqual([far.text(), far.closes], ['unread', ['good order']])
   })
 
-  it('keeps what came before it had an owner', async () => {
+  it('buffers data until a handler is set', async () => {
     const {
       world,
       hosts: [a, b]

@@ -15,7 +15,7 @@ async function collect(items: AsyncIterable<string>): Promise<string[]> {
   return found
 }
 
-describe('a simulated hash table', () => {
+describe('a simulated DHT', () => {
   it('finds providers from anywhere, and learns where they are', async () => {
     const { world, networks, tables } = await star(4)
     await world.time.run(tables[1]!.provide('/agent/worker'), 1_000)
@@ -24,7 +24,7 @@ describe('a simulated hash table', () => {
     assert.deepEqual(await world.time.run(collect(tables[3]!.findProviders('/agent/nobody')), 1_000), [])
   })
 
-  it('keeps a value where it is valid, and counts who took it', async () => {
+  it('stores valid values and counts the replicas', async () => {
     const { world, tables } = await star(4)
     for (const table of tables) table.validate('/host/', async (_, value) => value[0] !== 0)
     tables[2]!.validate('/host/', async () => false)
@@ -44,14 +44,14 @@ describe('a simulated hash table', () => {
     assert.deepEqual(await world.time.run(tables[2]!.get('/host/x'), 1_000), Uint8Array.of(2))
   })
 
-  it('refuses to pretend when nobody is in reach', async () => {
+  it('fails when no peer is reachable', async () => {
     const { world, places } = await hosts(2)
     const { routing } = places[0]!.network
     await assert.rejects(world.time.run(routing.provide('/agent/x'), 1_000), { code: 'ERR_PEER_UNREACHABLE' })
     await assert.rejects(world.time.run(routing.put('/host/x', text('v')), 1_000), { code: 'ERR_PEER_UNREACHABLE' })
   })
 
-  it('loses what lived on the other side of a cut', async () => {
+  it('cannot read records across a partition', async () => {
     const { world, tables } = await star(2)
     await world.time.run(tables[1]!.provide('/agent/worker'), 1_000)
     world.cut('a', 'b')

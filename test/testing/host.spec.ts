@@ -32,7 +32,7 @@ describe('a simulated host', () => {
     assert.equal(a!.transportTo(b!.peer), 'memory')
   })
 
-  it('makes one connection of dials from both ends at once', async () => {
+  it('merges simultaneous dials into one connection', async () => {
     const {
       world,
       hosts: [a, b]
@@ -112,7 +112,7 @@ describe('a simulated host', () => {
     )
   })
 
-  it('ends channels on both sides in good order when it hangs up or stops', async () => {
+  it('closes channels gracefully on both sides when it hangs up or stops', async () => {
     for (const way of ['hangUp', 'stop'] as const) {
       const {
         world,
@@ -131,7 +131,7 @@ describe('a simulated host', () => {
     }
   })
 
-  it('signs what others verify, and nobody else can', async () => {
+  it('makes signatures that others can verify but not forge', async () => {
     const {
       hosts: [a, b]
     } = await hosts(2)
@@ -179,7 +179,7 @@ describe('a simulated host', () => {
   })
 
   describe('crashed', () => {
-    it('is noticed at once where its machine lives on, and never runs again', async () => {
+    it('is noticed immediately after a process crash, and never runs again', async () => {
       const {
         world,
         places,
@@ -197,7 +197,7 @@ describe('a simulated host', () => {
       await assert.rejects(world.time.run(a!.dial(b!.peer), 1_000), { code: 'ERR_PEER_UNREACHABLE' })
     })
 
-    it('leaves a half-open connection where the machine went too, until the time-out', async () => {
+    it('leaves a half-open connection until the timeout after a silent crash', async () => {
       const {
         world,
         hosts: [a, b]
@@ -211,7 +211,7 @@ describe('a simulated host', () => {
       assert.deepEqual([near.closes, a!.isConnected(b!.peer)], [['ERR_LINK_CLOSED'], false])
     })
 
-    it('comes back under its identity, with other dice', async () => {
+    it('restarts with the same identity and a new random stream', async () => {
       const {
         world,
         places,

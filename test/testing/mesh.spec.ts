@@ -6,7 +6,7 @@ async function withMesh(options: MeshOptions, work: (mesh: Mesh) => Promise<void
   await work(mesh)
 }
 
-/** Every pattern once, over a poor network; returns what the network saw. */
+/** Runs every pattern once on a lossy network and returns the trace. */
 async function dayInTheLife(seed: number): Promise<{ lines: readonly string[]; digest: string }> {
   const mesh = await createMesh({ nodes: 4, seed, latency: [1, 20], loss: 0.05 })
   const [a, b, c] = mesh.nodes
@@ -33,7 +33,7 @@ async function dayInTheLife(seed: number): Promise<{ lines: readonly string[]; d
 }
 
 describe('a simulated mesh', () => {
-  it('knows itself once it is made: names, regions, zones', async () => {
+  it('starts with all names, regions and zones known', async () => {
     const nodes = [{ name: 'first', region: 'eu', zone: 'eu-a' }, { name: 'second', region: 'us' }, {}]
     await withMesh({ nodes }, async (mesh) => {
       const seen = mesh.nodes[2]!.peers().map(({ name, region, zone, transport }) => ({
@@ -70,7 +70,7 @@ describe('a simulated mesh', () => {
     })
   })
 
-  it('delivers at least once what is sent at least once, whatever is lost', async () => {
+  it('delivers at-least-once messages despite loss', async () => {
     await withMesh({ nodes: 3, seed: 9, latency: [1, 50], loss: 0.2 }, async (mesh) => {
       const handled = new Map<number, number>()
       const receive = ({ data }: { data: number }) => void handled.set(data, (handled.get(data) ?? 0) + 1)
@@ -106,7 +106,7 @@ describe('a simulated mesh', () => {
     })
   })
 
-  it('publishes to whoever subscribes, on any node', async () => {
+  it('publishes to subscribers on any node', async () => {
     await withMesh({ nodes: 4, seed: 3, latency: [1, 20] }, async (mesh) => {
       const heard: string[] = []
       const ready: Promise<void>[] = []
@@ -145,7 +145,7 @@ describe('a simulated mesh', () => {
     })
   })
 
-  it('repeats itself byte for byte for the same seed, and for no other', async () => {
+  it('produces identical traces only for the same seed', async () => {
     const [first, again, other] = [await dayInTheLife(42), await dayInTheLife(42), await dayInTheLife(43)]
     const difference = first.lines.findIndex((line, i) => line !== again.lines[i])
     assert.equal(difference, -1, `line ${difference}: ${first.lines[difference]} became ${again.lines[difference]}`)
@@ -153,7 +153,7 @@ describe('a simulated mesh', () => {
     assert.notEqual(other.digest, first.digest)
   })
 
-  it('refuses what it cannot simulate', async () => {
+  it('rejects invalid options', async () => {
     await assert.rejects(createMesh({ nodes: [{ nonsense: 1 } as never] }), { code: 'ERR_CONFIG' })
     await withMesh({ nodes: 1 }, async (mesh) => {
       assert.throws(() => mesh.crash(7), { code: 'ERR_CONFIG' })
@@ -161,7 +161,7 @@ describe('a simulated mesh', () => {
     })
   })
 
-  it('gives its nodes disks that outlive their crashes, where it is told to', async () => {
+  it('provides disks that survive crashes when asked to', async () => {
     await withMesh({ nodes: 2 }, async (mesh) => assert.throws(() => mesh.disk(0), { code: 'ERR_CONFIG' }))
     await withMesh({ nodes: 2, disks: { syncLatency: [1, 2] } }, async (mesh) => {
       mesh.crash(1)

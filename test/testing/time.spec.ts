@@ -4,7 +4,7 @@ import { EventQueue } from '../../src/testing/event-queue.ts'
 import { VirtualTime } from '../../src/testing/time.ts'
 
 describe('virtual time', () => {
-  it('runs events in the order of their time, and of their birth where times are equal', () => {
+  it('runs events in time order, breaking ties by insertion order', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(20)), (times) => {
         const queue = new EventQueue()

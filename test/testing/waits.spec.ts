@@ -5,7 +5,7 @@ import { Waits } from '../../src/testing/waits.ts'
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE
 
-/** A time that always has something to come, each second. */
+/** A virtual clock with an event every second. */
 function ticking(): { time: VirtualTime; waits: Waits; owner: object; later(ms: number): Promise<void> } {
   const time = new VirtualTime()
   const tick = () => void time.at(time.now + 1_000, tick)
@@ -18,7 +18,7 @@ function ticking(): { time: VirtualTime; waits: Waits; owner: object; later(ms: 
   }
 }
 
-/** Turns of the event loop until time stands still, which it does only where it does not move in many of them. */
+/** Yields until virtual time has not moved for many turns. */
 async function still(time: VirtualTime): Promise<void> {
   for (let before = -1; before !== time.now; ) {
     before = time.now
@@ -26,8 +26,8 @@ async function still(time: VirtualTime): Promise<void> {
   }
 }
 
-describe('time that passes by itself', () => {
-  it('passes until a call has settled, and its caller goes on at that moment', async () => {
+describe('automatic time advance', () => {
+  it('runs until a call settles and resumes the caller at that time', async () => {
     const { time, waits, owner, later } = ticking()
     await waits.follow(owner, 'call', later(2_500))
     assert.equal(time.now, 2_500)
@@ -37,7 +37,7 @@ describe('time that passes by itself', () => {
     assert.equal(time.now, 3_000)
   })
 
-  it('hands on what a call rejects with', async () => {
+  it('propagates rejections', async () => {
     const { time, waits, owner, later } = ticking()
     const refused = new Error('no')
     const call = later(10).then(() => Promise.reject(refused))
@@ -45,7 +45,7 @@ describe('time that passes by itself', () => {
     assert.equal(time.now, 10)
   })
 
-  it('is moved by an advance alone while one is under way, and between two of them', async () => {
+  it('is suspended during and between consecutive explicit advances', async () => {
     const { time, waits, owner, later } = ticking()
     const call = waits.follow(owner, 'call', later(10_000))
     for (const expected of [1_500, 3_000, 4_500]) {
@@ -56,7 +56,7 @@ describe('time that passes by itself', () => {
     assert.equal(time.now, 10_000)
   })
 
-  it('gives way to an advance in the middle', async () => {
+  it('yields to an explicit advance', async () => {
     const { time, waits, owner, later } = ticking()
     const call = waits.follow(owner, 'call', later(10_000))
     await new Promise((resolve) => void time.at(2_500, () => resolve(undefined)))
@@ -67,7 +67,7 @@ describe('time that passes by itself', () => {
     await call
   })
 
-  it('passes for a reader through a minute in which nothing comes, and not on', async () => {
+  it('stops after a reader has been idle for a minute', async () => {
     const { time, waits, owner, later } = ticking()
     void waits.follow(owner, 'reading', new Promise(() => {}))
     await still(time)
@@ -88,7 +88,7 @@ describe('time that passes by itself', () => {
     assert.equal(time.now, 0)
   })
 
-  it('goes on for a reader when something from outside happens', async () => {
+  it('resumes for a reader after outside activity', async () => {
     const { time, waits, owner } = ticking()
     void waits.follow(owner, 'reading', new Promise(() => {}))
     await still(time)
@@ -97,7 +97,7 @@ describe('time that passes by itself', () => {
     assert.equal(time.now, 2 * MINUTE)
   })
 
-  it('does not spend a reader’s patience on what is advanced', async () => {
+  it('does not count explicit advances as reader idle time', async () => {
     const { time, waits, owner } = ticking()
     void waits.follow(owner, 'reading', new Promise(() => {}))
     await time.advance(10 * MINUTE)
@@ -105,7 +105,7 @@ describe('time that passes by itself', () => {
     assert.equal(time.now, 11 * MINUTE)
   })
 
-  it('ends an hour after the last call was made or ended, whatever parts and messages still come', async () => {
+  it('stops an hour after the last call, even if items still arrive', async () => {
     for (const kind of ['part', 'reading'] as const) {
       const { time, waits, owner, later } = ticking()
       void (async () => {
@@ -117,7 +117,7 @@ describe('time that passes by itself', () => {
     }
   })
 
-  it('does not pass for what an event itself awaits: it settles when others let time pass', async () => {
+  it('ignores waits inside simulated events', async () => {
     const { time, waits, owner, later } = ticking()
     const steps: number[] = []
     time.at(10, async () => {
@@ -132,7 +132,7 @@ describe('time that passes by itself', () => {
     assert.deepEqual(steps, [110, 210, 310])
   })
 
-  it('does not pass for the dead', async () => {
+  it('ignores waits on crashed nodes', async () => {
     const { time, waits, owner, later } = ticking()
     void waits.follow(owner, 'call', new Promise(() => {}))
     void waits.follow(owner, 'reading', new Promise(() => {}))

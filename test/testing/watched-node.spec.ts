@@ -3,7 +3,7 @@ import { pipe } from 'it-pipe'
 import type { Agent, Node } from '../../src/index.ts'
 import { createMesh, type Mesh } from '../../src/testing/index.ts'
 
-describe('a node of a simulated mesh, awaited as any other', () => {
+describe('a simulated node', () => {
   let mesh: Mesh
   let nodes: Node[]
   let worker: Agent
@@ -17,7 +17,7 @@ describe('a node of a simulated mesh, awaited as any other', () => {
   })
   afterEach(() => mesh.stop())
 
-  it('is called, and so is what it hands out', async () => {
+  it('advances time for calls on it and on the objects it returns', async () => {
     const received: unknown[] = []
     assert.equal(
       worker.receive(({ data }) => void received.push(data)),
@@ -68,7 +68,7 @@ describe('a node of a simulated mesh, awaited as any other', () => {
     await assert.rejects(pipeline.send(8), { code: 'ERR_STOPPED' })
   })
 
-  it('is read: the next message, event and change', async () => {
+  it('advances time for readers of messages, events and changes', async () => {
     const subscription = (await nodes[1]!.agent('listener')).subscribe('news.*')
     await subscription.ready
     const message = subscription[Symbol.asyncIterator]().next()
@@ -84,7 +84,7 @@ describe('a node of a simulated mesh, awaited as any other', () => {
     assert.equal((await events.next()).done, true)
   })
 
-  it('lets time pass for what is on its way to a disk, and for the end of what is stored', async () => {
+  it('advances time for disk writes and for stored messages to settle', async () => {
     await using durable = await createMesh({ nodes: 2, seed: 4, latency: [1, 20], disks: { syncLatency: [5, 10] } })
     const counter = await durable.nodes[1]!.agent('counter')
     counter.receive((_, ctx) => ctx.commit([{ type: 'put', key: 'count', value: 1 }]), { delivery: 'exactly-once' })
@@ -111,7 +111,7 @@ describe('a node of a simulated mesh, awaited as any other', () => {
     await assert.rejects(ready, { code: 'ERR_ABORTED' })
   })
 
-  it('has handlers that call others, and such as would go on for ever', async () => {
+  it('supports handlers that make calls or never finish', async () => {
     const other = await nodes[1]!.agent('other', {
       handle: { quadruple: async ({ data }) => (await other.request('worker', 2 * data, { type: 'double' })).data }
     })
@@ -132,7 +132,7 @@ describe('a node of a simulated mesh, awaited as any other', () => {
     assert.deepEqual([rallies, mesh.now], before)
   })
 
-  it('that crashes leaves its calls pending, and time to the others', async () => {
+  it('leaves its calls pending after a crash without advancing time for them', async () => {
     void nodes[2]!.ready({ peers: 2 })
     void worker.request('caller', 1)
     mesh.crash(2)

@@ -22,7 +22,7 @@ async function busyDay(seed: number): Promise<{ lines: readonly string[]; digest
 }
 
 describe('a simulated world', () => {
-  it('repeats itself byte for byte for the same seed, and for no other', async () => {
+  it('produces identical traces only for the same seed', async () => {
     const [first, again, other] = [await busyDay(42), await busyDay(42), await busyDay(43)]
     assert.deepEqual(again.lines, first.lines)
     assert.equal(again.digest, first.digest)
@@ -30,7 +30,7 @@ describe('a simulated world', () => {
     assert.match(first.digest, /^[0-9a-f]{64}$/)
   })
 
-  it('traces time, ends, event, protocol, bytes and what they were', async () => {
+  it('traces the time, endpoints, event, protocol, size and checksum', async () => {
     const { lines } = await busyDay(42)
     const data = lines.filter((line) => line.includes(' a b data /test '))
     assert.match(data[0]!, /^\d+\.\d{3} a b data \/test \d+ [0-9a-f]+$/)

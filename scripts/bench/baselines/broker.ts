@@ -1,3 +1,5 @@
+/** Starts third-party brokers and drives load against them. */
+
 import { spawn } from 'node:child_process'
 import { accessSync, constants, existsSync } from 'node:fs'
 import { connect, createServer, type Socket } from 'node:net'
@@ -5,7 +7,7 @@ import { delimiter, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { folder } from '../harness/folder.ts'
 
-/** A broker of somebody else's, started for one measurement with a folder of its own. */
+/** A broker process with its own folder, started for one measurement. */
 export interface Broker {
   command: string
   args(port: number, path: string): string[]

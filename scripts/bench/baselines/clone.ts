@@ -2,7 +2,7 @@ import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'
 import { sampleMessage } from '../sample-message.ts'
 
-/** What it costs at least to hand data over without sharing it. */
+/** Baseline for local delivery: only the cost of copying the payload. */
 export const clone: Solo = async ({ messages, warmUp }) => {
   let sum = 0
   const run = (count: number) => {

@@ -1,4 +1,4 @@
-/** Two Erlang nodes, of which one asks and floods a process of the other, in compiled Erlang. */
+/** Baseline: requests and messages between two Erlang nodes, in compiled Erlang. */
 import { type Beam, startBeam } from '../../../test/kit/beam.ts'
 import { startPortMapper } from '../../../test/kit/port-mapper.ts'
 import { peakMiBOf } from '../harness/other-process.ts'

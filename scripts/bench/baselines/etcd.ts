@@ -1,4 +1,4 @@
-/** Three of etcd, each with a folder of its own, and one client over gRPC: as little of it as puts and gets need. */
+/** Baseline: a three-member etcd cluster with a minimal gRPC client for puts and gets. */
 import { spawn } from 'node:child_process'
 import { type ClientHttp2Session, connect, constants } from 'node:http2'
 import { setTimeout as delay } from 'node:timers/promises'

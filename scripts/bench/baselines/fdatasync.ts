@@ -1,3 +1,5 @@
+/** Baseline: the disk's own rate for appends with fdatasync. */
+
 import { randomBytes } from 'node:crypto'
 import { close, fdatasync, open, write } from 'node:fs'
 import { join } from 'node:path'

@@ -1,3 +1,5 @@
+/** Length-prefixed framing for the hand-written baselines. */
+
 import type { Pipe } from './pipe.ts'
 
 /** Writes length-prefixed frames to a pipe; false asks to wait for `drained()`. */

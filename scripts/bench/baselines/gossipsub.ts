@@ -1,4 +1,4 @@
-/** gossipsub as it comes: one signed publish a message. */
+/** Baseline: stock gossipsub, with one signed publish per message. */
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { noise } from '@chainsafe/libp2p-noise'

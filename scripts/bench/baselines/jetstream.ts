@@ -9,7 +9,7 @@ const SERVER = {
   args: (port: number, path: string) => ['-a', '127.0.0.1', '-p', String(port), '-js', '-sd', path]
 }
 
-/** A stream in files, each message acknowledged by JetStream. */
+/** Baseline: acknowledged publishes to a file-backed NATS JetStream stream. */
 export const jetstream: Solo = async ({ messages, warmUp, inFlight, bytes }) => {
   const { port, pid, stop } = await startBroker(SERVER)
   try {

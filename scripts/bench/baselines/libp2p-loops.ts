@@ -2,7 +2,7 @@ import { batchedFrames, eachFrame } from './frames.ts'
 import { libp2pWire } from './libp2p-wire.ts'
 import { loop } from './loop.ts'
 
-/** One `send` a message: libp2p as it is plainly used. */
+/** Baseline: plain libp2p, with one `send` per message. */
 export const plain = loop(libp2pWire, eachFrame)
 
 /** 64 KiB batches a turn: the best hand-written loop over the same stream. */

@@ -1,3 +1,5 @@
+/** Provides libp2p streams to the hand-written baselines. */
+
 import { once } from 'node:events'
 import { noise } from '@chainsafe/libp2p-noise'
 import type { Stream } from '@libp2p/interface'

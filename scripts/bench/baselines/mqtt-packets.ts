@@ -1,4 +1,4 @@
-/** As much of MQTT 3.1.1 (OASIS, 2014) as quality of service 2 needs. */
+/** The subset of MQTT 3.1.1 (OASIS, 2014) needed for QoS 2. */
 import type { Readable } from 'node:stream'
 
 /** The upper half of a packet's first byte (section 2.2.1). */

@@ -1,4 +1,4 @@
-/** mosquitto between two clients, with quality of service 2 on both ways: exactly once, as MQTT has it. */
+/** Baseline: exactly-once delivery between two clients through mosquitto, with QoS 2 on both legs. */
 import { writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'

@@ -7,7 +7,7 @@ import { loop } from './loop.ts'
 
 const LISTEN = '/ip4/127.0.0.1/udp/0/quic-v1'
 
-/** 64 KiB batches a turn over the streams that the mesh has: the best hand-written loop over them. */
+/** Baseline: a hand-written loop with 64 KiB batches over the mesh's QUIC streams. */
 export const batched = loop(wireOver(LISTEN, [quicTransport(defaultHostLimits)]), batchedFrames)
 
 /** The same loop over the package's own streams. */

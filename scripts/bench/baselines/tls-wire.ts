@@ -1,3 +1,5 @@
+/** Provides bare TLS connections to the hand-written baselines. */
+
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls'

@@ -1,4 +1,4 @@
-/** Bounds what is outstanding: a sender takes a place for each message and waits while there is none. */
+/** Limits a baseline's messages in flight and records when each was sent. */
 export class Window {
   readonly #size: number
   #free: (() => void) | undefined

@@ -2,7 +2,7 @@ import { measureSolo } from '../harness/solo.ts'
 import { deciding } from '../ours/authority.ts'
 import { type Case, job, rate } from './types.ts'
 
-/** Who may do what, by 1,000 rules. In this process: nothing but a decision runs, so it is the processor's time that counts. */
+/** Measures the CPU time of an authorization decision with 1,000 rules. */
 const decision = (name: string, contender: string): Case => ({
   name,
   unit: 'µs',

@@ -4,7 +4,7 @@ import { type Case, job, p50, rate } from './types.ts'
 
 const flood = (contender: string, messages: number) => job({ contender, pattern: 'one-way', messages, inFlight: 1024 })
 
-/** What batches are worth: the same node, told to flush after each message, so that each is written to the stream by itself. */
+/** Measures the gain from batching, against the same node flushing after every message. */
 export const batching: Case = {
   name: 'batching',
   unit: 'messages/s',
@@ -21,8 +21,8 @@ const ask = (contender: string, priority: Priority) =>
   job({ contender, pattern: 'lone', messages: 5_000, warmUp: 10_000, priority })
 
 /**
- * That a batch delays nobody: one message at a time on an idle link, until it is acknowledged. Against the same on a plain
- * libp2p stream, where each message is a write, and against the node itself told to flush after each.
+ * Checks that batching adds no latency to a single acknowledged message on an idle link. The baselines are a plain
+ * libp2p stream and the node flushing after every message.
  */
 export const lone = PRIORITIES.map(
   (priority): Case => ({

@@ -1,3 +1,5 @@
+/** Benchmark cases for bulk throughput, and for control latency during a bulk transfer. */
+
 import { measurePair } from '../harness/pair.ts'
 import type { Measurement } from '../harness/types.ts'
 import { type Case, job, p99 } from './types.ts'

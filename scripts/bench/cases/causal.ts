@@ -1,3 +1,5 @@
+/** Measures the cost of causal order, against the same traffic without it. */
+
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, rate } from './types.ts'
 
@@ -7,7 +9,6 @@ const NODES = 10
 const send = (pattern: 'one-way' | 'causal') =>
   job({ contender: 'ours', pattern, messages: 300_000, inFlight: 1_024, size: NODES })
 
-/** What causal order costs: the same talk without it. */
 export const causal: Case = {
   name: 'causal',
   unit: 'messages/s',

@@ -1,3 +1,5 @@
+/** Benchmark cases for consensus: writes, reads, failover, scaling and a comparison with etcd. */
+
 import { missingPrograms } from '../baselines/broker.ts'
 import { measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'

@@ -1,3 +1,5 @@
+/** Checks that name resolution and topic matching stay flat as agents and subscriptions grow. */
+
 import { measureSolo } from '../harness/solo.ts'
 import type { Pattern } from '../harness/types.ts'
 import { type Case, job, rate } from './types.ts'

@@ -1,3 +1,5 @@
+/** Benchmark cases for real-time request latency, with and without packet loss. */
+
 import { missingForLoss } from '../harness/lossy.ts'
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, p50, p99 } from './types.ts'

@@ -1,3 +1,5 @@
+/** Benchmark cases for durable and exactly-once delivery, against the disk, JetStream and MQTT. */
+
 import { missingPrograms } from '../baselines/broker.ts'
 import { measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'

@@ -1,3 +1,5 @@
+/** Benchmark cases for the latency of a single request. */
+
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, p50, p99 } from './types.ts'
 

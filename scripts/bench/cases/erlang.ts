@@ -16,7 +16,7 @@ const held = (name: string, pattern: Pattern, messages: number): Case => ({
   against: [{ job: to('erlang-nodes', pattern, messages), atLeast: 0.5 }]
 })
 
-/** From an agent to a process of an Erlang node, as from one Erlang node to another. */
+/** Compares an agent calling an Erlang process with two Erlang nodes calling each other. */
 export const erlang: readonly Case[] = [
   held('erlang-one-way', 'one-way', 200_000),
   held('erlang-calls', 'requests', 51_200)

@@ -1,3 +1,5 @@
+/** Measures how much of a node's capacity remains during each kind of flood. */
+
 import { floods } from '../../../test/kit/floods/index.ts'
 import { measurePair } from '../harness/pair.ts'
 import type { Job, Measurement } from '../harness/types.ts'

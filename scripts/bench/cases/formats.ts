@@ -13,7 +13,7 @@ const COMPRESSED = ['messagepack+zstd', 'messagepack+brotli', 'messagepack+gzip'
 const time = (measurement: Measurement) => 1e6 / rate(measurement)
 const bytes = ({ extra }: Measurement) => extra!['bytes']!
 
-/** Protobuf's time against that of the others, and its bytes; in this process, since nothing but a codec runs. */
+/** Compares Protobuf's speed and size with the other formats. */
 function formats(size: number, what: string, unit: string, measure: Solo, value: Case['value'], most?: number): Case {
   const { name, messages } = SIZES[size]!
   const hand = (contender: string) =>

@@ -1,3 +1,5 @@
+/** Benchmark cases for rumours and gossip maps. */
+
 import { measureSolo } from '../harness/solo.ts'
 import { flood } from './publish.ts'
 import { type Case, job, rate } from './types.ts'

@@ -3,7 +3,7 @@ import { type Case, job, rate } from './types.ts'
 
 const ask = (contender: string) => job({ contender, pattern: 'requests', messages: 20_000, inFlight: 32 })
 
-/** What a client of another language gets, against a server that does nothing else. */
+/** Compares the HTTP/2 gateway with a bare HTTP/2 server. */
 export const http2Requests: Case = {
   name: 'http2-requests',
   unit: 'requests/s',

@@ -1,3 +1,5 @@
+/** The list of benchmark cases. */
+
 import { acknowledged } from './acknowledged.ts'
 import { authority } from './authority.ts'
 import { batching, lone } from './batching.ts'
@@ -85,7 +87,7 @@ export const cases: readonly Case[] = [
   ...releaseCases
 ]
 
-/** The first case of each kind of work: all that has to run to show that every part of the benchmark does. */
+/** One case of each kind, for the smoke test. */
 export const kinds: readonly Case[] = [
   ...new Map(
     cases

@@ -1,3 +1,5 @@
+/** Benchmark cases for agents on the same node. */
+
 import { measureSolo } from '../harness/solo.ts'
 import type { Pattern } from '../harness/types.ts'
 import { type Case, job, rate } from './types.ts'

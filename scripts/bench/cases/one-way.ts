@@ -1,3 +1,5 @@
+/** Benchmark case for one-way messages. */
+
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, rate } from './types.ts'
 

@@ -1,3 +1,5 @@
+/** Benchmark cases for the throughput and memory use of protected messages. */
+
 import { HEAP_HELD } from '../harness/heap.ts'
 import { measurePair } from '../harness/pair.ts'
 import { measureSolo } from '../harness/solo.ts'

@@ -1,3 +1,5 @@
+/** Benchmark cases for publish-subscribe. */
+
 import { measureSolo } from '../harness/solo.ts'
 import { type Case, job, p50, rate } from './types.ts'
 

@@ -1,3 +1,5 @@
+/** Benchmark cases for QUIC and for large streams. */
+
 import { measurePair } from '../harness/pair.ts'
 import type { Measurement } from '../harness/types.ts'
 import { type Case, job, rate } from './types.ts'

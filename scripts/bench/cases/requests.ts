@@ -1,3 +1,5 @@
+/** Benchmark case for request throughput. */
+
 import { measurePair } from '../harness/pair.ts'
 import { type Case, job, rate } from './types.ts'
 

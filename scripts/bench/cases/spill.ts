@@ -6,7 +6,7 @@ import { type Case, job } from './types.ts'
 const KIB = 1024
 const GIB = 1024 ** 3
 
-/** A gibibyte for somebody who reads nothing meanwhile: what of it is in memory. Then it is read back, in order. */
+/** Measures memory use while 1 GiB is spilled to disk, then reads it back in order. */
 function spill(pattern: Pattern): Case {
   return {
     name: `${pattern}-1GiB`,

@@ -1,6 +1,8 @@
+/** Types and helpers for defining benchmark cases. */
+
 import type { Job, Measurement } from '../harness/types.ts'
 
-/** What ours is held against, and the ratio it has to reach. */
+/** A baseline and the ratio that the mesh must reach. */
 export type ComparedWith = (Baseline | Limit) & Aim
 
 interface Baseline {

@@ -1,3 +1,5 @@
+/** The calls between the benchmark's parent process and its children. */
+
 import type { Account } from './tally.ts'
 import type { Job } from './types.ts'
 

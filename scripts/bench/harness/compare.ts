@@ -1,3 +1,5 @@
+/** Runs a case's measurements and compares the mesh with each baseline. */
+
 import type { Case, ComparedWith } from '../cases/types.ts'
 import type { Job, Measurement } from './types.ts'
 

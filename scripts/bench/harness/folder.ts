@@ -1,3 +1,5 @@
+/** Provides temporary benchmark folders, preferably on a real disk. */
+
 import { mkdirSync, mkdtempSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'

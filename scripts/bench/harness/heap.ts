@@ -1,3 +1,5 @@
+/** Measures retained and peak memory. */
+
 import { setTimeout as delay } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'

@@ -1,6 +1,6 @@
 import { build } from 'hdr-histogram-js'
 
-/** Percentiles of µs, to three digits, up to a minute. */
+/** A latency histogram in µs, with three significant digits, up to one minute. */
 export class Latency {
   readonly #histogram = build({
     lowestDiscernibleValue: 1,

@@ -1,3 +1,5 @@
+/** A network namespace whose loopback interface drops a fraction of all packets. */
+
 import { execFileSync } from 'node:child_process'
 
 const PROGRAM = 'ip'
@@ -8,7 +10,6 @@ export interface NetworkLocation {
   readonly execArgv: readonly string[]
 }
 
-/** A loopback of its own, in a network namespace, that drops a share of what passes: all contenders' alike. */
 export class LossyLoopback implements Disposable {
   readonly #name: string
 

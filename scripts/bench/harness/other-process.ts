@@ -1,4 +1,4 @@
-/** What Linux tells of a process that is not Node's and cannot be asked (proc(5)). */
+/** Reads the CPU time and memory of another process from /proc. */
 import { readFileSync } from 'node:fs'
 
 /** Ticks of processor time in a second, as `/proc` counts them: USER_HZ, the same on every machine that Node runs on. */

@@ -1,6 +1,6 @@
 import { Forked } from './process.ts'
 
-/** Processes that have made a measurement and wait for another, by their entries. They end with this one. */
+/** Idle child processes that can be reused, by entry point. They exit with the parent. */
 const idle = new Map<string, Forked<unknown>[]>()
 
 /** A process that is fresh, or, where it may be `used`, one that has made other measurements. */

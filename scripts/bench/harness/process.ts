@@ -1,3 +1,5 @@
+/** A child process that answers one call at a time. */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Answer, Call } from './calls.ts'
 import type { NetworkLocation } from './lossy.ts'
@@ -7,7 +9,6 @@ const DEADLINE = 120_000
 /** ms to end by itself. */
 const GRACE = 1_000
 
-/** A forked process that answers one call at a time. */
 export class Forked<Calls> {
   readonly #child: ChildProcess
   readonly #deadline: number

@@ -7,7 +7,7 @@ export interface SoloCalls {
 
 const CHILD = new URL('./solo-child.ts', import.meta.url)
 
-/** Runs one job within one process, in so many ms at most. */
+/** Runs one job within a single process, with a deadline in ms. */
 export async function measureSolo(job: Job, deadline?: number): Promise<Measurement> {
   const child = acquireProcess<SoloCalls>(CHILD, job.used, deadline)
   let again = false

@@ -1,6 +1,6 @@
 import { cpuSecondsOf } from './other-process.ts'
 
-/** Wall time since it was made, and the processor time that this process and `others`, given by id, took since then. */
+/** Measures wall time, and the CPU time of this process and the process ids in `others`. */
 export class Stopwatch {
   readonly from = process.hrtime.bigint()
   readonly #cpu = process.cpuUsage()

@@ -1,3 +1,5 @@
+/** Formats benchmark results as a text table. */
+
 import type { Row } from './compare.ts'
 
 const HEAD = [
@@ -39,7 +41,6 @@ function cells(row: Row): string[] {
   ]
 }
 
-/** The results as people read them: texts to the left, figures to the right. */
 export function table(rows: readonly Row[]): string {
   const lines = [HEAD, ...rows.map(cells)]
   const widths = HEAD.map((_, column) => Math.max(...lines.map((line) => line[column]!.length)))

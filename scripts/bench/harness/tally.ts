@@ -1,3 +1,8 @@
+/**
+ * Counts messages and keeps an order-independent checksum. A lost, duplicated or altered message makes the sender's and
+ * the receiver's tallies differ.
+ */
+
 import { crc32 } from 'node:zlib'
 
 /** Past this size `crc32` of Node, which is native, beats a loop. */
@@ -34,10 +39,6 @@ function dataSum(data: Uint8Array): number {
   return sum
 }
 
-/**
- * Counts messages and keeps a checksum that does not depend on their order. The sender writes down what it sent, the
- * receiver what it read; a lost, doubled or altered message makes the two differ.
- */
 export class Tally {
   count = 0
   #ids = 0

@@ -1,3 +1,5 @@
+/** Types for benchmark jobs, implementations and measurements. */
+
 import type { Priority } from '../../../src/index.ts'
 import type { Tally } from './tally.ts'
 

@@ -13,7 +13,7 @@ const HEADERS = {
   'content-type': 'application/json'
 }
 
-/** `node:http2` as its documentation uses it, with JSON in and out, and the headers that ours answers with. */
+/** Baseline: a plain `node:http2` JSON server with the same response headers as the gateway. */
 export const bareHttp2: Contender = {
   async receive(job, tally) {
     const trust = await authority()

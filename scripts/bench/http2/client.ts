@@ -5,7 +5,7 @@ import type { Job, Sender } from '../harness/types.ts'
 import { ConcurrencyLimit } from '../ours/concurrency-limit.ts'
 import { payloads } from '../payload.ts'
 
-/** What either server is asked by: the same bytes, from a bare `node:http2`. */
+/** The plain `node:http2` client used against both servers. */
 
 const EVENT = { 'ce-specversion': '1.0', 'ce-source': '/bench', 'ce-type': 'bench' }
 const NOTHING = new Uint8Array(0)

@@ -1,4 +1,6 @@
-/** The process of an attacker, `attacker.ts <flood> <address>`: it takes as much of a processor as its victim, which is its parent. */
+/**
+ * The flooding process: `attacker.ts <flood> <address>`. It uses as much CPU time as its parent, the node under test.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { floods } from '../../../test/kit/floods/index.ts'
 import { cpuSecondsOf } from '../harness/other-process.ts'

@@ -1,3 +1,5 @@
+/** The rules and queries of the authorization benchmark. */
+
 import { Policy } from '../../../src/security/authorization/core/policy.ts'
 import type { Principal, Rule } from '../../../src/security/authorization/core/types.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'

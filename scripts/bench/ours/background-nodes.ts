@@ -1,3 +1,5 @@
+/** Extra nodes that send to both measured nodes, adding dependencies to their causal history. */
+
 import { type Agent, createNode, type Message, type Node } from '../../../src/index.ts'
 import type { Job } from '../harness/types.ts'
 
@@ -9,10 +11,6 @@ export function orderingOf({ pattern }: Job): 'causal' | 'none' {
   return pattern === 'causal' ? 'causal' : 'none'
 }
 
-/**
- * Nodes beside the two that are measured, all of which talk to both: where their words are in causal order they are in the
- * past of what is measured.
- */
 export async function backgroundNodes(job: Job, address: string): Promise<{ close(): Promise<void> }> {
   const nodes = await Promise.all(
     Array.from({ length: job.size - 2 }, (_, i) => createNode({ name: `companion-${i}`, bootstrap: [address] }))

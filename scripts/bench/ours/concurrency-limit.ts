@@ -1,4 +1,4 @@
-/** Bounds how many calls are outstanding, as any caller with more to send than it wants to hold would. */
+/** Limits the number of calls in flight. */
 export class ConcurrencyLimit {
   readonly #size: number
   #outstanding = 0

@@ -1,4 +1,4 @@
-/** What a name or a topic costs among few and among many. */
+/** Measures name resolution and topic matching at a given number of agents or subscriptions. */
 import { createNode, type Message } from '../../../src/index.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'

@@ -1,3 +1,5 @@
+/** The sender and receiver of the durable and exactly-once benchmarks. */
+
 import type { Agent, Message, Node, Receipt } from '../../../src/index.ts'
 import type { Tally } from '../harness/tally.ts'
 import type { Job, Pattern, Sender } from '../harness/types.ts'

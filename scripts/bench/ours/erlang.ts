@@ -1,3 +1,5 @@
+/** An agent that sends requests and messages to an Erlang process. */
+
 import { atom } from '../../../protocols/distributed-erlang/index.ts'
 import { type Agent, createNode } from '../../../src/index.ts'
 import { until } from '../../../test/kit/until.ts'
@@ -9,7 +11,6 @@ import { ConcurrencyLimit } from './concurrency-limit.ts'
 /** A process there that is found by its name alone. */
 const TO = 'sink'
 
-/** An agent that asks and floods a process of an Erlang node. */
 export const toErlang: Solo = (job) =>
   withSink(async (sink, { port }) => {
     const peers = { [SINK_NODE]: { agents: [TO] } }

@@ -1,3 +1,5 @@
+/** Two nodes exchange requests while the responder receives the flood named by `job.flood`. */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { cpuSecondsOf } from '../harness/other-process.ts'
@@ -17,7 +19,6 @@ const { receive, connect } = mesh(
   }
 )
 
-/** Two nodes that talk while somebody floods the one that answers: `job.flood` says how. */
 export const flooded: Contender = {
   connect,
   async receive(job, tally) {

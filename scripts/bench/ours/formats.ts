@@ -1,3 +1,5 @@
+/** Measures encoding and decoding of sample data sets in each format. */
+
 import { readFileSync } from 'node:fs'
 import { compress } from '../../../protocols/envelope/compression.ts'
 import { encodeData } from '../../../protocols/envelope/data.ts'

@@ -1,3 +1,5 @@
+/** Measures requests, streams and pipelines within one node. */
+
 import { type Agent, createNode, type Message, type Node } from '../../../src/index.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'
 import type { Solo } from '../harness/types.ts'

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { createNode, type Node, type NodeOptions } from '../../../src/index.ts'
 
-/** So many nodes in this process, each of which knows all others. */
+/** Starts nodes in this process and waits until they all know each other. */
 export async function joinedNodes(count: number, options: NodeOptions = {}): Promise<Node[]> {
   const listen = ['/ip4/127.0.0.1/tcp/0']
   const first = await createNode({ ...options, name: 'node-0', listen })

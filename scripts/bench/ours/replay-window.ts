@@ -1,4 +1,4 @@
-/** What a node remembers of protected messages and broadcasts so that none of them is taken twice. */
+/** Measures the memory used for replay protection of messages and broadcasts. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { HEAP_HELD, held } from '../harness/heap.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'

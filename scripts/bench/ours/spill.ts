@@ -1,4 +1,4 @@
-/** What a gibibyte costs that nobody reads yet, and how it comes back. */
+/** Measures the memory use and read-back of a backlog spilled to disk. */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'

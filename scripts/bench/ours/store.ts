@@ -1,4 +1,4 @@
-/** One node alone with its disk. */
+/** Storage benchmarks on a single node. */
 import { type Agent, createNode } from '../../../src/index.ts'
 import { folder } from '../harness/folder.ts'
 import { Stopwatch } from '../harness/stopwatch.ts'

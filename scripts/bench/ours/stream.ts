@@ -1,4 +1,4 @@
-/** One request whose data is a stream: bulk as it is meant to travel. */
+/** Measures a bulk transfer as one streamed request. */
 import type { Agent, AgentHandlers } from '../../../src/index.ts'
 import type { Tally } from '../harness/tally.ts'
 import type { Job, Sender } from '../harness/types.ts'

@@ -1,4 +1,4 @@
-/** Two that spill what comes while they read nothing. */
+/** A blocked agent and a blocked subscription, both of which spill to disk. */
 import type { Message, Node } from '../../../src/index.ts'
 import type { Job } from '../harness/types.ts'
 

@@ -1,3 +1,5 @@
+/** Fuzz targets for link framing and the messaging protocols. */
+
 import * as datagram from '../../../protocols/datagram/codec.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
@@ -72,7 +74,6 @@ const packet = {
 const error = { name: 'RoutingError', code: 'ERR_NO_HANDLER', message: 'nobody', retryable: false, thrown: false }
 const key = new Uint8Array(32).fill(7)
 
-/** What links say, and the messages' own protocols. */
 export const delivery: readonly Target[] = [
   target({
     name: 'frames',

@@ -1,3 +1,5 @@
+/** Fuzz targets for envelopes, headers and payload formats. */
+
 import fc from 'fast-check'
 import { decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { decode, encode } from '../../../protocols/envelope/codec.ts'
@@ -79,7 +81,6 @@ const FORMATS: readonly Format[] = ['messagepack', 'json', 'protobuf', 'erlang-t
 const COMPRESSIONS: readonly Compression[] = ['gzip', 'brotli', 'zstd']
 const refusals = ['ERR_MALFORMED', 'ERR_MESSAGE_TOO_LARGE'] as const
 
-/** Messages, what is said of them, and their data in every format. */
 export const envelope: readonly Target[] = [
   target({
     name: 'header',

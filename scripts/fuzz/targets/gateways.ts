@@ -1,3 +1,5 @@
+/** Fuzz targets for HTTP, CloudEvents and Erlang distribution. */
+
 import { AtomCache } from '../../../protocols/distributed-erlang/atom-cache.ts'
 import * as epmd from '../../../protocols/distributed-erlang/epmd.ts'
 import { FrameSplitter } from '../../../protocols/distributed-erlang/frame-splitter.ts'
@@ -77,7 +79,6 @@ function handshake(challenged: boolean, values: readonly HandshakeMessage[]): Ta
   })
 }
 
-/** What those say who are outside the mesh: HTTP and CloudEvents, and Erlang's own protocol. */
 export const gateways: readonly Target[] = [
   target({
     name: 'HTTP events',

@@ -1,3 +1,5 @@
+/** Fuzz targets for consensus, gossip and ordering. */
+
 import * as causality from '../../../protocols/causality/codec.ts'
 import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
 import * as consensus from '../../../protocols/consensus/codec.ts'
@@ -96,7 +98,6 @@ const rumours: readonly GossipMessage[] = [
 
 const dependency = { kind: DestinationKind.topic, destination: 'news', producer: 'peer', epoch: 3, number: 9 } as const
 
-/** What nodes agree on, gossip about, and put in order. */
 export const groups: readonly Target[] = [
   target({
     name: 'raft',

@@ -9,7 +9,7 @@ import { storage } from './storage.ts'
 import { structures } from './structures.ts'
 import type { Target } from './target.ts'
 
-/** Everything that reads what comes from another host. */
+/** All fuzz targets. Every decoder of remote input must have one. */
 export const targets: readonly Target[] = [
   ...envelope,
   ...delivery,

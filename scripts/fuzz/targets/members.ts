@@ -1,3 +1,5 @@
+/** Fuzz targets for membership, overlays and shared state. */
+
 import * as detour from '../../../protocols/detour/codec.ts'
 import { decodeHyParView, encodeHyParView } from '../../../protocols/hyparview/codec.ts'
 import { FRAME as HYPARVIEW } from '../../../protocols/hyparview/constants.ts'
@@ -80,7 +82,6 @@ const tokens: readonly RateMessage[] = [
   { kind: 'grant', id: 'tools', stamp: 4, key: 'echo', tokens: 10, remaining: 4 }
 ]
 
-/** Who is there, who is next to whom, and what is shared among them. */
 export const members: readonly Target[] = [
   target({
     name: 'overlay',

@@ -1,3 +1,5 @@
+/** Fuzz targets for replicated commands. Every replica applies them, so one exception would stop the whole group. */
+
 import { isDeepStrictEqual } from 'node:util'
 import { encodeCommand } from '../../../src/consensus/core/state/command.ts'
 import { DeliveryLog, lockOf } from '../../../src/consensus/core/state/delivery-log.ts'
@@ -27,7 +29,6 @@ function* entriesOf(bytes: Uint8Array): Generator<Uint8Array> {
   }
 }
 
-/** A log that any client may write: every replica applies it, so one that throws would end them all. */
 export const replicas: readonly Target[] = [
   target({
     name: 'consensus log',

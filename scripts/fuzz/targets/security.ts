@@ -1,3 +1,5 @@
+/** Fuzz targets for keys, delegations and protected messages. */
+
 import { generateKeyPairSync, sign } from 'node:crypto'
 import { readDelegation, writeDelegation } from '../../../protocols/delegation/codec.ts'
 import { decodeKeysMessage, encodeKeysMessage } from '../../../protocols/keys/codec.ts'
@@ -67,7 +69,6 @@ const session = (opened: boolean): Session =>
   }) as unknown as Session
 const record = new RecordWriter(session(true)).write(Buffer.from('said'), bytes(64), from)
 
-/** Keys, rights, and what proves or hides a message. */
 export const security: readonly Target[] = [
   target({
     name: 'keys',

@@ -1,3 +1,5 @@
+/** Fuzz targets for nested structures and for the libp2p messages that the node parses itself. */
+
 import { multiaddr } from '@multiformats/multiaddr'
 import { newestHostRecord } from '../../../protocols/directory/host-record.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
@@ -38,7 +40,6 @@ const stage = {
 const READERS = [readPunch, readRequest, readResponse]
 const addresses = [multiaddr('/ip4/55.0.0.1/tcp/4001')]
 
-/** Structures within what other protocols carry, and libp2p's own messages where this node reads them itself. */
 export const structures: readonly Target[] = [
   structure(
     'pipeline reply',

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type ErrorCode, MeshError } from '../../../protocols/errors.ts'
 
-/** Something that reads what a stranger sends. */
+/** A decoder of untrusted input, wrapped for the fuzzer. */
 export interface Target {
   /** The protocol, and what of it is read. */
   readonly name: string

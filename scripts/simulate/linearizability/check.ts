@@ -1,3 +1,5 @@
+/** Checks a key-value history for linearizability. */
+
 import { type CounterExample, counterExample } from './counter-example.ts'
 import type { Operation } from './history.ts'
 import { settled } from './outcomes.ts'

@@ -1,3 +1,5 @@
+/** Shrinks a non-linearizable history to a small counterexample. */
+
 import type { Operation } from './history.ts'
 import { settled } from './outcomes.ts'
 import { ABSENT, ANY, type Step, type Value } from './register.ts'

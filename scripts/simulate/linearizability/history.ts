@@ -1,4 +1,4 @@
-/** One operation of one client on one key, as its client saw it: a line of a history. */
+/** One line of a history: an operation on one key, as its client observed it. */
 export interface Operation {
   readonly client: string | number
   readonly op: 'read' | 'write' | 'cas'

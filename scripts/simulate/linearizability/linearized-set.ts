@@ -1,3 +1,5 @@
+/** A bit set of linearized operations, with compact keys for the search cache. */
+
 import type { Step, Value } from './register.ts'
 
 /** Bits of one character of a key. */

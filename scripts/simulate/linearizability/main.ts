@@ -1,15 +1,15 @@
 /**
- * Whether a history is linearizable: one that a key-value store left behind, of reads, writes and compare-and-sets.
+ * Checks whether a history of reads, writes and compare-and-sets on a key-value store is linearizable.
  *
  *   npm run linearizable -- history.jsonl
  *
- * Each line of the file is one operation, `{ client, op, key, value, start, end, result }`, in any order:
+ * Each line is one operation, `{ client, op, key, value, start, end, result }`. Lines may be in any order:
  *
  *   {"client":1,"op":"write","key":"x","value":7,"start":10,"end":14}
- *   {"client":2,"op":"read","key":"x","start":12,"end":15,"result":null}                   nothing was there yet
- *   {"client":1,"op":"cas","key":"x","value":[7,8],"start":20,"end":null,"result":null}    nobody knows whether it was done
+ *   {"client":2,"op":"read","key":"x","start":12,"end":15,"result":null}                   the key was absent
+ *   {"client":1,"op":"cas","key":"x","value":[7,8],"start":20,"end":null,"result":null}    the outcome is unknown
  *
- * The exit code is 0 if every key is linearizable, 1 if one is not, 2 if one could not be decided or the file not be read.
+ * Exit code: 0 if every key is linearizable, 1 if one is not, 2 if one is undecided or the file is unreadable.
  */
 import { readFileSync } from 'node:fs'
 import { argumentsOf } from '../../arguments.ts'

@@ -1,3 +1,5 @@
+/** Infers unknown outcomes from the rest of a history, which shrinks the search without changing its verdict. */
+
 import { ABSENT, ANY, OTHER, type Step, type Value } from './register.ts'
 
 /**

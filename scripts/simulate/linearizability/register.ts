@@ -1,3 +1,5 @@
+/** The sequential model of a register with read, write and compare-and-set. */
+
 import type { Operation } from './history.ts'
 
 /** Numbers stand for values: equal ones have one. */

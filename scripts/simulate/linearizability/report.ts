@@ -1,3 +1,5 @@
+/** Formats a verdict, with a timeline of the counterexample. */
+
 import type { Verdict } from './check.ts'
 import type { Operation } from './history.ts'
 

@@ -1,3 +1,5 @@
+/** The depth-first search for a linearization of one register's history. */
+
 import { LinearizedSet } from './linearized-set.ts'
 import { ABSENT, ANY, after, OTHER, type Step, type Value } from './register.ts'
 import { Timeline } from './timeline.ts'

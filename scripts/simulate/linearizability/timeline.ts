@@ -1,8 +1,8 @@
 import type { Step } from './register.ts'
 
 /**
- * The starts and ends of steps in order of time, as a list that steps can be taken out of and put back into, in the
- * opposite order (Knuth's dancing links). A start and an end that fall together overlap.
+ * A time-ordered list of operation starts and ends, with removal and undo (Knuth's dancing links). A start and an end
+ * at the same time count as overlapping.
  */
 export class Timeline {
   /** Before the first event. */

@@ -3,7 +3,7 @@ import type { Mutant } from './types.ts'
 const promise = 'a group is as one'
 const scenario = 'consensus'
 
-/** Of what drives the machine of Raft, and of its clients. */
+/** Mutants of the Raft driver and its clients. */
 export const consensus: readonly Mutant[] = [
   {
     name: 'what must wait for the disk is sent before',

@@ -1,11 +1,11 @@
 /**
- * Whether the simulations would notice: bugs put into production code one at a time, each of which some seed has to catch.
+ * Tests the simulations by injecting bugs into production code, one at a time. Some seed must detect each bug.
  *
  *   npm run mutants                            every mutant, up to 10,000 seeds each
- *   npm run mutants -- --only "key order"      those whose promise or name has this in it
- *   npm run mutants -- --seeds 500 --json      one object a line
+ *   npm run mutants -- --only "key order"      mutants whose guarantee or name contains this text
+ *   npm run mutants -- --seeds 500 --json      one JSON object per line
  *
- * The exit code is 1 if one is not caught. The short form is test/simulation.
+ * The exit code is 1 if a mutant survives. test/simulation runs a short version.
  */
 import { argumentsOf } from '../../arguments.ts'
 import { mutants } from './index.ts'

@@ -1,3 +1,5 @@
+/** Applies a mutant to a source file as the module is loaded. */
+
 import { readFileSync } from 'node:fs'
 import { registerHooks } from 'node:module'
 import type { Mutant } from './types.ts'

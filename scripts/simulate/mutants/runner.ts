@@ -1,3 +1,5 @@
+/** Runs each mutant in its own process until a seed detects it. */
+
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { availableParallelism } from 'node:os'

@@ -1,4 +1,9 @@
-/** What is promised, and would be broken. */
+/**
+ * A mutant is a deliberate bug that a simulation must detect. It is applied only in the process that runs it, so
+ * production code has no test switches.
+ */
+
+/** The guarantee that the mutant breaks. */
 export type Invariant =
   | 'acknowledged is never lost'
   | 'no effect twice'
@@ -18,23 +23,19 @@ export type Invariant =
   | 'what is revoked stays so'
   | 'what is protected stays so'
 
-/**
- * A bug put into production code on purpose, in the process that plays it only: there is no switch in the code itself.
- * A simulation that does not notice it would not notice one made by accident either.
- */
 export interface Mutant {
   /** What the bug is, in a few words. */
   readonly name: string
   readonly promise: Invariant
   /** The scenario that has to notice. */
   readonly scenario: string
-  /** Noticed within a dozen seeds: of those without a `seed` the tests play some. */
+  /** Detected within a dozen seeds. The test suite runs some of these even without a `seed`. */
   readonly soon?: boolean
-  /** The first seed that notices, counted from 1: so many it took when this was written down. The tests play it. */
+  /** The first seed that detects it, counting from 1. The test suite runs this seed. */
   readonly seed?: number
   /** From the root of the repository. */
   readonly file: string
-  /** Stands in the file exactly once: a mutant whose place has changed fails the tests instead of mutating nothing. */
+  /** Must occur exactly once in the file, so that an outdated mutant fails the tests. */
   readonly find: string
   readonly replace: string
 }

@@ -1,4 +1,4 @@
-/** The process that plays one mutant: `node player.ts <number of the mutant> <first seed> <seeds>`. */
+/** Runs one mutant: `node worker.ts <mutant index> <first seed> <seeds>`. */
 
 import { mutants } from './index.ts'
 import { installMutant } from './patch.ts'
@@ -7,7 +7,7 @@ import type { Detection } from './runner.ts'
 const [number, first, seeds] = process.argv.slice(2).map(Number)
 const mutant = mutants[number!]!
 installMutant(mutant)
-// Not before: what they import is what is infected.
+// Import the scenarios only after the mutant is installed.
 const { runSeed } = await import('../campaign.ts')
 const { scenarios } = await import('../scenarios/index.ts')
 

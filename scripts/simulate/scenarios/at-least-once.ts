@@ -1,3 +1,7 @@
+/**
+ * Checks that every acknowledged message was handled, every send settles, and other instances take over after a crash.
+ */
+
 import type { Receipt, SendOptions } from '../../../src/messaging/types.ts'
 import { ROUTING_DEFAULTS } from '../../../src/routing/core/settings.ts'
 import type { MeshOptions } from '../../../src/testing/index.ts'
@@ -24,7 +28,6 @@ interface Send {
 /** Numbers of messages whose handler returned, and on which peers. */
 type Handled = Map<number, Set<string>>
 
-/** What resolved was handled by somebody who lived to say so; nobody waits for ever; the others of the group take over. */
 export const atLeastOnce: Scenario = {
   name: 'at-least-once',
   play: (play) => deliver(play, {}, {})

@@ -4,7 +4,7 @@ import { RARE, type SimulationRun } from '../simulation-run.ts'
 import { OneWayWorkload } from './one-way-workload.ts'
 import type { Scenario } from './types.ts'
 
-/** Everything twice is a fault, everything lost without a fault too, and what is lost is counted. */
+/** Checks that no message is duplicated, none is lost without a fault, and every loss is counted. */
 export const atMostOnce: Scenario = {
   name: 'at-most-once',
   async play(play) {

@@ -1,3 +1,9 @@
+/**
+ * Checks deliveries against the full happened-before relation (Lamport, 1978). A message enters its sender's history at
+ * `place`. When a node restarts or considers another gone, the checker drops the dependencies between them, and those
+ * known only through them, because the mesh does not guarantee these.
+ */
+
 import type { Node } from '../../../src/node/node.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
@@ -13,12 +19,6 @@ interface Life {
   readonly gone: Set<number>
 }
 
-/**
- * Who has said and heard what, and what came before what: happened-before (Lamport 1978), kept in full, and the promise
- * judged by it. A message is in the past of what its node says once it has its `place`; a node that holds another to be
- * gone forgets what was between it and that one, and whatever it knew through it alone; so do all of a life that is over.
- * What is forgotten there is exactly what the mesh does not promise.
- */
 export class CausalChecker {
   readonly #play: SimulationRun
   readonly #mesh: Mesh

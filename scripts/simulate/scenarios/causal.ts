@@ -1,3 +1,9 @@
+/**
+ * Checks causal order for chains of messages and publications, with at-most-once and at-least-once subscribers. With
+ * delays only, every message arrives in order. With partitions and crashes, resolved sends keep their order, except
+ * between nodes of which one considered the other gone.
+ */
+
 import type { Agent } from '../../../src/agent/agent.ts'
 import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { Node } from '../../../src/node/node.ts'
@@ -21,13 +27,6 @@ const BURST = 3
 /** ms for which what was on its way may still come when the faults are over. A guess, longer than any retry. */
 const AFTERMATH = 30_000
 
-/**
- * Messages and publications in causal order, each of which may be the answer to others; nodes subscribe at most once or at
- * least once, as it comes. On a network that delays them as it likes none is heard before what it follows, and all are
- * heard. Among cuts, crashes and restarts none is heard before what it follows either, where a send that has resolved is
- * what later ones follow, and except what the chronicle forgets: what was between nodes of which one held the other to be
- * gone.
- */
 export const causal: Scenario = {
   name: 'causal',
   async play(play) {

@@ -1,3 +1,5 @@
+/** Checks that dead letters are kept until they are replayed, and are handled after a replay. */
+
 import type { Node } from '../../../src/node/node.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { DurableWorkload, Note, Posting } from './durable-workload.ts'

@@ -1,3 +1,5 @@
+/** Tracks message deliveries per receiver for the causal-order checker. */
+
 import type { Node } from '../../../src/node/node.ts'
 
 /** A message at one of those whom it is for, as one number. */

@@ -1,7 +1,7 @@
 import { SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
-/** The same seed gives the same trace, byte for byte: each seed plays one of the others twice. */
+/** Runs another scenario twice with one seed and checks that the traces are identical. */
 export function determinism(others: readonly Scenario[]): Scenario {
   return {
     name: 'determinism',

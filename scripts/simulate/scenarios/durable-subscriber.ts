@@ -1,3 +1,5 @@
+/** One node's durable subscription to all topics, followed across restarts. */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Subscription } from '../../../src/pubsub/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
@@ -9,7 +11,6 @@ export interface Entry {
   number: number
 }
 
-/** One node's durable subscription to everything, through all lives of the node. */
 export class DurableSubscriber {
   readonly #play: SimulationRun
   readonly #mesh: Mesh

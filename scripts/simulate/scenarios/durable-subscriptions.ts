@@ -6,8 +6,8 @@ import { DurableSubscriber, type Entry } from './durable-subscriber.ts'
 import type { Scenario } from './types.ts'
 
 /**
- * What a publisher was told is on its disk reaches every durable subscription, in order, whoever crashes and whatever of
- * their disks was not synced; what a subscription has acknowledged and recorded never comes again.
+ * Checks that every stored publication reaches each durable subscription in order despite crashes, and that a recorded
+ * acknowledgement prevents redelivery.
  */
 export const durableSubscriptions: Scenario = {
   name: 'durable-subscriptions',

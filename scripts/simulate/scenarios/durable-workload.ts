@@ -1,3 +1,5 @@
+/** A workload of durable messages between nodes that can crash at any time and lose their unsynced writes. */
+
 import type { Agent } from '../../../src/agent/agent.ts'
 import type { Receipt, SendOptions } from '../../../src/messaging/types.ts'
 import type { Node } from '../../../src/node/node.ts'
@@ -47,10 +49,6 @@ const POISON = 0.03
 /** Messages of one burst, at most. */
 const BURST = 12
 
-/**
- * Nodes with disks, any of which may crash at any moment: some send, the others are the group that receives. A crash
- * takes with it what was not synced. What a sender heard is what its life heard.
- */
 export class DurableWorkload {
   readonly mesh: Mesh
   readonly postings: Posting[] = []

@@ -1,3 +1,7 @@
+/**
+ * Checks that every accepted durable message is handled or becomes a dead letter, which remains until it is replayed.
+ */
+
 import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { SeededRandom } from '../seeded-random.ts'
 import { DeadLetterChecker, replayAny } from './dead-letter-checker.ts'
@@ -7,10 +11,6 @@ import type { Scenario } from './types.ts'
 /** With so many, whoever gives a message up does so because of what its handler said. */
 const MANY_RETRIES = 1_000
 
-/**
- * At least once, whoever crashes: what was acknowledged, as stored or as delivered, is handled or a dead letter, and a
- * dead letter stays one until somebody replays it.
- */
 export const durable: Scenario = {
   name: 'durable',
   async play(play) {

@@ -1,3 +1,8 @@
+/**
+ * Checks that each accepted message increments its counter in the agent's state exactly once despite crashes. A total
+ * updated by every commit checks atomicity.
+ */
+
 import type { Agent } from '../../../src/agent/agent.ts'
 import type { SendOptions } from '../../../src/messaging/types.ts'
 import type { SeededRandom } from '../seeded-random.ts'
@@ -10,10 +15,6 @@ import type { Scenario } from './types.ts'
 /** How often each message took effect, all members together. */
 type Effects = Map<number, number>
 
-/**
- * The effect is a number in the agent's durable state, which the handler raises: once for each message that was
- * acknowledged, and never twice, whoever crashes. A sum that every commit changes too shows that a commit is one thing.
- */
 export const exactlyOnce: Scenario = {
   name: 'exactly-once',
   async play(play) {

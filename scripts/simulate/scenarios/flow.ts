@@ -1,3 +1,8 @@
+/**
+ * Checks backpressure with a receiver that stalls at random: queues stay bounded, no message is lost and every send
+ * settles.
+ */
+
 import { INITIAL_CREDIT } from '../../../protocols/framing/constants.ts'
 import type { LimitOptions } from '../../../src/base/limits.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
@@ -16,7 +21,6 @@ const LINK_QUEUE = 4_096
 const PATIENCE = 120_000
 const LONGEST_STALL = 5_000
 
-/** A receiver that stalls at random slows its senders: nothing piles up past its bound, nothing is lost, all ends. */
 export const flow: Scenario = {
   name: 'flow',
   async play(play) {

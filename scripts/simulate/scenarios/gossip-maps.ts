@@ -1,3 +1,5 @@
+/** Checks that gossip maps converge, lose no writes and do not restore deleted keys. */
+
 import type { GossipMap } from '../../../src/gossip/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
@@ -16,7 +18,6 @@ interface Own {
   saved: number
 }
 
-/** All replicas are the same in the end; nobody's writes are lost to another's, nor what was deleted there again. */
 export const gossipMaps: Scenario = {
   name: 'gossip-maps',
   async play(play) {

@@ -1,3 +1,5 @@
+/** Checks that every live node receives each unexpired rumour once, with the right origin. */
+
 import type { Rumour } from '../../../src/gossip/types.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
@@ -35,7 +37,6 @@ class Ear {
   }
 }
 
-/** Every node that lives has every rumour that lives, whatever befell them meanwhile; each once, from who spread it. */
 export const gossip: Scenario = {
   name: 'gossip',
   async play(play) {

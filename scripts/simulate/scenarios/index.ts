@@ -1,3 +1,5 @@
+/** The list of simulation scenarios. */
+
 import { atLeastOnce, atLeastOnceInTime } from './at-least-once.ts'
 import { atMostOnce } from './at-most-once.ts'
 import { causal } from './causal.ts'
@@ -67,5 +69,5 @@ const claims: readonly Scenario[] = [
 
 export const scenarios: readonly Scenario[] = [...claims, determinism(claims)]
 
-/** Too large for many seeds, and worth their figures: played by name only. */
+/** Large experiments that report figures. They run only when named. */
 export const experiments: readonly Scenario[] = [hyparview1000, hyparview10000]

@@ -9,8 +9,8 @@ import type { Scenario } from './types.ts'
 const KEYS = ['a', 'b', 'c']
 
 /**
- * What one node sends under one key takes its first effect in the order of sending, whoever crashes, and however often
- * and to whomever it is sent. What became a dead letter has lost its place.
+ * Checks that one node's messages with the same key first take effect in send order, despite crashes and retries. Dead
+ * letters are exempt.
  */
 export const keyOrder: Scenario = {
   name: 'key-order',

@@ -1,3 +1,5 @@
+/** A subscriber that checks the publications it receives against those it should receive. */
+
 import type { SecurityContext } from '../../../protocols/envelope/message.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { declaredProtection, protectionOf } from '../../../src/base/core/protection.ts'
@@ -33,7 +35,6 @@ function matches(pattern: string, topic: string): boolean {
 
 const isEven = ({ data }: { data: unknown }): boolean => (data as Said).number % 2 === 0
 
-/** A subscription, its reader, and what it should have heard. */
 export class Listener {
   readonly what: string
   /** The life of a node that it is on. */

@@ -1,3 +1,5 @@
+/** Checks that views converge, failures are detected in time and incarnations are distinguished. */
+
 import type { NodeEvent } from '../../../src/node/events.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
@@ -14,7 +16,6 @@ const GRACE = FAILURE_TIMEOUT / 20 + 1_000
 /** ms for views to agree once the faults have ended. A guess: two dial back-offs and two visits to bootstrap peers. */
 const CONVERGENCE = 60_000
 
-/** Views agree with the truth in the end; the dead are noticed in time; each life is told from the one before. */
 export const membership: Scenario = {
   name: 'membership',
   async play(play) {

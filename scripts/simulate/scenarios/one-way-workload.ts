@@ -5,7 +5,7 @@ import type { TrackedPromise } from '../tracked-promise.ts'
 
 const REASONS = ['ERR_BACKPRESSURE', 'ERR_QUEUE_FULL', 'ERR_NO_RESPONDERS', 'ERR_CIRCUIT_OPEN']
 
-/** One sender and one receiver, and messages at most once, numbered as they were sent. */
+/** A workload of numbered at-most-once messages from one sender to one receiver. */
 export class OneWayWorkload {
   readonly what: string
   readonly from: number

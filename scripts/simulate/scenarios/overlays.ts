@@ -1,3 +1,5 @@
+/** Checks that agents stay reachable and no message is lost while nodes switch overlays. */
+
 import type { Receipt } from '../../../src/messaging/types.ts'
 import type { OverlayOptions } from '../../../src/overlay/core/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
@@ -19,7 +21,6 @@ const OVERLAYS: readonly OverlayFor[] = [
 /** ms within which nodes follow each other to another overlay. A guess: somebody goes from one to the next. */
 const ROLLOUT = 5_000
 
-/** Nodes of production change from one overlay to another while agents talk: whoever is there is found, and nothing is lost. */
 export const overlays: Scenario = {
   name: 'overlays',
   async play(play) {

@@ -1,3 +1,8 @@
+/**
+ * Checks that pipeline results are ordered. They are complete under 'retry', omit failed items under 'skip', and end at
+ * the failure under 'stop'.
+ */
+
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { StageOptions } from '../../../src/pipeline/options.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
@@ -20,7 +25,6 @@ const PATHS = [STAGES, STAGES.slice(1), [...STAGES].reverse()]
 /** Every so many items one cannot be processed, where the policy is not to try again. */
 const POISON = 7
 
-/** Results leave in order, complete under 'retry', short of what failed under 'skip', and up to it under 'stop'. */
 export const pipeline: Scenario = {
   name: 'pipeline',
   async play(play) {

@@ -1,3 +1,8 @@
+/**
+ * Checks protected messages under key rotation, crashes and clock skew. No accepted message is lost, and each arrives
+ * with its protection and true sender.
+ */
+
 import type { Message } from '../../../protocols/envelope/message.ts'
 import { declaredProtection, protectionOf } from '../../../src/base/core/protection.ts'
 import { isAccepted } from './durable.ts'
@@ -12,10 +17,6 @@ const SWEEP = 2_000
 /** Nobody gives a message up. */
 const MANY_RETRIES = 1_000
 
-/**
- * What one agent says to another, signed, authenticated and encrypted, while their keys rotate, hosts crash and clocks differ: nothing that
- * was accepted is lost, and each message comes as it was protected, from whom it says.
- */
 export const protectedMessages: Scenario = {
   name: 'protected-messages',
   async play(play) {

@@ -7,8 +7,8 @@ import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
 /**
- * Publications that agents sign, authenticate and encrypt, while somebody keeps what is broadcast and brings it again, also to the next
- * lives of those who had it, and clocks differ: who reads has each once, in order, and as protected as it was.
+ * Checks protected publications under replays, restarts and clock skew. Subscribers receive each once, in order and
+ * with its protection.
  */
 export const protectedTopics: Scenario = {
   name: 'protected-topics',

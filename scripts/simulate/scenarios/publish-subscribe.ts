@@ -3,7 +3,7 @@ import { RARE } from '../simulation-run.ts'
 import { PubsubWorkload } from './pubsub-workload.ts'
 import type { Scenario } from './types.ts'
 
-/** Once each, in order, nothing that was not asked for; and while there is no fault nothing is missed. */
+/** Checks that subscribers receive only matching publications, once and in order, and miss none without a fault. */
 export const publishSubscribe: Scenario = {
   name: 'publish-subscribe',
   async play(play) {

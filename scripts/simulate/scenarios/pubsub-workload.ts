@@ -1,3 +1,5 @@
+/** A workload with publishers and subscribers on every node, recreated after each restart. */
+
 import type { ProtectionOptions } from '../../../src/base/core/protection.ts'
 import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
@@ -18,7 +20,6 @@ const ANYTHING: Beat = { protection: () => ({}), tokens: ['a', 'b', 'c'], depth:
 /** ms for what was interrupted to be announced, repaired and routed anew. A guess. */
 const RECOVERY = 30_000
 
-/** Publishers and listeners on all nodes; where a node is restarted it gets new ones. */
 export class PubsubWorkload {
   readonly #play: SimulationRun
   readonly #mesh: Mesh

@@ -22,8 +22,8 @@ interface Call {
 }
 
 /**
- * A limit that all nodes share, through loss, partitions and the death of one: together they never get more than the
- * bound of one limit, every call ends, and who waits gets its tokens once the faults are over.
+ * Checks a shared rate limit under loss, partitions and a crash. The nodes together never exceed it, every call
+ * settles, and waiters get their tokens after the faults end.
  */
 export const rateLimits: Scenario = {
   name: 'rate-limits',

@@ -1,3 +1,5 @@
+/** The client of the request-response scenario. It records each call's outcome. */
+
 import type { Latency } from '../../../protocols/envelope/message.ts'
 import type { Agent } from '../../../src/agent/agent.ts'
 import type { RequestOptions } from '../../../src/messaging/types.ts'
@@ -21,7 +23,6 @@ interface Stream {
   watched: TrackedPromise<void>
 }
 
-/** The client of the request-response scenario, and what became of its calls. */
 export class RequestClient {
   readonly #play: SimulationRun
   readonly #mesh: Mesh

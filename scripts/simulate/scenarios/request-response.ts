@@ -7,7 +7,10 @@ import { RequestClient } from './request-client.ts'
 import { Responders } from './responders.ts'
 import type { Scenario } from './types.ts'
 
-/** Each call ends once and in time, with its own reply; cancellation travels; streams have no gaps. */
+/**
+ * Checks that each call settles once, in time and with its own reply, that cancellation reaches the handler, and that
+ * streams have no gaps.
+ */
 export const requestResponse: Scenario = {
   name: 'request-response',
   play: (play) => converse(play, {})

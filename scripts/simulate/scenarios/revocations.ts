@@ -1,3 +1,8 @@
+/**
+ * Checks that revocations reach every node despite partitions and crashes, survive restarts, and cannot be issued for
+ * another node's keys.
+ */
+
 import { FaultInjector } from '../fault-injector.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 import type { TrackedPromise } from '../tracked-promise.ts'
@@ -6,10 +11,6 @@ import type { Scenario } from './types.ts'
 /** ms between comparisons with somebody drawn by lot, and as much again for those that find nobody new. */
 const CONVERGENCE = 300_000
 
-/**
- * What was revoked reaches everybody in the end, whoever was away, cut off or killed meanwhile, and is revoked for good: also on
- * nodes that start again. Nobody's key is revoked by anybody else.
- */
 export const revocations: Scenario = {
   name: 'revocations',
   async play(play) {

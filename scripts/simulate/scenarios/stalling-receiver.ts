@@ -1,7 +1,7 @@
 import type { Mesh } from '../../../src/testing/index.ts'
 import type { SimulationRun } from '../simulation-run.ts'
 
-/** The receiver of the flow scenario, on node 0: slow, and now and then at a stand. */
+/** The flow scenario's receiver on node 0. It is slow and occasionally stalls. */
 export class StallingReceiver {
   readonly concurrency: number
   readonly handled = { untracked: 0, tracked: 0 }

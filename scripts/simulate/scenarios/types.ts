@@ -1,6 +1,6 @@
 import type { SimulationRun } from '../simulation-run.ts'
 
-/** A claim of the mesh, and what may befall it. Throws a `Violation` where the claim does not hold. */
+/** A scenario tests one guarantee under faults. It throws a `Violation` if the guarantee does not hold. */
 export interface Scenario {
   readonly name: string
   play(play: SimulationRun): Promise<void>

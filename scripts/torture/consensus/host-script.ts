@@ -1,4 +1,4 @@
-/** What the hosts of the trial are asked to do, each in its own process. */
+/** The functions that the consensus torture test calls in each host process. */
 import { appendFileSync } from 'node:fs'
 import type { Agent, ConsensusStatus, KeyValueGroup, MeshError, Node } from '../../../src/index.ts'
 import type { Operation } from '../../simulate/linearizability/history.ts'

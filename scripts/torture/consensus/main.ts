@@ -1,12 +1,12 @@
 /**
- * Five voters in processes of their own, killed with `kill -9`, stopped and cut off from each other, while clients in other
- * processes write, compare and set, and read; their history is judged, and no acknowledged write may be missing anywhere.
+ * Kills, suspends and partitions five voter processes while clients read, write and compare-and-set. Then checks that
+ * the history is linearizable and that every voter has all acknowledged writes.
  *
- *   npm run torture:consensus                       forty ordeals
+ *   npm run torture:consensus                       40 rounds of faults
  *   npm run torture:consensus -- --rounds 8 --keep history.jsonl
  *
- * Network namespaces need root; without, nobody is cut off. A kept history can be judged again: `npm run linearizable`.
- * The exit code is 1 where a promise was broken. The short form is test/integration/consensus-torture.spec.ts.
+ * Partitions need root and are skipped without it. Use `npm run linearizable` to recheck a kept history.
+ * The exit code is 1 if a guarantee was violated. test/integration/consensus-torture.spec.ts runs a short version.
  */
 import { copyFile } from 'node:fs/promises'
 import { argumentsOf } from '../../arguments.ts'

@@ -2,7 +2,7 @@ import { Namespaces } from '../../../test/kit/namespaces.ts'
 
 const SWITCH = 'hub'
 
-/** Hosts in network namespaces of their own, on one switch; cut off from each other by rules of nftables. */
+/** Puts hosts in network namespaces on one bridge, and partitions them with nftables. */
 export class Network implements AsyncDisposable {
   readonly #spaces = new Namespaces()
   readonly #hosts: number

@@ -1,3 +1,5 @@
+/** Injects faults into five voters while clients keep working, then checks that no acknowledged write was lost. */
+
 import { readFile } from 'node:fs/promises'
 import { until } from '../../../test/kit/until.ts'
 import { check, type Verdict } from '../../simulate/linearizability/check.ts'
@@ -37,7 +39,6 @@ export interface Report {
 
 type Ordeal = (trial: Trial) => Promise<void>
 
-/** What befalls five voters while clients of theirs, in other processes, work on; and whether anything was lost by it. */
 export class Trial implements AsyncDisposable {
   readonly voters: Voters
   readonly #options: TrialOptions

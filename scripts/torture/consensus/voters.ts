@@ -10,8 +10,8 @@ const DEEDS = new URL('./host-script.ts', import.meta.url)
 const PORT = 4_101
 
 /**
- * Processes: the first ones are the voters, on disks that lose in a kill what was not synced; the others are clients.
- * Each in a network namespace of its own where that is allowed, else all on loopback.
+ * The voter and client processes. Voters lose unsynced writes when killed. Each process has its own network namespace
+ * if permitted, and uses loopback otherwise.
  */
 export class Voters implements AsyncDisposable {
   readonly hosts: Host[] = []

@@ -50,12 +50,12 @@ export class ConfirmationTracker {
   #fullSince: number | undefined
 
   /**
-   * @param delay How long a full history may block sending, in ms.
+   * @param timeout How long a full history may block sending, in ms.
    * @param retained Whether publications are still retained for the peer's at-least-once subscriptions.
    */
-  constructor(sending: CausalSender, delay: number, retained: (peer: string) => boolean) {
+  constructor(sending: CausalSender, timeout: number, retained: (peer: string) => boolean) {
     this.#sending = sending
-    this.#timeout = delay
+    this.#timeout = timeout
     this.#retained = retained
   }
 

@@ -37,7 +37,7 @@ class Host {
     return bytes
   }
 
-  /** `reliable`: who gets it for at-least-once subscriptions. */
+  /** `reliable` lists the hosts with at-least-once subscriptions. */
   publish(topic: string, peers: string[], reliable: string[] = []): Uint8Array {
     const { sending } = this.order
     const kind = publicationKind(peers.length > 0 ? false : undefined, reliable.length > 0)
@@ -69,7 +69,7 @@ class Host {
     this.order.handle(input, this.now, this.#sink)
   }
 
-  /** Lets time pass in the driver's steps. */
+  /** Advances time in ticks. */
   pass(ms: number): void {
     for (const end = this.now + ms; this.now < end; this.now += 10) this.handle({ kind: 'tick' })
   }
@@ -79,13 +79,13 @@ class Host {
   }
 }
 
-/** Alone, so that it can come by any stream. */
+/** Self-contained, so it can arrive on any stream. */
 function written(stamp: OutgoingStamp): Uint8Array {
   return encodeStamp(DestinationKind.host, { ...stamp })
 }
 
-describe('core/causality: the order', () => {
-  it('lets a stream between two hosts through at once, with one byte a message and nothing kept but the last', () => {
+describe('causal order', () => {
+  it('delivers a two-host stream immediately, with one-byte stamps and one history entry', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     const { sending } = a.order
     const target = sending.destination(DestinationKind.host, 'b')
@@ -103,7 +103,7 @@ describe('core/causality: the order', () => {
     assert.equal(b.order.sending.past.entries.length, 0)
   })
 
-  it('waits for what the message follows and comes here, and for nothing that went elsewhere', () => {
+  it('waits only for predecessors addressed to this host', () => {
     const [a, b, c] = [new Host('a'), new Host('b'), new Host('c')]
     const toC = a.send('c')
     const elsewhere = a.send('d')
@@ -116,7 +116,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(c.said('hand')[0]!.waited, { a: 1 })
   })
 
-  it('does not hold sends up for ever for hosts that confirm nothing: it tells, and goes on without them for a while', () => {
+  it('reports a gap and resumes sending when hosts do not confirm', () => {
     const a = new Host('a')
     const silent = Array.from({ length: MAX_ENTRIES + 1 }, (_, i) => `silent-${i}`)
     for (const peer of silent) a.send(peer)
@@ -136,7 +136,7 @@ describe('core/causality: the order', () => {
     assert.equal(a.order.sending.past.entries.length, 1)
   })
 
-  it('takes over what a repeated stamp tells of others before the next one takes its place, and before it sends', () => {
+  it('merges a repeated stamp before the next stamp replaces it and before sending', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     const [encoder, decoder, out] = [new BlockEncoder(), new BlockDecoder(), Buffer.alloc(1_000)]
     const toB = a.order.sending.destination(DestinationKind.host, 'b')
@@ -162,7 +162,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(held(), { c: 19, d: 17 })
   })
 
-  it('joins publications: who gets them waits, whoever does not subscribe does not', () => {
+  it('waits for a publication only at its subscribers', () => {
     const [a, b, c] = [new Host('a'), new Host('b'), new Host('c')]
     const deaf = new Host('d', { wants: () => false })
     const news = a.publish('news', ['b', 'c'])
@@ -175,7 +175,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(deaf.handed, ['after'])
   })
 
-  it('waits for a publication by whichever way it comes, also where it was heard by another', () => {
+  it('waits for a publication that the sender received over another path', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     const wanting = (...kinds: DestinationKind[]) => new Host('c', { wants: (kind) => kinds.includes(kind) })
     const news = a.publish('news', ['b', 'c'], ['c'])
@@ -197,7 +197,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(both.handed, ['assured', 'linked', 'after'])
   })
 
-  it('does not let its own publication stand for one of which it has had one copy of two', () => {
+  it('keeps the dependency on a dual-path publication until both copies have arrived', () => {
     const [a, b, d] = [new Host('a'), new Host('b'), new Host('d')]
     const news = a.publish('news', ['b'], ['b'])
     b.getPublication('a', 'news', news, 'news')
@@ -210,7 +210,7 @@ describe('core/causality: the order', () => {
     assert.ok(!b.order.sending.past.entries.some(({ producer }) => producer === 'a'))
   })
 
-  it('asks the producer for a gap, who fills what was lost with a link', () => {
+  it('asks the producer to fill a gap after a link loss', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     a.send('b')
     a.handle({ kind: 'severed', peer: 'b' })
@@ -224,7 +224,7 @@ describe('core/causality: the order', () => {
     assert.equal(b.said('gap').length, 0)
   })
 
-  it('tells who subscribed meanwhile that the publication was never meant for it', () => {
+  it('fills the gap for a host that subscribed after the publication', () => {
     const [a, b, c] = [new Host('a'), new Host('b'), new Host('c')]
     b.getPublication('a', 'news', a.publish('news', ['b']), 'news')
     c.get('b', b.send('c'), 'after')
@@ -235,7 +235,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(c.handed, ['after'])
   })
 
-  it('fills what was never meant for a subscription that has received all, though it may not take it before that', () => {
+  it('fills a gap for a subscriber that has received but not consumed all publications', () => {
     const [b, c] = [new Host('b'), new Host('c')]
     let unreceived = 1
     const a = new Host('a', { retained: () => true, unreceived: () => unreceived })
@@ -252,7 +252,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(c.handed, ['after'])
   })
 
-  it('hands out what one host sent in its order, also where that held the receiver to be gone meanwhile', () => {
+  it('keeps send order when the sender considered the receiver gone', () => {
     const [a, b, c] = [new Host('a'), new Host('b'), new Host('c')]
     const awaited = b.publish('news', ['a', 'c'])
     a.getPublication('b', 'news', awaited, 'awaited')
@@ -269,7 +269,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual([c.handed, c.said('late')], [['awaited', '1', '2', '3', '4'], []])
   })
 
-  it('lets nothing pass what its host sent before it and waits, in whatever order the two came', () => {
+  it('lets no message overtake an earlier held one from the same host', () => {
     const [a, b, c] = [new Host('a'), new Host('b'), new Host('c')]
     const awaited = b.publish('news', ['a', 'c'])
     a.getPublication('b', 'news', awaited, 'awaited')
@@ -281,7 +281,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual([c.handed, c.order.arrivals.waiting], [[], 3])
   })
 
-  it('hands out in order what is here of a host that is gone, and what follows it after that', () => {
+  it('delivers the held messages of a departed host in order, before their dependants', () => {
     const [a, b, c] = [new Host('a'), new Host('b'), new Host('c')]
     const awaited = b.publish('news', ['a', 'c'])
     a.getPublication('b', 'news', awaited, 'awaited')
@@ -299,7 +299,7 @@ describe('core/causality: the order', () => {
     const [a, b, c, d] = [new Host('a'), new Host('b'), new Host('c'), new Host('d')]
     const first = a.send('d')
     b.get('a', a.send('b'), 'm')
-    b.send('d') // stands for the first one, and is lost
+    b.send('d') // Replaces the first message in the history, and is lost.
     b.handle({ kind: 'severed', peer: 'd' })
     c.get('b', b.send('c'), 'm')
     d.get('c', c.send('d'), 'last')
@@ -311,7 +311,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(d.handed, ['first', 'last'])
   })
 
-  it('goes on after the gap timeout when nobody answers, and says without whom', () => {
+  it('skips and reports a gap after the timeout', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     a.send('b')
     b.get('a', a.send('b'), 'second')
@@ -322,7 +322,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(b.said('gap'), [{ kind: 'gap', producer: 'a', number: 1, reason: 'timeout' }])
   })
 
-  it('waits longer while the producer says that it is coming, and not for ever', () => {
+  it('extends the timeout, up to a limit, while the producer reports the message as coming', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     a.send('b')
     b.get('a', a.send('b'), 'second')
@@ -335,7 +335,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(b.handed, ['second'])
   })
 
-  it('passes over the oldest gap when too much waits', () => {
+  it('skips the oldest gap when the buffer is full', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     a.send('b')
     for (let i = 0; i <= LIMITS.waiting; i++) b.get('a', a.send('b'), `${i}`)
@@ -344,7 +344,7 @@ describe('core/causality: the order', () => {
     assert.equal(b.said('wait').at(-1)!.crowded, true)
   })
 
-  it('waits for nobody who is gone, nor for a former life', () => {
+  it('does not wait for departed hosts or old epochs', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     a.send('b')
     b.get('a', a.send('b'), 'second')
@@ -357,7 +357,7 @@ describe('core/causality: the order', () => {
     assert.deepEqual(c.handed.sort(), ['of the former', 'of the later'])
   })
 
-  it('is full above 64 entries, asks at once, and has room when they are confirmed', () => {
+  it('blocks above 64 entries, requests confirmations immediately and then resumes', () => {
     const a = new Host('a')
     for (let i = 0; i <= MAX_ENTRIES; i++) a.send(`h${i}`)
     assert.equal(a.order.sending.full, true)
@@ -368,7 +368,7 @@ describe('core/causality: the order', () => {
     assert.equal(a.order.sending.full, false)
   })
 
-  it('answers who asks when it has passed the number, and of publications when their receivers have', () => {
+  it('confirms a message once delivered, and a publication once its subscribers confirm', () => {
     const [a, b] = [new Host('a'), new Host('b')]
     const [first, second] = [a.send('b'), a.send('b')]
     b.get('a', second, 'second')

@@ -10,7 +10,7 @@ import { eachSeed } from '../../membership/core/seeds.ts'
 
 const nameOf = ({ kind, destination, producer }: Dependency): string => `${kind} ${destination} ${producer}`
 
-/** A stream to one host: what its reading end was told. */
+/** A stream to one host, with the dependencies that its reader has decoded. */
 class Stream {
   readonly #encoder = new BlockEncoder()
   readonly #decoder = new BlockDecoder()
@@ -55,7 +55,7 @@ class Source {
     return this.sending.sentUntilSettled(target, 0)
   }
 
-  /** All that is held has been told on the stream, but what it says of the receiver itself; and no number that nothing has. */
+  /** The reader knows the whole history, except the entry for itself, and no invented number. */
   #check(to: number): void {
     const { told } = this.#streams[to]!
     for (const entry of this.sending.past.entries) {
@@ -66,8 +66,8 @@ class Source {
   }
 }
 
-describe('core/causality: what a stream is told', () => {
-  it('three bytes a message to hosts in turn, and one within a burst', () => {
+describe('causal stamps on a stream', () => {
+  it('take three bytes when alternating between hosts, and one within a burst', () => {
     const source = new Source(10)
     for (let i = 0; i < 40; i++) source.send(i % 10)
     for (let i = 0; i < 100; i++) assert.equal(source.send(i % 10), 3)

@@ -1,3 +1,5 @@
+/** Simulates hosts whose streams delay, break and overtake each other, and checks the order of every delivery. */
+
 import assert from 'node:assert/strict'
 import { BlockDecoder, decodeStamp } from '../../../protocols/causality/block-decoder.ts'
 import { BlockEncoder, encodeStamp } from '../../../protocols/causality/block-encoder.ts'
@@ -18,10 +20,10 @@ import type { CausalEffect } from '../../../src/causality/core/types.ts'
 export interface WorldOptions {
   hosts: number
   topics: number
-  /** ms of a frame's way, drawn anew for each. */
+  /** Latency in ms, drawn per frame. */
   delay: readonly [number, number]
   random: () => number
-  /** Hosts that will crash: what goes through them is not promised to anybody. */
+  /** Hosts that will crash. Order through them is not guaranteed. */
   doomed?: number
 }
 
@@ -36,7 +38,7 @@ export interface Event {
 
 interface Packet {
   readonly event: Event
-  /** Of a publication that goes two ways to one host, one copy comes by each. */
+  /** A dual-path publication arrives once per path. */
   readonly way: DeliveryPath
   readonly to: string
   readonly acknowledge: (() => void) | undefined
@@ -59,21 +61,20 @@ interface Host {
   readonly topics: ReadonlySet<string>
   readonly reliable: ReadonlySet<string>
   down: boolean
-  /** Everything before what it sends next. */
+  /** The causal past of its next message. */
   readonly history: Set<number>
-  /** Everything before what it has been handed. */
+  /** The causal past of its delivered messages. */
   readonly followed: Set<number>
-  /** By number and way. */
+  /** By sequence number and delivery path. */
   readonly handed: Set<string>
   /** Publications for at-least-once subscriptions that each peer has not taken. */
   readonly untaken: Map<string, number>
   /** And those that it has not received, by their numbers. */
   readonly unreceived: Map<string, number[]>
-  /** What waits until less is unconfirmed. */
+  /** Sends blocked by a full history. */
   readonly backlog: (() => void)[]
 }
 
-/** Hosts that send to each other over streams that delay, break and overtake one another. Checks each message that is handed out. */
 export class World {
   readonly hosts: Host[] = []
   readonly agenda = new EventSchedule()
@@ -145,8 +146,6 @@ export class World {
     )
   }
 
-  // ---- sending -----------------------------------------------------------------------------------------------------
-
   #record(from: Host, to: Iterable<string>, once: boolean): Event {
     const id = ++this.#serial
     const past = from.doomed ? new Set<number>() : new Set(from.history)
@@ -156,7 +155,7 @@ export class World {
     return event
   }
 
-  /** Runs `send` when so little is unconfirmed that one message can carry it. */
+  /** Runs `send` once the history fits in a stamp. */
   #whenRoom(host: Host, send: () => void): void {
     if (host.backlog.length > 0 || host.order.sending.full) {
       this.stats.blocked++
@@ -192,7 +191,7 @@ export class World {
     })
   }
 
-  /** Until it is acknowledged; after its stream broke perhaps to another host, `others` of them. */
+  /** Retries until acknowledged, possibly to one of `others` after a stream breaks. */
   atLeastOnce(from: Host, to: Host, lane: string, others: readonly Host[]): void {
     this.#whenRoom(from, () => {
       if (from.down || to.down) return
@@ -266,7 +265,7 @@ export class World {
     })
   }
 
-  /** gossip: in no order, and now and then never. The stream of at-least-once subscriptions repairs itself, slowly. */
+  /** Gossip reorders and loses messages. The reliable stream repairs its losses slowly. */
   #copy(from: Host, to: Host, way: DeliveryPath, source: PublicationSource, event: Event, block: Uint8Array): void {
     const reliable = way === DeliveryPath.assured
     if (reliable) from.untaken.set(to.name, (from.untaken.get(to.name) ?? 0) + 1)
@@ -322,8 +321,6 @@ export class World {
     })
     return stream
   }
-
-  // ---- receiving ---------------------------------------------------------------------------------------------------
 
   #arrive(to: Host, stamp: IncomingStamp, from: string, packet: Packet, publication?: PublicationSource): void {
     if (to.down) return
@@ -382,7 +379,7 @@ export class World {
     if (acknowledge !== undefined) this.agenda.after(this.#later(), acknowledge)
   }
 
-  /** A message that something has followed already comes too late, unless it is a repetition. */
+  /** A message delivered after a successor violates the order, unless it is a duplicate. */
   #check(host: Host, event: Event, way: DeliveryPath): void {
     if (event.past.has(event.id)) return
     const copy = `${event.id}/${way}`
@@ -398,8 +395,6 @@ export class World {
     host.history.add(event.id)
   }
 
-  // ---- faults ------------------------------------------------------------------------------------------------------
-
   /** Every stream from one host to another breaks, with all that is on it. */
   sever(from: Host, to: Host): void {
     for (const lane of ['a', 'b', 'p', 'c']) {
@@ -413,7 +408,7 @@ export class World {
     }
   }
 
-  /** The host is no more; the others hear of it, each in its time. */
+  /** Crashes a host. The others notice at different times. */
   crash(host: Host): void {
     host.down = true
     for (const other of this.hosts) {

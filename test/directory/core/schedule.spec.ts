@@ -5,7 +5,7 @@ import { AnnouncementSchedule } from '../../../src/directory/core/schedule.ts'
 const OPTIONS = { renewAfter: 1_000, retryAfter: 100, gap: 10, concurrency: 2 }
 
 describe('the schedule of announcements', () => {
-  it('starts one for each gap, never more at once than allowed', () => {
+  it('respects the gap and the concurrency limit', () => {
     const schedule = new AnnouncementSchedule(OPTIONS)
     for (const name of ['a', 'b', 'c']) schedule.add(name, 0)
     assert.equal(schedule.take(0), 'a')
@@ -29,7 +29,7 @@ describe('the schedule of announcements', () => {
     assert.equal(schedule.nextDue(), 1_200)
   })
 
-  it('puts a name that nobody can find yet before renewals', () => {
+  it('announces new names before renewals', () => {
     const schedule = new AnnouncementSchedule(OPTIONS)
     schedule.add('old', 0)
     schedule.take(0)
@@ -38,7 +38,7 @@ describe('the schedule of announcements', () => {
     assert.equal(schedule.take(2_000), 'new')
   })
 
-  it('forgets what was withdrawn, also while under way, and takes it back', () => {
+  it('withdraws and re-adds names, even while in flight', () => {
     const schedule = new AnnouncementSchedule(OPTIONS)
     schedule.add('a', 0)
     schedule.take(0)
@@ -54,7 +54,7 @@ describe('the schedule of announcements', () => {
     assert.equal(schedule.nextDue(), 1_012)
   })
 
-  it('announces ten thousand names evenly, each again in time', () => {
+  it('spreads 10,000 announcements evenly and renews each in time', () => {
     const schedule = new AnnouncementSchedule({ renewAfter: 1_800_000, retryAfter: 5_000, gap: 50, concurrency: 4 })
     for (let i = 0; i < 10_000; i++) schedule.add(`agent-${i}`, 0)
     const last = new Map<string, number>()

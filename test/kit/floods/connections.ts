@@ -1,10 +1,11 @@
+/** A flood of silent connections from many addresses of one subnet. Each is closed as soon as it opens. */
+
 import { connect, type Socket } from 'node:net'
 import type { Begin } from './types.ts'
 
-/** Connections under way at once. */
+/** Concurrent connections. */
 const WAVE = 256
 
-/** Connections that say nothing, from many addresses of one subnet: each is closed as soon as it is open, and the next takes its place. */
 export const connections: Begin = async (address) => {
   const port = Number(address.split('/')[4])
   const sockets = new Set<Socket>()

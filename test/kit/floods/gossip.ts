@@ -1,3 +1,5 @@
+/** Floods of forged publications, control messages and empty RPCs on gossipsub. */
+
 import { randomBytes } from 'node:crypto'
 import { RPC } from '@libp2p/gossipsub/message'
 import { packetToSign, sealPacket } from '../../../protocols/publish-subscribe/codec.ts'
@@ -10,7 +12,7 @@ const TOPICS = Array.from({ length: CHANNELS }, (_, channel) => channelName(chan
 
 const rpc = (said: Partial<RPC>): Uint8Array => behindLength(RPC.encode({ subscriptions: [], messages: [], ...said }))
 
-/** Reads as a packet of the publisher's: only its signature tells that it is none. */
+/** A well-formed packet with an invalid signature. */
 function forgery(publisher: string, channel: number): Uint8Array {
   const packet = {
     publisher,
@@ -26,7 +28,7 @@ function forgery(publisher: string, channel: number): Uint8Array {
   return Buffer.concat([sealPacket(signed, randomBytes(64)), Buffer.of(0)])
 }
 
-/** A publication in each channel that nobody has signed. */
+/** A forged publication on each channel. */
 export const forgeries = onStreams(PROTOCOL, (peer) =>
   rpc({ messages: TOPICS.map((topic, channel) => ({ topic, data: forgery(peer, channel) })) })
 )
@@ -42,10 +44,10 @@ const GRAFTS = rpc({
   }
 })
 
-/** Grafts, prunes and announcements of what nobody has. */
+/** Grafts, prunes and announcements of nonexistent messages. */
 export const grafts = onStreams(PROTOCOL, () => GRAFTS)
 
 const EMPTY = Buffer.alloc(65_536)
 
-/** Words that say nothing, of one byte each. */
+/** Empty one-byte RPCs. */
 export const murmurs = onStreams(PROTOCOL, () => EMPTY)

@@ -1,3 +1,5 @@
+/** The floods used by tests and benchmarks, by name. */
+
 import { connections } from './connections.ts'
 import { forgeries, grafts, murmurs } from './gossip.ts'
 import { handshakes } from './handshakes.ts'
@@ -5,7 +7,7 @@ import { echoes, resets, streams } from './streams.ts'
 import { lookups } from './table.ts'
 import type { Begin } from './types.ts'
 
-/** Takes its processor time and leaves the node alone: what the others are held against. */
+/** The control: it uses CPU time but sends nothing. */
 const nothing: Begin = async () => ({
   stroke: () => {
     const until = performance.now() + 1

@@ -2,7 +2,7 @@ import type { Stream } from '@libp2p/interface'
 import { RawPeer } from '../raw-peer.ts'
 import type { Begin } from './types.ts'
 
-/** Attacks under one identity until that is thrown out, then under the next. */
+/** Runs a flood under one identity until it is disconnected, then under a new one. */
 export function asRawPeers(stroke: (stranger: RawPeer) => Promise<void>): Begin {
   return async (address) => {
     let stranger = await RawPeer.to(address)
@@ -20,7 +20,7 @@ export function asRawPeers(stroke: (stranger: RawPeer) => Promise<void>): Begin 
   }
 }
 
-/** Says something on one stream again and again, as fast as that takes it; on the next once it is closed. `first`: what each begins with. */
+/** Writes repeatedly at full speed, opening a new stream when one closes. Each stream starts with `first`. */
 export function onStreams(protocol: string, say: (peer: string) => Uint8Array, first?: Uint8Array): Begin {
   const speaking = new WeakMap<RawPeer, Stream>()
   return asRawPeers(async (stranger) => {

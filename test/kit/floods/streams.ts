@@ -1,19 +1,21 @@
+/** Floods of stream opens, resets and link pings. */
+
 import type { Stream, StreamMuxer } from '@libp2p/interface'
 import { frame, HELLO } from '../frames.ts'
 import type { RawPeer } from '../raw-peer.ts'
 import { asRawPeers, onStreams } from './raw-peers.ts'
 
 const PROTOCOL = '/phoenix/point-to-point/1.0.0/normal'
-/** Streams opened at once: fewer than one peer may have. */
+/** Concurrent streams, below the per-peer limit. */
 const WAVE = 48
 
-/** Streams that do nothing wrong, one after the other: each is opened, greeted and closed. */
+/** Valid streams that are opened, greeted and closed. */
 export const streams = asRawPeers(async (stranger) => {
   const opening = Array.from({ length: WAVE }, async () => (await open(stranger))?.close())
   await Promise.allSettled(opening)
 })
 
-/** What libp2p's interface of a connection leaves out. */
+/** Members missing from libp2p's connection interface. */
 interface Multiplexed {
   readonly muxer: StreamMuxer
 }
@@ -26,7 +28,7 @@ export const resets = asRawPeers(async ({ connection }) => {
 
 const ECHOES = Buffer.concat(Array.from({ length: 1_000 }, () => frame(2, Uint8Array.of(7))))
 
-/** Frames that cost no credit, and are to be answered. */
+/** Frames that consume no credit but require an answer. */
 export const echoes = onStreams(PROTOCOL, () => ECHOES, HELLO)
 
 async function open(stranger: RawPeer): Promise<Stream | undefined> {

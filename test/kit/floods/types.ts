@@ -2,7 +2,7 @@
 export interface Flood extends AsyncDisposable {
   /** PeerId of the attacker at present, where it has one. */
   readonly peer?: string
-  /** What is done again and again. */
+  /** One iteration of the flood. */
   stroke(): void | Promise<void>
 }
 

@@ -11,7 +11,7 @@ function record(peer: string, incarnation: number, region?: string, zone?: strin
   return { record: { peer, incarnation, expires: 2 * incarnation, ...place }, blob: new Uint8Array(0) }
 }
 
-/** What `own` knows once it has met the others, in their order. */
+/** The view of `own` after meeting the others in order. */
 function viewOf(own: SignedRecord, others: readonly SignedRecord[]): MembershipView {
   const view = new MembershipView(own, withDefaults(), () => 0)
   for (const other of others) {
@@ -21,7 +21,7 @@ function viewOf(own: SignedRecord, others: readonly SignedRecord[]): MembershipV
 }
 
 describe('the hash of a view', () => {
-  it('is the same for all who know the same, whoever they are and in whatever order they learnt it', () => {
+  it('is equal for equal views, regardless of owner and update order', () => {
     for (const size of [2, 5, 20, 50, 200]) {
       const records = Array.from({ length: size }, (_, i) => record(`peer-${i}`, 1_700_000_000_000 + i))
       const hashes = records.map((own, i) => hashOf(viewOf(own, [...records.slice(i + 1), ...records.slice(0, i)])))
@@ -30,7 +30,7 @@ describe('the hash of a view', () => {
     }
   })
 
-  it('differs where one member knows more of another', () => {
+  it('differs when one view has a newer version of a member', () => {
     const records = Array.from({ length: 20 }, (_, i) => record(`peer-${i}`, 1_700_000_000_000 + i))
     const [own, ...others] = records
     const [former, ...rest] = others
@@ -40,7 +40,7 @@ describe('the hash of a view', () => {
 })
 
 describe('a full view', () => {
-  it('forgets the dead who come back, and says nothing of them', () => {
+  it('drops a revived member without an event', () => {
     const view = new MembershipView(record('own', 1), withDefaults({ maxMembers: 1 }), () => 0)
     const claim = { incarnation: 1, refutation: 0, state: 'alive' as const }
     const dead = view.admit(record('dead', 1), claim)!
@@ -58,7 +58,7 @@ describe('a full view', () => {
     )
   })
 
-  it('holds who is of its zone before its region before the rest; a zone of another region is another zone', () => {
+  it('prefers its zone, then its region, and distinguishes same-named zones across regions', () => {
     const own = record('own', 1, 'eu', 'a')
     const [far, region, zone] = [
       record('far', 1, 'us', 'a'),

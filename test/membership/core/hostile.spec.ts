@@ -29,8 +29,8 @@ function meet(maxEntryBytes: number) {
   return { machine, effects, receive, announce }
 }
 
-describe('a member that breaks its bounds', () => {
-  it('is held to the bytes of its entries also where it lets one grow, and what it replaced does not stay', () => {
+describe('a misbehaving member', () => {
+  it('loses an entry that grows beyond the byte limit', () => {
     const { machine, effects, announce } = meet(1_000)
     announce([{ key: 'a', version: 1, value: 'small' }])
     assert.equal(machine.member('other')?.entries.get('a')?.value, 'small')
@@ -52,7 +52,7 @@ describe('a member that breaks its bounds', () => {
     assert.equal(machine.version, 1)
   })
 
-  it('is not believed to know what was never said', () => {
+  it('cannot acknowledge versions that were never sent', () => {
     const { machine, receive } = meet(1_000)
     machine.handle({ kind: 'set', key: 'a', value: 1 }, 0, [])
     const claim = { peer: 'own', incarnation: 1, refutation: 0, state: 'alive' as const, expires: 1e12, version: 1_000 }
@@ -63,7 +63,7 @@ describe('a member that breaks its bounds', () => {
     assert.equal(machine.announced.version, 1)
   })
 
-  it('does not speak for a member that we hear ourselves: its word makes us ask', () => {
+  it('cannot set the entries of a connected member, which is asked instead', () => {
     const { machine, effects, announce } = meet(1_000)
     announce([{ key: 'agent/worker/1', version: 1, value: 'real' }])
     machine.handle({ kind: 'connected', peer: 'liar' }, 0, effects)
@@ -72,7 +72,7 @@ describe('a member that breaks its bounds', () => {
     const entries = [{ key: 'agent/worker/1', version: 2 ** 40, value: undefined }]
     const log = { record: undefined, from: 1, to: 2 ** 40, done: true, full: false, floor: 0, entries }
     const message: OverlayMessage = { kind: 'delta', last: false, items: [{ ...claim, ...log }] }
-    // After an exchange interval: what was missed of it may be asked for once in a quarter of that.
+    // Wait an exchange interval, because requests for missing versions are rate-limited.
     machine.handle({ kind: 'receive', from: 'liar', message }, 1_000, effects)
     assert.equal(machine.member('other')?.entries.get('agent/worker/1')?.value, 'real')
     const asked = effects.flatMap((e) => (e.kind === 'send' && e.message.kind === 'digest' ? e.to : []))

@@ -3,7 +3,7 @@ import { Network } from './network.ts'
 import { assertConverges, begin, chaos, eachSeed, names, someOf } from './seeds.ts'
 
 describe('joining and leaving, simulated', () => {
-  it('a host that is busy with joining is not taken for one far away', () => {
+  it('does not mistake load during joining for distance', () => {
     const delay: [number, number] = [30, 30]
     const network = new Network({ seed: 1, delay })
     network.start('near')
@@ -50,7 +50,7 @@ describe('joining and leaving, simulated', () => {
       assertConverges(network, 30_000, 'before')
       const [door, ...rest] = peers
       const lonely = rest.pop()!
-      // The connections die with their hosts, or the cable is cut and nothing says so.
+      // Connections are either reset or left half-open.
       if (seed % 2 === 0) for (const peer of [door!, ...rest]) network.crash(peer)
       else network.partition(peers.filter((peer) => peer !== lonely))
       network.run(6_000 + random() * 60_000)
@@ -79,7 +79,7 @@ describe('joining and leaving, simulated', () => {
       assert.ok(heard !== undefined, 'not everybody heard it, those included who were not connected yet')
       network.run(random() * 30_000)
       for (const peer of others) {
-        // Whoever hears of it from another first, and still hears the leaver itself, doubts it until its own word comes.
+        // A second-hand leave notice is only a suspicion until the member's own notice arrives.
         const told = network.nodes.get(peer)!.events.flatMap((event) => {
           if (event.kind === 'entry' || event.kind === 'member-suspect' || event.member.record.peer !== leaver)
             return []

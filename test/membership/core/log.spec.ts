@@ -15,7 +15,7 @@ const key = fc.constantFrom('a', 'b', 'c', 'd')
 const value = fc.option(fc.nat(9), { nil: undefined })
 
 describe('entry log', () => {
-  it('is what a plain list of all changes would be', () => {
+  it('matches a plain list of changes', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(key, value), { maxLength: 120 }), fc.nat(120), (changes, since) => {
         const log = new EntryLog()
@@ -36,7 +36,7 @@ describe('entry log', () => {
     )
   })
 
-  it('ends the same in whatever order changes come', () => {
+  it('converges for any order of changes', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(key, value), { maxLength: 40 }), fc.integer(), (changes, seed) => {
         const entries = changes.map(([key, value], i) => ({ key, value, version: i + 1 }))
@@ -52,7 +52,7 @@ describe('entry log', () => {
     )
   })
 
-  it('forgets tombstones after their time, and remembers that it did', () => {
+  it('expires tombstones and raises its floor', () => {
     const log = new EntryLog()
     log.put({ key: 'a', value: 1, version: 1 }, 0)
     log.put({ key: 'a', value: undefined, version: 2 }, 10)
@@ -68,7 +68,7 @@ describe('entry log', () => {
 })
 
 describe('the bounds of an entry log', () => {
-  it('hold for tombstones: the oldest go first, and whoever knows less than they said needs the whole', () => {
+  it('evict the oldest tombstones and force a full transfer for older peers', () => {
     const log = new EntryLog()
     const most = 32_768
     for (let version = 1; version <= most + 10; version++) log.put({ key: `k${version}`, value: undefined, version }, 0)
@@ -76,7 +76,7 @@ describe('the bounds of an entry log', () => {
     assert.deepEqual([left.length, left[0]?.version, log.floor], [most, 11, 10])
   })
 
-  it('count a value in the place of the one that it replaces', () => {
+  it('exclude the value being replaced', () => {
     const log = new EntryLog()
     const [small, large] = [
       { key: 'a', value: 'x'.repeat(10), version: 1 },
@@ -127,7 +127,7 @@ function signedBy(peer: string) {
   return sign({ peer, name: peer, region: undefined, zone: undefined, addresses, incarnation: 1, expires: 1 })
 }
 
-describe('weight', () => {
+describe('estimated size', () => {
   it('is never less than what MessagePack takes', () => {
     const anything = fc.anything({ maxDepth: 3, maxKeys: 4, withDate: true })
     fc.assert(
@@ -160,7 +160,7 @@ describe('suspicion timeout', () => {
     })
   }
 
-  it('is the shortest where nobody could confirm', () => {
+  it('is minimal when no member could confirm', () => {
     assert.equal(suspicionTimeout(0, 0, 2_000, 30_000), 2_000)
   })
 })
@@ -172,7 +172,7 @@ describe('claims', () => {
     state: fc.constantFrom('alive' as const, 'suspect' as const, 'dead' as const, 'left' as const)
   })
 
-  it('form a chain, so that the order in which they are heard does not matter', () => {
+  it('are totally ordered', () => {
     fc.assert(
       fc.property(fc.array(claim, { minLength: 1, maxLength: 8 }), fc.integer(), (claims, seed) => {
         const heard = (order: typeof claims) => order.reduce((a, b) => (outranks(b, a) ? b : a))

@@ -1,3 +1,8 @@
+/**
+ * Simulates membership machines on lossy links in virtual time. A cut link stays half-open until one side closes it. A
+ * crash resets only the connections that are not cut.
+ */
+
 import { decodeMessage, encodeMessage } from '../../../protocols/overlay/codec.ts'
 import type { OverlayMessage, OverlayRecord } from '../../../protocols/overlay/messages.ts'
 import { encodeRecord, encodeSignedRecord } from '../../../protocols/overlay/record.ts'
@@ -12,7 +17,7 @@ export interface NetworkOptions {
   seed: number
   /** ms, one way. */
   delay?: [number, number]
-  /** Of frames, both ways, though links are reliable in production: what is lost stands for queues that were full. */
+  /** Frame loss in both directions. It models full queues, since real links are reliable. */
   loss?: number
   membership?: Partial<MembershipOptions>
 }
@@ -22,7 +27,7 @@ export interface SimulatedNode {
   machine: MembershipMachine
   events: (MembershipEvent & { at: number })[]
   up: boolean
-  /** Raised by each crash: what was planned for a former life does not happen. */
+  /** Incremented by each crash, which cancels the events of the previous incarnation. */
   life: number
   bootstrap: string[]
   /** ms that this node's wall clock is ahead. */
@@ -33,15 +38,11 @@ export interface SimulatedNode {
   stalledUntil: number
 }
 
-/**
- * Machines, connected by links with delay and loss, under one virtual clock. A cut link says nothing: it is half-open
- * until somebody hangs it up. A crash closes the connections that reach across no cut.
- */
 export class Network {
   readonly nodes = new Map<string, SimulatedNode>()
   readonly random: () => number
   readonly options: NetworkOptions
-  /** Who dialled what. */
+  /** A log of dials. */
   readonly dials: [from: string, target: string][] = []
   readonly membership: MembershipOptions
   readonly #agenda = new EventSchedule()
@@ -98,14 +99,14 @@ export class Network {
     }
   }
 
-  /** Says farewell, and goes when all have acknowledged it or its patience (the driver's 500 ms) ends. */
+  /** Sends a leave notice, and stops once it is acknowledged or after the driver's 500 ms. */
   leave(peer: string): void {
     this.#feedTo(peer, { kind: 'leave' })
     this.runUntil(() => this.nodes.get(peer)!.machine.announced.hasLeft, 500, 10)
     this.crash(peer)
   }
 
-  /** Groups of peers that cannot reach each other; whoever is in none is alone. */
+  /** Partitions the peers into groups. Unlisted peers are isolated. */
   partition(...groups: string[][]): void {
     this.#groups = new Map()
     groups.forEach((group, i) => {

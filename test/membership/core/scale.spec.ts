@@ -22,7 +22,7 @@ function holds(network: Network, viewer: string, peer: string, key: string): boo
 }
 
 describe('membership, at scale', () => {
-  it('announces a change to 50 with one frame each, within one trip', () => {
+  it('sends a change to 50 members in one frame each, within one trip', () => {
     const { network, peers } = start(50, { seed: 1, delay: [5, 5] })
     assert.ok(network.runUntil(() => network.converged(), 20_000) !== undefined)
     network.run(10_000)
@@ -38,7 +38,7 @@ describe('membership, at scale', () => {
     assert.ok(node.machine.announced.version >= 20)
   })
 
-  it('sends a list of 10,000 once, and of later changes the changes only', () => {
+  it('sends 10,000 entries once, and then only deltas', () => {
     const { network } = start(3, { seed: 2, delay: [5, 5] })
     network.run(5_000)
     const node = network.nodes.get('n01')!
@@ -57,7 +57,7 @@ describe('membership, at scale', () => {
     assert.equal(network.nodes.get('n02')!.machine.member('n01')!.version, 10_010)
   })
 
-  it('holds 8 of 50, says that it is partial, and does not exchange what it refuses for ever', () => {
+  it('holds 8 of 50 members, reports a partial view and stops exchanging the rest', () => {
     const { network, peers } = start(50, { seed: 3, delay: [1, 10], membership: { maxMembers: 8 } }, 5)
     network.run(20_000)
     for (const peer of peers) {
@@ -95,7 +95,7 @@ describe('membership, at scale', () => {
     assert.ok(near / all > 0.4, `${near} of ${all} in the same zone, where chance gives a third`)
   })
 
-  it('spreads changes, deaths and newcomers where not everybody is connected', () => {
+  it('spreads changes, deaths and joins in a partial mesh', () => {
     const { network, peers } = start(40, { seed: 5, membership: { fullMeshLimit: 6 } })
     assert.ok(network.runUntil(() => network.converged(), 60_000) !== undefined, 'views differ')
     network.set('n11', 'agent/a/1', 1)
@@ -110,7 +110,7 @@ describe('membership, at scale', () => {
     assert.equal(peers.length, 40)
   })
 
-  it('brings changes by exchange to who has no connection with their owner', () => {
+  it('reaches members that are not connected to the owner by anti-entropy', () => {
     const network = new Network({ seed: 11 })
     network.cut('n01', 'n02')
     for (const peer of ['n00', 'n01', 'n02']) network.start(peer, { bootstrap: ['n00'] })
@@ -122,7 +122,7 @@ describe('membership, at scale', () => {
     assert.ok(network.converged(), 'whoever is reached through another is alive')
   })
 
-  it('tells who was away what was deleted and forgotten meanwhile', () => {
+  it('removes keys on a returning member after their tombstones have expired', () => {
     const { network } = start(3, { seed: 6, membership: { retention: 20_000, failureTimeout: 60_000 } })
     network.set('n01', 'stays', 1)
     network.set('n01', 'goes', 1)
@@ -156,7 +156,7 @@ describe('membership, at scale', () => {
     assert.equal(network.nodes.get('n00')!.machine.member('n02'), undefined)
   })
 
-  it('says that a life was replaced, with what the former one had announced', () => {
+  it('reports a replaced incarnation with its old entries', () => {
     const { network } = start(3, { seed: 12 })
     network.set('n02', 'agent/a/1', 1)
     network.run(5_000)
@@ -174,9 +174,9 @@ describe('membership, at scale', () => {
     }
   })
 
-  it('lets one of two dial first, always the same one, and dials a peer once at a time', () => {
+  it('picks the first dialler consistently and runs one dial per peer', () => {
     const peers = Array.from({ length: 8 }, (_, i) => `n0${i}`)
-    /** By pair, who dialled. */
+    /** The dialler of each pair. */
     const dialler = new Map<string, string>()
     for (const seed of [9, 19, 29]) {
       const network = new Network({ seed, delay: [1, 5] })

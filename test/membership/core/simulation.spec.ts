@@ -41,7 +41,7 @@ describe('membership, simulated', () => {
     network.run(random() * 3_000)
     const victim = peers[Math.floor(random() * peers.length)]!
     const at = network.now
-    // Half the seeds: the machine is gone, and no connection says so.
+    // For half of the seeds, the crash leaves connections half-open.
     if (seed % 2 === 0) network.partition(peers.filter((peer) => peer !== victim))
     else network.crash(victim)
     const { failureTimeout } = network.membership
@@ -59,7 +59,7 @@ describe('membership, simulated', () => {
     const network = begin(peers, { seed, delay: [1, 300] }, random, 500)
     assertConverges(network, 30_000, 'before the crash')
     const { failureTimeout } = network.membership
-    // Everybody asks everybody about a silent member; it is heard of once more, dies, and then the answers come.
+    // All nodes probe a silent member. It responds once and dies before the probe responses arrive.
     const victim = peers[Math.floor(random() * peers.length)]!
     network.partition(peers.filter((peer) => peer !== victim))
     network.run((0.3 + random() * 0.3) * failureTimeout)
@@ -67,7 +67,7 @@ describe('membership, simulated', () => {
     network.run(random() * 500)
     const at = network.now
     network.crash(victim)
-    // What vouches may be half a ping interval and two ways old.
+    // Indirect evidence can be half a ping interval plus two network delays old.
     network.run(failureTimeout * 1.15 + 1_000)
     for (const node of network.live()) {
       const down = node.events.some((e) => e.kind === 'member-down' && e.member.record.peer === victim && e.at >= at)
@@ -83,7 +83,7 @@ describe('membership, simulated', () => {
     network.set(victim, 'only/in/the/first', 1)
     network.run(2_000)
     network.crash(victim)
-    // At once, or after it was declared dead; with a clock that is now behind, as after a dead battery, or not.
+    // Restart immediately or after being declared dead, possibly with the clock set back.
     network.run(random() * 9_000)
     network.start(victim, { skew: seed % 3 === 0 ? -500_000 : 0 })
     network.set(victim, 'only/in/the/second', 2)
@@ -129,7 +129,7 @@ describe('membership, simulated', () => {
       assertConverges(network, 30_000, 'before')
       for (let second = 0; second < 60; second++) {
         for (const node of network.live()) {
-          // A quarter of the time gone, up to two seconds at once: a garbage collection, a large parse, a busy neighbour.
+          // Stall for a quarter of the time, up to two seconds at once.
           if (random() < 0.2 && node.stalledUntil + 500 < network.now)
             node.stalledUntil = network.now + random() * 2_000
         }

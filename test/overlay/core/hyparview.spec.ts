@@ -12,7 +12,7 @@ function overlay(seed = 1) {
     return effects
   }
   const hear = (from: string, message: HyParViewMessage, now?: number) => tell({ kind: 'receive', from, message }, now)
-  /** What is sent to each. */
+  /** The messages sent, by recipient. */
   const sent = (effects: readonly TopologyEffect[]) =>
     effects.flatMap((effect) => (effect.kind === 'send' ? [[effect.to, effect.message] as const] : []))
   return { machine, tell, hear, sent }
@@ -21,7 +21,7 @@ function overlay(seed = 1) {
 const full = ['a', 'b', 'c', 'd', 'e', 'f']
 
 describe('HyParView', () => {
-  it('takes a newcomer in although it is full, and leaves it the neighbour that has to go', () => {
+  it('admits a joining peer when full and hands it the displaced neighbour', () => {
     const { machine, hear, sent } = overlay()
     for (const peer of full) hear(peer, { kind: 'join' })
     const messages = sent(hear('new', { kind: 'join' }))
@@ -38,14 +38,14 @@ describe('HyParView', () => {
     assert.ok(neighbours.includes('new') && !neighbours.includes(left[0]![0]))
   })
 
-  it('goes to the heir of a neighbour that lets it go', () => {
+  it('connects to the heir named in a disconnect', () => {
     const { hear, sent } = overlay()
     hear('a', { kind: 'join' })
     const messages = sent(hear('a', { kind: 'disconnect', alive: true, heir: 'b' }))
     assert.deepEqual(messages, [['b', { kind: 'neighbour', room: 6, inherited: true }]])
   })
 
-  it('refuses only whom it has no room for and who has none for two', () => {
+  it('refuses a request only when it is full and the peer has fewer than two free slots', () => {
     for (const [room, accepted] of [
       [0, false],
       [1, false],
@@ -58,7 +58,7 @@ describe('HyParView', () => {
     }
   })
 
-  it('replaces who is lost by a peer of its passive view, and forgets those that it cannot reach', () => {
+  it('replaces a lost neighbour from the passive view and drops unreachable peers', () => {
     const { machine, tell, hear, sent } = overlay()
     hear('a', { kind: 'join' })
     hear('b', { kind: 'join' })
@@ -69,7 +69,7 @@ describe('HyParView', () => {
     assert.deepEqual([...machine.backups], [])
   })
 
-  it('has backups from all of the membership view, not those who came last', () => {
+  it('samples its passive view from all members', () => {
     const { machine, tell } = overlay()
     const members = Array.from({ length: 1_000 }, (_, i) => ({ peer: `${i}`, incarnation: i, server: false }))
     tell({ kind: 'members', members })
@@ -78,13 +78,13 @@ describe('HyParView', () => {
     assert.ok(backups.filter((i) => i >= 800).length < backups.length / 2, `${backups}`)
   })
 
-  it('tells who wrongly believes to be its neighbour', () => {
+  it('sends a disconnect to a peer that is not a neighbour', () => {
     const { hear, sent } = overlay()
     const shuffle = { kind: 'shuffle', path: ['x'], ttl: 6, peers: ['x'] } as const
     assert.deepEqual(sent(hear('x', shuffle)), [['x', { kind: 'disconnect', alive: true, heir: undefined }]])
   })
 
-  it('answers a shuffle at the end of its walk, by the way that it came', () => {
+  it('returns a shuffle reply along the reverse path', () => {
     const { machine, hear, sent } = overlay()
     hear('a', { kind: 'join' })
     const [answer] = sent(hear('a', { kind: 'shuffle', path: ['origin', 'a'], ttl: 3, peers: ['origin', 'p'] }))
@@ -92,7 +92,7 @@ describe('HyParView', () => {
     assert.deepEqual([...machine.backups].sort(), ['origin', 'p'])
   })
 
-  it('hands no shuffle on whose path would be too long for the next, however many steps it claims to have left', () => {
+  it('caps the path of a shuffle regardless of its TTL', () => {
     const { hear, sent } = overlay()
     for (const peer of full) hear(peer, { kind: 'join' })
     const path = Array.from({ length: 16 }, (_, i) => `p${i}`)
@@ -102,7 +102,7 @@ describe('HyParView', () => {
     assert.deepEqual([to, message.kind], ['a', 'shuffle-reply'])
   })
 
-  it('gives no neighbour away for an answer to what it did not ask', () => {
+  it('drops no neighbour for an unsolicited reply', () => {
     const { machine, tell, hear, sent } = overlay()
     for (const peer of full) hear(peer, { kind: 'join' })
     const members = Array.from({ length: 50 }, (_, i) => ({ peer: `m${i}`, incarnation: 1, server: false }))
@@ -111,7 +111,7 @@ describe('HyParView', () => {
     assert.deepEqual([...machine.neighbours], full)
   })
 
-  it('asks a bounded number of peers, whoever is named to it, and tells others of a newcomer once', () => {
+  it('bounds its outstanding requests and forwards each join once', () => {
     const { hear, sent } = overlay()
     hear('a', { kind: 'join' })
     const named = Array.from({ length: 1_000 }, (_, i) => hear('a', { kind: 'disconnect', alive: true, heir: `h${i}` }))
@@ -121,7 +121,7 @@ describe('HyParView', () => {
     assert.ok(again.every(([to, { kind }]) => to === 'c' && kind === 'neighbour-reply'))
   })
 
-  it('makes its neighbours each other’s when it leaves', () => {
+  it('pairs up its neighbours when it leaves', () => {
     const { tell, hear, sent } = overlay()
     for (const peer of full) hear(peer, { kind: 'join' })
     const heirs = new Map(

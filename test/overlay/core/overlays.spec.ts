@@ -15,7 +15,7 @@ function parents(all: readonly TopologyMember[], options = {}): Map<string, stri
 describe('the tree', () => {
   const all = members(500)
 
-  it('has one root, the eldest, and everybody hangs on it within six levels', () => {
+  it('is rooted at the oldest member and has at most six levels', () => {
     const tree = parents(all)
     assert.deepEqual(
       all.filter(({ peer }) => tree.get(peer) === undefined).map(({ peer }) => peer),
@@ -27,12 +27,12 @@ describe('the tree', () => {
     }
   })
 
-  it('gives a node four children, but on the last level', () => {
+  it('limits nodes to four children, except at the last level', () => {
     const tree = parents(all, { depth: 32 })
     for (const { peer } of all) assert.ok([...tree.values()].filter((parent) => parent === peer).length <= 4, peer)
   })
 
-  it('is moved by no newcomer, and by a death in one branch only', () => {
+  it('is unchanged by a join, and changes one branch after a death', () => {
     const before = parents(all.slice(0, -1))
     const after = parents(all)
     for (const [peer, parent] of before) assert.equal(after.get(peer), parent)
@@ -62,7 +62,7 @@ describe('client-server', () => {
 describe('the choice of an overlay', () => {
   const size = (nodes: number, full = 0, sparse = 0) => ({ nodes, full, sparse })
 
-  it('is HyParView above the bound, and a full mesh again well below it, each after a while', () => {
+  it('switches to HyParView above the limit and back well below it, after a delay', () => {
     const choice = new OverlayChoice(50)
     assert.equal(choice.choose(size(50), 0), 'full-mesh')
     assert.equal(choice.choose(size(51), 1_000), 'full-mesh')
@@ -73,7 +73,7 @@ describe('the choice of an overlay', () => {
     assert.equal(choice.choose(size(35), 50_000), 'full-mesh')
   })
 
-  it('says why', () => {
+  it('gives a reason', () => {
     const choice = new OverlayChoice(50)
     const said = (nodes: number, now: number) => {
       choice.choose(size(nodes), now)
@@ -87,14 +87,14 @@ describe('the choice of an overlay', () => {
     assert.match(said(Number.POSITIVE_INFINITY, 4_000).reason, /^more nodes than the view holds: /)
   })
 
-  it('is not changed by who comes and goes at the bound', () => {
+  it('does not flap at the limit', () => {
     const choice = new OverlayChoice(50)
     for (let now = 0; now < 60_000; now += 1_000) {
       assert.equal(choice.choose(size(now % 2_000 === 0 ? 50 : 51), now), 'full-mesh')
     }
   })
 
-  it('is what the others have, between the bounds and for a newcomer', () => {
+  it('follows the majority between the thresholds and on joining', () => {
     assert.equal(new OverlayChoice(50).choose(size(1_000, 0, 999), 0), 'hyparview')
     assert.equal(new OverlayChoice(50).choose(size(45, 1, 43), 0), 'hyparview')
     assert.equal(new OverlayChoice(50).choose(size(45, 43, 1), 0), 'full-mesh')

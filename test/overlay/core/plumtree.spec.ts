@@ -31,7 +31,7 @@ describe('Plumtree', () => {
     assert.deepEqual(tell({ ...gossip, from: 'b' }), [{ kind: 'prune', to: 'b' }])
   })
 
-  it('announces to whom it pushes no more, several at once', () => {
+  it('batches announcements to lazy neighbours', () => {
     const { machine, tell, wait } = tree('a', 'b')
     tell({ kind: 'prune', from: 'b' })
     assert.deepEqual([[...machine.eager], [...machine.lazy]], [['a'], ['b']])
@@ -46,7 +46,7 @@ describe('Plumtree', () => {
     assert.deepEqual(wait(50), [{ kind: 'announce', to: ['b'], items }])
   })
 
-  it('asks for what was announced and does not come, one after the other (algorithm 2)', () => {
+  it('requests a missing payload from each announcer in turn (algorithm 2)', () => {
     const { machine, tell, wait } = tree('a', 'b')
     for (const from of ['a', 'b']) tell({ kind: 'prune', from })
     for (const from of ['a', 'b']) tell({ kind: 'have', from, items: [{ id: 'm', hops: 1 }] })
@@ -61,7 +61,7 @@ describe('Plumtree', () => {
     )
   })
 
-  it('asks everybody who told of a payload, though one tells of it again and again, and of thousands that nobody has', () => {
+  it('asks every announcer despite repeated and bogus announcements from one', () => {
     const { tell, wait } = tree('liar', 'b')
     const lies = Array.from({ length: 20_000 }, (_, i) => ({ id: `lie ${i}`, hops: 1 }))
     const items = Array.from({ length: 20 }, () => ({ id: 'm', hops: 1 }))
@@ -90,7 +90,7 @@ describe('Plumtree', () => {
     assert.deepEqual(tell({ kind: 'graft', from: 'a', id: 'm' }), [])
   })
 
-  it('changes over to a path that is shorter by seven hops, and no less (algorithm 3)', () => {
+  it('switches only to a path at least seven hops shorter (algorithm 3)', () => {
     for (const [hops, changes] of [
       [9, true],
       [8, false]
@@ -112,7 +112,7 @@ describe('Plumtree', () => {
     }
   })
 
-  it('tells a new neighbour of what was broadcast lately, and of nothing older', () => {
+  it('announces only recent broadcasts to a new neighbour', () => {
     const { tell, wait } = tree()
     tell({ kind: 'publish', id: 'm', payload })
     wait(50)
@@ -123,7 +123,7 @@ describe('Plumtree', () => {
     assert.deepEqual(tell({ kind: 'neighbour-up', peer: 'b' }), [])
   })
 
-  it('hands nothing on after 64 hops', () => {
+  it('stops forwarding after 64 hops', () => {
     const { tell } = tree('a', 'b')
     const effects = tell({ kind: 'gossip', from: 'a', id: 'm', hops: 64, payload })
     assert.deepEqual(

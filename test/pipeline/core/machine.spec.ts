@@ -22,14 +22,14 @@ const calls = (effects: PipelineEffect[]) =>
   effects.flatMap((effect) => (effect.kind === 'call' ? [`${effect.stage.name} ${effect.sequence}`] : []))
 
 describe('core/pipeline: machine', () => {
-  it('calls one stage after the other with the answer of the one before', () => {
+  it('passes the result of each stage to the next', () => {
     const { enter, succeed } = setUp([plan('a'), plan('b')])
     assert.deepEqual(enter('x'), [{ kind: 'call', sequence: 0, attempt: 1, stage: plan('a'), value: 'x' }])
     assert.deepEqual(succeed(0, 'y'), [{ kind: 'call', sequence: 0, attempt: 1, stage: plan('b'), value: 'y' }])
     assert.deepEqual(succeed(0, 'z'), [{ kind: 'result', sequence: 0, value: 'z' }, { kind: 'idle' }])
   })
 
-  it('holds to the concurrency of a stage, 1 and more', () => {
+  it('respects stage concurrency', () => {
     const one = setUp([plan('a')])
     assert.deepEqual(calls(one.enter(1, 2, 3)), ['a 0'])
     assert.deepEqual(calls(one.succeed(0, 1)), ['a 1'])
@@ -37,7 +37,7 @@ describe('core/pipeline: machine', () => {
     assert.deepEqual(calls(three.enter(1, 2, 3, 4)), ['a 0', 'a 1', 'a 2'])
   })
 
-  it('lets results leave in order whatever the order of answers', () => {
+  it('emits results in entry order', () => {
     const { enter, succeed } = setUp([plan('a', { concurrency: 3 })])
     enter(1, 2, 3)
     assert.deepEqual(kinds(succeed(2, 'c')), [])
@@ -69,7 +69,7 @@ describe('core/pipeline: machine', () => {
     assert.equal(machine.status[0]!.failed, 5)
   })
 
-  it('keeps the slot while it waits for a retry, so that nobody overtakes', () => {
+  it('keeps the slot during a retry delay to preserve order', () => {
     const { enter, fail, handle } = setUp([plan('a')])
     enter(1, 2)
     assert.deepEqual(kinds(fail(0)), ['set-timer'])

@@ -7,7 +7,7 @@ const only = process.env.SEED === undefined ? undefined : Number(process.env.SEE
 const seeds = only === undefined ? Array.from({ length: 1_000 }, (_, i) => i + 1) : [only]
 
 describe('core/pipeline: simulation', () => {
-  it(`keeps order, loses nothing, doubles nothing and stays bounded over ${seeds.length} seeds`, () => {
+  it(`stays ordered and bounded without loss or duplicates over ${seeds.length} seeds`, () => {
     const fates = new Set<string>()
     for (const seed of seeds) {
       const random = seeded(seed)

@@ -121,7 +121,7 @@ export class World {
       case 'cancel-timer': {
         const index = this.#agenda.findIndex((event) => event.key === `${effect.kind}-${effect.sequence}`)
         assert.ok(index >= 0, 'only what is under way is cancelled')
-        // A call that was cancelled may answer all the same: half of them do.
+        // Half of the cancelled calls still reply.
         if (effect.kind === 'cancel-timer' || this.#random() < 0.5) this.#agenda.splice(index, 1)
         this.#offStages(effect.sequence)
         break
@@ -206,7 +206,7 @@ export class World {
     const names = ['parse', 'enrich', 'store', 'index'].filter(() => this.#random() < 0.7)
     const onErrors: OnError[] = ['skip', 'dead-letter', 'retry', 'stop']
     return (names.length === 0 ? ['parse'] : names).map((name) => {
-      // 'stop' ends everything in flight, so a world full of it would show little else.
+      // Keep 'stop' rare, because it cancels all items in flight.
       const onError = onErrors[this.#below(this.#random() < 0.1 ? 4 : 2)]!
       return plan(name, { concurrency: 1 + this.#below(5), onError, retries: onError === 'retry' ? 8 : this.#below(3) })
     })

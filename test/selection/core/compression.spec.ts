@@ -11,7 +11,7 @@ const question: CompressionInput = {
 }
 
 describe('selection: compression', () => {
-  it('is the best that both know, unless one thing speaks against it, which it names', () => {
+  it('picks the best common algorithm, or gives the reason for none', () => {
     const cases: [Partial<CompressionInput>, string, RegExp][] = [
       [{}, 'zstd', /70000 bytes to a nearby peer/],
       [{ offered: ['gzip', 'brotli'] }, 'brotli', /fastest/],
@@ -33,7 +33,7 @@ describe('selection: compression', () => {
     }
   })
 
-  it('is tried less and less where it does nothing, and at once again where it does', () => {
+  it('backs off on incompressible data and resumes after a success', () => {
     const learned = new CompressionStats()
     const pauses: number[] = []
     for (let i = 0; i < 14; i++) {

@@ -13,7 +13,7 @@ const question: FormatInput = {
 const chosen = (change: Partial<FormatInput>) => chooseFormat({ ...question, ...change }).chosen
 
 describe('selection: format', () => {
-  it('is that of the first case of the specification that holds, and each case alone changes it', () => {
+  it('follows the first matching rule', () => {
     const cases: [Partial<FormatInput>, Format, RegExp][] = [
       [{}, 'messagepack', /runs on javascript as well/],
       [{ peer: { formats: all, runtime: 'beam' } }, 'erlang-term', /another runtime/],
@@ -30,20 +30,20 @@ describe('selection: format', () => {
     }
   })
 
-  it('is the first of the node’s own where no rule names one', () => {
+  it('defaults to the preferred format of the node', () => {
     const self = { ...question.self, formats: ['protobuf', 'json'] as const }
     assert.equal(chosen({ rules: {}, self }), 'protobuf')
     assert.equal(chosen({ rules: {}, self, debug: true, evolving: true }), 'protobuf')
   })
 
-  it('is one that both know', () => {
+  it('is supported by both ends', () => {
     const peer = { formats: ['json', 'protobuf'] as const, runtime: 'javascript' }
     assert.equal(chosen({ peer }), 'protobuf')
     assert.equal(chosen({ peer: { ...peer, formats: ['json'] }, evolving: true }), 'json')
     assert.equal(chosen({ self: { formats: ['messagepack'], runtime: 'javascript' }, debug: true }), 'messagepack')
   })
 
-  it('is what everybody reads where the two have none in common, and where nobody is known', () => {
+  it('falls back to a universal format without a common one or a known peer', () => {
     const self = { formats: ['protobuf'] as const, runtime: 'javascript' }
     assert.equal(chosen({ self, peer: { formats: ['messagepack'], runtime: 'go' } }), 'messagepack')
     assert.equal(chosen({ self, peer: { formats: ['json'], runtime: 'go' } }), 'json')

@@ -16,7 +16,7 @@ const traffic: Traffic = { size: 100, latency: 'interactive', consistency: 'caus
 const bulk: Traffic = { ...traffic, size: 2 ** 20 }
 const near: Path = { distance: 'near', lossy: false }
 
-/** All of the matrix: a row for each scenario, and beside it what changes the choice when it alone is different. */
+/** One row per scenario, plus variants that each change one criterion. */
 const MATRIX: [Partial<Traffic & Path>, Scenario['name']][] = [
   [{}, 'cluster'],
   [{ size: LARGE }, 'cluster'],
@@ -48,12 +48,12 @@ function trip(at: TransportSelector, transport: Transport, ms: number, times = 3
 
 describe('core/selection: the matrix', () => {
   for (const [given, name] of MATRIX) {
-    it(`takes ${JSON.stringify(given)} for ${name}`, () => {
+    it(`classifies ${JSON.stringify(given)} as ${name}`, () => {
       assert.equal(scenarioOf({ ...traffic, ...given }, { ...near, ...given }).name, name)
     })
   }
 
-  it('takes the farther of what a peer says and what was measured', () => {
+  it('uses the greater of the labelled and the measured distance', () => {
     assert.equal(distanceOf(1, true, 0.3), 'near')
     assert.equal(distanceOf(1, true, 80), 'far')
     assert.equal(distanceOf(3, true, 0.3), 'far')
@@ -64,14 +64,14 @@ describe('core/selection: the matrix', () => {
 })
 
 describe('core/selection: the transport selector', () => {
-  it('leaves it to the connection that is open while nothing is proven', () => {
+  it('makes no choice before any transport is measured', () => {
     const at = selector('tcp', 'quic')
     assert.equal(at.choose(traffic, near, 0), undefined)
     trip(at, 'tcp', 1)
     assert.equal(at.choose(traffic, near, 0), 'tcp')
   })
 
-  it('follows the matrix among equals: each message has the first that its peer offers', () => {
+  it('follows the matrix order among equal transports', () => {
     const at = selector('tcp', 'quic', 'datagram')
     for (const transport of ['tcp', 'quic', 'datagram'] as const) trip(at, transport, 1)
     assert.equal(at.choose(traffic, near, 0), 'tcp')
@@ -82,7 +82,7 @@ describe('core/selection: the transport selector', () => {
     assert.equal(at.choose({ ...traffic, latency: 'realtime' }, near, 0), 'quic')
   })
 
-  it('leaves a transport for one that was measured to be better, and not for one that is hardly so', () => {
+  it('switches only to a clearly better transport', () => {
     const at = selector('tcp', 'quic')
     trip(at, 'tcp', 45)
     trip(at, 'quic', 50)
@@ -94,7 +94,9 @@ describe('core/selection: the transport selector', () => {
     assert.equal(at.explain(traffic, far, 6_000).runnersUp[0]?.transport, 'quic')
   })
 
-  /** Large data goes for so many ms wherever it is sent, looked at as often as paths are; `rates` in MiB/s. Returns what was taken and what was measured. */
+  /**
+   * Simulates bulk traffic at `rates` (MiB/s), polling like the path monitor. Returns the transports used and probed.
+   */
   function load(at: TransportSelector, rates: Record<string, number>, ms: number) {
     const taken: (Transport | undefined)[] = []
     let bursts = 0
@@ -109,7 +111,7 @@ describe('core/selection: the transport selector', () => {
     return { taken, bursts }
   }
 
-  it('weighs large data by what each carries, whatever its round trip, and finds that out', () => {
+  it('probes throughput and uses it to choose for bulk data', () => {
     const at = selector('tcp', 'quic')
     trip(at, 'tcp', 1)
     trip(at, 'quic', 5)
@@ -120,7 +122,7 @@ describe('core/selection: the transport selector', () => {
     assert.match(at.explain(bulk, near, 30_000).runnersUp[0]!.reason, /50\.0 MiB\/s/)
   })
 
-  it('never sends anything by what carries less, and looks again when that is long ago', () => {
+  it('sends no message over the slower transport, and probes it again when the result is stale', () => {
     const at = selector('tcp', 'quic')
     trip(at, 'tcp', 1)
     trip(at, 'quic', 1)
@@ -129,7 +131,7 @@ describe('core/selection: the transport selector', () => {
     assert.equal(bursts, 18)
   })
 
-  it('believes no single burst', () => {
+  it('does not rely on a single bandwidth probe', () => {
     const at = selector('tcp', 'quic')
     trip(at, 'tcp', 1)
     trip(at, 'quic', 1)
@@ -143,7 +145,7 @@ describe('core/selection: the transport selector', () => {
     assert.deepEqual(found, [])
   })
 
-  it('spends nothing on finding out where little is carried', () => {
+  it('does not probe bandwidth under light traffic', () => {
     const at = selector('tcp', 'quic')
     trip(at, 'tcp', 1)
     trip(at, 'quic', 1)
@@ -153,7 +155,7 @@ describe('core/selection: the transport selector', () => {
     }
   })
 
-  it('leaves what fails at once, and comes back to it once it answers, later each time', () => {
+  it('leaves a failed transport immediately and returns with backoff once it answers', () => {
     const at = selector('tcp', 'quic')
     trip(at, 'tcp', 10)
     trip(at, 'quic', 1)
@@ -169,7 +171,7 @@ describe('core/selection: the transport selector', () => {
     assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /failed, next attempt in 4000 ms/)
   })
 
-  it('notices by its round trips that a path loses packets', () => {
+  it('detects packet loss from round-trip times', () => {
     const at = selector('tcp')
     trip(at, 'tcp', 20)
     assert.equal(at.lossy, false)
@@ -179,7 +181,7 @@ describe('core/selection: the transport selector', () => {
     assert.equal(at.lossy, false)
   })
 
-  it('does not flap between two that are alike, however much their round trips scatter', () => {
+  it('does not flap between equal transports with noisy round trips', () => {
     for (let seed = 1; seed <= 50; seed++) {
       const random = seeded(seed)
       const at = selector('tcp', 'quic')

@@ -1,4 +1,4 @@
-/** What a client outside writes and reads. */
+/** Write and read workloads for a client outside the consensus group. */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { KeyValueGroup } from '../../../../src/index.ts'
 import { Latency } from '../../harness/latency.ts'

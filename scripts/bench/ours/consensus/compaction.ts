@@ -1,4 +1,4 @@
-/** A long log, and a restart behind it. */
+/** Measures memory use over a long Raft log, and the restart time afterwards. */
 import { Stopwatch } from '../../harness/stopwatch.ts'
 import type { Solo } from '../../harness/types.ts'
 import { Cluster, type Voter } from './cluster.ts'

@@ -1,4 +1,4 @@
-/** The leader's process is killed, again and again. */
+/** Measures failover time by repeatedly killing the leader. */
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Latency } from '../../harness/latency.ts'

@@ -1,3 +1,5 @@
+/** A simulated cluster with two consensus groups, their voters and outside clients. */
+
 import type { KeyValueGroup, MachineGroup } from '../../../../src/index.ts'
 import type { Mesh } from '../../../../src/testing/index.ts'
 import { FaultInjector } from '../../fault-injector.ts'
@@ -18,7 +20,6 @@ export type Name = 'registers' | 'ledger'
 
 export const GONE = Symbol('the host has crashed')
 
-/** Hosts that have two groups, some of them voters, and clients of these from outside. */
 export class ConsensusCluster {
   readonly play: SimulationRun
   readonly mesh: Mesh

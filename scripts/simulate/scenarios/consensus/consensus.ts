@@ -1,3 +1,8 @@
+/**
+ * Checks consensus groups under crashes, partitions and voter changes. Registers are linearizable, each proposal is
+ * applied once at the same index, locks are exclusive, watches miss nothing, and the group recovers unaided.
+ */
+
 import type { Scenario } from '../types.ts'
 import { ConsensusCluster } from './consensus-cluster.ts'
 import { injectGroupFaults } from './faults.ts'
@@ -10,11 +15,6 @@ import { Watchers } from './watchers.ts'
 /** Clients of the registers: more on one key at a time and a search for an order may take for ever. */
 const CLIENTS = 6
 
-/**
- * Groups of production nodes, whose voters crash, are cut off and are changed meanwhile: what clients on members and
- * elsewhere saw of registers has an order; every proposal is applied once, at the same place everywhere; locks are held by
- * one at a time; a watch misses nothing; and all heals by itself.
- */
 export const consensus: Scenario = {
   name: 'consensus',
   async play(play) {

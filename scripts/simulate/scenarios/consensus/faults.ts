@@ -1,3 +1,5 @@
+/** Injects faults specific to consensus groups. */
+
 import type { KeyValueGroup, MachineGroup } from '../../../../src/index.ts'
 import type { ConsensusCluster, Name } from './consensus-cluster.ts'
 
@@ -13,7 +15,6 @@ const DEEDS: readonly [share: number, deed: (council: ConsensusCluster) => void]
   [0.05, (council) => void darken(council)]
 ]
 
-/** What befalls groups besides what befalls hosts. */
 export function injectGroupFaults(council: ConsensusCluster): void {
   const { chance } = council.play
   for (const [share, deed] of DEEDS) if (chance.happens(share)) deed(council)

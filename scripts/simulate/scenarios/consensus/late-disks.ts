@@ -1,3 +1,8 @@
+/**
+ * Checks that acknowledged entries survive a power failure when the followers' disks are slow and the leader does not
+ * return.
+ */
+
 import type { KeyValueGroup } from '../../../../src/index.ts'
 import type { Scenario } from '../types.ts'
 
@@ -7,10 +12,6 @@ const ROUNDS = 4
 /** ms */
 const PATIENCE = 60_000
 
-/**
- * The disks of all voters but the leader's are late when the power fails, and the leader stays away: what was acknowledged is
- * there all the same, since whoever had said that it has an entry had it on its disk.
- */
 export const lateDisks: Scenario = {
   name: 'consensus-late-disks',
   async play(play) {

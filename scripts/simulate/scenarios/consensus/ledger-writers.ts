@@ -1,7 +1,7 @@
 import type { ProposeResult } from '../../../../src/index.ts'
 import { type ConsensusCluster, GONE } from './consensus-cluster.ts'
 
-/** Those who write lines into the ledger, each one a line of its own. */
+/** Clients that append unique lines to the ledger. */
 export class LedgerWriters {
   readonly #council: ConsensusCluster
   /** Where they stand. */

@@ -5,7 +5,7 @@ export interface Line {
   readonly id: string
 }
 
-/** What all replicas of the ledger have to agree on: the entry at each index, as the first of them applied it. */
+/** The reference log that all replicas must match: the first entry applied at each index. */
 export class Truth {
   readonly #play: SimulationRun
   readonly #lines = new Map<number, string>()

@@ -1,3 +1,5 @@
+/** Clients that compete for a lock and check mutual exclusion. All clocks run at the same rate. */
+
 import type { ConsensusLock } from '../../../../src/index.ts'
 import { type ClusterHost, type ConsensusCluster, GONE } from './consensus-cluster.ts'
 
@@ -9,7 +11,6 @@ interface Holder {
 /** ms. */
 const TTL = 3_000
 
-/** A lock, those who want it, and what it protects. All clocks go at one pace, so who believes to hold it does. */
 export class LockClients {
   readonly #council: ConsensusCluster
   #holder: Holder | undefined

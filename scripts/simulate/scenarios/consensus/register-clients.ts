@@ -1,3 +1,5 @@
+/** Sequential register clients that record a history for the linearizability check. */
+
 import type { KeyValueGroup, MeshError } from '../../../../src/index.ts'
 import { check } from '../../linearizability/check.ts'
 import type { Operation } from '../../linearizability/history.ts'
@@ -11,7 +13,6 @@ const LIMIT = 200_000
 
 type Asked = Pick<Operation, 'op' | 'key' | 'value'>
 
-/** Clients of a few registers, each of which asks one thing after the other, and what they saw. */
 export class RegisterClients {
   readonly #council: ConsensusCluster
   readonly #history: Operation[] = []

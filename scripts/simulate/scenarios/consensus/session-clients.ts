@@ -1,7 +1,7 @@
 import type { KeyValueGroup } from '../../../../src/index.ts'
 import { type ConsensusCluster, GONE } from './consensus-cluster.ts'
 
-/** Those who read in a session: what they wrote themselves, and of others never less than before. */
+/** Clients that check read-your-writes and monotonic reads within a session. */
 export class SessionClients {
   readonly #council: ConsensusCluster
   readonly #pages: string[] = []

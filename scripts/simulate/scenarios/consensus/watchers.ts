@@ -2,7 +2,7 @@ import type { WatchedCommand, WatchSnapshot } from '../../../../src/index.ts'
 import { type ClusterHost, type ConsensusCluster, GONE } from './consensus-cluster.ts'
 import type { Line } from './ledger.ts'
 
-/** Those who watch the ledger, and go on where they were when their host comes back. */
+/** Clients that watch the ledger and resume at their last index after a restart. */
 export class Watchers {
   readonly #council: ConsensusCluster
   /** By host: the index that comes next. */

@@ -1,3 +1,5 @@
+/** A restarting publisher and its readers on a network with loss, delay and partitions. */
+
 import { type Reader as GivenReader, GroupKeys } from '../../../../src/security/sealed/core/group-keys.ts'
 import { EventSchedule } from '../../event-schedule.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
@@ -9,7 +11,6 @@ const FAILURE = 5_000
 const TOPIC = 'topic agent'
 const OPTIONS = { rotateAfter: 20_000, messages: 50, groups: 8 }
 
-/** One publisher in its lives, its readers, and a network that loses, delays and parts them. */
 export class GroupKeysWorkload implements Publisher {
   readonly trace: string[] = []
   messages = 0

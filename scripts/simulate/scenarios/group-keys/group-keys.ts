@@ -1,10 +1,11 @@
+/** Checks the group-key state machines: subscribers can decrypt everything, and former subscribers nothing new. */
+
 import type { Scenario } from '../types.ts'
 import { GroupKeysWorkload } from './group-keys-workload.ts'
 
 /** ms after the last fault within which everybody has read everything: several of the longest pauses between questions. */
 const RECOVERY = 120_000
 
-/** The machines of group keys over a fake network: they open all to whoever reads, and nothing to whoever has left. */
 export const groupKeys: Scenario = {
   name: 'group-keys',
   async play(play) {

@@ -1,3 +1,5 @@
+/** A simulated reader that subscribes, leaves, and requests the keys of the publications that it receives. */
+
 import { type CallEffect, type CallInput, RetryingCalls } from '../../../../src/security/sealed/core/retrying-calls.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 
@@ -24,7 +26,6 @@ export interface Publisher {
 /** ms for which a publisher is asked: longer than any fault. */
 const PATIENCE = 600_000
 
-/** An agent that subscribes and leaves; it asks for the keys of what it hears, and keeps them. */
 export class Reader {
   readonly name: string
   /** Ids of keys. */

@@ -1,3 +1,5 @@
+/** Collects broadcast statistics and checks that no payload is delivered twice. */
+
 /** What became of one payload. */
 export interface Reach {
   /** Nodes that it was delivered to, the origin not counted. */
@@ -10,7 +12,6 @@ export interface Reach {
   took: number
 }
 
-/** Counts what the machines do with payloads, and sees that none is delivered twice. */
 export class Broadcasts {
   readonly #reaches = new Map<string, Reach & { since: number; nodes: Set<number> }>()
   announcements = 0

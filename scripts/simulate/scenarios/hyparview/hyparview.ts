@@ -1,3 +1,5 @@
+/** Checks with a few hundred nodes that HyParView stays connected and Plumtree delivers each payload once. */
+
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { Broadcasts } from './broadcasts.ts'
@@ -11,7 +13,6 @@ const LEFT = 10_000
 /** ms for a payload to reach everybody: ways, and time-outs of what a torn tree left out. */
 const SPREAD = 5_000
 
-/** The machines of the overlay among some hundred nodes: it stays one, and each payload reaches everybody once. */
 export const hyparview: Scenario = {
   name: 'hyparview',
   async play(play) {

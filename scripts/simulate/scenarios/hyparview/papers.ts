@@ -1,3 +1,8 @@
+/**
+ * Repeats the experiments of the HyParView and Plumtree papers with the production state machines, and compares the
+ * results.
+ */
+
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
 import { Broadcasts, type Reach } from './broadcasts.ts'
@@ -25,7 +30,6 @@ const GAP = 500
 /** ms for a payload to reach everybody, time-outs included. */
 const SPREAD = 5_000
 
-/** The experiments of both papers, on the machines of production, with their figures beside ours, or a random graph's. */
 export const hyparview10000: Scenario = { name: 'hyparview-10000', play: (play) => compare(play, 10_000) }
 export const hyparview1000: Scenario = { name: 'hyparview-1000', play: (play) => compare(play, 1_000) }
 

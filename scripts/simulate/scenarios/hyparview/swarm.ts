@@ -1,3 +1,5 @@
+/** Simulates thousands of nodes that run only the HyParView and Plumtree state machines, in whole virtual ms. */
+
 import type { Announcement } from '../../../../protocols/plumtree/messages.ts'
 import { HyParView } from '../../../../src/overlay/core/hyparview/hyparview.ts'
 import type { HyParViewOptions } from '../../../../src/overlay/core/hyparview/options.ts'
@@ -41,7 +43,6 @@ export interface SwarmNode {
   up: boolean
 }
 
-/** Thousands of nodes, of each the two machines of production and nothing else, under a virtual clock of whole ms. */
 export class Swarm {
   readonly nodes: SwarmNode[] = []
   readonly #byId = new Map<string, SwarmNode>()

@@ -1,7 +1,7 @@
 import type { Cluster } from './cluster.ts'
 import type { Host } from './host.ts'
 
-/** Proposals, reads, changes of the group and snapshots, as long as they are not stopped. */
+/** Generates proposals, reads, configuration changes and snapshots until stopped. */
 export class Clients {
   readonly #cluster: Cluster
   #over = false

@@ -9,7 +9,7 @@ import { Host, TICK } from './host.ts'
 import { InvariantChecker } from './invariant-checker.ts'
 import { Network } from './network.ts'
 
-/** Some hosts of a group, some of them not yet in it, and clients that ask whoever they please. */
+/** A simulated Raft group with spare hosts, and clients that may contact any host. */
 export class Cluster {
   readonly trace: string[] = []
   messages = 0

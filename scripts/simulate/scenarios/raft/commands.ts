@@ -1,6 +1,6 @@
 import type { Operation } from '../../linearizability/history.ts'
 
-/** What a client asks of a key: to write it, or to do so only where a value is there. Null stands for nothing there. */
+/** A write or compare-and-set command. Null means that the key is absent. */
 export type Command =
   | readonly [op: 'write', key: string, value: number]
   | readonly [op: 'cas', key: string, expected: number | null, value: number]

@@ -1,3 +1,5 @@
+/** A simulated Raft disk: the durable state and an ordered queue of pending writes. */
+
 import type { Write } from '../../../../src/consensus/core/raft/ready.ts'
 import type { Entry, HardState, Message, Snapshot } from '../../../../src/consensus/core/raft/types.ts'
 
@@ -7,7 +9,6 @@ export interface Pending {
   readonly messages: readonly Message[]
 }
 
-/** What survives a crash, and, in order, what might yet. */
 export class Disk {
   hardState: HardState = { term: 0, vote: undefined, commit: 0 }
   snapshot: Snapshot

@@ -2,7 +2,7 @@ import type { RaftOptions } from '../../../../src/consensus/core/raft/options.ts
 import type { SeededRandom } from '../../seeded-random.ts'
 import { TICK } from './host.ts'
 
-/** What a cluster lives through: anything at all, or one hard story over and over (`ordeals.ts`). */
+/** The faults of a run: random ones, or one repeated script from `scripted-faults.ts`. */
 export type FaultProfile = 'mixed' | 'disputed entry' | 'handed on' | 'forgotten vote'
 
 export interface Setting {

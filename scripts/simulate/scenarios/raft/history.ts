@@ -1,3 +1,5 @@
+/** Records client operations and their results for the linearizability check. */
+
 import type { Entry } from '../../../../src/consensus/core/raft/types.ts'
 import { check } from '../../linearizability/check.ts'
 import type { Operation } from '../../linearizability/history.ts'
@@ -21,7 +23,6 @@ interface Read {
   index: number | undefined
 }
 
-/** What clients asked and were told, in the order in which it happened. */
 export class History {
   /** Counts starts and ends: no two fall together. */
   #time = 0

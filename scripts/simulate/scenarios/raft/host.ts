@@ -1,3 +1,5 @@
+/** A simulated Raft driver. It honours the state machine's contract and misbehaves wherever the contract allows. */
+
 import type { RaftOptions } from '../../../../src/consensus/core/raft/options.ts'
 import { Raft, type RaftEffect, type RaftInput, type Status } from '../../../../src/consensus/core/raft/raft.ts'
 import type { Ready } from '../../../../src/consensus/core/raft/ready.ts'
@@ -25,7 +27,6 @@ export interface HostEnvironment {
   note(text: string): void
 }
 
-/** The driver of one node over fake disks: it keeps the contract of `Raft`, and whatever is not promised goes wrong. */
 export class Host {
   readonly id: string
   /** ms that a write takes, at most. */

@@ -1,3 +1,5 @@
+/** Checks Raft's safety properties (Ongaro's thesis, figure 3.2) after every step. */
+
 import type { Status } from '../../../../src/consensus/core/raft/raft.ts'
 import type { Write } from '../../../../src/consensus/core/raft/ready.ts'
 import type { Configuration, Entry, Snapshot } from '../../../../src/consensus/core/raft/types.ts'
@@ -17,7 +19,6 @@ interface Log {
   leads: boolean
 }
 
-/** Sees everything, and holds it against the guarantees of the thesis (figure 3.2) after every step. */
 export class InvariantChecker {
   /** The greatest index that any node has known to be committed. */
   committed = 0

@@ -5,7 +5,7 @@ interface Named {
   readonly id: string
 }
 
-/** Loses, doubles, holds up and reorders; each direction of each link may be cut by itself. */
+/** A network that drops, duplicates, delays and reorders messages. Each direction of a link can be cut separately. */
 export class Network {
   loss = 0
   doubling = 0

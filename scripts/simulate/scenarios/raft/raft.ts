@@ -1,3 +1,8 @@
+/**
+ * Checks the Raft state machine on simulated networks and disks: committed entries persist and eventually reach every
+ * member.
+ */
+
 import { isJoint, members } from '../../../../src/consensus/core/raft/configuration.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Scenario } from '../types.ts'
@@ -12,7 +17,6 @@ const PATIENCE = 20_000
 /** And for each entry of the longest log: some send one at a time, and take up to this for it and its answer. A guess: two round trips. */
 const PATIENCE_ENTRY = 40
 
-/** The machines of consensus over fake networks and disks: what is committed stays, and in the end everybody has it. */
 export const raft: Scenario = {
   name: 'raft',
   async play(play) {

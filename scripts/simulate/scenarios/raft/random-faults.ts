@@ -1,7 +1,7 @@
 import type { Cluster } from './cluster.ts'
 import { type Host, TICK } from './host.ts'
 
-/** What befalls a cluster, drawn by lot one after the other, until it clears up. */
+/** Injects random faults into a Raft cluster until stopped. */
 export class RandomFaults {
   readonly #cluster: Cluster
   #over = false

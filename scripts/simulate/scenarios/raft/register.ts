@@ -6,7 +6,7 @@ export interface Applied {
   readonly found: number | null
 }
 
-/** A state machine: some keys, and a hash of all that it was told, in order, which differs as soon as anything did. */
+/** A key-value state machine with a running hash of its commands, which exposes any divergence. */
 export class Register {
   index = 0
   hash = 0x811c9dc5

@@ -1,3 +1,8 @@
+/**
+ * Repeats a difficult fault sequence with varying hosts and timing. Random faults would need thousands of seeds to
+ * produce it.
+ */
+
 import type { Cluster } from './cluster.ts'
 import type { FaultProfile } from './fault-profile.ts'
 import type { Host } from './host.ts'
@@ -8,7 +13,6 @@ type Story = Generator<number, void>
 /** Attempts at an election, 5 ms apart, before a story goes on without it. */
 const ATTEMPTS = 80
 
-/** Tells one story over and over, with other hosts and other times: what chance alone would take thousands of seeds to bring about. */
 export class ScriptedFaults {
   readonly #cluster: Cluster
   #over = false

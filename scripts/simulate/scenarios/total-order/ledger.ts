@@ -1,6 +1,6 @@
 import type { SimulationRun } from '../../simulation-run.ts'
 
-/** Which message each number of a sequence stands for, as whoever hears it first says. */
+/** The reference order: the first message observed at each sequence number. */
 export class Ledger {
   readonly #play: SimulationRun
   readonly #messages = new Map<string, string>()

@@ -2,7 +2,7 @@ import type { MeshError, Message, Subscription } from '../../../../src/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Ledger } from './ledger.ts'
 
-/** One life of a subscription: what it hears of each topic follows without a gap, but for those that it is told. */
+/** A subscriber that checks that each topic's sequence has only reported gaps. */
 export class Reader {
   readonly name: string
   readonly lives: () => boolean

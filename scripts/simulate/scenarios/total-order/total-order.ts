@@ -1,3 +1,8 @@
+/**
+ * Checks total order with three voters under partitions and leader crashes. All subscribers see the same sequence
+ * without duplicates, and messages are handled in order. With delays only, no sequence number is skipped.
+ */
+
 import type { Agent } from '../../../../src/agent/agent.ts'
 import type { KeyValueGroup } from '../../../../src/index.ts'
 import type { Receipt, SendOptions } from '../../../../src/messaging/types.ts'
@@ -18,11 +23,6 @@ const PATIENCE = 8_000
 /** ms for what was interrupted to go on. A guess, longer than two gaps. */
 const AFTERMATH = 40_000
 
-/**
- * Publications and messages in total order; three hosts give it. Every subscriber hears the same of a topic, each number once
- * and none left out, whoever is cut off or dies meanwhile, the group's leader above all; a message is handled after the
- * one before. On a network that only delays no number is lost, not one.
- */
 export const totalOrder: Scenario = {
   name: 'total-order',
   async play(play) {

@@ -2,7 +2,7 @@ import type { Message } from '../../../../src/index.ts'
 import type { SimulationRun } from '../../simulation-run.ts'
 import type { Ledger } from './ledger.ts'
 
-/** One life of an agent that is sent messages in total order: of each sequence one at a time, in the order of their numbers. */
+/** An agent that checks that each sequence's messages are handled one at a time, in order. */
 export class Worker {
   readonly #play: SimulationRun
   readonly #ledger: Ledger
