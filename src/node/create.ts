@@ -54,7 +54,7 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
     quic: config.transports.quic
   })
   const { dataDir } = config
-  const gateways = gatewaysOf(config, systemRng)
+  const gateways = await gatewaysOf(config, systemRng)
   const tracer = await openTracer(config, { network, clock: systemClock, rng: systemRng })
   const world = {
     tracer,

@@ -1,14 +1,15 @@
-import { build } from 'hdr-histogram-js'
+import { createRequire } from 'node:module'
+import type * as Hdr from 'hdr-histogram-js'
 import type { StageLatency } from '../../protocols/pipeline/messages.ts'
 
 /** Latency per stage: HDR histograms in µs with two significant digits, about 10 KB each. */
 export class Latencies {
-  readonly #histograms = new Map<string, ReturnType<typeof build>>()
+  readonly #histograms = new Map<string, Hdr.Histogram>()
 
   record(stage: string, ms: number): void {
     let histogram = this.#histograms.get(stage)
     if (histogram === undefined) {
-      histogram = build({ bitBucketSize: 32, autoResize: true, numberOfSignificantValueDigits: 2 })
+      histogram = createHistogram()
       this.#histograms.set(stage, histogram)
     }
     histogram.recordValue(Math.max(1, Math.round(ms * 1_000)))
@@ -28,4 +29,11 @@ export class Latencies {
     const at = (percentile: number) => Math.min(histogram.getValueAtPercentile(percentile), maxValue) / 1_000
     return { count, p50: at(50), p90: at(90), p99: at(99), max: maxValue / 1_000 }
   }
+}
+
+/** Loads the library on first use, so that nodes without pipelines start faster. */
+function createHistogram(): Hdr.Histogram {
+  const require = createRequire(import.meta.url)
+  const { build }: typeof Hdr = require('hdr-histogram-js')
+  return build({ bitBucketSize: 32, autoResize: true, numberOfSignificantValueDigits: 2 })
 }

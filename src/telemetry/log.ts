@@ -1,7 +1,8 @@
 /** The logger interface, with JSON and text implementations. */
 
 import { Console } from 'node:console'
-import { pino } from 'pino'
+import { createRequire } from 'node:module'
+import type * as Pino from 'pino'
 import { propertyOf, toRemoteShape } from '../../protocols/errors.ts'
 import { escapeControls } from './escape.ts'
 
@@ -50,6 +51,9 @@ export function truncate(text: string): string {
 
 /** Writes one JSON object per line. */
 export function jsonLogger(stream: NodeJS.WritableStream): Logger {
+  // Loaded here, because the default log is text.
+  const require = createRequire(import.meta.url)
+  const { pino }: typeof Pino = require('pino')
   const print = printer(stream)
   return pino(
     { level: 'debug', base: null, serializers: { err: (error: unknown) => serializeError(error) } },

@@ -1,8 +1,9 @@
 /** Reads and validates access rules from YAML or JSON. */
 
+import { createRequire } from 'node:module'
 import type { PeerId } from '@libp2p/interface'
 import * as v from 'valibot'
-import { LineCounter, parseDocument } from 'yaml'
+import type * as Yaml from 'yaml'
 import { MeshError } from '../../../protocols/errors.ts'
 import { keyOf, rejectedValueSuffix } from '../../base/config-issues.ts'
 import { openWatched, type WatchedFile } from '../../system/watched-file.ts'
@@ -27,6 +28,9 @@ function unreadable(path: string, cause: NodeJS.ErrnoException): MeshError {
  * does not allow everything. Throws `ERR_CONFIG` naming the file, line and key.
  */
 export function rulesIn(text: string, file: string): readonly Rule[] {
+  // Loaded here, because most nodes have no rules file.
+  const require = createRequire(import.meta.url)
+  const { LineCounter, parseDocument }: typeof Yaml = require('yaml')
   const lines = new LineCounter()
   const refuse = (what: string, at?: number): MeshError => {
     const line = at === undefined ? '' : `, line ${lines.linePos(at).line}`

@@ -27,7 +27,7 @@ export interface AgreeOptions {
 
 /** The sender's side. Takes about 1 ms of CPU. */
 export async function agree({ recipient, sender, info, seed }: AgreeOptions): Promise<Agreement> {
-  const context = await suite.createSenderContext({
+  const context = await suite().createSenderContext({
     recipientPublicKey: publicKeyOf(recipient),
     info,
     ekm: pairOf(privateKeyOf('x25519', seed)),
@@ -43,7 +43,7 @@ export async function agreed(
   info: Uint8Array,
   sender?: Uint8Array
 ): Promise<Uint8Array> {
-  const context = await suite.createRecipientContext({
+  const context = await suite().createRecipientContext({
     recipientKey: pairOf(own),
     enc,
     info,
