@@ -45,6 +45,8 @@ export type LinkEvent =
   | { kind: 'refused'; peer: string; protocol: string; code: string; message: string }
 
 const SWEEP_MS = 1_000
+/** How many hellos of disconnected peers are kept. */
+const MAX_STALE_HELLOS = 32
 
 export class LinkTable implements Links, LinkOwner {
   readonly clock: Clock
@@ -196,7 +198,10 @@ export class LinkTable implements Links, LinkOwner {
   }
 
   greeted({ peer }: StreamLink, hello: Hello): void {
-    if (this.#hellos.size > 4096) this.#hellos.clear()
+    if (this.#hellos.size > MAX_STALE_HELLOS && !this.#hellos.has(peer)) {
+      const stale = [...this.#hellos.keys()].filter((known) => this.#options.host.transportTo(known) === undefined)
+      for (const known of stale.slice(0, -MAX_STALE_HELLOS)) this.#hellos.delete(known)
+    }
     this.#hellos.set(peer, hello)
   }
 

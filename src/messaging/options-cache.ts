@@ -1,5 +1,6 @@
 /** Bounded cache of values derived from send options, such as message templates. */
 
+import { WorkingSetCache } from '../base/core/working-set-cache.ts'
 import type { GuaranteeOptions, SendOptions } from './types.ts'
 
 /** Beyond these limits the oldest entries are evicted and must be recomputed. */
@@ -13,7 +14,7 @@ interface Entry<Value> {
 
 /** Compares options by value, so passing a new object literal on each call still hits the cache. */
 export class OptionsCache<Value> {
-  readonly #entries = new Map<string, Entry<Value>[]>()
+  readonly #entries = new WorkingSetCache<Entry<Value>[]>(MAX_KEYS)
 
   get(key: string, options: SendOptions): Value | undefined {
     const entries = this.#entries.get(key)
@@ -27,7 +28,6 @@ export class OptionsCache<Value> {
     const entries = this.#entries.get(key)
     const entry = { options: copyOptions(options), value }
     if (entries === undefined) {
-      if (this.#entries.size >= MAX_KEYS) this.#entries.delete(this.#entries.keys().next().value!)
       this.#entries.set(key, [entry])
     } else {
       if (entries.length >= MAX_ENTRIES_PER_KEY) entries.shift()

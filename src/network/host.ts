@@ -211,6 +211,11 @@ export class Libp2pHost implements Host {
     return transport
   }
 
+  /** Drops what is cached about a peer that was removed from the peer store. */
+  forget(peer: string): void {
+    this.#offers.forget(peer)
+  }
+
   offers(peer: string): readonly ConnectionTransport[] {
     return this.#offers.of(peer)
   }

@@ -129,6 +129,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
   const heard = guardGossip(libp2p.services.gossip, gate)
   const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours)
   libp2p.services.pruner.isMember = (peer) => host.isMember(peer)
+  libp2p.services.pruner.onPruned = (peer) => host.forget(peer)
   libp2p.addEventListener('connection:open', ({ detail }) => unpoolPeerId(detail.remotePeer))
   nat.onVerdict = (verdict) => host.setReachability(verdict)
   return {

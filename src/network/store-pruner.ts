@@ -27,6 +27,7 @@ const RECORD_PREFIX = '/dht/record/'
  */
 export class StorePruner implements Startable {
   isMember: (peer: string) => boolean = () => false
+  onPruned: (peer: string) => void = () => {}
   readonly #components: StorePrunerComponents
   readonly #clock: Clock
   /** Monotonic time of each peer's last activity, oldest first. */
@@ -87,6 +88,7 @@ export class StorePruner implements Startable {
       // The peer may have come back while the store was being read.
       if (stored?.tags.has(TABLE_TAG) || !isUnused(peer) || this.#peers.get(peer)! > idleSince) continue
       this.#peers.delete(peer)
+      this.onPruned(peer)
       await peerStore.delete(id)
     }
   }

@@ -58,6 +58,10 @@ export class PeerTransports {
     })
   }
 
+  forget(peer: string): void {
+    this.#offers.delete(peer)
+  }
+
   of(peer: string): readonly ConnectionTransport[] {
     return this.#offers.get(peer) ?? []
   }

@@ -6,6 +6,7 @@ import { encodeStandalone, StandaloneDecoder } from '../../protocols/envelope/st
 import { characteristicsOf } from '../../protocols/envelope/taxonomy.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { validateTopic } from '../base/core/topic.ts'
+import { WorkingSetCache } from '../base/core/working-set-cache.ts'
 import { Draft, type MessageBuilder, PublishedMessage } from '../messaging/message-builder.ts'
 import { invalidOption } from '../messaging/options.ts'
 import { copyOptions, sameOptions } from '../messaging/options-cache.ts'
@@ -75,9 +76,9 @@ interface CachedAttributes {
 export class PublicationFactory {
   readonly #messageBuilder: MessageBuilder
   readonly #groupFor: GroupFor
-  readonly #sets = new Map<string, AttributeSet>()
+  readonly #sets = new WorkingSetCache<AttributeSet>(MAX_CACHED_SETS)
   /** The last options used for each topic. Comparing them is cheaper than building a cache key. */
-  readonly #last = new Map<string, CachedAttributes>()
+  readonly #last = new WorkingSetCache<CachedAttributes>(MAX_CACHED_SETS)
 
   constructor(messageBuilder: MessageBuilder, groupFor: GroupFor) {
     this.#messageBuilder = messageBuilder
@@ -131,10 +132,8 @@ export class PublicationFactory {
       }
       validateTopic(topic)
       checkAttributes(set)
-      if (this.#sets.size >= MAX_CACHED_SETS) this.#sets.delete(this.#sets.keys().next().value!)
       this.#sets.set(key, set)
     }
-    if (this.#last.size >= MAX_CACHED_SETS) this.#last.clear()
     this.#last.set(topic, { source, options: copyOptions(options), set })
     return set
   }

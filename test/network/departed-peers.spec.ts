@@ -39,6 +39,8 @@ describe('libp2p state of departed peers', () => {
     await sweepAfter(node, 61_000)
     const kept = (await peerStore.all()).map(({ id }) => String(id))
     assert.deepEqual(kept.sort(), [connected.peerId, peers[0], ...peers.slice(-128)].map(String).sort())
+    assert.deepEqual(node.host.offers(String(peers[1])), [])
+    assert.deepEqual(node.host.offers(String(peers[0])), ['tcp'])
   })
 
   it('loses DHT records once they have expired', async () => {

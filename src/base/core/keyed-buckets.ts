@@ -4,6 +4,8 @@ import { type RateDefinition, TokenBucket } from './token-bucket.ts'
 
 /** Buckets examined for eviction when a new key arrives at the limit. */
 const EVICTION_SCAN = 16
+/** From this size on, a new key replaces an idle bucket if there is one, so keys that never recur do not accumulate. */
+const SOFT_MAX_KEYS = 64
 
 /**
  * `share` (0 to 1) scales both the refill rate and the capacity. A bucket can be evicted once it is as full as an
@@ -99,7 +101,8 @@ export class KeyedBuckets {
       this.#buckets.set(key, known)
       return known
     }
-    if (this.#buckets.size >= this.#maxKeys && !this.#evict()) return undefined
+    if (this.#buckets.size >= Math.min(SOFT_MAX_KEYS, this.#maxKeys)) this.#evict()
+    if (this.#buckets.size >= this.#maxKeys) return undefined
     const fresh = new TokenBucket(this.#untouched.level(this.#inflow, this.#full), this.#inflow)
     this.#buckets.set(key, fresh)
     return fresh

@@ -13,13 +13,13 @@ export interface FollowedLogComponents {
   replica: LogTailLimits | undefined
   ask(peer: string, fetch: Fetch): void
   /** The live peers. */
-  others(): Iterable<string>
+  others(publisher: string): Iterable<string>
   room(): FetchCapacity
   brought(log: FollowedLog, brought: FetchResult): void
   /** Called when no peer has further entries. */
   nobody?(): void
   /** The publisher is gone and no peer holds these entries. */
-  unavailable(from: number, to: number): void
+  unavailable(from: number, to: number, publisher: string): void
   /** True for a subscription that reads logs, false for a gap repair. Only the former passes over unavailable entries. */
   isFeed: boolean
 }
@@ -41,8 +41,8 @@ const MAX_SEARCHES = 11
 export class FollowedLog {
   readonly reader: LogReader
   readonly replica: LogReplica | undefined
-  /** Resolves on the first response, when the publisher leaves, or on stop. */
-  readonly answered = Promise.withResolvers<void>()
+  /** Resolves on the first response, when the publisher leaves, or on stop. Undefined afterwards. */
+  answered: PromiseWithResolvers<void> | undefined = Promise.withResolvers()
   readonly #c: FollowedLogComponents
   /** The last sequence number of the chosen replica. */
   aim = 0
@@ -108,7 +108,7 @@ export class FollowedLog {
     if (peer === this.publisher) {
       this.#livedAt = this.#c.clock.now()
       this.#absentSince = this.#c.clock.monotonic()
-      this.answered.resolve()
+      this.#answer()
     }
     if (peer === this.#source) this.#restartSearch()
   }
@@ -132,7 +132,7 @@ export class FollowedLog {
       return
     }
     this.#digests = []
-    for (const peer of this.#c.others()) this.#c.ask(peer, this.reader.digest())
+    for (const peer of this.#c.others(this.publisher)) this.#c.ask(peer, this.reader.digest())
     this.#timer = this.#c.clock.after(DIGEST_WAIT_MS, () => this.#choose())
   }
 
@@ -158,7 +158,7 @@ export class FollowedLog {
       this.#timer = clock.after(grace, () => this.#seek())
       return false
     }
-    if (to > this.#reported) unavailable(from, to)
+    if (to > this.#reported) unavailable(from, to, this.publisher)
     this.#reported = to
     if (!isFeed || !hasLater) return false
     // Skipping gives up the publisher's order, so it waits until the subscriber has nothing else to do.
@@ -201,7 +201,7 @@ export class FollowedLog {
     this.#heard = true
     this.#tries = 0
     this.replica?.extend(frame.epoch, frame.after, frame.to, frame.entries)
-    this.answered.resolve()
+    this.#answer()
     this.#c.brought(this, brought)
   }
 
@@ -247,11 +247,16 @@ export class FollowedLog {
     })
   }
 
+  #answer(): void {
+    this.answered?.resolve()
+    this.answered = undefined
+  }
+
   stop(): void {
     this.#timer?.cancel()
     if (this.#source !== undefined) this.#c.ask(this.#source, this.reader.leave())
     this.#source = undefined
     this.#digests = undefined
-    this.answered.resolve()
+    this.#answer()
   }
 }

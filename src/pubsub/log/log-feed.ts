@@ -12,7 +12,7 @@ import type { LogLimits } from '../limits.ts'
 import type { ReliableSubscription } from '../reliable-subscription.ts'
 import type { LogOffset, PubSubEvent } from '../types.ts'
 import type { CursorStore } from './cursor-store.ts'
-import { FollowedLog } from './followed-log.ts'
+import { FollowedLog, type FollowedLogComponents } from './followed-log.ts'
 import { beginningWith, type LogStart } from './log-start.ts'
 
 export interface LogFeedComponents {
@@ -42,6 +42,8 @@ export class LogFeed {
   readonly pattern: string
   readonly #c: LogFeedComponents
   readonly #logs = new Map<string, FollowedLog>()
+  /** Shared by all logs, because those of departed publishers are kept for days. */
+  readonly #logComponents: FollowedLogComponents
   readonly #live = new Set<string>()
   readonly #departed: CursorExpiry
   /** Batches the cursor writes of a durable subscription. */
@@ -63,7 +65,20 @@ export class LogFeed {
     this.#from = components.from
     this.#created = Math.floor(components.clock.now())
     this.#departed = new CursorExpiry(components.limits.retention.age)
-    const { clock, cursors, limits } = components
+    const { clock, cursors, limits, ask, members } = components
+    this.#logComponents = {
+      clock,
+      ask,
+      replica: cursors && limits.replica,
+      others: (publisher) => members().filter((peer) => peer !== publisher),
+      room: () => this.#creditShare(),
+      isFeed: true,
+      unavailable: (from, to, publisher) => {
+        const { owner, pattern } = this.#c.subscription
+        this.#c.emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
+      },
+      brought: (log, brought) => this.#deliver(log, brought)
+    }
     const write = cursors && ((publishers: readonly string[]) => this.#write(cursors, publishers))
     this.#cursorWriter = write && new WriteBehind({ clock, linger: limits.cursor, retry: RETRY_MS, write })
   }
@@ -96,7 +111,7 @@ export class LogFeed {
     for (const log of this.#logs.values()) log.seek()
     for (const peer of members) this.#discover(peer)
     // Only live members can answer.
-    await Promise.all(members.map((peer) => this.#logs.get(peer)!.answered.promise))
+    await Promise.all(members.map((peer) => this.#logs.get(peer)!.answered?.promise))
     // A failed write is harmless: without a cursor, reading resumes from the creation time.
     await this.#cursorWriter?.attempt()
   }
@@ -137,23 +152,10 @@ export class LogFeed {
   }
 
   #log(publisher: string, at: LogCheckpoint | undefined): FollowedLog {
-    const { clock, limits, cursors, ask, members, register } = this.#c
     const begin = beginningWith(publisher, this.#from, this.#created, this.#established)
-    const log = register((id) => {
+    const log = this.#c.register((id) => {
       const reader = new LogReader(id, publisher, this.pattern, begin, at)
-      return new FollowedLog(reader, {
-        clock,
-        ask,
-        replica: cursors && limits.replica,
-        others: () => members().filter((peer) => peer !== publisher),
-        room: () => this.#creditShare(),
-        isFeed: true,
-        unavailable: (from, to) => {
-          const { owner, pattern } = this.#c.subscription
-          this.#c.emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
-        },
-        brought: (log, brought) => this.#deliver(log, brought)
-      })
+      return new FollowedLog(reader, this.#logComponents)
     })
     this.#logs.set(publisher, log)
     return log

@@ -1,5 +1,6 @@
 /** Caches the shared secret of each pair of agents, so that their channels need one key agreement per hour. */
 
+import { WorkingSetCache } from '../../base/core/working-set-cache.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'
 import type { KeyCertificate, OwnKey } from '../keys/types.ts'
@@ -17,8 +18,8 @@ interface CacheEntry<T> {
 export class SharedSecrets {
   readonly #clock: Clock
   readonly #rng: RandomSource
-  readonly #made = new Map<string, CacheEntry<Agreement>>()
-  readonly #found = new Map<string, CacheEntry<Uint8Array>>()
+  readonly #made = new WorkingSetCache<CacheEntry<Agreement>>(MAX_PAIRS)
+  readonly #found = new WorkingSetCache<CacheEntry<Uint8Array>>(MAX_PAIRS)
 
   constructor(clock: Clock, rng: RandomSource) {
     this.#clock = clock
@@ -38,12 +39,11 @@ export class SharedSecrets {
     return this.#cached(this.#found, key, () => agreed(own.agreement, enc, INFO, peer.agreement))
   }
 
-  #cached<T>(table: Map<string, CacheEntry<T>>, key: string, make: () => Promise<T>): Promise<T> {
+  #cached<T>(table: WorkingSetCache<CacheEntry<T>>, key: string, make: () => Promise<T>): Promise<T> {
     const now = this.#clock.monotonic()
     const kept = table.get(key)
     if (kept !== undefined && now < kept.until) return kept.value
     table.delete(key)
-    if (table.size >= MAX_PAIRS) table.delete(table.keys().next().value!)
     const value = make()
     table.set(key, { value, until: now + SECRET_TTL_MS })
     value.catch(() => table.delete(key))

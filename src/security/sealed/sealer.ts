@@ -9,6 +9,7 @@ import type { GroupSeal, Protection as Protected } from '../../../protocols/seal
 import { contextOf, encodeProtection, nonceOf } from '../../../protocols/sealed/protection.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import type { Clock } from '../../base/ports.ts'
+import { unpooled } from '../../base/unpooled.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 import type { Keys } from '../keys/types.ts'
 import { encrypt } from './aead.ts'
@@ -105,5 +106,6 @@ export class Sealer {
 }
 
 function attachProof(draft: Draft, protection: Protected): void {
-  draft.extra = { ...draft.extra, security: { proof: encodeProtection(protection) } }
+  // Receipts keep the proof, and must not pin the encoder's shared buffer.
+  draft.extra = { ...draft.extra, security: { proof: unpooled(encodeProtection(protection)) } }
 }
