@@ -31,6 +31,8 @@ export const MAX_TOPIC_TOKENS = 16
 export const MAX_TOPIC_LENGTH = 256
 /** In UTF-8 a UTF-16 unit takes at most three bytes. */
 export const MAX_TOPIC_BYTES = 3 * MAX_TOPIC_LENGTH
+/** The most runs in a log history on the wire. Their text form fits a fetch's pattern. */
+export const MAX_HISTORY_RUNS = 32
 
 /** About one link write. Larger batches add latency without improving throughput. */
 export const MAX_BATCH_BYTES = 65_536
@@ -81,7 +83,7 @@ export const FRAME = {
   /** Work for a member of a queue group. Counted. */
   assign: 0x1b,
   report: 0x1c,
-  /** `entries` with a mark, for a reader that sent a mark. Counted. */
+  /** `entries` with the log's history, for a reader that sent its own. Counted. */
   markedEntries: 0x1d,
   /** Answers a digest for `ANY_PUBLISHER`. Counted. */
   departed: 0x1e

@@ -2,8 +2,8 @@
 
 import { ByteReader, ByteWriter } from '../envelope/bytes.ts'
 import { MeshError } from '../errors.ts'
-import { MAX_DEPARTED, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
-import type { DepartedLogs, Entries, Fetch, LogEntry, LogMark, StartPosition } from './messages.ts'
+import { MAX_DEPARTED, MAX_HISTORY_RUNS, MAX_PEER_BYTES, MAX_TOPIC_BYTES } from './constants.ts'
+import type { DepartedLogs, Entries, Fetch, LogEntry, LogHistory, LogRecord, StartPosition } from './messages.ts'
 
 /** A start position is encoded as its index. */
 const BEGINNINGS: readonly StartPosition[] = ['position', 'start', 'now', 'time', 'sequence', 'more', 'digest']
@@ -96,11 +96,36 @@ export function decodeEntries(body: Uint8Array): Entries {
   return { reader, turn, epoch, first, last, after, to, entries }
 }
 
+export function writeHistory(writer: ByteWriter, history: LogHistory): ByteWriter {
+  writer.number(history.length)
+  for (const { run, sequence } of history) writer.number(run).number(sequence)
+  return writer
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function readHistory(from: ByteReader): LogHistory {
+  return Array.from({ length: from.number(MAX_HISTORY_RUNS) }, () => ({ run: from.number(), sequence: from.number() }))
+}
+
+/** The text form of a history, which a fetch carries in place of its pattern. */
+export function formatHistory(history: LogHistory): string {
+  return history.map(({ run, sequence }) => `${run.toString(36)}.${sequence.toString(36)}`).join()
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function parseHistory(text: string): LogHistory {
+  if (text === '') return []
+  return text.split(',').map((mark, i) => {
+    const [, first = '', second = ''] = /^([\da-z]+)\.([\da-z]+)$/.exec(mark) ?? []
+    const [run, sequence] = [Number.parseInt(first, 36), Number.parseInt(second, 36)]
+    if (i < MAX_HISTORY_RUNS && Number.isSafeInteger(run) && Number.isSafeInteger(sequence)) return { run, sequence }
+    throw new MeshError('ERR_MALFORMED', 'publish-subscribe: invalid log history')
+  })
+}
+
 /** Turns the body of an `entries` frame into that of a `markedEntries` frame. */
-export function markEntries({ sequence, time }: LogMark, diverged: boolean, entries: Uint8Array): Uint8Array {
-  return new ByteWriter(entries.length + 24)
-    .number(sequence)
-    .number(time)
+export function markEntries(history: LogHistory, diverged: boolean, entries: Uint8Array): Uint8Array {
+  return writeHistory(new ByteWriter(entries.length + 32), history)
     .number(Number(diverged))
     .raw(entries)
     .finish()
@@ -109,9 +134,9 @@ export function markEntries({ sequence, time }: LogMark, diverged: boolean, entr
 /** Throws `ERR_MALFORMED`. */
 export function decodeMarkedEntries(body: Uint8Array): Entries {
   const from = new ByteReader(body)
-  const mark = { sequence: from.number(), time: from.number() }
+  const history = readHistory(from)
   const diverged = from.number(1) === 1
-  return { ...decodeEntries(from.rest()), mark, diverged }
+  return { ...decodeEntries(from.rest()), history, diverged }
 }
 
 export function encodeDeparted({ reader, logs }: DepartedLogs): Uint8Array {
@@ -133,13 +158,21 @@ export function decodeDeparted(body: Uint8Array): DepartedLogs {
   return { reader, logs }
 }
 
-/** Encodes a record for disk. Its position in the log implies its sequence number. */
-export function encodeRecord({ time, topic, bytes }: Omit<LogEntry, 'sequence'>): Uint8Array {
-  return new ByteWriter(bytes.length + 64).number(time).text(topic).raw(bytes).view()
+/**
+ * Encodes a record for disk. Its position in the log implies its sequence number. An empty text, which is never a
+ * topic, announces the run.
+ */
+export function encodeRecord({ time, run, topic, bytes }: Omit<LogRecord, 'sequence'>): Uint8Array {
+  const writer = new ByteWriter(bytes.length + 72).number(time)
+  if (run !== undefined) writer.text('').number(run)
+  return writer.text(topic).raw(bytes).view()
 }
 
-/** `bytes` are a view into `record`. `ERR_MALFORMED`. */
-export function decodeRecord(sequence: number, record: Uint8Array): LogEntry {
+/** `bytes` are a view into `record`. Throws `ERR_MALFORMED`. */
+export function decodeRecord(sequence: number, record: Uint8Array): LogRecord {
   const from = new ByteReader(record)
-  return { sequence, time: from.number(), topic: from.text(MAX_TOPIC_BYTES), bytes: from.rest() }
+  const time = from.number()
+  const topic = from.text(MAX_TOPIC_BYTES)
+  if (topic !== '') return { sequence, time, topic, bytes: from.rest() }
+  return { sequence, time, run: from.number(), topic: from.text(MAX_TOPIC_BYTES), bytes: from.rest() }
 }

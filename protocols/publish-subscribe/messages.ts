@@ -141,8 +141,20 @@ export interface LogEntry {
   readonly bytes: Uint8Array
 }
 
-/** Identifies an entry across restores of its log: a reused sequence number comes with another time. */
-export type LogMark = Pick<LogEntry, 'sequence' | 'time'>
+/** A log entry on disk. */
+export interface LogRecord extends LogEntry {
+  /** The random id of the process run that wrote it. Absent in records of version 0.1.0, which count as run 0. */
+  readonly run?: number
+}
+
+/** The last known entry of one process run in a log. */
+export interface LogMark {
+  readonly run: number
+  readonly sequence: number
+}
+
+/** One mark for each run, oldest first. */
+export type LogHistory = readonly LogMark[]
 
 /** All matching log entries in (`after`, `to`]. */
 export interface Entries {
@@ -157,9 +169,9 @@ export interface Entries {
   after: number
   to: number
   entries: LogEntry[]
-  /** The newest entry of the log. Only in `markedEntries`. */
-  mark?: LogMark
-  /** The log does not contain the reader's mark. Only in `markedEntries`. */
+  /** The latest runs of the log. Only in `markedEntries`. */
+  history?: LogHistory
+  /** The log lacks entries that the reader's history covers. Only in `markedEntries`. */
   diverged?: boolean
 }
 

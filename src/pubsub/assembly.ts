@@ -147,6 +147,7 @@ export class PubSubAssembly {
       replica: limits.log.replica
     }))
     const logs = (this.logs = new LogManager({
+      rng,
       clock,
       membership,
       outbound,

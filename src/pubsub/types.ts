@@ -163,6 +163,8 @@ export interface LogOffset {
   readonly sequence: number
   /** Publication time by the publisher's clock, in ms. */
   readonly time: number
+  /** Identifies the publisher's process run. With it, `from.after` detects a log that was restored from a copy. */
+  readonly run?: number | undefined
 }
 
 export interface SubscriptionStats {

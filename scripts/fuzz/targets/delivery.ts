@@ -285,18 +285,24 @@ export const delivery: readonly Target[] = [
   target({
     name: 'publish-subscribe marked entries',
     read: log.decodeMarkedEntries,
-    write({ after, entries, mark, diverged, ...rest }) {
+    write({ after, entries, history, diverged, ...rest }) {
       const writer = new log.EntriesWriter(after)
       for (const entry of entries) writer.add(entry)
-      return log.markEntries(mark!, diverged!, writer.finish(rest))
+      return log.markEntries(history!, diverged!, writer.finish(rest))
     },
     inputs: [
       log.markEntries(
-        { sequence: 9, time: 1_700 },
+        [{ run: 1_700, sequence: 9 }],
         true,
         entries.finish({ reader: 1, turn: 2, epoch: 3, first: 1, last: 9, to: 7 })
       )
     ]
+  }),
+  target({
+    name: 'publish-subscribe history',
+    read: (input) => log.parseHistory(Buffer.from(input).toString()),
+    write: (history) => Buffer.from(log.formatHistory(history)),
+    inputs: [Buffer.from('0.9,k3x.1a')]
   }),
   target({
     name: 'publish-subscribe departed',
@@ -334,6 +340,9 @@ export const delivery: readonly Target[] = [
     name: 'publish-subscribe record',
     read: (input) => log.decodeRecord(4, input),
     write: log.encodeRecord,
-    values: [{ sequence: 4, time: 1_700, topic: 'news', bytes: bytes(1) }]
+    values: [
+      { sequence: 4, time: 1_700, topic: 'news', bytes: bytes(1) },
+      { sequence: 4, time: 1_700, run: 77, topic: 'news', bytes: bytes(1) }
+    ]
   })
 ]

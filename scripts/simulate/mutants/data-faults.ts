@@ -63,8 +63,8 @@ export const dataFaults: readonly Mutant[] = [
   {
     ...common,
     name: 'a restored publication log is taken for the original',
-    file: 'src/pubsub/log/divergence.ts',
-    find: 'if (mark.sequence < log.first)',
-    replace: 'if (mark.sequence >= 0)'
+    file: 'src/pubsub/core/log-history.ts',
+    find: 'return Math.min(sequence, shared.sequence)',
+    replace: 'return headOf(theirs)'
   }
 ]

@@ -4,7 +4,7 @@
  * Invariant: from `#head` on, `#open` holds the delivered entries in order, starting with the lowest unsettled one.
  */
 export class LogCursor {
-  #open: { sequence: number; time: number | undefined; settled: boolean }[] = []
+  #open: { sequence: number; run: number | undefined; settled: boolean }[] = []
   #head = 0
   #scanned: number
 
@@ -18,9 +18,16 @@ export class LogCursor {
   }
 
   /** Records a delivery. Sequence numbers must increase. */
-  delivered(sequence: number, time?: number): void {
-    this.#open.push({ sequence, time, settled: false })
+  delivered(sequence: number, run?: number): void {
+    this.#open.push({ sequence, run, settled: false })
     this.#scanned = sequence
+  }
+
+  /** Forgets the entries above `to`. Earlier unsettled ones still hold the position back. */
+  truncate(to: number): void {
+    this.#open = this.#open.slice(this.#head).filter(({ sequence }) => sequence <= to)
+    this.#head = 0
+    this.#scanned = to
   }
 
   /** Records that no further entry up to `to` matches. */
@@ -28,13 +35,13 @@ export class LogCursor {
     this.#scanned = Math.max(this.#scanned, to)
   }
 
-  /** `time` tells the message from an earlier one with the same number, before its log was restored. */
-  settled(sequence: number, time?: number): void {
+  /** `run` tells the message from an earlier one with the same number, before its log was restored. */
+  settled(sequence: number, run?: number): void {
     // The search almost always ends at the first entry.
     let at = this.#head
     while (at < this.#open.length && this.#open[at]!.sequence !== sequence) at++
     if (at === this.#open.length) return
-    if (time !== undefined && time !== (this.#open[at]!.time ?? time)) return
+    if (run !== undefined && run !== (this.#open[at]!.run ?? run)) return
     this.#open[at]!.settled = true
     while (this.#open[this.#head]?.settled) this.#head++
     if (this.#head * 2 < this.#open.length) return

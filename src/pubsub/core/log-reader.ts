@@ -1,7 +1,15 @@
 /** Subscriber-side state for fetching one publisher's log, with credit-based flow control. */
 
-import type { Entries, Fetch, LogEntry, LogMark, StartPosition } from '../../../protocols/publish-subscribe/messages.ts'
+import { formatHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
+import type {
+  Entries,
+  Fetch,
+  LogEntry,
+  LogHistory,
+  StartPosition
+} from '../../../protocols/publish-subscribe/messages.ts'
 import { LogCursor } from './log-cursor.ts'
+import { extendHistory, runOf } from './log-history.ts'
 
 /** A position in a publisher's log. The epoch identifies the log; sequence numbers are comparable only within it. */
 export interface LogPosition {
@@ -17,8 +25,8 @@ interface LogRange {
 
 /** What a reader needs in order to resume. */
 export interface LogCheckpoint extends LogPosition {
-  /** The newest entry known to exist. The publisher checks it to detect that its log was restored from a copy. */
-  readonly mark?: LogMark | undefined
+  /** The log's latest runs. The publisher checks them to detect that its log was restored from a copy. */
+  readonly history?: LogHistory | undefined
   /** Entries that were skipped while the publisher was gone. */
   readonly hole?: LogRange | undefined
 }
@@ -58,7 +66,7 @@ export class LogReader {
   readonly #pattern: string
   readonly #begin: { beginning: StartPosition; value: number }
   #turn = 0
-  #mark: LogMark | undefined
+  history: LogHistory
   #hole: LogRange | undefined
   /** Entries after a hole that were already processed, and are left out while the hole is filled. */
   #processed: LogRange | undefined
@@ -87,7 +95,7 @@ export class LogReader {
     this.#pattern = pattern
     this.#begin = begin
     if (at !== undefined) this.#restart({ epoch: at.epoch, sequence: at.sequence })
-    this.#mark = at?.mark
+    this.history = at?.history ?? []
     this.#hole = at?.hole
   }
 
@@ -102,7 +110,7 @@ export class LogReader {
 
   get checkpoint(): LogCheckpoint | undefined {
     const { position } = this
-    return position && { ...position, mark: this.#mark, hole: this.#hole }
+    return position && { ...position, history: this.history, hole: this.#hole }
   }
 
   /** The number of entries known to exist and not yet received. */
@@ -132,9 +140,9 @@ export class LogReader {
     return this.#processed !== undefined && sequence > this.#processed.after && sequence <= this.#processed.to
   }
 
-  /** The fetch that carries the mark and precedes `open`. A publisher that knows no marks reads it as a close. */
-  presentMark(): Fetch {
-    return { ...this.#fetch('position'), turn: 0, epoch: this.#mark?.time ?? 0, value: this.#mark?.sequence ?? 0 }
+  /** The fetch that carries the history and precedes `open`. Version 0.1.0 reads it as a close. */
+  presentHistory(): Fetch {
+    return { ...this.#fetch('position'), turn: 0, pattern: formatHistory(this.history) }
   }
 
   #restart(at: LogPosition): void {
@@ -212,39 +220,44 @@ export class LogReader {
     if (before === undefined) {
       missing = Math.max(0, after - asked)
       this.#restart({ epoch, sequence: after - missing })
-    } else if (before.epoch !== epoch || after < before.sequence) {
+    } else if (before.epoch !== epoch) {
       restarted = true
-      missing = before.epoch === epoch ? 0 : after
-      this.#restart({ epoch, sequence: after - missing })
+      missing = after
+      this.#restart({ epoch, sequence: 0 })
+    } else if (after < before.sequence) {
+      restarted = true
+      this.#cursor.truncate(after)
     } else missing = after - before.sequence
+    this.#noteHead(frame, restarted)
     // A gap holds the cursor back, like a message, until the application has seen it.
     if (missing > 0) this.#cursor.delivered(after)
-    for (const { sequence, time, bytes } of entries) {
-      this.#cursor.delivered(sequence, time)
+    for (const { sequence, bytes } of entries) {
+      this.#cursor.delivered(sequence, runOf(this.history, sequence))
       this.#held.messages++
       this.#held.bytes += bytes.length
       this.#taken.messages++
       this.#taken.bytes += bytes.length
     }
     this.#cursor.passed(to)
-    this.#noteHead(frame, restarted)
     this.#received = { epoch, sequence: to }
     return { after, entries, missing, restarted }
   }
 
-  #noteHead({ last, mark, entries }: Entries, restarted: boolean): void {
-    if (restarted) this.#mark = this.#processed = undefined
-    this.head = restarted ? last : Math.max(this.head, last)
-    const newest = mark ?? entries.at(-1)
-    if (newest !== undefined && newest.sequence > (this.#mark?.sequence ?? 0)) {
-      this.#mark = { sequence: newest.sequence, time: newest.time }
+  #noteHead({ last, history }: Entries, restarted: boolean): void {
+    if (restarted) {
+      this.history = []
+      this.#processed = undefined
     }
+    this.head = restarted ? last : Math.max(this.head, last)
+    // A replica without a history is assumed to continue the latest run. A wrong guess causes only duplicates.
+    const marks = history ?? this.history.slice(-1).map(({ run }) => ({ run, sequence: last }))
+    this.history = extendHistory(this.history, marks)
   }
 
   /** Settles a message or a gap notice. A gap notice uses no capacity. */
-  settle(epoch: number, sequence: number, room: FetchCapacity, time?: number): void {
+  settle(epoch: number, sequence: number, room: FetchCapacity, run?: number): void {
     this.#held.messages -= room.messages
     this.#held.bytes -= room.bytes
-    if (epoch === this.#received?.epoch) this.#cursor.settled(sequence, time)
+    if (epoch === this.#received?.epoch) this.#cursor.settled(sequence, run)
   }
 }

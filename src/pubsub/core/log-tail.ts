@@ -66,10 +66,6 @@ class Block {
     return this.#sequences[i]!
   }
 
-  time(i: number): number {
-    return this.#times[i]!
-  }
-
   /** Returns a copy, because blocks are reused. */
   at(i: number): LogEntry {
     const bytes = this.#bytes.slice(this.used(i), this.#ends[i])
@@ -181,12 +177,6 @@ export class LogTail {
       if (size >= bytes) break
     }
     return found
-  }
-
-  timeOf(sequence: number): number | undefined {
-    const block = this.#blocks.find(({ last }) => last >= sequence)
-    const i = block?.behind(sequence - 1) ?? 0
-    return block?.sequence(i) === sequence ? block.time(i) : undefined
   }
 
   /** The size of the entries above `last`, plus `overhead` for each. */

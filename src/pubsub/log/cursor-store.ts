@@ -2,6 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../../protocols/envelope/bytes.ts'
 import { MAX_PEER_BYTES, MAX_TOPIC_BYTES } from '../../../protocols/publish-subscribe/constants.ts'
+import { readHistory, writeHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
 import type { Change } from '../../base/core/change.ts'
 import type { Store } from '../../storage/types.ts'
 import type { LogCheckpoint } from '../core/log-reader.ts'
@@ -52,9 +53,9 @@ export class CursorStore {
       const at = { epoch: position.number(), sequence: position.number() }
       // Earlier versions wrote fewer fields.
       const lived = position.left > 0 ? position.number() : undefined
-      const mark = position.left > 0 ? { sequence: position.number(), time: position.number() } : undefined
+      const history = position.left > 0 ? readHistory(position) : undefined
       const hole = position.left > 0 ? { after: position.number(), to: position.number() } : undefined
-      positions.set(key.slice(below.length), { ...at, lived, mark, hole })
+      positions.set(key.slice(below.length), { ...at, lived, history, hole })
     }
     return { pattern, created, from: { ...beginning, publisher: publisher || undefined }, positions }
   }
@@ -66,9 +67,9 @@ export class CursorStore {
     return { key: this.#key, value: writer.text(from.publisher ?? '').finish() }
   }
 
-  at(publisher: string, { epoch, sequence, mark, hole }: LogCheckpoint, lived: number): Change {
+  at(publisher: string, { epoch, sequence, history, hole }: LogCheckpoint, lived: number): Change {
     const writer = new ByteWriter(64).number(epoch).number(sequence).number(lived)
-    writer.number(mark?.sequence ?? 0).number(mark?.time ?? 0)
+    writeHistory(writer, history ?? [])
     if (hole !== undefined) writer.number(hole.after).number(hole.to)
     return { key: `${this.#key}/${publisher}`, value: writer.finish() }
   }

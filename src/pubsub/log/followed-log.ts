@@ -93,8 +93,8 @@ export class FollowedLog {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#source = source
-    // A gap repair may read stream replicas, whose entries have arrival times and so make no marks.
-    if (this.#c.isFeed) this.#c.ask(source, this.reader.presentMark())
+    // A gap repair may read stream replicas, which have no history.
+    if (this.#c.isFeed) this.#c.ask(source, this.reader.presentHistory())
     this.#c.ask(source, this.#addressed(this.reader.open(this.#c.room())))
   }
 
@@ -183,6 +183,9 @@ export class FollowedLog {
       else this.#retry()
     } else if (foreign && (frame.epoch !== received?.epoch || frame.after !== received.sequence)) {
       this.#source = undefined
+    } else if (this.#c.isFeed && !foreign && frame.history === undefined) {
+      // The publisher runs version 0.1.0. After its upgrade, these entries count as run 0.
+      this.#take({ ...frame, history: [{ run: 0, sequence: frame.last }] })
     } else this.#take(frame)
   }
 
@@ -201,12 +204,13 @@ export class FollowedLog {
     this.#heard = true
     this.#tries = 0
     this.replica?.extend(frame.epoch, frame.after, frame.to, frame.entries)
+    if (this.replica !== undefined && this.reader.history.length > 0) this.replica.history = this.reader.history
     this.#answer()
     this.#c.brought(this, brought)
   }
 
-  settled(epoch: number, sequence: number, room: FetchCapacity, time?: number): void {
-    this.reader.settle(epoch, sequence, room, time)
+  settled(epoch: number, sequence: number, room: FetchCapacity, run?: number): void {
+    this.reader.settle(epoch, sequence, room, run)
     if (this.#source === undefined || !this.reader.due(this.#c.room())) return
     this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.room())))
   }

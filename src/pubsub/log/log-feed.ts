@@ -6,6 +6,7 @@ import type { DepartedLog, DepartedLogs, Fetch } from '../../../protocols/publis
 import type { Clock } from '../../base/ports.ts'
 import { WriteBehind } from '../../storage/write-behind.ts'
 import { CursorExpiry } from '../core/cursor-expiry.ts'
+import { runOf } from '../core/log-history.ts'
 import { type FetchCapacity, type FetchResult, type LogCheckpoint, LogReader } from '../core/log-reader.ts'
 import { mayHaveHeard } from '../core/witness.ts'
 import type { LogLimits } from '../limits.ts'
@@ -119,9 +120,9 @@ export class LogFeed {
   async #resume(): Promise<void> {
     const { cursors, pattern } = this.#c
     const now = this.#c.clock.now()
-    for (const { publisher, epoch, sequence, time = 0 } of this.#from.after ?? []) {
-      const mark = Number.isSafeInteger(time) && time > 0 ? { sequence, time } : undefined
-      this.#log(publisher, { epoch, sequence, mark })
+    for (const { publisher, epoch, sequence, run = -1 } of this.#from.after ?? []) {
+      const history = Number.isSafeInteger(run) && run >= 0 ? [{ run, sequence }] : []
+      this.#log(publisher, { epoch, sequence, history })
       this.#departed.left(publisher, now)
     }
     if (cursors === undefined) return
@@ -250,7 +251,7 @@ export class LogFeed {
       subscription.missed({ publisher, epoch, sequence: after, time: 0 }, missing)
     }
     for (const { sequence, time, topic, bytes } of entries) {
-      const place = { publisher, epoch, sequence, time }
+      const place = { publisher, epoch, sequence, time, run: runOf(reader.history, sequence) }
       const taken = !reader.wasProcessed(sequence) && subscription.offerLogged(publisher, topic, bytes, place)
       if (!taken) this.settled(place, bytes.length)
     }
@@ -258,10 +259,10 @@ export class LogFeed {
   }
 
   /** Advances the cursor and returns credit. `bytes` is undefined for a gap notice. */
-  settled({ publisher, epoch, sequence, time }: LogOffset, bytes: number | undefined): void {
+  settled({ publisher, epoch, sequence, run }: LogOffset, bytes: number | undefined): void {
     if (this.#closed) return
     const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
-    this.#logs.get(publisher)?.settled(epoch, sequence, room, time)
+    this.#logs.get(publisher)?.settled(epoch, sequence, room, run)
     this.#cursorWriter?.changed(publisher)
   }
 

@@ -13,12 +13,13 @@ import {
 import type { Fetch } from '../../../protocols/publish-subscribe/messages.ts'
 import { validatePattern } from '../../base/core/topic.ts'
 import type { QueueLimits } from '../../base/core/watermarks.ts'
-import type { Clock } from '../../base/ports.ts'
+import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { StorageReport } from '../../storage/types.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
 import type { LogLimits } from '../limits.ts'
 import type { PublisherLinks } from '../publisher-links.ts'
+import { randomId } from '../queue-dispatcher.ts'
 import type { ReliableSubscription } from '../reliable-subscription.ts'
 import type { TopicAuthorizer } from '../topic-authorizer.ts'
 import type { Memory, PubSubEvent, SubscribeOptions } from '../types.ts'
@@ -30,6 +31,7 @@ import type { ReadableLog } from './types.ts'
 
 export interface LogManagerComponents {
   clock: Clock
+  rng: RandomSource
   membership: Membership
   outbound: PublisherLinks
   coalescer: Coalescer
@@ -62,6 +64,7 @@ export class LogManager {
       report,
       open: components.open,
       epoch: membership.self.incarnation,
+      newRun: () => randomId(components.rng),
       grown: () => this.#server.pump(),
       failed: (messages) => {
         for (let i = 0; i < messages; i++)

@@ -1,4 +1,4 @@
-import type { LogEntry } from '../../../protocols/publish-subscribe/messages.ts'
+import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { LogTail, type LogTailLimits } from '../core/log-tail.ts'
 import { TailScan } from './scan.ts'
 import type { LogScan, ReadableLog } from './types.ts'
@@ -12,6 +12,7 @@ export class LogReplica implements ReadableLog {
   #recent: LogTail
   epoch = 0
   last = 0
+  history: LogHistory | undefined
 
   constructor(limits: LogTailLimits) {
     this.#limits = limits

@@ -1,10 +1,10 @@
 /** Serves fetch requests from this node's publication log and its replicas of other logs. */
 
-import { FRAME } from '../../../protocols/publish-subscribe/constants.ts'
-import { EntriesWriter, markEntries } from '../../../protocols/publish-subscribe/log-codec.ts'
-import type { Fetch, LogEntry, LogMark } from '../../../protocols/publish-subscribe/messages.ts'
+import { FRAME, MAX_HISTORY_RUNS } from '../../../protocols/publish-subscribe/constants.ts'
+import { EntriesWriter, markEntries, parseHistory } from '../../../protocols/publish-subscribe/log-codec.ts'
+import type { Fetch, LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../../base/core/topic-pattern.ts'
-import { findDivergence } from './divergence.ts'
+import { commonPrefix, headOf } from '../core/log-history.ts'
 import type { LogScan, ReadableLog } from './types.ts'
 import { Watches } from './watches.ts'
 
@@ -28,10 +28,12 @@ interface Reader {
   readonly peer: string
   readonly fetch: Fetch
   readonly log: ReadableLog
-  /** The reader sent a mark, so it understands `markedEntries`. */
+  /** The reader sent a history, so it understands `markedEntries`. */
   readonly marked: boolean
-  /** The next frame tells it that its mark is not in the log. */
+  /** The next frame tells it that the log was restored. */
   diverged: boolean
+  /** How many runs the next frame lists. After the first frame, only the newest run changes. */
+  runs: number
   scan: LogScan
   /** The last sequence number scanned. */
   at: number
@@ -63,8 +65,8 @@ const UNKNOWN = { turn: 0, epoch: 0, first: 1, last: 0, to: 0 }
 export class LogServer {
   readonly #c: LogServerComponents
   readonly #readers = new Map<string, Map<number, Reader>>()
-  /** Each peer's latest mark, which applies to the fetch that follows it. */
-  readonly #marks = new Map<string, LogMark & { reader: number }>()
+  /** Each peer's latest history, which applies to the fetch that follows it. */
+  readonly #histories = new Map<string, { reader: number; history: LogHistory }>()
   readonly #watches = new Watches<Reader>()
 
   constructor(components: LogServerComponents) {
@@ -74,14 +76,14 @@ export class LogServer {
   fetch(peer: string, fetch: Fetch): void {
     const readers = this.#readers.get(peer)
     const known = readers?.get(fetch.reader)
-    const mark = this.#marks.get(peer)
-    this.#marks.delete(peer)
+    const presented = this.#histories.get(peer)
+    this.#histories.delete(peer)
     if (fetch.turn === 0 && fetch.beginning === 'position') {
-      this.#marks.set(peer, { reader: fetch.reader, sequence: fetch.value, time: fetch.epoch })
+      this.#histories.set(peer, { reader: fetch.reader, history: parseHistory(fetch.pattern) })
     }
     if (fetch.turn === 0) this.#drop(known)
     else if (fetch.beginning !== 'more')
-      this.#open(peer, fetch, known, mark?.reader === fetch.reader ? mark : undefined)
+      this.#open(peer, fetch, known, presented?.reader === fetch.reader ? presented.history : undefined)
     else if (known?.fetch.turn === fetch.turn) this.#renew(known, fetch)
     else this.#c.send(peer, FRAME.entries, new EntriesWriter(0).finish({ ...UNKNOWN, reader: fetch.reader }))
   }
@@ -94,17 +96,24 @@ export class LogServer {
     this.#serve(reader)
   }
 
-  #open(peer: string, fetch: Fetch, known: Reader | undefined, mark: LogMark | undefined): void {
+  #open(peer: string, fetch: Fetch, known: Reader | undefined, history: LogHistory | undefined): void {
     const log = fetch.publisher === '' ? this.#c.own : this.#c.replica(fetch.publisher, fetch.pattern, fetch.epoch)
     const digest = fetch.beginning === 'digest'
     if (!digest) this.#drop(known)
     if (log === undefined) return
     const end = fetch.beginning === 'now' ? log.end() : undefined
-    const at = typeof end === 'number' ? end : beginningOf(fetch, log, (mark?.sequence ?? 0) > 0)
+    const seen = history ?? []
+    const agreed = agreedPrefix(fetch, log, seen)
+    const isOwn = log === this.#c.own
+    // A replica of another history is of no use to the reader.
+    if (!isOwn && agreed !== undefined && agreed < Math.min(headOf(seen), log.last)) return
+    const diverged = isOwn && agreed !== undefined && agreed < headOf(seen)
+    const at = typeof end === 'number' ? end : beginningOf(fetch, log, diverged ? agreed : undefined)
     const { messages, bytes } = fetch
     const reader: Reader = {
-      marked: mark !== undefined && log.mark !== undefined,
-      diverged: false,
+      marked: history !== undefined && log.history !== undefined,
+      diverged,
+      runs: MAX_HISTORY_RUNS,
       peer,
       fetch,
       log,
@@ -129,24 +138,7 @@ export class LogServer {
     this.#readers.set(peer, readers.set(fetch.reader, reader))
     this.#c.read(true)
     if (end instanceof Promise) this.#await(reader, end)
-    else if (mark !== undefined && needsCheck(fetch, log, mark)) this.#await(reader, this.#resume(reader, mark))
     else this.#serve(reader)
-  }
-
-  /** Finds where a reader continues, which is before its position if the log was restored from a copy. */
-  async #resume(reader: Reader, mark: LogMark): Promise<number> {
-    const { log, peer, at } = reader
-    try {
-      const common = await findDivergence(log, mark)
-      if (common === undefined) return at
-      reader.diverged = true
-      if (log === this.#c.own) return Math.max(log.first - 1, Math.min(at, common))
-    } catch (error) {
-      this.#c.unreadable(peer, error)
-    }
-    // A replica of another history is of no use to the reader.
-    this.#drop(reader)
-    return at
   }
 
   /** Serves the reader once its starting point is known. */
@@ -238,7 +230,9 @@ export class LogServer {
 
   #queueFrame(reader: Reader, writer: EntriesWriter, to: number): void {
     const body = this.#finish(reader, writer, to)
-    reader.frame = { body: reader.marked ? markEntries(reader.log.mark!, reader.diverged, body) : body, to }
+    const { marked, log, runs, diverged } = reader
+    reader.frame = { body: marked ? markEntries(log.history!.slice(-runs), diverged, body) : body, to }
+    reader.runs = 1
     reader.diverged = false
     reader.told = to
     reader.owed = false
@@ -303,7 +297,7 @@ export class LogServer {
 
   /** Drops the peer's readers after a link failure. The peer will reopen them. */
   forget(peer: string): void {
-    this.#marks.delete(peer)
+    this.#histories.delete(peer)
     for (const reader of [...(this.#readers.get(peer)?.values() ?? [])]) this.#drop(reader)
   }
 
@@ -312,21 +306,23 @@ export class LogServer {
   }
 }
 
-function needsCheck({ beginning, epoch }: Fetch, log: ReadableLog, { sequence, time }: LogMark): boolean {
-  if (beginning !== 'position' || epoch !== log.epoch || sequence === 0) return false
-  // A replica may simply end before the mark.
-  if (log.mark === undefined) return sequence <= log.last
-  return log.mark.sequence !== sequence || log.mark.time !== time
+/** The sequence number up to which the log is the one that a resuming reader saw, if both sides have a history. */
+function agreedPrefix({ beginning, epoch }: Fetch, log: ReadableLog, seen: LogHistory): number | undefined {
+  if (beginning !== 'position' || epoch !== log.epoch || seen.length === 0 || log.history === undefined)
+    return undefined
+  // Entries that are no longer retained cannot be compared.
+  return log.history.length === 0 ? log.last : Math.max(log.first - 1, commonPrefix(log.history, seen))
 }
 
 /** Returns the sequence number after which the scan starts. */
-function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog, hasMark: boolean): number {
+function beginningOf({ beginning, epoch, value }: Fetch, log: ReadableLog, divergedAt: number | undefined): number {
   const start = log.first - 1
   if (beginning === 'now' || beginning === 'digest') return log.last
   if (beginning === 'time') return Math.max(start, log.before(value))
   if (beginning === 'sequence') return Math.max(start, value - 1)
   if (beginning === 'start' || epoch !== log.epoch) return start
-  // Without a mark, a position beyond the end is the only sign of a restore.
-  if (value > (log.newest ?? log.last) && !hasMark) return Math.max(start, log.began ?? log.last)
+  if (divergedAt !== undefined) return Math.max(start, Math.min(value, divergedAt))
+  // Without a history, a position beyond the end is the only sign of a restore.
+  if (value > (log.newest ?? log.last)) return Math.max(start, log.began ?? log.last)
   return Math.max(start, Math.min(value, log.last))
 }

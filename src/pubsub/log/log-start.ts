@@ -8,7 +8,7 @@ export interface LogStart {
   /** If set, `kind` applies only to this publisher, and the others are read from now on. */
   publisher: string | undefined
   /** Positions to resume from, by publisher. */
-  after?: readonly (Omit<LogOffset, 'time'> & { time?: number })[]
+  after?: readonly Omit<LogOffset, 'time'>[]
 }
 
 export function logStartOf(from: SubscribeOptions['from']): LogStart {

@@ -1,8 +1,7 @@
 /** The append-only log of this node's publications. */
 
 import { decodeRecord, encodeRecord } from '../../../protocols/publish-subscribe/log-codec.ts'
-import type { LogMark } from '../../../protocols/publish-subscribe/messages.ts'
-import { fingerprint } from '../../base/core/fingerprint.ts'
+import type { LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import type { Clock, Disk, Timer } from '../../base/ports.ts'
 import { openLog } from '../../storage/open-log.ts'
 import type { SegmentLog } from '../../storage/segment-log.ts'
@@ -22,6 +21,8 @@ export interface PublicationLogComponents {
   limits: LogLimits
   /** The epoch of a new log: this node's incarnation. */
   epoch: number
+  /** Returns a random id for this process run. Called at the first publication. */
+  newRun(): number
   report: StorageReport
   /** Called when more entries become readable. */
   grown(): void
@@ -50,8 +51,8 @@ export class PublicationLog implements ReadableLog {
   began = 0
   /** The last entry's timestamp. It never decreases, even if the clock does. */
   #time = 0
-  /** The newest entry known to be on disk. */
-  #stored: LogMark = { sequence: 0, time: 0 }
+  #run: number | undefined
+  readonly #history: { run: number; sequence: number }[] = []
   /** Bytes awaiting a write. */
   #unwritten = 0
   #timer: Timer | undefined
@@ -71,8 +72,8 @@ export class PublicationLog implements ReadableLog {
     return this.#disk !== undefined
   }
 
-  get mark(): LogMark {
-    return this.#disk === undefined ? { sequence: this.last, time: this.#time } : this.#stored
+  get history(): LogHistory {
+    return this.#history
   }
 
   get newest(): number {
@@ -97,9 +98,9 @@ export class PublicationLog implements ReadableLog {
       segmentBytes: Math.ceil(limits.retention.bytes / 16),
       report,
       visit: ({ index, payload }) => {
-        const { time } = decodeRecord(index, payload)
+        const { time, run = 0 } = decodeRecord(index, payload)
         this.#time = Math.max(time, this.#time)
-        this.#stored = { sequence: index, time }
+        this.#advance(run, index)
         this.#retention.add(index, this.#time, payload.length)
       },
       onWritten: (_segment, _base, last) => this.#written(last),
@@ -107,30 +108,30 @@ export class PublicationLog implements ReadableLog {
     })
     this.#disk = log
     this.#newest = this.last = this.began = this.#recent.base = log.last
-    this.#separateTimes()
     this.#trim()
   }
 
-  /**
-   * Readers detect a restored log by its entries' times. While the clock is behind the log, every process would repeat
-   * the last entry's time, so each one moves it forward by its own amount, of up to four seconds.
-   */
-  #separateTimes(): void {
-    const { clock } = this.#c
-    if (clock.now() < this.#time) this.#time += 1 + (fingerprint(`${clock.now()} ${clock.monotonic()}`) % 4_096)
+  /** Makes a run's entries readable up to `sequence`. */
+  #advance(run: number, sequence: number): void {
+    if (sequence <= this.last) return
+    this.last = sequence
+    const mark = this.#history.at(-1)
+    if (mark?.run === run) mark.sequence = sequence
+    else this.#history.push({ run, sequence })
   }
 
   /** Returns the entry's sequence number. */
   append(topic: string, bytes: Uint8Array): number {
     const time = (this.#time = Math.max(this.#time, Math.floor(this.#c.clock.now())))
     const sequence = ++this.#newest
+    const run = (this.#run ??= this.#c.newRun())
     this.#recent.push(sequence, time, topic, bytes)
     if (this.#disk === undefined) {
-      this.last = sequence
+      this.#advance(run, sequence)
       if (this.eager) this.#schedule()
       return sequence
     }
-    this.#disk.append(encodeRecord({ time, topic, bytes }))
+    this.#disk.append(encodeRecord({ time, run, topic, bytes }))
     const size = bytes.length + RECORD_OVERHEAD_BYTES
     this.#unwritten += size
     if (this.#retention.add(sequence, time, size)) this.#trim()
@@ -163,9 +164,7 @@ export class PublicationLog implements ReadableLog {
   }
 
   #written(last: number): void {
-    const time = this.#recent.timeOf(last)
-    if (time !== undefined) this.#stored = { sequence: last, time }
-    this.last = last
+    this.#advance(this.#run!, last)
     if (last === this.#newest) this.#unwritten = 0
     else this.#unwritten = this.#recent.sizeAbove(last, RECORD_OVERHEAD_BYTES)
     this.#c.grown()

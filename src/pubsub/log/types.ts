@@ -1,6 +1,6 @@
 /** Interfaces shared by publication logs, their replicas and their readers. */
 
-import type { LogEntry, LogMark } from '../../../protocols/publish-subscribe/messages.ts'
+import type { LogEntry, LogHistory } from '../../../protocols/publish-subscribe/messages.ts'
 import type { LogOffset } from '../types.ts'
 
 /** All entries in `(after, to]`. */
@@ -23,8 +23,8 @@ export interface ReadableLog {
   readonly first: number
   /** The newest readable sequence number. */
   readonly last: number
-  /** The newest readable entry. Undefined for a replica. */
-  readonly mark?: LogMark
+  /** The runs that wrote the readable entries. A replica may not know them. */
+  readonly history?: LogHistory | undefined
   /** The newest number written before this run. Undefined for a replica. */
   readonly began?: number
   /** The newest number assigned, which may not be readable yet. Undefined for a replica. */

@@ -23,6 +23,7 @@ class Bench {
       clock,
       limits: { ...DEFAULT_LIMITS.log, ...limits },
       epoch: ++this.#lives,
+      newRun: () => this.#lives,
       report: (event) => this.told.push(event.kind),
       grown: () => {},
       open: () => {},

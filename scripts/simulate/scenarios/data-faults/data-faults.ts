@@ -66,7 +66,7 @@ class Faults {
     await this.work()
     mesh.restore(i, snapshot)
     rollBack()
-    this.#workload.shiftClock(i, chance.pick([0, takenAt - mesh.now, -HOUR]))
+    mesh.shiftClock(i, chance.pick([0, takenAt - mesh.now, -HOUR]))
     await this.#restart(role)
   }
 
@@ -137,7 +137,7 @@ class Faults {
 
   async skewClock(role: Role): Promise<void> {
     const { chance } = this.#play
-    this.#workload.shiftClock(this.#workload.nodes[role], chance.between(-HOUR, HOUR))
+    this.#mesh.shiftClock(this.#workload.nodes[role], chance.between(-HOUR, HOUR))
     if (chance.happens(0.7)) await this.#restart(role)
   }
 

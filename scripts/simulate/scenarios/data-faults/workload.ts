@@ -32,9 +32,6 @@ export class Workload {
   readonly #play: SimulationRun
   readonly #mesh: Mesh
   readonly #agents = new Map<number, Agent>()
-  readonly #shifts = new Map<number, number>()
-  /** The latest publication in each wall-clock millisecond. */
-  readonly #publishedAt = new Map<number, Item>()
 
   constructor(play: SimulationRun, mesh: Mesh) {
     this.#play = play
@@ -103,7 +100,6 @@ export class Workload {
   async #send(agent: Agent, item: Item): Promise<void> {
     const { id, kind } = item
     if (kind === 'publication') {
-      this.#noteTime(item)
       await agent.publish('news', id, { durable: true })
       item.accepted = true
       return
@@ -113,23 +109,6 @@ export class Workload {
     item.accepted = true
     await receipt.settled
     item.settled = true
-  }
-
-  shiftClock(i: number, ms: number): void {
-    this.#shifts.set(i, (this.#shifts.get(i) ?? 0) + ms)
-    this.#mesh.shiftClock(i, ms)
-  }
-
-  /** A known limit (see docs/operations.md): a restored log is recognised by its entries' times, which must differ. */
-  #noteTime(item: Item): void {
-    const time = Math.floor(this.#mesh.now + (this.#shifts.get(item.from) ?? 0))
-    const discarded = this.#publishedAt.get(time)
-    if (discarded?.mayBeLost !== true) {
-      this.#publishedAt.set(time, item)
-      return
-    }
-    this.#play.figures[0] = `seed ${this.#play.seed}: publications with the time of a discarded one were not checked`
-    for (const later of this.items.slice(discarded.id)) later.mayBeLost ||= later.kind === 'publication'
   }
 
   /** Waits for every accepted item, then checks that none took effect twice. */

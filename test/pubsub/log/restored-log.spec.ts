@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict'
+import type { LogOffset, SubscribeOptions } from '../../../src/pubsub/types.ts'
+import { createMesh, type Mesh } from '../../../src/testing/index.ts'
+
+const DURABLE = { durable: true, name: 'audit' } as const
+
+/** Node 0 publishes, always in the same millisecond, so that times cannot tell its entries apart. */
+class Shop {
+  readonly #mesh: Mesh
+  #shiftedAt: number
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh
+    this.#shiftedAt = mesh.now
+  }
+
+  /** Publishes from a new process. */
+  async run(...orders: string[]): Promise<void> {
+    const mesh = this.#mesh
+    const agent = await (await mesh.restart(0)).agent('shop')
+    mesh.shiftClock(0, this.#shiftedAt - mesh.now)
+    this.#shiftedAt = mesh.now
+    await Promise.all(orders.map((order) => agent.publish('orders', order, { durable: true })))
+  }
+}
+
+/** Starts a subscriber and reads what is available. */
+async function read(mesh: Mesh, node = 1, options: SubscribeOptions = { ...DURABLE, from: 'start' }) {
+  const subscription = (await (await mesh.restart(node)).agent('auditor')).subscribe('orders', options)
+  const orders: string[] = []
+  const positions: LogOffset[] = []
+  void (async () => {
+    for await (const { data } of subscription) {
+      orders.push(data)
+      positions.push(subscription.position!)
+    }
+  })()
+  await mesh.advance(8_000)
+  return { orders, positions }
+}
+
+describe('a publication log that is restored while its subscriber is down', () => {
+  let mesh: Mesh
+  let shop: Shop
+  let backup: ReturnType<Mesh['snapshot']>
+  beforeEach(async () => {
+    mesh = await createMesh({ nodes: 3, disks: true })
+    shop = new Shop(mesh)
+    await shop.run('a', 'b')
+    backup = mesh.snapshot(0)
+  })
+  afterEach(() => mesh[Symbol.asyncDispose]())
+
+  it('delivers exactly the new entries, across further restarts', async () => {
+    await shop.run('c')
+    await shop.run('d')
+    assert.deepEqual((await read(mesh)).orders, ['a', 'b', 'c', 'd'])
+    mesh.crash(1)
+    mesh.restore(0, backup)
+    await shop.run('e', 'f')
+    await shop.run('g')
+    assert.deepEqual((await read(mesh)).orders, ['e', 'f', 'g'])
+    assert.deepEqual((await read(mesh)).orders, [])
+  })
+
+  it('is detected by a subscriber that read the discarded entries from a peer', async () => {
+    await read(mesh)
+    mesh.crash(1)
+    await shop.run('c')
+    await read(mesh, 2)
+    await mesh.nodes[0]!.stop()
+    assert.deepEqual((await read(mesh)).orders, ['c'])
+    mesh.crash(1)
+    mesh.restore(0, backup)
+    await shop.run('d', 'e')
+    assert.deepEqual((await read(mesh)).orders, ['d', 'e'])
+  })
+
+  it('is read from the start after a position in a discarded run', async () => {
+    await shop.run('c')
+    const from = { after: (await read(mesh)).positions.slice(-1), time: 0 }
+    assert.deepEqual((await read(mesh, 1, { from })).orders, [])
+    mesh.restore(0, backup)
+    await shop.run('d')
+    assert.deepEqual((await read(mesh, 1, { from })).orders, ['a', 'b', 'd'])
+  })
+
+  it('is not suspected after more restarts than a history holds', async () => {
+    await read(mesh)
+    for (const node of [1, 2]) mesh.crash(node)
+    const orders = Array.from({ length: 34 }, (_, i) => `order ${i}`)
+    for (const order of orders) await shop.run(order)
+    assert.deepEqual((await read(mesh)).orders, orders)
+  })
+})
