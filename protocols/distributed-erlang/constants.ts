@@ -32,13 +32,13 @@ export const Flag = {
  * This node's capabilities. It is hidden (see README.md) and cannot spawn or assign names, so a peer answers spawn
  * requests with `notsup` locally.
  */
-export const OURS: bigint = Object.entries(Flag).reduce(
+export const LOCAL_FLAGS: bigint = Object.entries(Flag).reduce(
   (all, [name, flag]) => (name === 'published' ? all : all | flag),
   0n
 )
 
 /** Capabilities required of a peer. OTP 23 and later have all of them. */
-export const NEEDED =
+export const REQUIRED_FLAGS =
   Flag.handshake23 | Flag.utf8Atoms | Flag.bigCreation | Flag.mapTag | Flag.newFloats | Flag.bitBinaries
 
 /** The first element of a control message. */

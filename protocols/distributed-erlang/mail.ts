@@ -14,7 +14,7 @@ import type { Addressee } from './messages.ts'
  * The payload of a call or cast. `{Type, Data}` or a lone atom sets the type; any other term is untyped data. If the
  * term cannot be converted, `data` is the error, so that only this message fails.
  */
-export interface Said {
+export interface TypedPayload {
   readonly type: string | undefined
   readonly data: unknown
 }
@@ -30,9 +30,9 @@ export type Mail =
   /** `Process ! Data` */
   | { readonly kind: 'message'; readonly data: unknown }
   /** `gen_server:cast(Process, Said)` */
-  | ({ readonly kind: 'cast' } & Said)
+  | ({ readonly kind: 'cast' } & TypedPayload)
   /** `gen_server:call(Process, Said)` */
-  | ({ readonly kind: 'call'; readonly client: Client } & Said)
+  | ({ readonly kind: 'call'; readonly client: Client } & TypedPayload)
   /** The reply to the call tagged with this reference. */
   | { readonly kind: 'reply'; readonly reference: Reference; readonly data: unknown }
 
@@ -71,7 +71,7 @@ function readClient(input: TermInput): Client {
   return { pid, tag }
 }
 
-function readPayload(input: TermInput): Said {
+function readPayload(input: TermInput): TypedPayload {
   const start = input.position
   const pair = input.byte() === Tag.smallTuple && input.byte() === 2
   if (!pair) input.position = start
@@ -85,7 +85,7 @@ function readPayload(input: TermInput): Said {
 }
 
 /** `{Type, Data}`, or the data alone. */
-function writePayload(out: TermOutput, { type, data }: Said): void {
+function writePayload(out: TermOutput, { type, data }: TypedPayload): void {
   if (type !== undefined) {
     writeTupleHead(out, 2)
     writeAtom(out, type)
@@ -94,14 +94,14 @@ function writePayload(out: TermOutput, { type, data }: Said): void {
 }
 
 /** `{'$gen_cast', Said}` */
-export function writeCast(out: TermOutput, said: Said): void {
+export function writeCast(out: TermOutput, said: TypedPayload): void {
   writeTupleHead(out, 2)
   out.atom('$gen_cast')
   writePayload(out, said)
 }
 
 /** `{'$gen_call', {Pid, Reference}, Said}` */
-export function writeCall(out: TermOutput, { pid, tag }: Client, said: Said): void {
+export function writeCall(out: TermOutput, { pid, tag }: Client, said: TypedPayload): void {
   writeTupleHead(out, 3)
   out.atom('$gen_call')
   writeTerm(out, new Tuple([pid, tag]))

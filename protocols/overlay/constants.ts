@@ -49,7 +49,7 @@ export const MAX_REFUTATION = 2 ** 31
  * Rate limit on new records from one peer, as a multiple of the view's capacity (burst, and per minute). Identities are
  * free to create, and each costs a signature check.
  */
-export const INTRODUCED = 2
+export const NEW_RECORDS_PER_MEMBER = 2
 
 /** Domain separation prefix for record signatures. */
 export const RECORD_SIGNATURE_DOMAIN = 'phoenix-member-record:1:'

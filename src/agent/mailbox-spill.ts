@@ -9,7 +9,7 @@ import type { QueueLimits } from '../base/core/watermarks.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 import type { Draft } from '../messaging/message-builder.ts'
 import { RestoredInbound } from '../messaging/restored-inbound.ts'
-import { believe, toOutgoing } from '../messaging/to-outgoing.ts'
+import { markVerified, toOutgoing } from '../messaging/to-outgoing.ts'
 import type { Spill } from '../storage/chained-spill-queue.ts'
 import type { SpillHost } from '../storage/spill-queue.ts'
 
@@ -110,7 +110,7 @@ export class MailboxSpill {
     const start = 1 + bytes[0]!
     const message = this.#decoder.decode(bytes.subarray(start)).detach()
     const security = message.extra?.['security'] as SecurityContext | undefined
-    if (security !== undefined) believe(message, security)
+    if (security !== undefined) markVerified(message, security)
     return new RestoredInbound(message, Buffer.from(bytes.subarray(1, start)).toString(), bytes.length, item)
   }
 

@@ -136,9 +136,9 @@ export class CausalDriver implements LinkHandler {
   }
 
   /** Stamps a datagram, which takes no sequence number. Undefined if it could overtake a causal predecessor. */
-  stampBeside(peer: string): OutgoingStamp | undefined {
+  stampDatagram(peer: string): OutgoingStamp | undefined {
     const { sending } = this.#order
-    return sending.stampBeside(sending.destination(DestinationKind.host, peer))
+    return sending.stampUnsequenced(sending.destination(DestinationKind.host, peer))
   }
 
   /** Commits the last stamp after its message was written. */
@@ -196,8 +196,8 @@ export class CausalDriver implements LinkHandler {
   }
 
   /** Delivers a datagram now, or reports it as late. Datagrams are never held. */
-  arriveBeside(stamp: IncomingStamp, peer: string, message: OrderedMessage): void {
-    if (this.#order.arrivals.beside(stamp, peer, this.#components.links.turn.monotonic)) {
+  arriveDatagram(stamp: IncomingStamp, peer: string, message: OrderedMessage): void {
+    if (this.#order.arrivals.admitUnsequenced(stamp, peer, this.#components.links.turn.monotonic)) {
       this.#out.hand(message, undefined, true)
     } else this.#out.late(message)
     if (this.#timer === undefined) this.#arm()
@@ -216,7 +216,7 @@ export class CausalDriver implements LinkHandler {
   #admitted(goes: boolean, message: OrderedMessage, now: number): void {
     if (goes) {
       this.#out.hand(message, undefined, true)
-      if (this.#order.arrivals.stirred) this.#order.release(now, this.#sink)
+      if (this.#order.arrivals.releasable) this.#order.release(now, this.#sink)
     }
     if (this.#timer === undefined) this.#arm()
   }

@@ -10,7 +10,7 @@ import type { GroupClient } from './client/group-client.ts'
 import type { Asked, LocalReplica } from './client/types.ts'
 import { MACHINE } from './core/state/replicated-state.ts'
 import { Candidacy, type Candidate } from './election.ts'
-import { acquire, type LockLease, lateLock } from './lock-lease.ts'
+import { acquire, type LockLease, toLockTimeout } from './lock-lease.ts'
 import { checkKey, checkName, checkObject, lockOf, membersOf, peerOf, readOf, waitOf, watchOf } from './options.ts'
 import type {
   ConsensusGroup,
@@ -71,7 +71,7 @@ abstract class Group implements ConsensusGroup {
       const acquiring = { client, clock, name: `lock ${name}`, waiter: nonce(), ttl, signal, timeout }
       return this.#lock(name, await acquire(acquiring))
     } catch (error) {
-      throw lateLock(error, name)
+      throw toLockTimeout(error, name)
     }
   }
 
@@ -92,7 +92,7 @@ abstract class Group implements ConsensusGroup {
         try {
           await holding.release(waitOf(options, 'release'))
         } catch (error) {
-          throw lateLock(error, name)
+          throw toLockTimeout(error, name)
         }
       },
       // If this fails, the lock expires.

@@ -150,7 +150,7 @@ export async function acquire(acquiring: Acquiring): Promise<LockLease> {
 }
 
 /** Converts `ERR_NO_QUORUM` to `ERR_LOCK_TIMEOUT`. */
-export function lateLock(error: unknown, name: string): unknown {
+export function toLockTimeout(error: unknown, name: string): unknown {
   if (!(error instanceof MeshError) || error.code !== 'ERR_NO_QUORUM') return error
   return new MeshError(
     'ERR_LOCK_TIMEOUT',

@@ -108,7 +108,7 @@ export class MemberRecords {
     const { replica } = this.#components
     const placements = replica.query('members', { placements: true }) as PlacementTable
     const hosts = (replica.query('members', { members: true }) as readonly Recorded[]).map(([peer]) => peer)
-    return this.#orphans.look(placements, new Set(hosts))
+    return this.#orphans.dueCommands(placements, new Set(hosts))
   }
 
   /** Returns the commands that bring the records up to date. */

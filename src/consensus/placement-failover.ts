@@ -34,7 +34,7 @@ export class PlacementFailover {
   }
 
   /** Returns the placement commands that are due. `hosts` are the recorded members. */
-  look(placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
+  dueCommands(placements: PlacementTable, hosts: ReadonlySet<string>): object[] {
     const { clock, lost } = this.#components
     const now = clock.monotonic()
     const orphans = placements.filter(([agent, record]) => this.#isOrphan(agent, record, hosts))

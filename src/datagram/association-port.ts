@@ -17,7 +17,7 @@ export interface AssociationPort {
   /** Sends by datagram. The caller has checked that the path accepts it. */
   send(packet: PacketContents): void
   /** Sends by datagram or over the link. Throws if the link rejects it. */
-  say(packet: PacketContents): void
+  sendOrFallBack(packet: PacketContents): void
   /** Sends by datagram or over the link, and discards the content on failure. */
-  tell(packet: PacketContents): void
+  trySend(packet: PacketContents): void
 }

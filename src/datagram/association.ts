@@ -21,7 +21,7 @@ import { DatagramPath, type PathComponents, type PathOwner } from './path.ts'
 
 export interface AssociationComponents extends PathComponents, DatagramCallsComponents, DatagramDeliveriesComponents {
   messageBuilder: MessageBuilder
-  order: Pick<CausalDriver, 'arriveBeside'>
+  order: Pick<CausalDriver, 'arriveDatagram'>
   /** Called when an at-most-once message is lost. */
   lost: () => void
   /** Sends content over the link as a fallback. Throws if the link rejects it. */
@@ -147,14 +147,14 @@ export class Association implements PathOwner, AssociationPort {
     this.path.send(packet)
   }
 
-  say(packet: PacketContents): void {
+  sendOrFallBack(packet: PacketContents): void {
     if (this.path.takes(packet.content.length)) this.path.send(packet)
     else this.#components.carry(packet.content)
   }
 
-  tell(packet: PacketContents): void {
+  trySend(packet: PacketContents): void {
     if (this.path.takes(packet.content.length)) this.path.send(packet)
-    else this.astray(packet)
+    else this.fallBack(packet)
   }
 
   // ---- PathOwner ---------------------------------------------------------------------------------------------------
@@ -169,7 +169,7 @@ export class Association implements PathOwner, AssociationPort {
     this.#components.lost()
   }
 
-  astray({ content, mark, defines }: PacketContents): void {
+  fallBack({ content, mark, defines }: PacketContents): void {
     if (content[0] === Content.define) {
       this.#defining.delete(defines!)
       return
@@ -260,7 +260,7 @@ export class Association implements PathOwner, AssociationPort {
     else if (datagram < this.#newest) arrived.late()
     else {
       this.#newest = datagram
-      this.#components.order.arriveBeside(this.#decoder.stamp, this.peer, arrived)
+      this.#components.order.arriveDatagram(this.#decoder.stamp, this.peer, arrived)
     }
   }
 

@@ -14,8 +14,8 @@ import type { Draft } from '../messaging/message-builder.ts'
 import type { Serve } from '../messaging/served-call.ts'
 import type { AssociationPort } from './association-port.ts'
 import { contentsOf, type PacketContents } from './packet-contents.ts'
-import { type Answering, ServedRequest } from './served-request.ts'
-import type { Urgent } from './types.ts'
+import { type ReplySender, ServedRequest } from './served-request.ts'
+import type { TransportRecord } from './types.ts'
 
 export interface DatagramCallsComponents {
   clock: Clock
@@ -27,10 +27,10 @@ class AskedCall extends ClientCall {
   /** Retransmitted until it is acknowledged. */
   packet: PacketContents | undefined
   /** Records which transport carried the request. */
-  record: Urgent | undefined
+  record: TransportRecord | undefined
 }
 
-export class DatagramCalls implements CallOwner, Answering {
+export class DatagramCalls implements CallOwner, ReplySender {
   readonly #components: DatagramCallsComponents
   readonly #port: AssociationPort
   readonly #pending: IdTable<AskedCall>
@@ -53,7 +53,7 @@ export class DatagramCalls implements CallOwner, Answering {
 
   // ---- client ------------------------------------------------------------------------------------------------------
 
-  request(message: Draft, asker: Requester, deadline = Number.POSITIVE_INFINITY, record: Urgent): ClientCall {
+  request(message: Draft, asker: Requester, deadline = Number.POSITIVE_INFINITY, record: TransportRecord): ClientCall {
     const number = this.#port.next()
     const left = timeLeft(deadline, this.#components.clock)
     const packet = this.#port.compose(Content.request, number, left, message)
@@ -74,7 +74,7 @@ export class DatagramCalls implements CallOwner, Answering {
 
   cancel(call: AskedCall, reason: unknown): void {
     if (!this.#settle(call)) return
-    this.#port.tell(contentsOf(Content.cancel, encodeNumber(call.number)))
+    this.#port.trySend(contentsOf(Content.cancel, encodeNumber(call.number)))
     call.reject(reason)
   }
 
@@ -122,11 +122,11 @@ export class DatagramCalls implements CallOwner, Answering {
   }
 
   reply({ number }: ServedRequest, attributes: AttributeSet, data: unknown): void {
-    this.#port.say(this.#port.answer(Content.reply, number, attributes, data))
+    this.#port.sendOrFallBack(this.#port.answer(Content.reply, number, attributes, data))
   }
 
   fail({ number }: ServedRequest, error: RemoteErrorShape): void {
-    this.#port.tell(contentsOf(Content.fail, encodeFail(number, error)))
+    this.#port.trySend(contentsOf(Content.fail, encodeFail(number, error)))
   }
 
   served(call: ServedRequest): void {

@@ -11,29 +11,29 @@ import type { TimerQueue } from '../base/timer-queue.ts'
 import type { Tracked } from '../messaging/link-state.ts'
 import type { Draft } from '../messaging/message-builder.ts'
 import type { AssociationPort } from './association-port.ts'
-import { AcknowledgedMessage, type Acknowledging, type Arrivals } from './inbound.ts'
+import { AcknowledgedMessage, type AckSender, type InboundSink } from './inbound.ts'
 import { contentsOf, type PacketContents } from './packet-contents.ts'
-import type { Urgent } from './types.ts'
+import type { TransportRecord } from './types.ts'
 
 /** In-progress notices per timeout period, and the minimum interval between them. */
 const NOTICES_PER_TIMEOUT = 3
 const MIN_NOTICE_MS = 50
 
 /** An attempt awaiting its acknowledgement. */
-export class Awaited implements Due, HasId {
+export class PendingAttempt implements Due, HasId {
   readonly number: number
-  readonly entry: Tracked & Urgent
+  readonly entry: Tracked & TransportRecord
   readonly packet: PacketContents
   at: number
   slot = -1
-  readonly #late: (awaited: Awaited) => void
+  readonly #late: (awaited: PendingAttempt) => void
 
   constructor(
     number: number,
-    entry: Tracked & Urgent,
+    entry: Tracked & TransportRecord,
     packet: PacketContents,
     at: number,
-    late: (awaited: Awaited) => void
+    late: (awaited: PendingAttempt) => void
   ) {
     this.number = number
     this.entry = entry
@@ -49,17 +49,17 @@ export class Awaited implements Due, HasId {
 
 export interface DatagramDeliveriesComponents {
   clock: Clock
-  arrivals: Arrivals
+  arrivals: InboundSink
   /** Called when queued or running messages can no longer be acknowledged. */
   orphaned: (reason: MeshError) => void
-  waiting: TimerQueue<Awaited | AcknowledgedMessage>
+  waiting: TimerQueue<PendingAttempt | AcknowledgedMessage>
 }
 
 /** An attempt ends with an ack, a refusal, or a timeout period without any notice. */
-export class DatagramDeliveries implements Acknowledging {
+export class DatagramDeliveries implements AckSender {
   readonly #components: DatagramDeliveriesComponents
   readonly #port: AssociationPort
-  readonly #sent: IdTable<Awaited>
+  readonly #sent: IdTable<PendingAttempt>
   readonly #received: IdTable<AcknowledgedMessage>
 
   constructor(components: DatagramDeliveriesComponents, port: AssociationPort, entropy: number) {
@@ -79,11 +79,11 @@ export class DatagramDeliveries implements Acknowledging {
 
   // ---- sender ------------------------------------------------------------------------------------------------------
 
-  track(message: Draft, attempt: number, entry: Tracked & Urgent): void {
+  track(message: Draft, attempt: number, entry: Tracked & TransportRecord): void {
     const number = this.#port.next()
     const packet = this.#port.compose(Content.tracked, number, attempt, message)
     const due = this.#components.clock.monotonic() + entry.timeout
-    const awaited = new Awaited(number, entry, packet, due, (late) => this.#late(late))
+    const awaited = new PendingAttempt(number, entry, packet, due, (late) => this.#late(late))
     this.#sent.add(awaited)
     this.#components.waiting.add(awaited)
     this.#port.send(packet)
@@ -125,11 +125,11 @@ export class DatagramDeliveries implements Acknowledging {
     awaited.entry.failed(error, delay)
   }
 
-  #late({ number, entry }: Awaited): void {
+  #late({ number, entry }: PendingAttempt): void {
     this.fail(number, new MeshError('ERR_TIMEOUT', `no acknowledgement within ${entry.timeout} ms`))
   }
 
-  #settle(awaited: Awaited): void {
+  #settle(awaited: PendingAttempt): void {
     awaited.packet.settled = true
     this.#sent.delete(awaited.number)
     this.#components.waiting.remove(awaited)
@@ -158,18 +158,18 @@ export class DatagramDeliveries implements Acknowledging {
   }
 
   hold(arrived: AcknowledgedMessage): void {
-    this.#port.tell(contentsOf(Content.hold, encodeNumber(arrived.number)))
+    this.#port.trySend(contentsOf(Content.hold, encodeNumber(arrived.number)))
     this.#holds(arrived)
   }
 
   done({ number }: AcknowledgedMessage): void {
     this.#remove(number)
-    this.#port.tell(contentsOf(Content.done, encodeNumber(number)))
+    this.#port.trySend(contentsOf(Content.done, encodeNumber(number)))
   }
 
   refuse({ number }: AcknowledgedMessage, error: RemoteErrorShape, delay: number | undefined): void {
     this.#remove(number)
-    this.#port.tell(contentsOf(Content.refuse, encodeNak({ sequence: number, error, delay })))
+    this.#port.trySend(contentsOf(Content.refuse, encodeNak({ sequence: number, error, delay })))
   }
 
   #remove(number: number): void {

@@ -17,11 +17,11 @@ import type { Tracked } from '../messaging/link-state.ts'
 import type { Draft, MessageBuilder } from '../messaging/message-builder.ts'
 import type { Serve } from '../messaging/served-call.ts'
 import { Association } from './association.ts'
-import type { Awaited } from './datagram-deliveries.ts'
-import type { AcknowledgedMessage, Arrivals } from './inbound.ts'
+import type { PendingAttempt } from './datagram-deliveries.ts'
+import type { AcknowledgedMessage, InboundSink } from './inbound.ts'
 import { ServedRequest } from './served-request.ts'
 import { Sessions } from './sessions.ts'
-import type { DatagramTransport, Urgent } from './types.ts'
+import type { DatagramTransport, TransportRecord } from './types.ts'
 
 export interface DatagramComponents {
   clock: Clock
@@ -34,9 +34,9 @@ export interface DatagramComponents {
   host: Pick<Host, 'addresses'>
   gate?: Gatekeeper | undefined
   messageBuilder: MessageBuilder
-  order: Pick<CausalDriver, 'arriveBeside'>
+  order: Pick<CausalDriver, 'arriveDatagram'>
   serve: Serve
-  arrivals: Arrivals
+  arrivals: InboundSink
   orphaned: (reason: MeshError) => void
   /** Called when an at-most-once message is lost. */
   lost: () => void
@@ -57,7 +57,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   readonly #components: DatagramComponents
   readonly #sessions: Sessions
   readonly #alarm: TimerQueue<ClientCall | ServedRequest>
-  readonly #waiting: TimerQueue<Awaited | AcknowledgedMessage>
+  readonly #waiting: TimerQueue<PendingAttempt | AcknowledgedMessage>
   /** Associations on outbound and inbound links, by peer. Either carries traffic in both directions. */
   readonly #ours = new Map<string, Association>()
   readonly #theirs = new Map<string, Association>()
@@ -114,11 +114,17 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     this.#selected!.post(message)
   }
 
-  request(_peer: string, message: Draft, asker: Requester, deadline: number | undefined, record: Urgent): ClientCall {
+  request(
+    _peer: string,
+    message: Draft,
+    asker: Requester,
+    deadline: number | undefined,
+    record: TransportRecord
+  ): ClientCall {
     return this.#selected!.calls.request(message, asker, deadline, record)
   }
 
-  track(_peer: string, message: Draft, attempt: number, entry: Tracked & Urgent): void {
+  track(_peer: string, message: Draft, attempt: number, entry: Tracked & TransportRecord): void {
     this.#selected!.deliveries.track(message, attempt, entry)
   }
 

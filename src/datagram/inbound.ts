@@ -8,7 +8,7 @@ import type { OrderedMessage } from '../causality/ordered-message.ts'
 import type { Deliver, Inbound } from '../messaging/inbound.ts'
 
 /** The consumer of messages that arrive by datagram. */
-export interface Arrivals {
+export interface InboundSink {
   deliver: Deliver
   /**
    * Reports a message whose causal successor was already delivered. It is dropped unless it needs an acknowledgement.
@@ -25,9 +25,9 @@ export class DatagramInbound implements Inbound, OrderedMessage {
   readonly bytes: number
   readonly published = false
   orphaned = false
-  protected readonly to: Arrivals
+  protected readonly to: InboundSink
 
-  constructor(to: Arrivals, peer: string, message: WireMessage, attempt = 1) {
+  constructor(to: InboundSink, peer: string, message: WireMessage, attempt = 1) {
     this.to = to
     this.peer = peer
     this.message = message
@@ -69,7 +69,7 @@ export class DatagramInbound implements Inbound, OrderedMessage {
 }
 
 /** Reports message outcomes to the sender. */
-export interface Acknowledging {
+export interface AckSender {
   readonly peer: string
   done(message: AcknowledgedMessage): void
   refuse(message: AcknowledgedMessage, error: RemoteErrorShape, delay: number | undefined): void
@@ -82,10 +82,10 @@ export class AcknowledgedMessage extends DatagramInbound implements Due, HasId {
   readonly number: number
   at = Number.POSITIVE_INFINITY
   slot = -1
-  readonly #owner: Acknowledging
+  readonly #owner: AckSender
   #settled = false
 
-  constructor(to: Arrivals, owner: Acknowledging, number: number, attempt: number, message: WireMessage) {
+  constructor(to: InboundSink, owner: AckSender, number: number, attempt: number, message: WireMessage) {
     super(to, owner.peer, message, attempt)
     this.#owner = owner
     this.number = number

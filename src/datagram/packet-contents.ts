@@ -4,7 +4,7 @@ import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 export class PacketContents {
   readonly content: Uint8Array
   /** Reliable content is retransmitted, and falls back to the stream. Other content is sent once. */
-  readonly certain: boolean
+  readonly reliable: boolean
   /** The attribute set that its header defines, if any. */
   readonly defines: AttributeSet | undefined
   /** The call number used for deduplication, if any. */
@@ -16,7 +16,7 @@ export class PacketContents {
 
   constructor(content: Uint8Array, certain: boolean, defines?: AttributeSet, mark?: number) {
     this.content = content
-    this.certain = certain
+    this.reliable = certain
     this.defines = defines
     this.mark = mark
   }

@@ -38,7 +38,7 @@ export interface PathOwner {
   /** Unreliable content was lost. */
   lost(packet: PacketContents): void
   /** Reliable content cannot be sent by datagram and must use the link. */
-  astray(packet: PacketContents): void
+  fallBack(packet: PacketContents): void
 }
 
 /** Shared buffer for assembling packets. */
@@ -114,7 +114,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   /** Requires that `takes` returned true. */
   send(packet: PacketContents): void {
-    if (packet.certain) {
+    if (packet.reliable) {
       this.#tidy()
       this.#awaited.push(packet)
     }
@@ -150,7 +150,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     else if (this.#validator.proved && (told || !this.#health.failed)) this.#health.proved(now)
     const at = cursor.position
     const asks = at < plaintext.length
-    if (this.#acks.came(number, asks, now)) this.#heardFrom(from)
+    if (this.#acks.received(number, asks, now)) this.#heardFrom(from)
     if (asks) this.#owner.content(plaintext, at, number)
     // A reply may already have carried the acknowledgement.
     if (this.#acks.due <= now) this.#sendAck()
@@ -186,7 +186,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
   arrived({ at, bytes }: SentPacket<PacketContents>, packet: PacketContents): void {
     this.#mtu.arrived(bytes)
     this.#health.arrived()
-    const { latest, least } = this.#loss.roundTrip
+    const { latest, min: least } = this.#loss.roundTrip
     this.#congestion.arrived(bytes, at, this.#loss.bytes + bytes, latest - least, this.#now)
     if (packet === PROBE || packet === SIZE_PROBE) return
     packet.settled = true
@@ -199,7 +199,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
     this.#congestion.lost(at, this.#now)
     if (this.#health.lost(this.#now)) this.#failed = true
     this.#missed(packet)
-    if (packet.certain && !packet.settled && packet.number === number && !this.#failed) this.#retransmit(packet)
+    if (packet.reliable && !packet.settled && packet.number === number && !this.#failed) this.#retransmit(packet)
   }
 
   #retransmit(packet: PacketContents): void {
@@ -209,7 +209,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   #fallBack(packet: PacketContents): void {
     packet.settled = true
-    this.#owner.astray(packet)
+    this.#owner.fallBack(packet)
   }
 
   // ---- time --------------------------------------------------------------------------------------------------------
@@ -257,7 +257,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
   }
 
   #missed(packet: PacketContents): void {
-    if (!packet.certain && !packet.settled && packet !== PROBE && packet !== SIZE_PROBE) this.#owner.lost(packet)
+    if (!packet.reliable && !packet.settled && packet !== PROBE && packet !== SIZE_PROBE) this.#owner.lost(packet)
   }
 
   #sendAck(): void {
@@ -295,7 +295,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   /** Starts a packet with any pending acknowledgement, and returns the content offset. */
   #compose(): number {
-    const told = this.#acks.tell(this.#now)
+    const told = this.#acks.takeAck(this.#now)
     scratch[0] = told === undefined ? 0 : 1
     return told === undefined ? 1 : writeAcknowledgement(scratch, 1, told)
   }

@@ -8,7 +8,7 @@ import type { HasId } from '../base/core/id-table.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 
 /** Sends replies to the caller. */
-export interface Answering {
+export interface ReplySender {
   readonly peer: string
   reply(call: ServedRequest, attributes: AttributeSet, data: unknown): void
   fail(call: ServedRequest, error: RemoteErrorShape): void
@@ -25,12 +25,12 @@ export class ServedRequest implements ServedCall, Due, HasId {
   slot = -1
   over = false
   onCancel: (() => void) | undefined
-  readonly #owner: Answering
+  readonly #owner: ReplySender
   #abort: AbortController | undefined
   #reason: unknown
 
   /** `at` is the deadline in monotonic ms. */
-  constructor(owner: Answering, number: number, message: WireMessage, at: number) {
+  constructor(owner: ReplySender, number: number, message: WireMessage, at: number) {
     this.#owner = owner
     this.number = number
     this.message = message

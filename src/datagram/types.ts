@@ -6,7 +6,7 @@ import type { Tracked } from '../messaging/link-state.ts'
 import type { Draft } from '../messaging/message-builder.ts'
 
 /** A reliable send that can fall back to a stream. */
-export interface Urgent {
+export interface TransportRecord {
   /** The transport used, updated on fallback. Undefined means the default connection. */
   way: 'datagram' | ConnectionTransport | undefined
 }
@@ -22,9 +22,15 @@ export interface DatagramTransport {
   /** Sends at most once. Like `track` and `request`, it must directly follow a successful `takes`. */
   post(peer: string, message: Draft): void
   /** Sends with acknowledgement. Unless this throws, exactly one callback of `entry` is called. */
-  track(peer: string, message: Draft, attempt: number, entry: Tracked & Urgent): void
+  track(peer: string, message: Draft, attempt: number, entry: Tracked & TransportRecord): void
   /** Sends a request. Retransmissions never run the handler twice. `deadline` is in monotonic ms. */
-  request(peer: string, message: Draft, asker: Requester, deadline: number | undefined, record: Urgent): ClientCall
+  request(
+    peer: string,
+    message: Draft,
+    asker: Requester,
+    deadline: number | undefined,
+    record: TransportRecord
+  ): ClientCall
 }
 
 /** Optional transports, undefined unless configured. */

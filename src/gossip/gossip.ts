@@ -94,7 +94,7 @@ export class GossipDriver implements LinkHandler {
 
   /** The listener first receives the stored, unexpired rumours. */
   listen(pattern: string, limits: QueueLimits, signal?: AbortSignal): RumourListener {
-    const living = [...this.#machine.living(this.#c.clock.monotonic())]
+    const living = [...this.#machine.unexpired(this.#c.clock.monotonic())]
     const listener = this.#listeners.add(pattern, limits, this.#storedRumours(pattern, living), signal)
     if (this.#stopped) listener.close()
     else this.#listen()
@@ -111,7 +111,7 @@ export class GossipDriver implements LinkHandler {
   async drained(): Promise<void> {
     await this.flushed().catch(() => {})
     const { clock } = this.#c
-    while (!this.#stopped && this.#machine.hasUntold && this.#peers().length > 0) {
+    while (!this.#stopped && this.#machine.hasUnsent && this.#peers().length > 0) {
       await new Promise<void>((resolve) => clock.after(5, resolve))
     }
   }

@@ -86,7 +86,7 @@ export class MapStore {
   }
 
   #record(key: string): Uint8Array | undefined {
-    const cells = this.#map.standing(key)
+    const cells = this.#map.liveWrites(key)
     return cells.length === 0 ? undefined : encodeChanges(cells.map((cell) => ({ key, cell, over: [] })))
   }
 }

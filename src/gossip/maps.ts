@@ -97,7 +97,7 @@ export class Maps {
       const changes = decodeChanges(bytes)
       checkReadable(id, changes)
       const isOwn = changes.every(({ cell }) => cell === undefined || cell.writer.startsWith(`${origin}/`))
-      if (isOwn) map.hear(changes)
+      if (isOwn) map.merge(changes)
       else this.#c.refused(origin)
     } catch {
       this.#c.refused(origin)
@@ -148,7 +148,7 @@ export class Maps {
   }
 
   *#broadcast(map: SharedMap): Generator<Promise<void>> {
-    const untold = map.takeUntold()
+    const untold = map.takeUnsent()
     for (let from = 0; from < untold.length; ) {
       let to = from + 1
       for (let bytes = sizeOf(untold[from]!); to < untold.length; to++) {

@@ -104,13 +104,13 @@ export class SharedMap {
   }
 
   /** Returns the local changes since the previous call. */
-  takeUntold(): MapChange[] {
+  takeUnsent(): MapChange[] {
     const changes = [...this.#unsent.values()]
     this.#unsent.clear()
     return changes
   }
 
-  hear(changes: readonly MapChange[]): void {
+  merge(changes: readonly MapChange[]): void {
     for (const change of changes) this.state.join(change)
   }
 

@@ -13,7 +13,7 @@ export interface LinkDeadlines {
 }
 
 /** Returns the error with which to abort the link, if any. */
-export function breach(
+export function deadlineError(
   link: StreamLink,
   now: number,
   { readTimeout, handshakeTimeout }: LinkDeadlines

@@ -29,7 +29,7 @@ export class LinkLimiter {
     }
   }
 
-  leave(link: StreamLink): void {
+  release(link: StreamLink): void {
     const held = this.#held.get(link.peer)
     held?.delete(link)
     if (held?.size === 0) this.#held.delete(link.peer)

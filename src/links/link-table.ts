@@ -9,7 +9,7 @@ import { SECURE } from '../../protocols/secure-channel/constants.ts'
 import { PeriodicCheck } from '../base/periodic-check.ts'
 import type { Channel, Clock, ConnectionTransport, Host, RandomSource } from '../base/ports.ts'
 import { PeerQuota } from '../network/core/peer-quota.ts'
-import { breach, type LinkDeadlines } from './deadlines.ts'
+import { deadlineError, type LinkDeadlines } from './deadlines.ts'
 import { DrainingLinks } from './draining-links.ts'
 import { FlushScheduler } from './flush-scheduler.ts'
 import { InboundLinks } from './inbound.ts'
@@ -220,7 +220,7 @@ export class LinkTable implements Links, LinkOwner {
     }
   }
 
-  bears(peer: string, frames: number): boolean {
+  allowsUncounted(peer: string, frames: number): boolean {
     return this.#uncountedQuota.take(peer, frames, this.turn.monotonic)
   }
 
@@ -280,7 +280,7 @@ export class LinkTable implements Links, LinkOwner {
     this.#inbound.sweep(now)
     for (const link of [...this.all()]) {
       const leaves = this.#draining.has(link)
-      const wrong = breach(link, now, this.limits)
+      const wrong = deadlineError(link, now, this.limits)
       if (wrong !== undefined) link.abort(wrong)
       else if (link.direction === 'inbound') continue
       else if (!link.busy && (leaves || now - link.lastActive > this.limits.idleTimeout)) {

@@ -98,13 +98,13 @@ export class StreamLink implements Link {
   }
 
   /** Whether the link carries agent traffic. Only those protocols have a bulk lane. */
-  get ofAgents(): boolean {
+  get carriesAgentTraffic(): boolean {
     return this.handler.lanes.includes('bulk')
   }
 
   /** Whether the link carries high-priority agent traffic. */
   get urgent(): boolean {
-    return this.lane === 'control' && this.ofAgents
+    return this.lane === 'control' && this.carriesAgentTraffic
   }
 
   get writable(): boolean {
@@ -137,7 +137,7 @@ export class StreamLink implements Link {
   }
 
   /** Marks the link as saturated because a sender is blocked by its receiver. */
-  crowd(): void {
+  markSaturated(): void {
     this.#sender.crowdedAt = this.#owner.turn.monotonic
   }
 
@@ -240,12 +240,12 @@ export class StreamLink implements Link {
   /** Handles link-level frames. */
   #control(kind: number, body: Uint8Array): void {
     if (kind === Kind.credit) {
-      this.#receiver.bear(1)
+      this.#receiver.chargeUncounted(1)
       this.#sender.granted(decodeCredit(body))
     } else if (kind === Kind.hello && !this.greeted) {
       this.#greet(decodeHello(body))
     } else if (kind === Kind.echo && body.length <= MAX_VARINT) {
-      this.#receiver.bear(ECHO_COST)
+      this.#receiver.chargeUncounted(ECHO_COST)
       this.#sender.sendUrgent(Kind.echoed, body)
     } else if (kind === Kind.echoed) {
       this.#pings.answered(body, this.#owner.clock.monotonic())

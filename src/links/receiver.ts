@@ -18,7 +18,7 @@ export interface LinkReceiverOwner {
   }
   heard(peer: string): void
   /** Charges uncounted frames to the peer's rate limit. Returns false if it is exceeded. */
-  bears(peer: string, frames: number): boolean
+  allowsUncounted(peer: string, frames: number): boolean
 }
 
 export interface ReceiverLink extends Link {
@@ -84,14 +84,14 @@ export class LinkReceiver {
       if (this.#handler.counted?.has(kind) === true) {
         throw new MeshError('ERR_PROTOCOL', `A frame of kind ${kind} must have the counted bit set`)
       }
-      this.bear(1)
+      this.chargeUncounted(1)
     }
     this.#handler.frame(link, kind & ~COUNTED, body)
   }
 
   /** Throws `ERR_LIMIT` if the peer exceeds its quota of uncounted frames. */
-  bear(frames: number): void {
-    if (this.#owner.bears(this.#link.peer, frames)) return
+  chargeUncounted(frames: number): void {
+    if (this.#owner.allowsUncounted(this.#link.peer, frames)) return
     throw new MeshError('ERR_LIMIT', `${this.#link.peer} sends too many frames that cost no credit`)
   }
 }

@@ -90,7 +90,7 @@ export class StreamOpener {
 
   /** Releases a closed link's slot. */
   closed(link: StreamLink): void {
-    if (link.security !== undefined) this.#secured.leave(link)
+    if (link.security !== undefined) this.#secured.release(link)
   }
 }
 

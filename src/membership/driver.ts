@@ -221,7 +221,7 @@ export class SwimDriver implements MembershipDriver {
   /** Computes the version once for all waiters, because thousands of agents may register together. */
   #recheckWaiters(): void {
     this.#announced = this.#machine.announced.version
-    this.#waiters.look()
+    this.#waiters.recheck()
   }
 
   #tickAfter(ms: number): void {

@@ -1,7 +1,7 @@
 /** Verifies the signed records in incoming membership messages before the state machine sees them. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { INTRODUCED, KIND } from '../../protocols/overlay/constants.ts'
+import { KIND, NEW_RECORDS_PER_MEMBER } from '../../protocols/overlay/constants.ts'
 import type { Delta, OverlayMessage } from '../../protocols/overlay/messages.ts'
 import { type Verify, verifySignedRecord } from '../../protocols/overlay/record.ts'
 import type { Clock } from '../base/ports.ts'
@@ -41,7 +41,7 @@ export class MembershipInbox {
   ) {
     this.#machine = machine
     this.#clock = clock
-    const burst = INTRODUCED * members
+    const burst = NEW_RECORDS_PER_MEMBER * members
     this.#introduced = new PeerQuota({ burst, perSecond: burst / 60 }, clock.monotonic())
     this.#verify = verify
     this.#take = take

@@ -30,7 +30,7 @@ export class Waiters {
     }
   }
 
-  look(): void {
+  recheck(): void {
     for (const waiter of this.#waiting) if (waiter.holds()) waiter.resolve()
   }
 

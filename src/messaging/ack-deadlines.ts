@@ -6,7 +6,7 @@ import { encodeNumber } from '../../protocols/point-to-point/codec.ts'
 import { Kind } from '../../protocols/point-to-point/constants.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { StreamLink } from '../links/link.ts'
-import { HOLD, type LinkState, START_REPORTS } from './link-state.ts'
+import { HOLD_INTERVAL_MS, type LinkState, START_REPORTS } from './link-state.ts'
 
 /** How often unacknowledged messages are checked. */
 const SWEEP_MS = 500
@@ -97,14 +97,15 @@ export class AckDeadlines {
 
   /** Call after receiving a tracked message. `timeout` is its attempt timeout in ms. */
   holds(state: LinkState, timeout: number | undefined): void {
-    if (timeout !== undefined && timeout < HOLDS_PER_TIMEOUT * state.rhythm) this.#shortenInterval(state, timeout)
-    if (this.#holder === undefined) this.#holdWithin(state.rhythm)
+    if (timeout !== undefined && timeout < HOLDS_PER_TIMEOUT * state.holdIntervalMs)
+      this.#shortenInterval(state, timeout)
+    if (this.#holder === undefined) this.#holdWithin(state.holdIntervalMs)
   }
 
   /** Shortens the heartbeat interval for a short timeout. */
   #shortenInterval(state: LinkState, timeout: number): void {
-    state.rhythm = Math.max(MIN_HOLD_MS, timeout / HOLDS_PER_TIMEOUT)
-    if (this.#holdAt > this.#clock.monotonic() + state.rhythm) this.#holdWithin(state.rhythm)
+    state.holdIntervalMs = Math.max(MIN_HOLD_MS, timeout / HOLDS_PER_TIMEOUT)
+    if (this.#holdAt > this.#clock.monotonic() + state.holdIntervalMs) this.#holdWithin(state.holdIntervalMs)
   }
 
   #holdWithin(ms: number): void {
@@ -121,10 +122,10 @@ export class AckDeadlines {
       const state = link.state as LinkState
       state.startReports = START_REPORTS
       if (state.open === 0) state.cancelled = undefined
-      if (state.open === 0) state.rhythm = HOLD
+      if (state.open === 0) state.holdIntervalMs = HOLD_INTERVAL_MS
       if (state.open === 0 || link.closed) continue
       link.send(Kind.hold, encodeNumber(state.received - 1), false)
-      rhythm = Math.min(rhythm, state.rhythm)
+      rhythm = Math.min(rhythm, state.holdIntervalMs)
     }
     if (rhythm < Number.POSITIVE_INFINITY) this.#holdWithin(rhythm)
   }

@@ -4,7 +4,7 @@ import type { Compression } from '../../protocols/envelope/message.ts'
 import { CompressionCode, type Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { isCompressed } from '../../protocols/envelope/read-data.ts'
 import type { Choice } from '../base/core/choice.ts'
-import { CompressionStats, chooseCompression, WORTH } from '../selection/core/compression.ts'
+import { COMPRESS_FROM_BYTES, CompressionStats, chooseCompression } from '../selection/core/compression.ts'
 import type { Distance } from '../selection/core/distance.ts'
 import type { Writing } from './data-formats.ts'
 
@@ -38,7 +38,7 @@ export class Compressor {
     // The decompressed payload must also fit the peer's frame limit.
     if (compressions.length === 0 || isCompressed(message.code) || data.length > maxFrame) return
     const distance = this.#distanceTo(peer)
-    if (data.length < WORTH[distance]) return
+    if (data.length < COMPRESS_FROM_BYTES[distance]) return
     let learned = this.#learned.get(attributes)
     const { chosen } = chooseCompression({
       size: data.length,

@@ -8,7 +8,7 @@ import { AckBatch } from './ack-batch.ts'
 import { SentWindow } from './sent-window.ts'
 
 /** The default interval between `hold` frames, in ms. */
-export const HOLD = 1_000
+export const HOLD_INTERVAL_MS = 1_000
 
 /** Handler starts of first attempts that are reported per `hold` interval. Each report costs a write. */
 export const START_REPORTS = 32
@@ -43,7 +43,7 @@ export class LinkState {
   /** The number of the next tracked message to arrive. */
   received = 0
   /** The interval between `hold` frames in ms, set by the shortest timeout since the link was last idle. */
-  rhythm = HOLD
+  holdIntervalMs = HOLD_INTERVAL_MS
   readonly acks: AckBatch
   readonly #link: StreamLink
   readonly #turn: FlushScheduler

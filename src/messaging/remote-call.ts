@@ -174,7 +174,7 @@ export class RemoteCall implements ServedCall, Due, HasId {
 /** Returns undefined if the link and the stream window are writable. Otherwise, await the result and check again. */
 export function room(window: PartWindow | undefined, link: StreamLink): Promise<void> | undefined {
   if (window?.open === false) {
-    link.crowd()
+    link.markSaturated()
     return window.wait()
   }
   return link.writable ? undefined : link.drained()

@@ -22,6 +22,6 @@ export function toOutgoing(message: WireMessage): Draft {
 }
 
 /** Carries a verified security context over to this node's copy of the message. */
-export function believe(message: WireMessage, security: SecurityContext): void {
+export function markVerified(message: WireMessage, security: SecurityContext): void {
   message.proven = { protection: declaredProtection(security), of: () => ({ ...security }) }
 }

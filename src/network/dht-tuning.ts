@@ -69,7 +69,7 @@ export function limitPings({ ping, connectionManager, peerStore }: KadDHTCompone
 }
 
 /** Drops the DHT's keep-alive tags, which make libp2p redial the 20 closest peers even if they left or were pruned. */
-export function withoutKeeping({ peerStore }: KadDHTComponents): KadDHTComponents['peerStore'] {
+export function withoutKeepAlive({ peerStore }: KadDHTComponents): KadDHTComponents['peerStore'] {
   const merge: typeof peerStore.merge = (peer, { tags, ...data }, options) => {
     const keeps = Object.keys(tags ?? {}).some((tag) => tag.startsWith(KEEP_ALIVE))
     return peerStore.merge(peer, keeps || tags === undefined ? data : { ...data, tags }, options)
@@ -78,7 +78,7 @@ export function withoutKeeping({ peerStore }: KadDHTComponents): KadDHTComponent
 }
 
 /**
- * Stops the table from tracking its twenty closest peers. It tracks them only to set the tags that `withoutKeeping`
+ * Stops the table from tracking its twenty closest peers. It tracks them only to set the tags that `withoutKeepAlive`
  * drops, and each entry keeps a pooled buffer alive after its peer has left. Call this before the table starts.
  */
 export function withoutClosestPeers(table: KadDHT): KadDHT {

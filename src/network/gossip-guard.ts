@@ -17,7 +17,7 @@ interface Reader {
 }
 
 /** What the guard needs of the gate. */
-export interface Expelling {
+export interface GossipGate {
   /** The address whose limits apply to a peer. */
   addressOf(peer: string): string | undefined
   /** Disconnects an abusive peer. */
@@ -57,7 +57,7 @@ export function weightOf(rpc: Uint8Array): number {
  * Gossipsub limits how it acts on control messages but not their decoding: 64 KiB of empty RPCs costs about 0.27 s.
  * Returns a function to call for each valid message.
  */
-export function guardGossip(gossip: GossipSub, gate: Expelling): () => void {
+export function guardGossip(gossip: GossipSub, gate: GossipGate): () => void {
   const repetition = new RebroadcastLimiter(GOSSIP_LIMITS, systemClock.monotonic())
   const reader = gossip as unknown as Reader
   const create = reader.createInboundStream.bind(gossip)

@@ -3,7 +3,7 @@
 import { type KadDHTComponents, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
 import { KAD_PROTOCOL, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
 import { type DhtRefused, limitDhtRequests } from './dht-limiter.ts'
-import { ActiveQueries, limitDials, limitPings, withoutClosestPeers, withoutKeeping } from './dht-tuning.ts'
+import { ActiveQueries, limitDials, limitPings, withoutClosestPeers, withoutKeepAlive } from './dht-tuning.ts'
 import { cachePeerInfo } from './peer-info-cache.ts'
 
 /**
@@ -35,7 +35,7 @@ export function kademlia(refused: DhtRefused) {
         registrar: limitDhtRequests(components.registrar, refused),
         ping: limitPings(components),
         connectionManager: limitDials(components, questions),
-        peerStore: cachePeerInfo(withoutKeeping(components))
+        peerStore: cachePeerInfo(withoutKeepAlive(components))
       })
     )
     return questions.countedOf(withoutClosestPeers(table))

@@ -172,7 +172,7 @@ export class Services {
       counters,
       foreign,
       claims: authority,
-      unbelieved: (name) => atlas.unbelieved(name)
+      unauthorizedHosts: (name) => atlas.unauthorizedHosts(name)
     })
 
     const shedder = (this.shedder = new LoadShedder({

@@ -11,7 +11,7 @@ import { OverlayChoice } from './core/choice.ts'
 import { attachToServers } from './core/client-server.ts'
 import { HyParView } from './core/hyparview/hyparview.ts'
 import { HYPARVIEW_FANOUT, type OverlayOptions, type OverlayType } from './core/options.ts'
-import { TICK, type Topology, type TopologyMember } from './core/topology.ts'
+import { TICK_MS, type Topology, type TopologyMember } from './core/topology.ts'
 import { attachToTree } from './core/tree.ts'
 import { overlayOf, toTopology } from './member-overlay.ts'
 import { NeighbourManager } from './neighbour-manager.ts'
@@ -112,7 +112,7 @@ export class OverlayDriver {
   }
 
   #tick(): void {
-    this.#timer = this.#components.clock.after(TICK, () => this.#tick())
+    this.#timer = this.#components.clock.after(TICK_MS, () => this.#tick())
     this.#review()
     if (!this.#neighbours.active) return
     this.#neighbours.handle({ kind: 'members', members: this.#members() })

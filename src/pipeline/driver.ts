@@ -6,9 +6,9 @@ import { MeshError, RemoteError, toRemoteShape } from '../../protocols/errors.ts
 import type { PipelineStats } from '../../protocols/pipeline/messages.ts'
 import { Cancellation } from '../base/cancellation.ts'
 import type { Clock, RandomSource, Timer } from '../base/ports.ts'
+import { AdmissionQueue } from './admission-queue.ts'
 import { PipelineMachine } from './core/machine.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan } from './core/types.ts'
-import { AdmissionQueue } from './door.ts'
 import { Latencies } from './latency.ts'
 import type { PipelinePlan } from './options.ts'
 import type { PipelineEvent, PipelinePort } from './port.ts'
@@ -39,7 +39,7 @@ export interface DriverOptions extends PipelinePlan {
 export class PipelineDriver {
   readonly id: string
   readonly highWatermark: number
-  readonly door: AdmissionQueue
+  readonly admission: AdmissionQueue
   readonly #machine: PipelineMachine
   readonly #port: PipelinePort
   readonly #clock: Clock
@@ -69,7 +69,7 @@ export class PipelineDriver {
     this.#record = record
     this.#run = Buffer.from(rng.bytes(8)).toString('hex')
     this.#machine = new PipelineMachine({ stages, highWatermark, random: () => rng.random() })
-    this.door = new AdmissionQueue(() => this.#machine.room > 0)
+    this.admission = new AdmissionQueue(() => this.#machine.room > 0)
   }
 
   /** Adds an item. There must be capacity, so call it through the admission queue. */
@@ -101,7 +101,7 @@ export class PipelineDriver {
 
   /** Refuses new items with `error`. Resolves when the items in flight and those waiting for room have finished. */
   async drain(error: MeshError): Promise<void> {
-    this.door.stopAdmitting(error)
+    this.admission.stopAdmitting(error)
     while (!this.#machine.idle) await this.idle()
   }
 
@@ -185,7 +185,7 @@ export class PipelineDriver {
         this.#stop(effect.loss, effect.unfinished)
         break
       case 'room':
-        this.door.open()
+        this.admission.open()
         break
       case 'idle':
         for (const resolve of this.#onIdle.splice(0)) resolve()

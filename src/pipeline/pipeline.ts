@@ -85,7 +85,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
     options: WaitOptions = {}
   ): Promise<void> {
     const { stages, ...wait } = parseReconfiguration(change)
-    if (driver.door.closed !== undefined) throw driver.door.closed
+    if (driver.admission.closed !== undefined) throw driver.admission.closed
     await withBoundedSignal(clock, `reconfiguration of pipeline '${id}'`, { ...wait, ...options }, () =>
       driver.reconfigure(stages)
     )
@@ -93,7 +93,7 @@ export function createPipeline({ driver, overflow, clock, letters, closed }: Pip
 
   async function end({ drain = true, timeout = DRAIN_TIMEOUT_MS }: CloseOptions): Promise<void> {
     const error = new MeshError('ERR_STOPPED', `pipeline '${id}' is closed`, { details: { pipeline: id } })
-    driver.door.close(error)
+    driver.admission.close(error)
     // A drain timeout cancels the remaining items but does not fail `close`.
     if (drain) await withBoundedSignal(clock, 'close', { timeout }, () => driver.idle()).catch(() => {})
     driver.abort(error)

@@ -141,7 +141,7 @@ class Run implements ItemOwner {
 
   async #pump(): Promise<void> {
     const { signal } = this.#over
-    const { door } = this.#driver
+    const { admission: door } = this.#driver
     try {
       for (;;) {
         if (!door.free) await door.pass(() => {}, signal)

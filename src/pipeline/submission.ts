@@ -40,7 +40,7 @@ export async function submit(
   signal: AbortSignal,
   trace: TraceContext | undefined
 ): Promise<Outcome> {
-  const { id, door, highWatermark } = driver
+  const { id, admission: door, highWatermark } = driver
   if (!door.free && door.closed === undefined) {
     const details = { pipeline: id, highWatermark }
     if (overflow === 'reject') {

@@ -244,14 +244,14 @@ export class PubSubAssembly {
       this.evidence.changed()
     }
     this.#view.onDown = (peer) => {
-      this.#outbound.over(peer)
+      this.#outbound.discard(peer)
       this.#acknowledgements.gone(peer)
       this.queueMembers.down(peer)
       this.#reliableReceiver.repair.down(peer)
     }
-    this.#view.onBorn = (peer) => {
-      this.#outbound.over(peer)
-      this.#wide.born(peer)
+    this.#view.onNewIncarnation = (peer) => {
+      this.#outbound.discard(peer)
+      this.#wide.newIncarnation(peer)
     }
     this.#view.onUp = (peer, began) => this.#reliableReceiver.repair.up(peer, began)
     this.#view.onAway = (peer) => this.#reliablePublisher.away(peer)

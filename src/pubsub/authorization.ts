@@ -28,7 +28,7 @@ export function topicAuthorizer(
       const key = claimedKey(message)
       const said = key && authority.judge('publish', { ...from, key }, topic, message.type, delegation)
       if (said && said.refusal === undefined) return true
-      authority.tell(refusal)
+      authority.report(refusal)
       return false
     },
     reads: (peer, pattern) => authority.refusalOfHost('subscribe', peer, pattern) === undefined,

@@ -192,7 +192,7 @@ export class BroadcastPublisher {
   }
 
   /** Records that the peer has a new incarnation. */
-  born(peer: string): void {
+  newIncarnation(peer: string): void {
     this.#before.delete(peer)
     if (this.#packets > 0) this.#before.set(peer, this.#packets)
     if (this.#before.size > this.#c.limits.publishers) this.#before.delete(this.#before.keys().next().value!)

@@ -40,7 +40,7 @@ export class InterestView {
   /** A peer announced an at-least-once subscription. `first` is true if it had none before. */
   onWanted: (peer: string, number: number, first: boolean) => void = () => {}
   /** A peer has a new incarnation, which must not receive earlier publications. */
-  onBorn: (peer: string) => void = () => {}
+  onNewIncarnation: (peer: string) => void = () => {}
   /** A member joined the view. `began` is its start time in wall-clock ms. */
   onUp: (peer: string, began: number) => void = () => {}
   /** A peer has no at-least-once subscriptions left. */
@@ -120,7 +120,7 @@ export class InterestView {
     if (this.#incarnations.get(peer) === incarnation) this.onBack(peer)
     else {
       this.forgetReliable(peer)
-      this.onBorn(peer)
+      this.onNewIncarnation(peer)
     }
     this.#incarnations.set(peer, incarnation)
     this.reliable.generation++

@@ -128,7 +128,7 @@ export class PublisherLinks {
   }
 
   /** Discards frames that still await a connection to an incarnation that has ended. */
-  over(peer: string): void {
+  discard(peer: string): void {
     const link = this.#peers.get(peer)?.link
     this.forget(peer)
     if (link?.attached === false) link.abort(new MeshError('ERR_LINK_CLOSED', `Peer ${peer} has left or restarted.`))

@@ -57,7 +57,7 @@ export class PublisherStreams {
   judge({ publisher, epoch, channel, number }: SignedPacket): 'new' | 'seen' | 'stale' {
     const known = this.#publishers.get(publisher)
     if (known === undefined) return 'new'
-    if (known.life.isOver(epoch, this.#actions.incarnation(publisher))) return 'stale'
+    if (known.life.isStale(epoch, this.#actions.incarnation(publisher))) return 'stale'
     if (epoch !== known.epoch) return 'new'
     return known.channels.get(channel)?.stream.seen(number) ? 'seen' : 'new'
   }
@@ -94,8 +94,8 @@ export class PublisherStreams {
     let publisher = this.#publishers.get(name)
     const incarnation = this.#actions.incarnation(name)
     const { life } = publisher ?? { life: new PublisherEpoch() }
-    if (life.isOver(epoch, incarnation)) return undefined
-    life.hear(epoch, incarnation)
+    if (life.isStale(epoch, incarnation)) return undefined
+    life.accept(epoch, incarnation)
     if (publisher?.epoch !== epoch) {
       this.#forget(name)
       publisher = { life, epoch, time, channels: new Map() }

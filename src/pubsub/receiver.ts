@@ -206,7 +206,7 @@ export class PubSubReceiver implements LinkHandler {
     }
     if (this.#unverified + bytes.length > limits.unverifiedBytes) return refused(publisher, 'unverified')
     if (!(await this.#verify(packet, bytes.length))) return refused(publisher, 'forged')
-    if (!this.#c.freshness.believes(packet.time)) {
+    if (!this.#c.freshness.accepts(packet.time)) {
       this.#refetch(packet)
       return 'unproven'
     }

@@ -99,8 +99,8 @@ export class ReliableReceiver {
     let known = this.#inbound.get(peer)
     const incarnation = this.#c.view.incarnationOf(peer)
     const { life } = known ?? { life: new PublisherEpoch() }
-    if (life.isOver(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
-    life.hear(epoch, incarnation)
+    if (life.isStale(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
+    life.accept(epoch, incarnation)
     if (known === undefined || known.epoch !== epoch || known.stream !== stream) {
       const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
       if (known !== undefined) this.#setReplica(known, undefined)

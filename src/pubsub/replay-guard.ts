@@ -25,11 +25,11 @@ export class ReplayGuard {
   }
 
   /** Whether to accept a relayed packet signed at `time` (wall-clock ms). */
-  believes(time: number): boolean {
+  accepts(time: number): boolean {
     const now = this.#clock.now()
     const lead = this.#recency.leadOf(time, now)
     if (lead !== undefined) void this.#remember(lead)
-    return this.#recency.believes(time, now)
+    return this.#recency.accepts(time, now)
   }
 
   /** Records the eviction of a stream whose last packet was signed at `time`. */

@@ -22,7 +22,7 @@ export interface ResolverComponents {
   foreign: Pick<ForeignTable, 'at'>
   claims: Pick<Claims, 'mayHost'>
   /** Counts the nodes that announce the name but are not authorized to host it. */
-  unbelieved: (name: string) => number
+  unauthorizedHosts: (name: string) => number
   /** In ms. */
   resolveTimeout: number
   /** Called when a call has to wait for the concurrency limit. */
@@ -30,7 +30,7 @@ export interface ResolverComponents {
 }
 
 /** The placeholder instance of a node found through the directory. That node picks the real one. */
-export const SOMEBODY = '*'
+export const ANY_INSTANCE = '*'
 /** How long a directory result is used. */
 const ROUTE_TTL_MS = 30_000
 /** How long a stale directory result is ignored, about the time of a restart. */
@@ -97,7 +97,7 @@ export class Resolver {
     }
     const members = router.group(name)?.members() ?? []
     const known = [...members].some((member) => fits(member, constraints))
-    const otherwise = known ? circuitOpenError(name) : noAgentError(name, this.#components.unbelieved(name))
+    const otherwise = known ? circuitOpenError(name) : noAgentError(name, this.#components.unauthorizedHosts(name))
     // A lookup cannot help: the directory lists no instances, and a key stays with a failing owner.
     const settled = constraints?.instance !== undefined || (known && constraints?.key !== undefined)
     if (settled || !membership.partial || (known && !membership.crowded)) return Promise.reject(otherwise)
@@ -118,7 +118,7 @@ export class Resolver {
     const { router, claims } = this.#components
     if (!claims.mayHost(name, peer)) return Promise.reject(noAgentError(name, 1))
     if (router.group(name)?.targets.has(peer)) return Promise.reject(circuitOpenError(name))
-    router.add(name, peer, SOMEBODY, undefined, false)
+    router.add(name, peer, ANY_INSTANCE, undefined, false)
     this.#expireLater(name, peer)
     return Promise.resolve()
   }
@@ -129,7 +129,7 @@ export class Resolver {
     const supposed = { name, peer }
     this.#temporaryRoutes.add(supposed)
     clock.after(ROUTE_TTL_MS, () => {
-      if (this.#temporaryRoutes.delete(supposed)) router.remove(name, peer, SOMEBODY)
+      if (this.#temporaryRoutes.delete(supposed)) router.remove(name, peer, ANY_INSTANCE)
     })
   }
 
@@ -138,7 +138,7 @@ export class Resolver {
     const { router, claims } = this.#components
     for (const supposed of this.#temporaryRoutes) {
       const { name, peer } = supposed
-      if (!claims.mayHost(name, peer) && this.#temporaryRoutes.delete(supposed)) router.remove(name, peer, SOMEBODY)
+      if (!claims.mayHost(name, peer) && this.#temporaryRoutes.delete(supposed)) router.remove(name, peer, ANY_INSTANCE)
     }
   }
 
@@ -162,16 +162,16 @@ export class Resolver {
   members(name: string): { peer: string; instance: string | undefined }[] {
     return Array.from(this.#components.router.group(name)?.members() ?? [], ({ target, instance }) => ({
       peer: target.place.peer,
-      instance: instance === SOMEBODY ? undefined : instance
+      instance: instance === ANY_INSTANCE ? undefined : instance
     }))
   }
 
   /** Removes a directory result if the error shows that the agent or its node is gone. */
   failed({ instance, target }: Member, error: unknown): void {
-    if (instance !== SOMEBODY || wasThrown(error) || !isAbsence(error)) return
+    if (instance !== ANY_INSTANCE || wasThrown(error) || !isAbsence(error)) return
     const { router, directory, clock } = this.#components
     const { agent, place } = target
-    router.remove(agent, place.peer, SOMEBODY)
+    router.remove(agent, place.peer, ANY_INSTANCE)
     this.#refused.set(`${place.peer}/${agent}`, true, clock.monotonic() + NEGATIVE_TTL_MS)
     directory.forget(agent, place.peer)
   }
@@ -230,7 +230,7 @@ export class Resolver {
     if (this.#refused.get(`${peer}/${name}`, now)) return false
     const target = router.group(name)?.targets.get(peer)
     if (target !== undefined) return target.circuit?.admits(now) !== false
-    router.add(name, peer, SOMEBODY)
+    router.add(name, peer, ANY_INSTANCE)
     this.#expireLater(name, peer)
     return true
   }

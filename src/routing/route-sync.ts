@@ -98,7 +98,7 @@ export class RouteSync {
   }
 
   /** Counts the nodes that announce the name but are not authorized to host it. */
-  unbelieved(name: string): number {
+  unauthorizedHosts(name: string): number {
     const hosts = [...this.#membership.members()].filter(({ record, entries }) => {
       return !this.#claims.mayHost(name, record.peer) && entries.values().some((entry) => agentOf(entry)?.name === name)
     })

@@ -6,7 +6,7 @@ import type { StreamLink } from '../links/link.ts'
 import { DecisionLog } from './core/decision-log.ts'
 import { scenarioOf, type Traffic } from './core/scenario.ts'
 import type { Candidate, Selection } from './core/selector.ts'
-import { kindOf, PeerPaths, type PeerPathsComponents, QUIET, STREAMED, type Streamed } from './peer-paths.ts'
+import { IDLE_MS, kindOf, PeerPaths, type PeerPathsComponents, STREAMED, type Streamed } from './peer-paths.ts'
 
 export interface PathMonitorOptions extends Omit<PeerPathsComponents, 'lateAt' | 'decisions'> {
   /** The transports enabled on this node. */
@@ -100,14 +100,14 @@ export class PathMonitor {
       if (links === undefined) {
         this.#peers.delete(peer)
         this.#decisions.end(peer, this.#options.clock.now())
-      } else paths.look(links, this.#offered(peer), now)
+      } else paths.poll(links, this.#offered(peer), now)
     }
   }
 
   /** Outbound links with recent agent traffic, by peer. */
   #active(now: number): Map<string, StreamLink[]> {
     const links = [...this.#options.links.all()].filter(
-      (link) => link.direction === 'outbound' && link.ofAgents && now - link.lastActive < QUIET
+      (link) => link.direction === 'outbound' && link.carriesAgentTraffic && now - link.lastActive < IDLE_MS
     )
     return Map.groupBy(links, ({ peer }) => peer)
   }

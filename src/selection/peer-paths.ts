@@ -52,7 +52,7 @@ export function kindOf(lane: Lane): Kind {
 }
 
 /** Measurement of a peer stops after this many ms without traffic. */
-export const QUIET = 30_000
+export const IDLE_MS = 30_000
 /** Round-trip time above which other transports are probed. Below it, a gain would not be noticeable. */
 const PROBE_ABOVE_RTT_MS = 2
 /** Size of a bandwidth probe. The first half warms up the connection, and the second is timed. */
@@ -91,7 +91,7 @@ export class PeerPaths {
   }
 
   /** Runs one poll. `links` have recent traffic, and `offered` lists the transports that both sides support. */
-  look(links: readonly StreamLink[], offered: readonly Streamed[], now: number): void {
+  poll(links: readonly StreamLink[], offered: readonly Streamed[], now: number): void {
     if (this.#isUsed(links, now)) this.#examine(links, offered, now)
     this.#polledAt = now
   }
@@ -101,7 +101,7 @@ export class PeerPaths {
     const carried = links.reduce((sum, link) => sum + link.carried, 0)
     if (carried !== this.#carried) this.#usedAt = now
     this.#carried = carried
-    return now - this.#usedAt < QUIET
+    return now - this.#usedAt < IDLE_MS
   }
 
   #examine(links: readonly StreamLink[], offered: readonly Streamed[], now: number): void {
@@ -120,7 +120,7 @@ export class PeerPaths {
     // Always probe the transports in use, to notice when they degrade.
     const taken = [usual, this.#chosen.small, this.#chosen.bulk]
     for (const transport of offered) if (worth || taken.includes(transport)) this.#probe(transport, now)
-    if (!this.#bursting) void this.#burst(selector.unweighed(BURST_BYTES, now) as Streamed | undefined)
+    if (!this.#bursting) void this.#burst(selector.nextToProbe(BURST_BYTES, now) as Streamed | undefined)
     for (const kind of KINDS) this.#choose(kind, now)
   }
 
@@ -139,7 +139,7 @@ export class PeerPaths {
       roundTrip(this.#link(transport))
         .then(
           (ms) => {
-            if (lateAt() < now) selector.tripped(transport, ms)
+            if (lateAt() < now) selector.recordRoundTrip(transport, ms)
           },
           () => selector.failed(transport, clock.monotonic())
         )
@@ -158,7 +158,12 @@ export class PeerPaths {
     try {
       const link = this.#link(transport, 'bulk')
       if (!link.attached) await link.echo()
-      this.#selector.weighed(transport, BURST_BYTES / 2, await probeBandwidth(link, BURST_BYTES / 2), clock.monotonic())
+      this.#selector.recordProbe(
+        transport,
+        BURST_BYTES / 2,
+        await probeBandwidth(link, BURST_BYTES / 2),
+        clock.monotonic()
+      )
     } catch {
       this.#selector.failed(transport, clock.monotonic())
     } finally {

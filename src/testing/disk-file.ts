@@ -34,7 +34,7 @@ export class FileContents {
   }
 
   /** The number of operations so far. A sync covers only those made before it started. */
-  get deeds(): number {
+  get operations(): number {
     return this.#settled + this.#unsynced.length
   }
 

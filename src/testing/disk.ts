@@ -97,7 +97,7 @@ export class SimulatedDisk {
     for (const [path, bytes] of snapshot) {
       const contents = new FileContents()
       contents.write(bytes, 0)
-      contents.sync(contents.deeds)
+      contents.sync(contents.operations)
       this.#visible.set(path, contents)
       this.#durable.set(path, contents)
     }
@@ -269,7 +269,7 @@ class Attached implements Disk {
       read: (at, length) => this.#after(disk.conditions.readLatency, () => contents.read(at, length)),
       truncate: (size) => this.#after(0, () => disk.truncate(contents, size)),
       sync: () => {
-        const { deeds } = contents
+        const { operations: deeds } = contents
         return this.#after(disk.syncTime(), () => disk.finishSync(contents, deeds))
       },
       close: () => this.#after(0, () => {})

@@ -19,13 +19,13 @@ export interface StoppableClock extends Clock {
 }
 
 /** Controls how far time advances automatically. */
-export interface Audience {
+export interface AutoAdvance {
   /** The remaining virtual ms of automatic advance. Negative if nothing is waiting. */
-  patience(): number
+  remaining(): number
   /** Reports that time has advanced automatically by `ms`. */
   passed(ms: number): void
   /** Reports that outside code scheduled an event while time was paused. */
-  stirred(): void
+  scheduled(): void
 }
 
 /**
@@ -33,7 +33,7 @@ export interface Audience {
  * microtasks finish between two events. An explicit advance suspends the automatic one.
  */
 export class VirtualTime {
-  audience: Audience | undefined
+  autoAdvance: AutoAdvance | undefined
   readonly #queue = new EventQueue()
   readonly #inside = new AsyncLocalStorage<true>()
   /** Handlers run inside the simulation, with no other store. */
@@ -57,7 +57,7 @@ export class VirtualTime {
     const event: Scheduled = { at: Math.max(time, this.#now), order: this.#nextOrder++, run }
     this.#queue.push(event)
     if (!this.#advancing && !this.#flowing) {
-      this.audience?.stirred()
+      this.autoAdvance?.scheduled()
       this.flow()
     }
     return {
@@ -126,19 +126,19 @@ export class VirtualTime {
 
   /** Starts the automatic advance. Call it when a caller begins to wait. */
   flow(): void {
-    const { audience } = this
-    if (audience === undefined || this.#flowing || this.#advancing || audience.patience() < 0) return
+    const { autoAdvance: audience } = this
+    if (audience === undefined || this.#flowing || this.#advancing || audience.remaining() < 0) return
     this.#flowing = true
     // An error thrown by an event stays unhandled and ends the process, as in production.
     void this.#flow(audience)
   }
 
   /** Yields one turn first, so that a caller that has just advanced time can advance it again. */
-  async #flow(audience: Audience): Promise<void> {
+  async #flow(audience: AutoAdvance): Promise<void> {
     try {
       for (await settled(); !this.#advancing; await settled()) {
         const from = this.#now
-        if (!this.#step(from + audience.patience())) return
+        if (!this.#step(from + audience.remaining())) return
         audience.passed(this.#now - from)
       }
     } finally {

@@ -2,7 +2,7 @@
  * Tracks the promises that a test awaits on a simulated mesh. Virtual time advances automatically while any is pending.
  */
 
-import type { Audience, VirtualTime } from './time.ts'
+import type { AutoAdvance, VirtualTime } from './time.ts'
 
 /**
  * `call` is a single operation. `part` is a sleep or the next item of a finite stream. `reading` is the next item of an
@@ -21,7 +21,7 @@ const MAX_READER_IDLE_MS = 60_000
  */
 const MAX_CALL_IDLE_MS = 3_600_000
 
-export class Waits implements Audience {
+export class Waits implements AutoAdvance {
   readonly #time: VirtualTime
   /** Pending waits. The owner is the node or mesh that was called. */
   readonly #calls = new Set<{ owner: object }>()
@@ -34,7 +34,7 @@ export class Waits implements Audience {
 
   constructor(time: VirtualTime) {
     this.#time = time
-    time.audience = this
+    time.autoAdvance = this
   }
 
   /** Advances time until the promise settles. Waits that start inside a simulated event are not tracked. */
@@ -59,7 +59,7 @@ export class Waits implements Audience {
     }
   }
 
-  patience(): number {
+  remaining(): number {
     const left = MAX_CALL_IDLE_MS - this.#idle
     if (this.#calls.size > 0) return left
     return this.#readings.size > 0 ? Math.min(left, MAX_READER_IDLE_MS - this.#quiet) : -1
@@ -70,7 +70,7 @@ export class Waits implements Audience {
     this.#idle += ms
   }
 
-  stirred(): void {
+  scheduled(): void {
     this.#renew('call')
   }
 

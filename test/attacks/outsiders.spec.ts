@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { OURS } from '../../protocols/distributed-erlang/constants.ts'
+import { LOCAL_FLAGS } from '../../protocols/distributed-erlang/constants.ts'
 import { Handshake } from '../../src/gateways/erlang/core/handshake.ts'
 import { performHandshake } from '../../src/gateways/erlang/handshake.ts'
 import { createNode, type Node } from '../../src/index.ts'
@@ -75,11 +75,11 @@ describe('attack: connections to what a node serves outside the mesh', function 
     const silent = knock(port, 300)
     await until('the surplus to be refused', () => silent.filter(({ destroyed }) => !destroyed).length <= 256)
     const handshake = new Handshake({
-      self: { node: 'honest@127.0.0.1', flags: OURS, creation: 1 },
+      self: { node: 'honest@127.0.0.1', flags: LOCAL_FLAGS, creation: 1 },
       dialled: erlang.name,
       challenge: 1,
       digest: (challenge) => createHash('md5').update(`secret${challenge}`).digest(),
-      acquaintance: () => ({ connected: false, dialling: true })
+      connectionState: () => ({ connected: false, dialling: true })
     })
     const socket = connect({ host: '127.0.0.1', port })
     sockets.push(socket)

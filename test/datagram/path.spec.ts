@@ -16,7 +16,7 @@ function path() {
   const sent: Uint8Array[] = []
   const lost: unknown[] = []
   const socket = { largest: 1_472, send: () => {} }
-  const owner = { content: () => {}, arrived: () => {}, lost: () => lost.push(1), astray: () => lost.push(1) }
+  const owner = { content: () => {}, arrived: () => {}, lost: () => lost.push(1), fallBack: () => lost.push(1) }
   const it = new DatagramPath({ clock: clockwork.clock, random: () => 0.5, socket }, owner)
   const seal = (_session: number, number: number, plaintext: Uint8Array): Buffer => {
     sent[number] = Uint8Array.from(plaintext)

@@ -7,7 +7,7 @@ describe('a node’s replica of a map', () => {
     const parts = { newWriter: () => 'w/1', now: () => 1, random: () => 0, store: undefined, changed, closed: changed }
     const map = new SharedMap('last-writer-wins-map/x', parts)
     for (let i = 1; i <= 30_000; i++) map.write('counter', Uint8Array.of(i % 100))
-    const [change, ...others] = map.takeUntold()
+    const [change, ...others] = map.takeUnsent()
     assert.deepEqual([change!.cell!.number, change!.over.length, others], [30_000, 29_999, []])
   })
 })

@@ -53,7 +53,8 @@ export const deadLetters: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/delivery/sender/dispatcher.ts',
-    find: 'void this.#components.bury(trackedSend, final, why)',
-    replace: 'this.#components.numbers.release(trackedSend)\n    void this.#components.bury(trackedSend, final, why)'
+    find: 'void this.#components.deadLetter(trackedSend, final, why)',
+    replace:
+      'this.#components.numbers.release(trackedSend)\n    void this.#components.deadLetter(trackedSend, final, why)'
   }
 ]

@@ -33,7 +33,7 @@ export const gossip: readonly Mutant[] = [
     promise,
     scenario: 'gossip',
     file: 'src/gossip/gossip.ts',
-    find: 'const living = [...this.#machine.living(this.#c.clock.monotonic())]',
+    find: 'const living = [...this.#machine.unexpired(this.#c.clock.monotonic())]',
     replace: 'const living: never[] = []'
   },
   {
@@ -50,8 +50,8 @@ export const gossip: readonly Mutant[] = [
     scenario: 'gossip-maps',
     soon: true,
     file: 'src/gossip/core/observed-remove-map.ts',
-    find: 'const over = this.standing(key).map(',
-    replace: 'const over = this.standing(key).slice(1).map('
+    find: 'const over = this.liveWrites(key).map(',
+    replace: 'const over = this.liveWrites(key).slice(1).map('
   },
   {
     name: 'replicas rank writes by who was heard last',

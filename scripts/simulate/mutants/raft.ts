@@ -127,7 +127,7 @@ export const raft: readonly Mutant[] = [
     scenario,
     seed: 3,
     file: 'src/consensus/core/raft/log.ts',
-    find: 'this.configurations.cutFrom(index)',
+    find: 'this.configurations.truncateFrom(index)',
     replace: ''
   },
   {

@@ -1,7 +1,7 @@
 /** Records when broadcasts were sent. Nobody confirms them, so they count as in flight for a fixed time. */
 
 /** How long a broadcast counts as in flight, in ms. This exceeds its repair time of 50 ms doubled five times. */
-export const WIDE = 3_000
+export const BROADCAST_LIFETIME_MS = 3_000
 /** Resolution of the log. */
 const STEP_MS = 250
 
@@ -18,7 +18,8 @@ export class BroadcastLog {
   /** The sequence number up to which all broadcasts have expired. */
   expired(now: number): number {
     const marks = this.#marks
-    while (marks.length > 0 && now - marks[0]!.at >= WIDE + STEP_MS) this.#expired = marks.shift()!.number
+    while (marks.length > 0 && now - marks[0]!.at >= BROADCAST_LIFETIME_MS + STEP_MS)
+      this.#expired = marks.shift()!.number
     return this.#expired
   }
 }

@@ -39,7 +39,7 @@ export class CausalBuffer<T> {
   }
 
   /** True while the buffer is more than half full. New messages should then withhold their sender's credit. */
-  get pressed(): boolean {
+  get halfFull(): boolean {
     return 2 * this.#waiting > this.#limits.waiting || 2 * this.#bytes > this.#limits.waitingBytes
   }
 
@@ -54,7 +54,7 @@ export class CausalBuffer<T> {
   }
 
   /** True if `release` has work to do. */
-  get stirred(): boolean {
+  get releasable(): boolean {
     return this.#advanced.length > 0
   }
 
@@ -115,7 +115,7 @@ export class CausalBuffer<T> {
    * Admits a message that has no sequence number of its own and carries the next message's stamp. Returns false if a
    * later message was already delivered. Its dependencies join the causal history either way.
    */
-  beside(stamp: IncomingStamp, peer: string, now: number): boolean {
+  admitUnsequenced(stamp: IncomingStamp, peer: string, now: number): boolean {
     this.#transitive.inherit(stamp.changes, stamp.count, now)
     const source = this.source(peer, stamp.epoch, DeliveryPath.link, true)
     return source !== undefined && source.passed < stamp.number

@@ -20,7 +20,7 @@ import { Destination, Mark } from './destination.ts'
 import { fillFor, type Runs } from './fills.ts'
 
 /** The state of our reliable stream to one peer's at-least-once subscriptions. */
-export interface RetainedStamp {
+export interface ReliableStreamState {
   /** The peer has not consumed all publications. */
   readonly retained: boolean
   /** The first sequence number that it has not received, or Infinity. */
@@ -98,7 +98,7 @@ export class CausalSender {
    * Stamps a message that takes no sequence number, so it neither waits nor is awaited. Returns undefined while a
    * causal predecessor may still be in flight to that host.
    */
-  stampBeside(target: Destination): OutgoingStamp | undefined {
+  stampUnsequenced(target: Destination): OutgoingStamp | undefined {
     this.past.settle()
     return target.own.place >= 0 || target.inherited > 0 ? undefined : this.stamp(target)
   }
@@ -208,7 +208,12 @@ export class CausalSender {
   }
 
   /** Reports which of our messages to `peer` in (`passed`, `number`] are lost and whether any is still coming. */
-  fill(peer: string, { way, passed, number }: Missing, { retained, unreceived }: RetainedStamp, now: number): Runs {
+  fill(
+    peer: string,
+    { way, passed, number }: Missing,
+    { retained, unreceived }: ReliableStreamState,
+    now: number
+  ): Runs {
     if (way === DeliveryPath.link) return fillFor(this.#hosts.get(peer), passed, number, this.#last)
     const wide = way === DeliveryPath.wide && number > this.expired(now)
     // A received but unconsumed publication is not missing: it may be held there, waiting for this answer.

@@ -3,7 +3,7 @@
 import { DeliveryPath, DestinationKind, deliveryPathOf, MAX_ENTRIES } from '../../../protocols/causality/constants.ts'
 import type { Statement } from '../../../protocols/causality/messages.ts'
 import type { Sink } from '../../base/core/machine.ts'
-import { WIDE } from './broadcast-log.ts'
+import { BROADCAST_LIFETIME_MS } from './broadcast-log.ts'
 import type { CausalSender } from './causal-sender.ts'
 import type { Destination, Entry } from './destination.ts'
 import type { CausalEffect } from './types.ts'
@@ -77,7 +77,7 @@ export class ConfirmationTracker {
       if (deliveryPathOf(entry.kind) === DeliveryPath.wide && entry !== entry.target.own) {
         // Broadcasts expire by time. Their publisher knows no more than we do, and every subscriber would dial it to
         // ask.
-        if (now - entry.stillSince < WIDE) continue
+        if (now - entry.stillSince < BROADCAST_LIFETIME_MS) continue
         if (entry.kind === DestinationKind.wide) {
           past.drop(entry, false)
           continue

@@ -143,7 +143,7 @@ export class CausalOrder<T> {
       return false
     }
     this.arrivals.hold(stamp, item, bytes, now)
-    sink.push({ kind: 'wait', item, crowded: this.arrivals.pressed })
+    sink.push({ kind: 'wait', item, crowded: this.arrivals.halfFull })
     let source = this.arrivals.crowded()
     for (; source !== undefined; source = this.arrivals.crowded()) this.#force(source, 'full', now, sink)
     return false
@@ -151,7 +151,7 @@ export class CausalOrder<T> {
 
   /** Delivers the unblocked messages. */
   release(now: number, sink: Sink<CausalEffect<T>>): void {
-    if (this.arrivals.stirred) this.arrivals.release(now, sink)
+    if (this.arrivals.releasable) this.arrivals.release(now, sink)
   }
 
   handle(input: CausalInput, now: number, sink: Sink<CausalEffect<T>>): void {

@@ -42,7 +42,7 @@ export class GroupCalls {
   /** The route for calls that need the leader. */
   readonly leader: ReplicaRoute
   /** The route for calls that any member can answer. */
-  readonly anybody: ReplicaRoute
+  readonly anyMember: ReplicaRoute
   readonly #components: GroupCallsComponents
   readonly #alarm: TimerQueue<Expiring>
   #closed: MeshError | undefined
@@ -59,7 +59,7 @@ export class GroupCalls {
     }
     const route = (): ReplicaRoute => new ReplicaRoute({ group, clock, send, cancel, changed, search: search() })
     this.leader = route()
-    this.anybody = route()
+    this.anyMember = route()
   }
 
   get closed(): MeshError | undefined {
@@ -69,7 +69,7 @@ export class GroupCalls {
   /** Updates the member list. */
   changed(members: readonly string[]): void {
     this.leader.search.changed(members)
-    this.anybody.search.changed(members)
+    this.anyMember.search.changed(members)
   }
 
   /** Calls the leader. Rejects with `ERR_NO_QUORUM` on timeout. */
@@ -79,12 +79,12 @@ export class GroupCalls {
 
   /** Calls any member. Rejects with `ERR_TIMEOUT` on timeout. */
   follow(body: CallBody, wait: Wait): Promise<Done> {
-    return this.call(this.anybody, body, wait, whole)
+    return this.call(this.anyMember, body, wait, whole)
   }
 
   /** Resolves with `take(response)`, or rejects if that throws. */
   call<T>(route: ReplicaRoute, body: CallBody, wait: Wait, take: (done: Done) => T): Promise<T> {
-    const late = route === this.leader ? this.noQuorum : lateAnswer
+    const late = route === this.leader ? this.noQuorum : replicaTimeout
     const waiting = new CallWait<T>(this.#alarm, this.#components.clock, wait, late, take)
     if (this.#closed !== undefined) waiting.reject(this.#closed)
     if (waiting.settled) return waiting.promise
@@ -132,13 +132,13 @@ export class GroupCalls {
   /** Retries the calls in flight to a lost peer. */
   lost(peer: string): void {
     this.leader.lost(peer)
-    this.anybody.lost(peer)
+    this.anyMember.lost(peer)
   }
 
   close(error: MeshError): void {
     this.#closed = error
     this.leader.close(error)
-    this.anybody.close(error)
+    this.anyMember.close(error)
     this.#alarm.stop()
   }
 
@@ -182,6 +182,6 @@ function whole(done: Done): Done {
   return done
 }
 
-export function lateAnswer(): MeshError {
+export function replicaTimeout(): MeshError {
   return new MeshError('ERR_TIMEOUT', 'no replica answered in time')
 }

@@ -143,8 +143,8 @@ export class GroupClient {
 
   /** Rejects like `propose`, except that weaker reads time out with `ERR_TIMEOUT`. */
   read(part: string, question: unknown, consistency: Consistency, wait: Wait): Promise<unknown> {
-    if (this.#member) return this.#reads.here(part, question, consistency, wait)
-    return this.#reads.elsewhere(part, question, consistency, wait)
+    if (this.#member) return this.#reads.readLocal(part, question, consistency, wait)
+    return this.#reads.readRemote(part, question, consistency, wait)
   }
 
   /** Resolves once the waiter holds the lock or the wait times out. */

@@ -4,7 +4,7 @@ import type { Done } from '../../../protocols/consensus/messages.ts'
 import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { type MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
-import { type GroupCalls, type GroupCallsComponents, lateAnswer } from './group-calls.ts'
+import { type GroupCalls, type GroupCallsComponents, replicaTimeout } from './group-calls.ts'
 import type { PendingRequest } from './pending-request.ts'
 import { aborted } from './pending-wait.ts'
 import type { Consistency, LocalReplica, Wait } from './types.ts'
@@ -46,9 +46,9 @@ export class GroupReads {
     if (index > this.#seen) this.#seen = index
   }
 
-  elsewhere(part: string, question: unknown, consistency: Consistency, wait: Wait): Promise<unknown> {
+  readRemote(part: string, question: unknown, consistency: Consistency, wait: Wait): Promise<unknown> {
     const calls = this.#calls
-    const route = consistency === 'strong' ? calls.leader : calls.anybody
+    const route = consistency === 'strong' ? calls.leader : calls.anyMember
     const least = consistency === 'strong' ? undefined : consistency === 'session' ? this.#seen : 0
     try {
       return calls.call(route, { op: 'read', least, part, question: pack(question) }, wait, this.#taken)
@@ -62,12 +62,12 @@ export class GroupReads {
     return unpack(value)
   }
 
-  async here(part: string, question: unknown, consistency: Consistency, wait: Wait): Promise<unknown> {
+  async readLocal(part: string, question: unknown, consistency: Consistency, wait: Wait): Promise<unknown> {
     const { closed } = this.#calls
     if (closed !== undefined) throw closed
     if (wait.signal?.aborted) throw aborted(wait.signal)
     const reached = consistency === 'strong' ? await this.#reachedIndex(wait) : await this.#reached(consistency, wait)
-    if (!reached) return this.elsewhere(part, question, consistency, wait)
+    if (!reached) return this.readRemote(part, question, consistency, wait)
     this.saw(this.#replica.applied)
     return cloneData(this.#query(part, question))
   }
@@ -101,7 +101,7 @@ export class GroupReads {
 
   #reached(consistency: Consistency, wait: Wait): boolean | Promise<boolean> {
     if (consistency === 'eventual' || this.#replica.applied >= this.#seen) return true
-    const pending = this.#calls.pending<boolean>(wait, lateAnswer)
+    const pending = this.#calls.pending<boolean>(wait, replicaTimeout)
     if (!pending.settled) pending.follow(this.#waitApplied(this.#seen))
     return pending.promise
   }

@@ -67,7 +67,7 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
   }
 
   /** The attempt's timeout in ms. It is longer for long polls, and grows when the same replica is retried. */
-  get patience(): number {
+  get timeoutMs(): number {
     const { op } = this.call
     if (op !== 'propose' && op !== 'index' && op !== 'read') return POLL + ATTEMPT_TIMEOUT_MS
     return ATTEMPT_TIMEOUT_MS * 2 ** Math.min(this.attempts - this.peers.length, 4)

@@ -62,7 +62,7 @@ export class CatchUp {
     this.#check(status, 1)
   }
 
-  look(status: Status): void {
+  check(status: Status): void {
     this.#check(status, 0)
   }
 

@@ -16,7 +16,7 @@ export class ClusterChanges {
   /** Resolves once the target voters have caught up. */
   async caughtUp(catchUp: CatchUp, status: Status): Promise<void> {
     this.#catchingUp = catchUp
-    catchUp.look(status)
+    catchUp.check(status)
     try {
       await catchUp.ended
     } finally {
@@ -54,8 +54,8 @@ export class ClusterChanges {
   }
 
   /** Checks for completion. Call it after processing Raft's output. */
-  look(status: () => Status): void {
-    this.#catchingUp?.look(status())
+  check(status: () => Status): void {
+    this.#catchingUp?.check(status())
     const change = this.#reconfiguring
     if (change === undefined) return
     const { configuration, commit, role } = status()

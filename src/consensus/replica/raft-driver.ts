@@ -111,7 +111,7 @@ export class RaftDriver {
   tick(): void {
     this.input({ kind: 'tick' })
     this.changes.tick(() => this.status)
-    if (this.ended === undefined && ++this.#ticks % WITNESS_TICKS === 0) this.#components.loaded.store.bearWitness()
+    if (this.ended === undefined && ++this.#ticks % WITNESS_TICKS === 0) this.#components.loaded.store.markLastRecord()
   }
 
   /** Whether the peer is a member according to the local log. */
@@ -229,7 +229,7 @@ export class RaftDriver {
       this.fail(error)
     }
     this.#draining = false
-    if (this.ended === undefined) this.changes.look(() => this.status)
+    if (this.ended === undefined) this.changes.check(() => this.status)
     if (this.#changed) this.#notifyChange()
   }
 

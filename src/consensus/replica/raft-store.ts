@@ -132,7 +132,7 @@ export class RaftStore {
    * Updates the last-record marker. A gap reveals any other lost record, but only the marker reveals the loss of the
    * last.
    */
-  bearWitness(): void {
+  markLastRecord(): void {
     if (this.#synced === this.#witnessed) return
     this.#witnessed = this.#synced
     this.#store.writeLater([{ key: this.#keys.witness, value: encodeWitness(this.#synced) }])
@@ -181,7 +181,7 @@ export class RaftStore {
   /**
    * Stores a local snapshot and deletes the records that it covers. Returns false if another snapshot supersedes it.
    */
-  async keep(snapshot: Snapshot): Promise<boolean> {
+  async saveSnapshot(snapshot: Snapshot): Promise<boolean> {
     const isNews = (): boolean => this.#installing === undefined && snapshot.index > this.#base.snapshot.index
     if (!isNews()) return false
     const parts = await this.#writeParts(snapshot)

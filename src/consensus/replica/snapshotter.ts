@@ -108,7 +108,7 @@ export class Snapshotter {
     const snapshot = { ...meta, data: await this.#joined(captured) }
     checkAlive()
     // The log may be compacted only once the snapshot is on disk.
-    const kept = await store.keep(snapshot).catch((error) => {
+    const kept = await store.saveSnapshot(snapshot).catch((error) => {
       this.#components.failed(error)
       throw error
     })

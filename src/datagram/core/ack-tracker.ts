@@ -17,7 +17,7 @@ export class AckTracker {
   }
 
   /** Records a packet, and returns whether its number is the highest so far. */
-  came(number: number, ackEliciting: boolean, now: number): boolean {
+  received(number: number, ackEliciting: boolean, now: number): boolean {
     const highest = number > this.#seen.highest
     if (highest) this.#highestAt = now
     this.#seen.add(number)
@@ -31,7 +31,7 @@ export class AckTracker {
   }
 
   /** Returns the pending acknowledgement, if any, and clears it. */
-  tell(now: number): Acknowledgement | undefined {
+  takeAck(now: number): Acknowledgement | undefined {
     if (this.#unacknowledged === 0) return undefined
     this.#unacknowledged = 0
     this.due = Number.POSITIVE_INFINITY

@@ -147,7 +147,7 @@ export class LossDetection<T> {
 
   /** Declares overdue packets below the largest acknowledged number lost. */
   #detect(now: number): void {
-    const { patience } = this.roundTrip
+    const { lossDelay: patience } = this.roundTrip
     this.#lossAt = Number.POSITIVE_INFINITY
     for (let number = this.#oldest; number < this.#largest; number++) {
       const sent = this.#inFlight(number)

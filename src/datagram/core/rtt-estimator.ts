@@ -17,7 +17,7 @@ const MIN_RTT_PERIOD_MS = 60_000
 
 export class RttEstimator {
   /** Recent minimum in ms. Infinity before the first sample. */
-  least = Number.POSITIVE_INFINITY
+  min = Number.POSITIVE_INFINITY
   latest = INITIAL_RTT_MS
   smoothed = INITIAL_RTT_MS
   variation = INITIAL_RTT_MS / 2
@@ -27,28 +27,28 @@ export class RttEstimator {
 
   /** `ackDelay` is the time that the peer reports holding the acknowledgement. */
   sample(ms: number, ackDelay: number, now: number): void {
-    const first = this.least === Number.POSITIVE_INFINITY
+    const first = this.min === Number.POSITIVE_INFINITY
     this.latest = ms
     if (now - this.#since >= MIN_RTT_PERIOD_MS) {
-      this.least = this.#periodMin
+      this.min = this.#periodMin
       this.#periodMin = Number.POSITIVE_INFINITY
       this.#since = now
     }
     this.#periodMin = Math.min(this.#periodMin, ms)
-    this.least = Math.min(this.least, ms)
+    this.min = Math.min(this.min, ms)
     if (first) {
       this.smoothed = ms
       this.variation = ms / 2
       return
     }
     const delay = Math.min(ackDelay, ACK_DELAY)
-    const adjusted = ms >= this.least + delay ? ms - delay : ms
+    const adjusted = ms >= this.min + delay ? ms - delay : ms
     this.variation += (Math.abs(this.smoothed - adjusted) - this.variation) / 4
     this.smoothed += (adjusted - this.smoothed) / 8
   }
 
   /** Age in ms at which an overtaken packet counts as lost (RFC 9002 §6.1.2), extended for jitter. */
-  get patience(): number {
+  get lossDelay(): number {
     const { latest, smoothed, variation } = this
     return Math.max(TIME_THRESHOLD * Math.max(smoothed, latest), smoothed + 4 * variation, GRANULARITY_MS)
   }

@@ -92,7 +92,7 @@ export class SequenceAllocator {
   }
 
   /** Whether the number's reservation is on disk, so that it may be sent. */
-  mayLeave(claim: Claim): boolean {
+  maySend(claim: Claim): boolean {
     return claim.at < this.#confirmed
   }
 

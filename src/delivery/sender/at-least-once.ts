@@ -169,7 +169,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     }
     this.#sender.bind(pendingSend, member)
     try {
-      this.#sender.carry(pendingSend, peer)
+      this.#sender.transmit(pendingSend, peer)
     } catch (error) {
       // A full local queue says nothing about the receiver's health.
       const full = (error as MeshError).code === 'ERR_QUEUE_FULL'

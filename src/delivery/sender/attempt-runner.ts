@@ -222,12 +222,12 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
       if (unbound) trackedSend.coordinated = trackedSend.member!.coordinated ?? ''
     }
     const { claim, storedClaim, stored, record } = trackedSend
-    const may = claim === undefined || numbers.for(peer).mayLeave(claim)
+    const may = claim === undefined || numbers.for(peer).maySend(claim)
     // Check the reservation too, because a failed write may have left it unconfirmed.
     if (record !== '' && !(stored && storedClaim === claim && may)) this.#ahead.send(trackedSend)
-    else if (may) this.carry(trackedSend)
+    else if (may) this.transmit(trackedSend)
     else {
-      const carry = (): void => this.carry(trackedSend)
+      const carry = (): void => this.transmit(trackedSend)
       // `carry` checks whether the reservation succeeded.
       numbers.secured(peer).then(carry, carry)
     }
@@ -261,7 +261,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     this.#owner.refused(trackedSend, error)
   }
 
-  carry(trackedSend: TrackedSend): void {
+  transmit(trackedSend: TrackedSend): void {
     const { peer, claim, template } = trackedSend
     if (trackedSend.state !== 'in-flight') {
       this.#sender.left(trackedSend)
@@ -269,20 +269,20 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     }
     const { numbers } = this.#components
     try {
-      if (claim !== undefined && !numbers.for(peer).mayLeave(claim)) throw reservationError()
+      if (claim !== undefined && !numbers.for(peer).maySend(claim)) throw reservationError()
       trackedSend.transmitted = true
       const freight = trackedSend as TrackedSend & { draft: Draft }
       if (template.group !== undefined) this.#components.places.tell(freight.draft)
       if (!template.acknowledged) {
-        this.#sender.hand(freight, peer).then(
+        this.#sender.transmitUnacknowledged(freight, peer).then(
           () => this.#owner.settle(trackedSend, undefined, undefined),
           (error: unknown) => this.#owner.settle(trackedSend, error, undefined)
         )
       } else if (claim === undefined) {
-        this.#sender.carry(freight, peer)
+        this.#sender.transmit(freight, peer)
       } else {
         const place = numbers.transmit(peer, claim)
-        this.#sender.carry(freight, peer, place)
+        this.#sender.transmit(freight, peer, place)
       }
     } catch (error) {
       const full = (error as MeshError).code === 'ERR_QUEUE_FULL'

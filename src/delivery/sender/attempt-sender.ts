@@ -12,7 +12,7 @@ import type { SendPath } from '../../messaging/receipt.ts'
 import type { Template } from '../../messaging/templates.ts'
 import { type CallOutcome, outcomeOf } from '../../routing/core/outcome.ts'
 import type { Member } from '../../routing/core/target-group.ts'
-import { SOMEBODY } from '../../routing/resolver.ts'
+import { ANY_INSTANCE } from '../../routing/resolver.ts'
 import { countCrash, isSuspect } from '../core/crashes.ts'
 import { isSilence } from '../failures.ts'
 import { type PooledJob, wasReturned } from './job-pools.ts'
@@ -73,12 +73,12 @@ export class AttemptSender {
   isPoison(send: Chosen, error: unknown): boolean {
     const { self, maxCrashes } = this.#components
     const instance = send.member?.instance
-    if (send.peer !== self && isSilence(error)) countCrash(send, instance === SOMEBODY ? undefined : instance)
+    if (send.peer !== self && isSilence(error)) countCrash(send, instance === ANY_INSTANCE ? undefined : instance)
     return send.crashes >= maxCrashes
   }
 
   /** Either throws or eventually calls exactly one of the outcome callbacks. */
-  carry(transmission: Transmission, peer: string, place?: ProducerSequence): void {
+  transmit(transmission: Transmission, peer: string, place?: ProducerSequence): void {
     transmission.began = this.#components.links.turn.monotonic
     const { self, deliver, foreign } = this.#components
     const outside = foreign.at(peer)
@@ -89,7 +89,7 @@ export class AttemptSender {
   }
 
   /** Sends without acknowledgement. Resolves when an open link has accepted the message. */
-  async hand(transmission: Transmission, peer: string): Promise<void> {
+  async transmitUnacknowledged(transmission: Transmission, peer: string): Promise<void> {
     const { self, deliver, foreign } = this.#components
     const outside = foreign.at(peer)
     if (outside !== undefined) checkWithin(transmission.template, peer)

@@ -37,7 +37,7 @@ export class DeadLetterStore {
   readonly #decoder = new StandaloneDecoder()
   readonly #byId = new Map<string, StoredDeadLetter>()
   readonly #byName = new Map<string, StoredDeadLetter>()
-  /** Letters between `take` and `letGo`, by id digest. */
+  /** Letters between `take` and `release`, by id digest. */
   readonly #taken = new Map<string, PromiseWithResolvers<void>>()
   #last = 0
 
@@ -102,7 +102,7 @@ export class DeadLetterStore {
   }
 
   /** Lists the letters, oldest first. */
-  lying(agent: string | undefined): StoredDeadLetter[] {
+  list(agent: string | undefined): StoredDeadLetter[] {
     return [...this.#byId.values()].filter((letter) => agent === undefined || letter.agent === agent)
   }
 
@@ -126,7 +126,7 @@ export class DeadLetterStore {
 
   /** The outbox records that belong to dead letters. */
   bodies(): Set<string> {
-    return new Set(this.lying(undefined).flatMap(({ body }) => body ?? []))
+    return new Set(this.list(undefined).flatMap(({ body }) => body ?? []))
   }
 
   /** If the letter is currently taken, resolves when it is released. */
@@ -135,7 +135,7 @@ export class DeadLetterStore {
   }
 
   /**
-   * Removes a letter from the index, but not from disk. The caller must delete it or `putBack`, and then call `letGo`.
+   * Removes a letter from the index, but not from disk. The caller must delete it or `putBack`, and then call `release`.
    */
   take(id: string): StoredDeadLetter {
     const entry = this.#byId.get(id)
@@ -147,7 +147,7 @@ export class DeadLetterStore {
   }
 
   /** Wakes the repeated sends that wait for this letter. */
-  letGo({ name }: StoredDeadLetter): void {
+  release({ name }: StoredDeadLetter): void {
     if (name === undefined) return
     this.#taken.get(name)?.resolve()
     this.#taken.delete(name)
@@ -180,7 +180,7 @@ export class DeadLetterStore {
       this.putBack(entry)
       throw error
     } finally {
-      this.letGo(entry)
+      this.release(entry)
     }
     this.#settle(entry)
   }

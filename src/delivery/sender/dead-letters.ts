@@ -107,7 +107,7 @@ export class DeadLetterQueue implements DeadLetters {
    * Never rejects; the `dead-letter` event reports whether it was kept. Resolves with false if the node stopped first,
    * in which case the next process retries the message.
    */
-  async bury(lost: Undelivered, code: string, error: unknown): Promise<boolean> {
+  async addMessage(lost: Undelivered, code: string, error: unknown): Promise<boolean> {
     const { template, attempts, record } = lost
     const letter = { agent: template.name, code, reason: reasonOf(error), attempts }
     for (let tries = 1; ; tries++) {
@@ -143,7 +143,7 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   /** Stores the failed item of a stage with `onError: 'dead-letter'`. Never rejects. */
-  async buryItem(item: LostItem): Promise<void> {
+  async addItem(item: LostItem): Promise<void> {
     const { agent, pipeline, stage, sequence, error, attempts } = item
     const code = toRemoteShape(error).code
     const letter = { agent, code, reason: reasonOf(error), attempts }
@@ -182,7 +182,7 @@ export class DeadLetterQueue implements DeadLetters {
 
   async *list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
     const { box } = this.#components
-    for (const entry of box.lying(agent)) {
+    for (const entry of box.list(agent)) {
       const letter = await box.read(entry)
       if (letter === undefined) continue
       const { head, message } = letter
@@ -210,7 +210,7 @@ export class DeadLetterQueue implements DeadLetters {
       if (this.#components.store().version(entry.record) !== 0) box.putBack(entry)
       throw error
     } finally {
-      box.letGo(entry)
+      box.release(entry)
     }
   }
 
@@ -248,7 +248,7 @@ export class DeadLetterQueue implements DeadLetters {
     else await store().write(deletionOf(entry))
     const receipt = ship(trackedSend)
     // The replay is in flight, so repeated sends can now join it.
-    box.letGo(entry)
+    box.release(entry)
     return receipt
   }
 

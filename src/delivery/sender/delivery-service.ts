@@ -74,13 +74,13 @@ export class DeliveryService {
       feed,
       protect: components.protect,
       load: (record) => this.#outboxStore.load(record),
-      restore: (template, draft, accepted) => this.#dispatcher.packer.restore(template, draft, accepted),
+      restore: (template, draft, accepted) => this.#dispatcher.factory.restore(template, draft, accepted),
       ship: (trackedSend) => this.#dispatcher.ship(trackedSend),
       itemDraft: (item) => this.#itemDraft(item)
     })
     this.#atMostOnce = new AtMostOnce(components, limits.atMostOnceTimeout, LOCAL_MESSAGES)
     this.#atLeastOnce = new AtLeastOnce(components, components.random, (lost, code, error) =>
-      this.letters.bury(lost, code, error)
+      this.letters.addMessage(lost, code, error)
     )
     this.#ids = new SentIds({ store, clock, emit, limits })
     this.#names = new IdempotentSends({
@@ -103,7 +103,7 @@ export class DeliveryService {
       outboxStore: this.#outboxStore,
       names: this.#names,
       places: this.#sequencer,
-      bury: (lost, code, error) => this.letters.bury(lost, code, error)
+      deadLetter: (lost, code, error) => this.letters.addMessage(lost, code, error)
     })
     this.scheduler = new Scheduler({
       ...components,
@@ -129,7 +129,7 @@ export class DeliveryService {
       let template = templates.get(attributes)
       if (template === undefined)
         templates.set(attributes, (template = storedTemplate(attributes, true, limits, protect)))
-      const trackedSend = this.#dispatcher.packer.restore(template, Draft.of(message.outgoing()), accepted, number > 0)
+      const trackedSend = this.#dispatcher.factory.restore(template, Draft.of(message.outgoing()), accepted, number > 0)
       trackedSend.record = record
       if (trackedSend.name !== undefined) trackedSend.content = content
       trackedSend.attempts = attempts

@@ -33,7 +33,7 @@ import { TrackedSendFactory } from './tracked-send-factory.ts'
 export interface DispatcherComponents extends AttemptRunnerComponents {
   random: () => number
   limits: { outboxMessages: number; durableTtl: number }
-  bury: DeadLetterSink
+  deadLetter: DeadLetterSink
   /** Deduplicates sends by caller-supplied id. */
   names: Pick<IdempotentSends, 'begin' | 'left' | 'done'>
 }
@@ -48,7 +48,7 @@ const WINDOW = { messages: 1_024, bytes: 64 * 2 ** 20 }
  * disk before its caller gets a 'stored' receipt, and a sequence number is reserved on disk before it is sent.
  */
 export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
-  readonly packer: TrackedSendFactory
+  readonly factory: TrackedSendFactory
   readonly #components: DispatcherComponents
   readonly #attempts: AttemptRunner
   readonly #collisions: Collisions
@@ -67,7 +67,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
 
   constructor(components: DispatcherComponents) {
     this.#components = components
-    this.packer = new TrackedSendFactory(components, this)
+    this.factory = new TrackedSendFactory(components, this)
     this.#attempts = new AttemptRunner(components, this)
     this.#collisions = new Collisions(components)
     this.#outbox = new Outbox(components.random)
@@ -141,7 +141,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
         `The outbox is full with ${this.#size} unsettled messages. Raise limits.outboxMessages.`
       )
     }
-    return this.packer.compose(template, data, overrides)
+    return this.factory.compose(template, data, overrides)
   }
 
   /** Queues a message for delivery and returns its receipt. */
@@ -238,7 +238,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     const { names } = this.#components
     // Hold the id until the dead letter exists, so that a repeated send joins this outcome.
     names.begin(trackedSend)
-    void this.#components.bury(trackedSend, final, why).then((over) => {
+    void this.#components.deadLetter(trackedSend, final, why).then((over) => {
       names.left(trackedSend)
       if (over && trackedSend.storedClaim !== trackedSend.claim) this.#components.numbers.forgetFormer(trackedSend)
       trackedSend.reject(over ? why : stoppedError())

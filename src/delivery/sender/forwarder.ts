@@ -12,7 +12,7 @@ import { LocalInbound } from '../../messaging/local-inbound.ts'
 import type { Draft } from '../../messaging/message-builder.ts'
 import { originOf, sourceOf } from '../../messaging/source.ts'
 import type { Protect } from '../../messaging/templates.ts'
-import { believe, toOutgoing } from '../../messaging/to-outgoing.ts'
+import { markVerified, toOutgoing } from '../../messaging/to-outgoing.ts'
 import type { MailboxRedirect } from '../../messaging/types.ts'
 import { outcomeOf } from '../../routing/core/outcome.ts'
 import type { Member } from '../../routing/core/target-group.ts'
@@ -92,7 +92,7 @@ export class Forwarder {
         const window = tracked === undefined ? { leave: () => inbound.done() } : undefined
         const { attempt, peer: from } = inbound
         const message = messageBuilder.copied(draft)
-        if (security !== undefined) believe(message, security)
+        if (security !== undefined) markVerified(message, security)
         const local = new LocalInbound(message, peer, attempt, tracked, pointToPoint.paused, undefined, window, from)
         const take = outside?.deliver ?? deliver
         bus.post(() => take(local))

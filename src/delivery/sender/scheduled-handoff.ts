@@ -26,10 +26,10 @@ export interface HandoffComponents {
   emit: (event: SchedulerEvent | { kind: 'record-unreadable'; record: string; code: string; message: string }) => void
   resolver: Pick<Resolver, 'members' | 'resolve'>
   atMostOnce: Pick<AtMostOnce, 'post'>
-  dispatcher: Pick<Dispatcher, 'packer' | 'ship'>
+  dispatcher: Pick<Dispatcher, 'factory' | 'ship'>
   names: Pick<IdempotentSends, 'send'>
   places: Pick<SequencerClient, 'forAll'>
-  letters: Pick<DeadLetterQueue, 'bury'>
+  letters: Pick<DeadLetterQueue, 'addMessage'>
 }
 
 export interface HandoffOwner {
@@ -168,7 +168,7 @@ export class ScheduledHandoff {
 
   async #ship(send: ScheduledSend, copy: Copy): Promise<Receipt> {
     const { dispatcher, names, clock } = this.#components
-    const trackedSend = dispatcher.packer.restore(copy.template, copy.draft, Math.floor(clock.now()))
+    const trackedSend = dispatcher.factory.restore(copy.template, copy.draft, Math.floor(clock.now()))
     // Like a replayed dead letter, it was accepted earlier and must end delivered or as a dead letter.
     trackedSend.resent = true
     if (send.template.durable && !send.toAll) trackedSend.replaces = [{ key: send.record, value: undefined }]
@@ -207,7 +207,7 @@ export class ScheduledHandoff {
   async #reportLoss({ template, draft }: Copy, error: unknown): Promise<void> {
     if (template.delivery === 'at-most-once') return this.#reportDropped(template, error)
     const lost = { template, draft, record: '', attempts: 0, claim: undefined, claimedAt: '', coordinated: '' }
-    await this.#components.letters.bury(lost, codeOf(error), error)
+    await this.#components.letters.addMessage(lost, codeOf(error), error)
   }
 
   #reportDropped(template: Template, error: unknown): void {

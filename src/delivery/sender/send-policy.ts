@@ -136,7 +136,7 @@ export function goesByDatagram(
 ): boolean {
   const { datagram } = roads
   if (datagram === undefined || !isRealTime(paths, peer, draft)) return false
-  draft.stamp = ordered ? order.stampBeside(peer) : undefined
+  draft.stamp = ordered ? order.stampDatagram(peer) : undefined
   return (!ordered || draft.stamp !== undefined) && datagram.takes(peer, draft)
 }
 

@@ -15,7 +15,7 @@ export interface WriteAheadComponents {
 
 export interface WriteAheadOwner {
   /** The message may be transmitted now. */
-  carry(trackedSend: TrackedSend): void
+  transmit(trackedSend: TrackedSend): void
   stored(writing: PendingWrite): void
   /** The write failed. If `writing.waits`, the owner must also end the attempt that waited for it. */
   unstored(writing: PendingWrite, error: unknown): void
@@ -97,7 +97,7 @@ export class WriteAhead {
   send(trackedSend: TrackedSend): void {
     const writing = this.write(trackedSend)
     if (this.#waiting === 0 && this.#mayPrecede(writing)) {
-      this.#owner.carry(trackedSend)
+      this.#owner.transmit(trackedSend)
     } else {
       writing.waits = true
       this.#waiting++
@@ -144,7 +144,7 @@ export class WriteAhead {
   }
 
   #mayPrecede({ early, claim, claimedAt }: PendingWrite): boolean {
-    return early && claim !== undefined && this.#components.numbers.for(claimedAt).mayLeave(claim)
+    return early && claim !== undefined && this.#components.numbers.for(claimedAt).maySend(claim)
   }
 
   readonly #tell = (group: Group, error?: unknown): void => {
@@ -180,7 +180,7 @@ export class WriteAhead {
     if (!writing.waits) return
     writing.waits = false
     this.#waiting--
-    if (may) this.#owner.carry(writing.trackedSend)
+    if (may) this.#owner.transmit(writing.trackedSend)
   }
 }
 

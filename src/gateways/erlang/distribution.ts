@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { OURS } from '../../../protocols/distributed-erlang/constants.ts'
+import { LOCAL_FLAGS } from '../../../protocols/distributed-erlang/constants.ts'
 import type { Identity } from '../../../protocols/distributed-erlang/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Clock, Gatekeeper, RandomSource } from '../../base/ports.ts'
@@ -14,7 +14,7 @@ import type { TlsCertificates } from '../../system/tls/certificates.ts'
 import { Handshake } from './core/handshake.ts'
 import { performHandshake } from './handshake.ts'
 import type { PortMapper } from './port-mapper.ts'
-import { secureServer, secureSocket, speaksFor } from './tls.ts'
+import { certificateCoversNode, secureServer, secureSocket } from './tls.ts'
 
 /** Four times the per-address connection limit, so that one silent address cannot take every handshake slot. */
 const MAX_HANDSHAKES = 1_024
@@ -60,7 +60,7 @@ export class Distribution {
   }
 
   get identity(): Identity {
-    return { node: this.#options.name, flags: OURS, creation: this.#creation }
+    return { node: this.#options.name, flags: LOCAL_FLAGS, creation: this.#creation }
   }
 
   /** Resolves once the node is registered with epmd. Rejects with `ERR_LISTEN`. */
@@ -122,10 +122,10 @@ export class Distribution {
         dialled,
         challenge: Buffer.from(rng.bytes(4)).readUInt32BE(),
         digest: (challenge) => createHash('md5').update(`${cookie}${challenge}`).digest(),
-        acquaintance: (node) => ({ connected: connected(node), dialling: this.#dialling.has(node) })
+        connectionState: (node) => ({ connected: connected(node), dialling: this.#dialling.has(node) })
       })
       const { peer, rest } = await performHandshake(socket.setNoDelay(), handshake)
-      const isOther = dialled === undefined && !speaksFor(socket, peer.node)
+      const isOther = dialled === undefined && !certificateCoversNode(socket, peer.node)
       if (this.#stopped || isOther) socket.destroy()
       if (isOther) throw new MeshError('ERR_UNTRUSTED', `${peer.node} showed a certificate for another host`)
       if (!this.#stopped) adopt(socket, peer, rest)

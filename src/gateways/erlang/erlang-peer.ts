@@ -11,7 +11,7 @@ import type { ForeignHost } from '../../routing/foreign-types.ts'
 import { ErlangConnection } from './connection.ts'
 import { InboundSignals, type LocalAgents } from './inbound-signals.ts'
 import { OutboundSignals } from './outbound-signals.ts'
-import type { Processes } from './processes.ts'
+import type { PidTable } from './processes.ts'
 
 export interface ErlangPeerOptions {
   peer: string
@@ -22,8 +22,8 @@ export interface ErlangPeerOptions {
   tickTime: number
   messageBytes: number
   flags: bigint
-  processes: Processes
-  residents: LocalAgents
+  processes: PidTable
+  agents: LocalAgents
   /** Resolves when the node is connected. */
   dial: () => Promise<void>
   measured: (rtt: number) => void
@@ -34,8 +34,8 @@ export interface ErlangPeerOptions {
 /** A connection with its outbound and inbound signal handlers. */
 interface Contact {
   readonly connection: ErlangConnection
-  readonly correspondence: OutboundSignals
-  readonly visit: InboundSignals
+  readonly outbound: OutboundSignals
+  readonly inbound: InboundSignals
 }
 
 export class ErlangPeer implements ForeignHost {
@@ -62,14 +62,14 @@ export class ErlangPeer implements ForeignHost {
   readonly deliver = (inbound: Inbound): void => {
     this.#with((contact) => {
       if (contact instanceof MeshError) inbound.refuse(contact)
-      else contact.correspondence.deliver(inbound)
+      else contact.outbound.deliver(inbound)
     })
   }
 
   readonly serve = (call: ServedCall): void => {
     this.#with((contact) => {
       if (contact instanceof MeshError) call.fail(contact)
-      else contact.correspondence.serve(call)
+      else contact.outbound.serve(call)
     })
   }
 
@@ -98,20 +98,20 @@ export class ErlangPeer implements ForeignHost {
 
   /** Takes ownership of an authenticated socket. */
   adopt(socket: Socket, peer: Identity, rest: Buffer): void {
-    const { clock, processes, residents, measured, up } = this.#options
+    const { clock, processes, agents: residents, measured, up } = this.#options
     this.#contact?.connection.close(new MeshError('ERR_LINK_CLOSED', `${this.peer} reconnected`))
     const connection: ErlangConnection = new ErlangConnection({
       ...this.#options,
       socket,
       peer,
-      signal: (signal, input) => contact.visit.signal(signal, input),
+      signal: (signal, input) => contact.inbound.signal(signal, input),
       closed: (error) => this.#closed(contact, error)
     })
     const correspondence = new OutboundSignals(connection, processes, clock, measured)
     const contact: Contact = {
       connection,
-      correspondence,
-      visit: new InboundSignals({ connection, correspondence, residents, processes })
+      outbound: correspondence,
+      inbound: new InboundSignals({ connection, correspondence, residents, processes })
     }
     this.#contact = contact
     up()
@@ -124,14 +124,14 @@ export class ErlangPeer implements ForeignHost {
     const current = this.#contact === contact
     // Cleared first, because the sends that fail below may be retried synchronously.
     if (current) this.#contact = undefined
-    contact.correspondence.close(error)
-    contact.visit.close()
+    contact.outbound.close(error)
+    contact.inbound.close()
     if (current) this.#options.down(cause)
   }
 
   /** Called when the last instance of an agent has left the mesh. */
   gone(agent: string): void {
-    this.#contact?.visit.gone(agent)
+    this.#contact?.inbound.gone(agent)
   }
 
   close(): void {

@@ -1,6 +1,6 @@
 /** Forwards one Erlang node's messages and calls into the mesh, through a proxy agent named after that node. */
 
-import type { Said } from '../../../protocols/distributed-erlang/mail.ts'
+import type { TypedPayload } from '../../../protocols/distributed-erlang/mail.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'
@@ -39,7 +39,7 @@ export class ErlangProxy implements LocalAgents {
     return this.#presence.has(agent)
   }
 
-  async tell(agent: string, { type, data }: Said): Promise<void> {
+  async tell(agent: string, { type, data }: TypedPayload): Promise<void> {
     try {
       if (data instanceof MeshError) throw data
       await this.#agent.send(agent, data, type === undefined ? ONCE : { ...ONCE, type })
@@ -53,7 +53,7 @@ export class ErlangProxy implements LocalAgents {
   }
 
   /** Has no timeout of its own. `signal` aborts when the Erlang caller times out or exits. */
-  async ask(agent: string, { type, data }: Said, signal: AbortSignal): Promise<unknown> {
+  async ask(agent: string, { type, data }: TypedPayload, signal: AbortSignal): Promise<unknown> {
     if (data instanceof MeshError) throw data
     this.#calls.begin()
     try {

@@ -14,10 +14,10 @@ import type { ErlangConfig } from './config.ts'
 import { Distribution } from './distribution.ts'
 import { ErlangPeer } from './erlang-peer.ts'
 import { ErlangProxy } from './erlang-proxy.ts'
-import { interfaceFor } from './listen-address.ts'
+import { listenAddressFor } from './listen-address.ts'
 import { PortMapper } from './port-mapper.ts'
 import { PresenceCache } from './presence-cache.ts'
-import { Processes } from './processes.ts'
+import { PidTable } from './processes.ts'
 import { readCookie } from './secrets.ts'
 
 /** How often to discover local nodes and redial configured peers. */
@@ -44,7 +44,7 @@ export class ErlangGateway implements Gateway {
   readonly #calls = new CallsInFlight()
   readonly #mapper: PortMapper
   #distribution!: Distribution
-  #processes!: Processes
+  #processes!: PidTable
   #presence!: PresenceCache
   #components!: GatewayComponents
   #turn!: FlushScheduler
@@ -70,9 +70,9 @@ export class ErlangGateway implements Gateway {
       this.#certificates = new TlsCertificates(config.tls, 'transports.erlang.tls', clock, components.emit)
       await this.#certificates.start()
     }
-    const listen = await interfaceFor(config.name, config.tls)
+    const listen = await listenAddressFor(config.name, config.tls)
     // Outbound connections have the same TLS requirement as inbound ones.
-    for (const peer of Object.keys(config.peers)) await interfaceFor(peer, config.tls)
+    for (const peer of Object.keys(config.peers)) await listenAddressFor(peer, config.tls)
     this.#distribution = new Distribution({
       name: config.name,
       listen,
@@ -88,7 +88,7 @@ export class ErlangGateway implements Gateway {
       refused: (address, error) => this.#refusals.note(address, error)
     })
     await this.#distribution.start()
-    this.#processes = new Processes(config.name, this.#distribution.identity.creation, agentOf)
+    this.#processes = new PidTable(config.name, this.#distribution.identity.creation, agentOf)
     void this.#presence.follow(this.#ended.signal)
     await this.#poll()
   }
@@ -127,7 +127,7 @@ export class ErlangGateway implements Gateway {
       tickTime: config.tickTime,
       processes: this.#processes,
       flags: this.#distribution.identity.flags,
-      residents: guest,
+      agents: guest,
       dial: () => this.#distribution.dial(peer),
       measured: (rtt) => hosts.measured(peer, rtt),
       up: () => {

@@ -5,7 +5,7 @@ import {
   type Mail,
   readMail,
   replyTo,
-  type Said,
+  type TypedPayload,
   writeReply
 } from '../../../protocols/distributed-erlang/mail.ts'
 import type { Addressee, Signal } from '../../../protocols/distributed-erlang/messages.ts'
@@ -18,15 +18,15 @@ import { toRemoteShape } from '../../../protocols/errors.ts'
 import type { ErlangConnection } from './connection.ts'
 import { MonitorTable } from './monitor-table.ts'
 import type { OutboundSignals } from './outbound-signals.ts'
-import type { Processes } from './processes.ts'
+import type { PidTable } from './processes.ts'
 
 /** The mesh's agents, as seen by an Erlang node. */
 export interface LocalAgents {
   has(agent: string): boolean
   /** Resolves when there is capacity for more. Reports lost and undecodable messages itself. */
-  tell(agent: string, said: Said): Promise<unknown>
+  tell(agent: string, said: TypedPayload): Promise<unknown>
   /** Resolves with the agent's reply. */
-  ask(agent: string, said: Said, signal: AbortSignal): Promise<unknown>
+  ask(agent: string, said: TypedPayload, signal: AbortSignal): Promise<unknown>
 }
 
 /** Reading pauses when this many of a node's messages are in flight. */
@@ -37,7 +37,7 @@ const KERNEL = 'net_kernel'
 interface InboundSignalsComponents {
   connection: ErlangConnection
   residents: LocalAgents
-  processes: Processes
+  processes: PidTable
   correspondence: OutboundSignals
 }
 
@@ -99,12 +99,12 @@ export class InboundSignals {
     if (mail.kind === 'call') this.#answer(mail.client, mail.type === 'is_auth' ? { $atom: 'yes' } : { $atom: 'error' })
   }
 
-  #told(agent: string, said: Said): void {
+  #told(agent: string, said: TypedPayload): void {
     this.#enter()
     void this.#components.residents.tell(agent, said).finally(() => this.#leave())
   }
 
-  async #called(agent: string, client: Client, said: Said): Promise<void> {
+  async #called(agent: string, client: Client, said: TypedPayload): Promise<void> {
     const gone = new AbortController()
     const reference = referenceOf(client)
     if (reference !== undefined) this.#monitors.called(reference, () => gone.abort())

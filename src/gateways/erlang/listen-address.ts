@@ -6,7 +6,7 @@ import { MeshError } from '../../../protocols/errors.ts'
  * Returns the listen address for an Erlang node name, or undefined for all interfaces. A host other than loopback
  * requires `tls` to be set or explicitly false. Rejects with `ERR_CONFIG` otherwise.
  */
-export async function interfaceFor(name: string, tls: object | false | undefined): Promise<string | undefined> {
+export async function listenAddressFor(name: string, tls: object | false | undefined): Promise<string | undefined> {
   const host = name.slice(name.indexOf('@') + 1)
   const isLiteral = host === 'localhost' || isLoopback(host)
   // A host name often resolves to loopback locally and to a routable address elsewhere.

@@ -1,7 +1,7 @@
 /** Sends agents' messages and calls to the processes of one Erlang node, and matches the replies. */
 
 import { inspect } from 'node:util'
-import { type Said, writeCall, writeCast } from '../../../protocols/distributed-erlang/mail.ts'
+import { type TypedPayload, writeCall, writeCast } from '../../../protocols/distributed-erlang/mail.ts'
 import { parsePid } from '../../../protocols/distributed-erlang/marks.ts'
 import { writeSendHead } from '../../../protocols/distributed-erlang/signal-writer.ts'
 import { DEFAULT_TYPE } from '../../../protocols/envelope/create.ts'
@@ -17,7 +17,7 @@ import type { Clock } from '../../base/ports.ts'
 import type { Inbound } from '../../messaging/inbound.ts'
 import type { ServedCall } from '../../messaging/served-call.ts'
 import type { ErlangConnection } from './connection.ts'
-import type { Processes } from './processes.ts'
+import type { PidTable } from './processes.ts'
 
 /** At this limit the oldest monitor is removed. It is set again on the next send to that process. */
 const MAX_MONITORS = 4_096
@@ -44,7 +44,7 @@ interface PendingCall extends HasId {
 
 export class OutboundSignals {
   readonly #connection: ErlangConnection
-  readonly #processes: Processes
+  readonly #processes: PidTable
   readonly #clock: Clock
   readonly #measured: (rtt: number) => void
   readonly #addressed = new Map<string, RemoteProcess>()
@@ -53,7 +53,7 @@ export class OutboundSignals {
   #numbers = 0
   #unconfirmed: { inbound: Inbound; process: RemoteProcess }[] = []
 
-  constructor(connection: ErlangConnection, processes: Processes, clock: Clock, measured: (rtt: number) => void) {
+  constructor(connection: ErlangConnection, processes: PidTable, clock: Clock, measured: (rtt: number) => void) {
     this.#connection = connection
     this.#processes = processes
     this.#clock = clock
@@ -159,7 +159,7 @@ export class OutboundSignals {
     }
   }
 
-  #call(process: RemoteProcess, pid: Pid, said: Said, end: Omit<PendingCall, 'number' | 'process'>): number {
+  #call(process: RemoteProcess, pid: Pid, said: TypedPayload, end: Omit<PendingCall, 'number' | 'process'>): number {
     const number = ++this.#numbers
     const start = this.#connection.begin(process.head)
     try {
@@ -249,7 +249,7 @@ function numberOf(words: readonly number[]): number {
 }
 
 /** The default message type is not sent to Erlang. */
-function saidBy({ type, data }: Message): Said {
+function saidBy({ type, data }: Message): TypedPayload {
   return { type: type === DEFAULT_TYPE ? undefined : type, data }
 }
 

@@ -8,7 +8,7 @@ const MAX_PIDS = 65_536
 const ID_RANGE = 2 ** 28
 
 /** An agent gets a pid on first use and keeps it until it leaves. */
-export class Processes {
+export class PidTable {
   /** The sender of signals that belong to no agent. */
   readonly self: Pid
   readonly #pids = new Map<string, Pid>()

@@ -29,7 +29,7 @@ export function secureSocket(tls: TlsCertificates, target: ConnectTarget): TLSSo
 /**
  * Checks that the certificate covers the host in the node name, so that a compromised node cannot impersonate others.
  */
-export function speaksFor(socket: Socket, node: string): boolean {
+export function certificateCoversNode(socket: Socket, node: string): boolean {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return true
   const host = node.slice(node.indexOf('@') + 1)
   const certificate = socket.getPeerX509Certificate()

@@ -82,8 +82,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     return this.#rumours.heard(packet)
   }
 
-  living(now: number): Iterable<LiveRumour> {
-    return this.#rumours.living(now)
+  unexpired(now: number): Iterable<LiveRumour> {
+    return this.#rumours.unexpired(now)
   }
 
   bytesOf(origin: string, life: number): number {
@@ -91,8 +91,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
   }
 
   /** Whether an unexpired local rumour has not yet been sent to any peer. */
-  get hasUntold(): boolean {
-    return this.#rumours.hasUntold
+  get hasUnsent(): boolean {
+    return this.#rumours.hasUnsent
   }
 
   oldestOf(origin: string, life: number): number | undefined {
@@ -108,7 +108,7 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     if (until <= this.#now) return
     const restsUntil = audience === 'all' ? this.#now + interval / 2 : this.#now
     const told = audience !== 'none'
-    const forgotten = this.#rumours.keep({ packet, hops, until, restsUntil, told }, this.#now)
+    const forgotten = this.#rumours.add({ packet, hops, until, repairAfter: restsUntil, sent: told }, this.#now)
     if (forgotten > 0) this.#sink.push({ kind: 'forgotten', packets: forgotten })
     this.#sink.push({ kind: 'deliver', packet, hops })
     this.#fanout = Math.max(this.#fanout, packet.fanout)

@@ -64,14 +64,14 @@ export class ObservedRemoveMap {
   }
 
   /** The live writes of the key, winner first. */
-  standing(key: string): readonly Cell[] {
+  liveWrites(key: string): readonly Cell[] {
     const winner = this.get(key)
     return winner === undefined ? [] : [winner, ...(this.#siblings.get(key) ?? [])]
   }
 
   /** Applies a local write, or a deletion if `value` is undefined. Returns undefined if there was nothing to delete. */
   write(writer: string, key: string, value: Uint8Array | undefined, time: number): MapChange | undefined {
-    const over = this.standing(key).map(({ writer, number }) => ({ writer, number }))
+    const over = this.liveWrites(key).map(({ writer, number }) => ({ writer, number }))
     if (value === undefined && over.length === 0) return undefined
     const number = this.lastOf(writer) + 1
     const change = { key, cell: value && { key, writer, number, time, value }, over }

@@ -12,9 +12,9 @@ export interface LiveRumour {
   /** Local expiry time, in monotonic ms. */
   readonly until: number
   /** Repairs omit the packet until this monotonic time, because the broadcast may still deliver it. */
-  readonly restsUntil: number
+  readonly repairAfter: number
   /** Whether it has been sent to a peer. */
-  told: boolean
+  sent: boolean
 }
 
 /** The packets received from one incarnation of one node. */
@@ -63,7 +63,7 @@ export class RumourStore {
   }
 
   /** Stores a new packet. Returns the number of packets evicted for it. */
-  keep(living: LiveRumour, now: number): number {
+  add(living: LiveRumour, now: number): number {
     const { packet } = living
     const crowdedOut = this.#evictIncarnation(packet)
     const state = this.#stateOf(packet)
@@ -85,7 +85,7 @@ export class RumourStore {
     }
   }
 
-  *living(now: number): Generator<LiveRumour> {
+  *unexpired(now: number): Generator<LiveRumour> {
     for (const state of this.#origins.values()) {
       for (const living of state.living.values()) if (living.until > now) yield living
     }
@@ -97,8 +97,10 @@ export class RumourStore {
   }
 
   /** Whether a stored local packet has not yet been sent to any peer. */
-  get hasUntold(): boolean {
-    return this.#origins.values().some(({ living }) => living.values().some(({ hops, told }) => hops === 0 && !told))
+  get hasUnsent(): boolean {
+    return this.#origins
+      .values()
+      .some(({ living }) => living.values().some(({ hops, sent: told }) => hops === 0 && !told))
   }
 
   /** The number of the first packet still stored for the incarnation. */
@@ -132,11 +134,11 @@ export class RumourStore {
     for (const [key, state] of this.#origins) {
       const heard = theirs.get(key)
       for (const living of state.living.values()) {
-        const { packet, hops, until, restsUntil } = living
+        const { packet, hops, until, repairAfter: restsUntil } = living
         if (restsUntil > now || until <= now || heard?.has(packet.number)) continue
         if (left <= 0) return
         left -= sizeOf(living)
-        living.told = true
+        living.sent = true
         yield { kind: 'packet', packet, hops: hops + 1, age: Math.max(0, packet.ttl - (until - now)) }
       }
     }

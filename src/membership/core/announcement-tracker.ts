@@ -21,7 +21,7 @@ export class AnnouncementTracker {
   }
 
   /** Checks whether the first join attempt has ended. */
-  look(): void {
+  checkJoined(): void {
     const { contacts, sink, now, ready } = this.#view
     if (this.#joined || !ready) return
     const told = [...contacts.values()].every((contact) => contact.exchanged || contact.declined || contact.hungUp)

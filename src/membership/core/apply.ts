@@ -4,7 +4,7 @@ import { MAX_REFUTATION } from '../../../protocols/overlay/constants.ts'
 import type { DeltaEntry, DeltaItem } from '../../../protocols/overlay/messages.ts'
 import { isLive, outranks } from './claim.ts'
 import { digestAbout } from './exchange.ts'
-import { speaksForItself } from './liveness.ts'
+import { syncsDirectly } from './liveness.ts'
 import type { MemberEntry } from './member-entry.ts'
 import { applyClaim } from './status.ts'
 import type { MembershipView } from './view.ts'
@@ -20,7 +20,7 @@ export function applyItem(view: MembershipView, item: DeltaItem, from: string): 
   if (item.record !== undefined && item.record.record.expires > member.record.expires) {
     member.signed = item.record
     view.learn(member)
-    view.tell(member.peer, { from, record: true })
+    view.queueUpdate(member.peer, { from, record: true })
   }
   applyClaim(view, member, item, item.accuser, from)
   // A revived member is dropped if the view is full.
@@ -28,7 +28,7 @@ export function applyItem(view: MembershipView, item: DeltaItem, from: string): 
   if (!isHeld || !member.isLive || item.to <= member.version) return
   // Entries are unsigned, so a forged high version could override the owner's permanently. While the owner is
   // reachable, a third party's report only prompts us to ask the owner.
-  if (from !== member.peer && speaksForItself(view, member)) ask(view, member, member.peer)
+  if (from !== member.peer && syncsDirectly(view, member)) ask(view, member, member.peer)
   else applyEntries(view, member, item, from)
 }
 
@@ -44,7 +44,7 @@ function memberFor(view: MembershipView, item: DeltaItem, from: string): MemberE
   }
   const { incarnation, refutation } = item
   const member = view.admit(item.record, { incarnation, refutation, state: 'alive' })
-  if (member !== undefined) view.tell(member.peer, { from, record: true })
+  if (member !== undefined) view.queueUpdate(member.peer, { from, record: true })
   return member
 }
 
@@ -66,7 +66,7 @@ function applyToOurselves(view: MembershipView, item: DeltaItem): void {
     return
   }
   own.refutation = item.refutation + 1
-  view.tell(own.peer, { everybody: true })
+  view.queueUpdate(own.peer, { everybody: true })
 }
 
 function applyEntries(view: MembershipView, member: MemberEntry, item: DeltaItem, from: string): void {
@@ -86,7 +86,7 @@ function applyEntries(view: MembershipView, member: MemberEntry, item: DeltaItem
   if (!item.full) member.version = item.to
   else if (item.done) finishRefill(view, member, item.to)
   else member.refill!.reached = item.to
-  if (view.partial || view.loose) view.tell(member.peer, { from, after })
+  if (view.partial || view.loose) view.queueUpdate(member.peer, { from, after })
 }
 
 function applyEntry(view: MembershipView, member: MemberEntry, entry: DeltaEntry): void {

@@ -5,7 +5,7 @@ import { applyItem } from './apply.ts'
 import { type Part, toDeltas } from './chunks.ts'
 import type { Contact } from './contact.ts'
 import { answer, digestOf, hashOf } from './exchange.ts'
-import type { MembershipView, News } from './view.ts'
+import type { MembershipView, PendingUpdate } from './view.ts'
 
 /** Runs at the end of a turn. Sends local changes to every contact and forwards received updates to a few. */
 export function disseminate(view: MembershipView): void {
@@ -14,7 +14,7 @@ export function disseminate(view: MembershipView): void {
   const all: Part[] = []
   const some: Part[] = []
   const sources = new Set<string | undefined>()
-  for (const [peer, news] of view.news) {
+  for (const [peer, news] of view.updates) {
     const member = peer === view.own.peer ? view.own : view.known.get(peer)
     if (member === undefined) continue
     const part: Part = { member, record: news.record, after: news.after, accuser: news.accuser }
@@ -22,7 +22,7 @@ export function disseminate(view: MembershipView): void {
     if (!news.everybody) sources.add(news.from)
     if (member.state === 'suspect') tellAccused(view, part, news)
   }
-  view.news.clear()
+  view.updates.clear()
   const synced = (contact: Contact) => contact.synced
   const source = sources.size === 1 ? [...sources][0] : undefined
   sendAll(view, [...view.contacts.values()].filter(synced), toDeltas(all, false))
@@ -33,7 +33,7 @@ export function disseminate(view: MembershipView): void {
 }
 
 /** Notifies a suspected member, so that it can refute the suspicion. */
-function tellAccused(view: MembershipView, part: Part, news: News): void {
+function tellAccused(view: MembershipView, part: Part, news: PendingUpdate): void {
   const contact = view.contacts.get(part.member.peer)
   if (contact !== undefined && !news.everybody)
     sendAll(view, [contact], toDeltas([{ ...part, after: undefined }], false))

@@ -1,9 +1,9 @@
 /** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
 
 import type { Contact } from './contact.ts'
-import { deserted, pingInterval, STAGE, silence, vouched, watch } from './liveness.ts'
+import { allContactsSilent, pingInterval, STAGE, silence, vouched, watch } from './liveness.ts'
 import type { MemberEntry } from './member-entry.ts'
-import { accuse, judge } from './status.ts'
+import { accuse, expireSuspicion } from './status.ts'
 import type { MembershipView } from './view.ts'
 
 /** After this many ping intervals the round-trip time is measured again, even if the peer is not idle. */
@@ -52,7 +52,7 @@ export class FailureDetector {
         this.#probeIndirectly(member)
       }
       if (quiet >= STAGE.suspect) accuse(view, member)
-      judge(view, member)
+      expireSuspicion(view, member)
     }
     if (view.steady - this.#roundAt < pingInterval(view)) return
     this.#roundAt = view.steady
@@ -148,7 +148,7 @@ export class FailureDetector {
    */
   #watchOthers(): void {
     const view = this.#view
-    if (deserted(view)) {
+    if (allContactsSilent(view)) {
       for (const member of view.known.values()) if (!view.contacts.has(member.peer)) watch(view, member)
       return
     }

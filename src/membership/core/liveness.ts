@@ -22,7 +22,7 @@ export function silence(view: MembershipView, member: MemberEntry): number {
 }
 
 /** True if no contact has sent anything recently. */
-export function deserted(view: MembershipView): boolean {
+export function allContactsSilent(view: MembershipView): boolean {
   const lately = view.steady - STAGE.probe * view.options.failureTimeout
   for (const contact of view.contacts.values()) if (contact.heardAt > lately) return false
   return true
@@ -35,7 +35,7 @@ export function hearsDirectly(view: MembershipView, member: MemberEntry): boolea
 }
 
 /** True while the member sends us its changes directly: views were exchanged and its frames still arrive. */
-export function speaksForItself(view: MembershipView, member: MemberEntry): boolean {
+export function syncsDirectly(view: MembershipView, member: MemberEntry): boolean {
   return view.contacts.get(member.peer)?.received === true && hearsDirectly(view, member)
 }
 

@@ -94,7 +94,7 @@ export class MembershipMachine implements Machine<MembershipInput, MembershipEff
         break
     }
     // After a successful dial, the peer becomes a contact only with the next input.
-    if (input.kind !== 'dialled' || input.reached === undefined) this.announced.look()
+    if (input.kind !== 'dialled' || input.reached === undefined) this.announced.checkJoined()
   }
 
   get self(): OverlayRecord {

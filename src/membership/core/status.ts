@@ -46,7 +46,7 @@ export function applyClaim(
   const believed: Claim = doubted ? { ...claim, state: 'suspect' } : claim
   if (!outranks(believed, member)) return
   adoptClaim(view, member, believed, accuser ?? from)
-  view.tell(member.peer, { from, accuser })
+  view.queueUpdate(member.peer, { from, accuser })
 }
 
 function confirm(view: MembershipView, member: MemberEntry, claim: Claim, accuser: string, from: string): void {
@@ -54,7 +54,7 @@ function confirm(view: MembershipView, member: MemberEntry, claim: Claim, accuse
   if (suspicion === undefined || claim.refutation !== member.refutation) return
   if (suspicion.accusers.has(accuser) || suspicion.accusers.size > CONFIRMATIONS) return
   suspicion.accusers.add(accuser)
-  view.tell(member.peer, { from, accuser })
+  view.queueUpdate(member.peer, { from, accuser })
 }
 
 /** Suspects a member, or confirms an existing suspicion if that still shortens its timeout. */
@@ -67,11 +67,11 @@ export function accuse(view: MembershipView, member: MemberEntry): void {
   } else {
     adoptClaim(view, member, { incarnation: member.incarnation, refutation: member.refutation, state: 'suspect' }, own)
   }
-  view.tell(member.peer, { from: own, accuser: own, everybody: true })
+  view.queueUpdate(member.peer, { from: own, accuser: own, everybody: true })
 }
 
 /** Declares a member dead when its suspicion expires. If its frames still arrive, the suspicion restarts instead. */
-export function judge(view: MembershipView, member: MemberEntry): void {
+export function expireSuspicion(view: MembershipView, member: MemberEntry): void {
   const { suspicion } = member
   if (suspicion === undefined) return
   const unit = view.options.failureTimeout
@@ -84,5 +84,5 @@ export function judge(view: MembershipView, member: MemberEntry): void {
     adoptClaim(view, member, { incarnation, refutation, state: 'dead' }, view.own.peer)
     if (view.contacts.has(member.peer)) view.sink.push({ kind: 'hang-up', peer: member.peer })
   }
-  view.tell(member.peer, { from: view.own.peer, accuser: view.own.peer })
+  view.queueUpdate(member.peer, { from: view.own.peer, accuser: view.own.peer })
 }

@@ -15,7 +15,7 @@ import type { MembershipOptions } from './options.ts'
 import type { MembershipEvent } from './types.ts'
 
 /** An update to forward at the end of the turn. */
-export interface News {
+export interface PendingUpdate {
   /** The source of the update, which does not need it back. */
   from: string | undefined
   /** Include the signed record, because it is new or renewed. */
@@ -37,7 +37,7 @@ export class MembershipView {
   readonly known = new Map<string, MemberEntry>()
   readonly contacts = new Map<string, Contact>()
   readonly conflict = new IdentityConflict()
-  readonly news = new Map<string, News>()
+  readonly updates = new Map<string, PendingUpdate>()
   /** The view may be incomplete because it has been full. Peers send a full view no new members except themselves. */
   partial = false
   /** An overlay manages the connections, so members are dialled only for occasional probes. */
@@ -91,9 +91,9 @@ export class MembershipView {
   /**
    * Queues an update and merges it with others from this turn. An update with several sources excludes none of them.
    */
-  tell(peer: string, news: Partial<News>): void {
-    const before = this.news.get(peer)
-    this.news.set(peer, {
+  queueUpdate(peer: string, news: Partial<PendingUpdate>): void {
+    const before = this.updates.get(peer)
+    this.updates.set(peer, {
       from: before === undefined || before.from === news.from ? news.from : undefined,
       record: (before?.record ?? false) || (news.record ?? false),
       after: least(before?.after, news.after),

@@ -8,7 +8,7 @@ import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
 
 export interface AuthorityComponents {
   authority: Authorizer
-  atlas: Pick<RouteSync, 'unbelieved'>
+  atlas: Pick<RouteSync, 'unauthorizedHosts'>
 }
 
 const NO_SOURCE = { chosen: 'unknown', reason: 'it depends on the sender: give the message a source' } as const
@@ -21,7 +21,7 @@ export function authorityOf(
   self: string,
   at: string | undefined
 ): Choice<'allowed' | 'refused' | 'unknown'> {
-  const strangers = atlas.unbelieved(name)
+  const strangers = atlas.unauthorizedHosts(name)
   if (at === undefined && strangers > 0) {
     const hosts = strangers === 1 ? 'a host' : `${strangers} hosts`
     return {

@@ -52,7 +52,7 @@ interface ResolverComponents {
   counters: Counters
   foreign: ForeignTable
   claims: Pick<Claims, 'mayHost'>
-  unbelieved: (name: string) => number
+  unauthorizedHosts: (name: string) => number
 }
 
 export function createResolver({ config, world }: NodeContext, { counters, ...parts }: ResolverComponents): Resolver {

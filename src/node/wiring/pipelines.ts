@@ -44,7 +44,7 @@ export function createPipelines({ config: { limits }, world, emit }: NodeContext
     record: tracer && ((owner, pipeline) => tracedItem(owner, pipeline, tracer)),
     events: (event) => {
       emit(event)
-      if (event.kind === 'pipeline-dead-letter') void delivery.letters.buryItem(event)
+      if (event.kind === 'pipeline-dead-letter') void delivery.letters.addItem(event)
     }
   })
 }

@@ -111,10 +111,10 @@ export function createSealing(
     rng,
     root: identity.secret('phoenix group keys 1'),
     refusal: (reader, topic) => authority.judgeReader(reader, topic),
-    refused: (refusal) => authority.tell(refusal),
+    refused: (refusal) => authority.report(refusal),
     reads: (reader, topic) => readers.reads(reader, topic)
   })
-  readers.onLess = (agent) => sealing.secrets.less(agent)
+  readers.onRemoved = (agent) => sealing.secrets.releaseUnread(agent)
   return sealing
 }
 

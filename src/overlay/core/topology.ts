@@ -34,7 +34,7 @@ export type TopologyEffect =
   | { kind: 'neighbour-down'; peer: string }
 
 /** The tick period in ms. */
-export const TICK = 1_000
+export const TICK_MS = 1_000
 
 /** One node's part of an overlay: the neighbours that it stays connected to and broadcasts through. */
 export interface Topology extends Machine<TopologyInput, TopologyEffect> {

@@ -36,7 +36,7 @@ export class CursorExpiry {
   }
 
   /** Yields the publishers whose cursors have expired. `silent` tells whether one has never published. */
-  *forgettable(now: number, silent: (publisher: string) => boolean): Generator<string> {
+  *expired(now: number, silent: (publisher: string) => boolean): Generator<string> {
     let excess = this.#since.size - MAX_CURSORS
     for (const [publisher, since] of this.#since) {
       const gone = now - since

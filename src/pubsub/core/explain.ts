@@ -3,7 +3,7 @@
 import type { Choice } from '../../base/core/choice.ts'
 import type { PublishPath } from '../../base/core/topic.ts'
 import type { PeerInterest } from './interest.ts'
-import { hearingOf, type Route, type RouteLimits } from './route.ts'
+import { type Route, type RouteLimits, servedByChannel } from './route.ts'
 
 /** A node that subscribes to a topic, and how publications reach it. */
 export interface Reader {
@@ -31,7 +31,7 @@ export function explainRoute(
   partial: boolean,
   limits: RouteLimits
 ): RouteExplanation {
-  const hearing = hearingOf(route.interested, route.channel).length
+  const hearing = servedByChannel(route.interested, route.channel).length
   const readers = [
     ...route.interested.map((interest) => readerOf(route, interest)),
     ...reliable.map(({ peer, subscribers }): Reader => {

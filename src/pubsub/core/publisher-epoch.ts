@@ -9,13 +9,13 @@ export class PublisherEpoch {
   #incarnation: number | undefined
 
   /** Whether `epoch` belongs to an earlier run. `incarnation` is the publisher's current one, if known. */
-  isOver(epoch: number, incarnation: number | undefined): boolean {
+  isStale(epoch: number, incarnation: number | undefined): boolean {
     if (epoch === this.#epoch || epoch > this.#highest) return false
     return incarnation === undefined || this.#incarnation === undefined || incarnation === this.#incarnation
   }
 
-  /** Accepts an epoch for which `isOver` is false. */
-  hear(epoch: number, incarnation: number | undefined): void {
+  /** Accepts an epoch for which `isStale` is false. */
+  accept(epoch: number, incarnation: number | undefined): void {
     this.#epoch = epoch
     this.#highest = Math.max(this.#highest, epoch)
     this.#incarnation = incarnation ?? this.#incarnation

@@ -32,7 +32,7 @@ export class ReplayWindow {
     this.#floor = Math.max(this.#floor, time + 1)
   }
 
-  believes(time: number, now: number): boolean {
+  accepts(time: number, now: number): boolean {
     return time >= Math.max(this.#floor, now - this.#validity) && time <= now + this.#lead
   }
 

@@ -39,7 +39,7 @@ export function chooseRoute(
   limits: RouteLimits,
   intern: (peers: string[]) => Targets
 ): Route {
-  const served = hearingOf(interested, channel)
+  const served = servedByChannel(interested, channel)
   const bound = before ? limits.directFanout * limits.calm : limits.directFanout
   const wide = partial || served.length > bound
   const linked = wide ? interested.filter((peer) => peer.linked || !peer.channels.has(channel)) : interested
@@ -54,6 +54,6 @@ export function chooseRoute(
 }
 
 /** The peers that the channel can serve. */
-export function hearingOf(interested: readonly PeerInterest[], channel: number): PeerInterest[] {
+export function servedByChannel(interested: readonly PeerInterest[], channel: number): PeerInterest[] {
   return interested.filter((peer) => !peer.linked && peer.channels.has(channel))
 }

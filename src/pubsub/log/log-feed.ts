@@ -228,7 +228,7 @@ export class LogFeed {
 
   #forgetDeparted(): void {
     const isSilent = (publisher: string): boolean => (this.#logs.get(publisher)?.reader.received?.sequence ?? 0) === 0
-    for (const publisher of this.#departed.forgettable(this.#c.clock.now(), isSilent)) {
+    for (const publisher of this.#departed.expired(this.#c.clock.now(), isSilent)) {
       const log = this.#logs.get(publisher)!
       const { position, received } = log.reader
       // Some of its messages are still unacknowledged.

@@ -68,7 +68,7 @@ export class CircuitBreaker {
   }
 
   /** The remaining cool-down in ms, or 0 if a probe is allowed or in flight. Undefined while closed. */
-  rest(now: number): number | undefined {
+  remainingCoolDown(now: number): number | undefined {
     if (this.state === 'closed') return undefined
     return this.state === 'open' ? Math.max(0, this.retryAt - now) : 0
   }

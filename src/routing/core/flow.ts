@@ -58,8 +58,8 @@ export class TargetFlow {
     const own = this.line
     // Wake each waiter at most once, because one that finds no slot queues again.
     for (let left = own.length + any.length; left > 0 && this.#hasSlot(own.expected(now) + any.expected(now)); left--) {
-      if (own.first < any.first) own.call(now)
-      else any.call(now)
+      if (own.first < any.first) own.wake(now)
+      else any.wake(now)
     }
   }
 

@@ -193,7 +193,7 @@ export class Router {
 
   #wakeAll(flows: Iterable<{ readonly line: WaitQueue } | undefined>): void {
     for (const flow of flows) {
-      if (flow !== undefined && flow.line.length > 0) this.#defer(() => flow.line.callAll(this.#now))
+      if (flow !== undefined && flow.line.length > 0) this.#defer(() => flow.line.wakeAll(this.#now))
     }
   }
 
@@ -218,10 +218,10 @@ export class Router {
     const group = this.#groups.get(name)
     if (group === undefined) return undefined
     const target = constraints && only(group, constraints)
-    if (target !== undefined) return target.circuit?.rest(now)
+    if (target !== undefined) return target.circuit?.remainingCoolDown(now)
     let least: number | undefined
     for (const member of group.members()) {
-      const rest = fits(member, constraints) ? member.target.circuit?.rest(now) : undefined
+      const rest = fits(member, constraints) ? member.target.circuit?.remainingCoolDown(now) : undefined
       if (rest !== undefined) least = Math.min(rest, least ?? rest)
     }
     return least

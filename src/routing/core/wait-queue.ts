@@ -65,7 +65,7 @@ export class WaitQueue {
   }
 
   /** Wakes the oldest waiter. */
-  call(now: number): void {
+  wake(now: number): void {
     if (this.first === Number.POSITIVE_INFINITY) return
     const waiter = this.#waiting[this.#head++]!
     const before = this.#woken++
@@ -79,8 +79,8 @@ export class WaitQueue {
     }
   }
 
-  callAll(now: number): void {
-    for (let left = this.length; left > 0; left--) this.call(now)
+  wakeAll(now: number): void {
+    for (let left = this.length; left > 0; left--) this.wake(now)
   }
 
   /** Called by a waiter that leaves. */

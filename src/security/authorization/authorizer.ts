@@ -96,7 +96,7 @@ export class Authorizer implements Authority {
     const from = { peer: issuer, zone: this.zoneOf(issuer) }
     const { allowed, rule } = this.#policy.decideForHost('admin', from, peer)
     if (isTrusted && allowed) return true
-    this.tell(forbidden({ action: 'admin', from, to: peer, type: undefined, rule }))
+    this.report(forbidden({ action: 'admin', from, to: peer, type: undefined, rule }))
     return false
   }
 
@@ -113,7 +113,7 @@ export class Authorizer implements Authority {
   refusal(action: Action, from: Principal, to: string, type?: string, delegation?: string): MeshError | undefined {
     if (this.open) return undefined
     const { refusal } = this.judge(action, from, to, type, delegation)
-    if (refusal !== undefined) this.tell(refusal)
+    if (refusal !== undefined) this.report(refusal)
     return refusal
   }
 
@@ -137,14 +137,14 @@ export class Authorizer implements Authority {
     const { allowed, rule } = this.#policy.decideForHost(action, from, to)
     if (allowed) return undefined
     const refusal = forbidden({ action, from, to, type: undefined, rule })
-    this.tell(refusal)
+    this.report(refusal)
     return refusal
   }
 
   /** Checks and reports a peer's host-level action; see `Policy.decideForHost`. The local node always passes. */
   refusalOfHost(action: Action, peer: string, to: string): MeshError | undefined {
     const refusal = this.judgeHost(action, peer, to)
-    if (refusal !== undefined) this.tell(refusal)
+    if (refusal !== undefined) this.report(refusal)
     return refusal
   }
 
@@ -178,7 +178,7 @@ export class Authorizer implements Authority {
     return !this.mayHost(name, peer) && this.refusal('host', { peer }, name) !== undefined
   }
 
-  tell(error: MeshError): void {
+  report(error: MeshError): void {
     const { counters, coalescer, emit } = this.#components
     const { action, from, to, type, rule, delegation, revoked } = error.details as unknown as Refusal
     const who = from.certificate ?? from.agent ?? ''

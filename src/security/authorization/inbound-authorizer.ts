@@ -12,7 +12,7 @@ import type { Policy } from './core/policy.ts'
 import type { Principal } from './core/types.ts'
 
 /** An inbound message or request, from any transport. */
-export interface Arriving {
+export interface InboundMessage {
   readonly message: Message
   readonly peer: string
   readonly target: string
@@ -39,19 +39,19 @@ export class InboundAuthorizer {
   }
 
   /** Reports and returns `ERR_FORBIDDEN` if the message is denied. */
-  refusal(action: 'send' | 'request', arriving: Arriving): MeshError | undefined {
+  refusal(action: 'send' | 'request', arriving: InboundMessage): MeshError | undefined {
     if (this.#authority.open) return undefined
     const { refusal } = this.#verdict(action, arriving)
-    if (refusal !== undefined) this.#authority.tell(refusal)
+    if (refusal !== undefined) this.#authority.report(refusal)
     return refusal
   }
 
   /** Whether the same sender could use another type. Reports nothing. */
-  permits(action: 'send' | 'request', arriving: Arriving, type: string): boolean {
+  permits(action: 'send' | 'request', arriving: InboundMessage, type: string): boolean {
     return this.#authority.open || this.#judge(action, arriving, type).refusal === undefined
   }
 
-  #verdict(action: 'send' | 'request', arriving: Arriving): Verdict {
+  #verdict(action: 'send' | 'request', arriving: InboundMessage): Verdict {
     const { message, peer } = arriving
     const { attributes } = message as WireMessage
     const { policy } = this.#authority
@@ -69,7 +69,7 @@ export class InboundAuthorizer {
     return until !== Number.POSITIVE_INFINITY && until <= this.#clock.now()
   }
 
-  #judge(action: 'send' | 'request', { message, peer, target }: Arriving, type = message.type): Judgement {
+  #judge(action: 'send' | 'request', { message, peer, target }: InboundMessage, type = message.type): Judgement {
     const { routing, security } = message
     const from = principalOf(message, peer)
     const pipeline = pipelineOf(target)

@@ -87,7 +87,7 @@ export class RevocationStore {
       const { said, signer, input, signature } = readRevocation(blob)
       if (said.until <= now || this.#list.knows(said)) return false
       const isStranger = said.issuer === said.peer && !isMember(said.issuer)
-      if ((isStranger && !this.#list.hearsStrangers) || !this.#quota.take(from, 1, clock.monotonic())) return false
+      if ((isStranger && !this.#list.acceptsNonMembers) || !this.#quota.take(from, 1, clock.monotonic())) return false
       if (!isSignedBy(signer, input, signature))
         throw new MeshError('ERR_UNTRUSTED', 'The revocation has an invalid signature')
       if (!mayRevoke(said.issuer, said.peer)) return false

@@ -19,20 +19,20 @@ import type { Link, LinkHandler, Links } from '../../links/types.ts'
 import { type CallEffect, type CallInput, RetryingCalls } from './core/retrying-calls.ts'
 
 type Without<M> = M extends SealedMessage ? Omit<M, 'ask'> : never
-export type Question = Without<KeyAsk | Leave | Who>
-export type Answer = Without<KeyAnswer | KeyRefusal | Left | Certificate>
+export type SealedRequest = Without<KeyAsk | Leave | Who>
+export type SealedResponse = Without<KeyAnswer | KeyRefusal | Left | Certificate>
 
 export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
   /** A rejection is sent to the peer. `ERR_LIMIT` sends nothing, so that the peer retries. */
-  readonly answer: (peer: string, question: Question) => Promise<Answer>
+  readonly answer: (peer: string, question: SealedRequest) => Promise<SealedResponse>
 }
 
 interface PendingRequest {
   readonly peer: string
-  readonly question: Question
-  readonly answered: PromiseWithResolvers<Answer>
+  readonly question: SealedRequest
+  readonly answered: PromiseWithResolvers<SealedResponse>
 }
 
 /** Concurrent requests per peer, each of which may cost a 2 ms key agreement. The peer retries any excess. */
@@ -61,9 +61,9 @@ export class SealedExchange implements LinkHandler {
   /**
    * Rejects with `ERR_FORBIDDEN` if the peer refuses, or `ERR_PEER_UNREACHABLE` after `patience` ms without an answer.
    */
-  ask(peer: string, question: Question, patience: number): Promise<Answer> {
+  ask(peer: string, question: SealedRequest, patience: number): Promise<SealedResponse> {
     const call = ++this.#last
-    const answered = Promise.withResolvers<Answer>()
+    const answered = Promise.withResolvers<SealedResponse>()
     this.#asked.set(call, { peer, question, answered })
     this.#handle({ kind: 'call', call, peer, patience })
     return answered.promise
@@ -97,7 +97,7 @@ export class SealedExchange implements LinkHandler {
     if (answering >= MAX_CONCURRENT_REQUESTS) return
     this.#answering.set(peer, answering + 1)
     try {
-      send(link, { ...(await this.#components.answer(peer, question as Question)), ask } as SealedMessage)
+      send(link, { ...(await this.#components.answer(peer, question as SealedRequest)), ask } as SealedMessage)
     } catch (error) {
       const { code = 'ERR_UNTRUSTED', message } = error as MeshError
       if (code !== 'ERR_LIMIT') send(link, { kind: 'refusal', ask, code, message })

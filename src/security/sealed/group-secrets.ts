@@ -11,7 +11,7 @@ import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'
 import type { KeyCertificate, Keys } from '../keys/types.ts'
 import { decrypt, encrypt } from './aead.ts'
 import { GroupKeys } from './core/group-keys.ts'
-import type { Answer, Question } from './exchange.ts'
+import type { SealedRequest, SealedResponse } from './exchange.ts'
 import { PromiseCache } from './promise-cache.ts'
 
 export interface GroupSecretsComponents {
@@ -23,7 +23,7 @@ export interface GroupSecretsComponents {
   readonly root: Uint8Array
   /** How long a key is used, in ms. */
   readonly rotateAfter: number
-  readonly ask: (peer: string, question: Question) => Promise<Answer>
+  readonly ask: (peer: string, question: SealedRequest) => Promise<SealedResponse>
   /** Returns an error if the agent may not read the topic. */
   readonly refusal: (reader: KeyCertificate, topic: string) => MeshError | undefined
   /** Reports a denied key request. */
@@ -109,7 +109,7 @@ export class GroupSecrets {
   /**
    * Answers a key request. Rejects with `ERR_UNTRUSTED`, `ERR_FORBIDDEN`, or `ERR_LIMIT` if the host exceeds its rate.
    */
-  async give(peer: string, { agent, topic, id, certificate }: Omit<KeyAsk, 'ask'>): Promise<Answer> {
+  async give(peer: string, { agent, topic, id, certificate }: Omit<KeyAsk, 'ask'>): Promise<SealedResponse> {
     const { self, rng, clock } = this.#components
     const shown = Buffer.from(certificate).toString('latin1')
     if (!this.#agreements.has(shown) && !this.#quota.take(peer, 1, clock.monotonic())) {
@@ -166,7 +166,7 @@ export class GroupSecrets {
       const key = await this.#fetch(reader, peer, group, id)
       this.#note(name, reader, peer, group)
       // The reader may have unsubscribed during the fetch.
-      this.less(reader)
+      this.releaseUnread(reader)
       return key
     })
   }
@@ -190,7 +190,7 @@ export class GroupSecrets {
     const { certificate, agreement } = keys.own(reader)
     if (peer === self) return this.#grant(group, id, certificate)
     const answer = await ask(peer, { kind: 'ask', ...group, id, certificate: certificate.blob })
-    const { enc, nonce, sealed } = answer as Extract<Answer, { kind: 'key' }>
+    const { enc, nonce, sealed } = answer as Extract<SealedResponse, { kind: 'key' }>
     const secret = await this.#secrets.get(Buffer.from(enc).toString('latin1'), () =>
       agreed(agreement, enc, infoOf(peer, certificate))
     )
@@ -200,7 +200,7 @@ export class GroupSecrets {
   }
 
   /** Drops the keys of topics that an agent no longer reads, and tells their publishers to rotate. */
-  less(reader: string): void {
+  releaseUnread(reader: string): void {
     const { self, ask, reads } = this.#components
     for (const [from, { agent, topic, peer, names, ...taken }] of this.#taken) {
       if (taken.reader !== reader || reads(reader, topic)) continue

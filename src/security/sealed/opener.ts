@@ -13,14 +13,14 @@ import { marksOf, protectionOf } from '../../base/core/protection.ts'
 import { untrusted, verifies } from '../keys/certificate.ts'
 import type { KeyCertificate, Keys } from '../keys/types.ts'
 import { decrypt } from './aead.ts'
-import type { Answer, Question } from './exchange.ts'
+import type { SealedRequest, SealedResponse } from './exchange.ts'
 import type { GroupSecrets } from './group-secrets.ts'
 import { PromiseCache } from './promise-cache.ts'
 
 export interface OpenerComponents {
   readonly keys: Pick<Keys, 'admit' | 'byId' | 'isGood'>
   readonly secrets: Pick<GroupSecrets, 'take'>
-  readonly ask: (peer: string, question: Question) => Promise<Answer>
+  readonly ask: (peer: string, question: SealedRequest) => Promise<SealedResponse>
 }
 
 /** The sending agent and its authenticated host. */
@@ -101,7 +101,7 @@ export class Opener {
 
   async #find(key: string, peer: string): Promise<KeyCertificate | undefined> {
     const { blob } = (await this.#components.ask(peer, { kind: 'who', key })) as Extract<
-      Answer,
+      SealedResponse,
       { kind: 'certificate' }
     >
     return blob && this.#components.keys.admit(blob)

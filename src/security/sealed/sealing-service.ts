@@ -5,7 +5,7 @@ import type { Clock, RandomSource } from '../../base/ports.ts'
 import type { Links } from '../../links/types.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { KeyCertificate, Keys } from '../keys/types.ts'
-import { type Answer, type Question, SealedExchange } from './exchange.ts'
+import { SealedExchange, type SealedRequest, type SealedResponse } from './exchange.ts'
 import { GroupSecrets } from './group-secrets.ts'
 import { Opener } from './opener.ts'
 import { Sealer } from './sealer.ts'
@@ -44,7 +44,7 @@ export class SealingService {
     const { clock, links, membership, keys, rotateAfter = ROTATE_AFTER_MS } = components
     const self = membership.self.peer
     this.#keys = keys
-    const ask = (peer: string, question: Question): Promise<Answer> =>
+    const ask = (peer: string, question: SealedRequest): Promise<SealedResponse> =>
       this.#exchange.ask(peer, question, KEY_TIMEOUT_MS)
     this.#exchange = new SealedExchange({ clock, links, answer: (peer, question) => this.#answer(peer, question) })
     this.secrets = new GroupSecrets({ ...components, self, rotateAfter, ask })
@@ -61,7 +61,7 @@ export class SealingService {
     this.#exchange.stop()
   }
 
-  async #answer(peer: string, question: Question): Promise<Answer> {
+  async #answer(peer: string, question: SealedRequest): Promise<SealedResponse> {
     if (question.kind === 'ask') return this.secrets.give(peer, question)
     if (question.kind === 'who')
       return { kind: 'certificate', blob: this.#keys.ownById(question.key)?.certificate.blob }

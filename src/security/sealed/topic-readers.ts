@@ -4,7 +4,7 @@ import { matches } from '../../base/core/topic-pattern.ts'
 export class TopicReaders {
   readonly #patterns = new Map<string, string[]>()
   /** Called when one of an agent's subscriptions is removed. */
-  onLess: (agent: string) => void = () => {}
+  onRemoved: (agent: string) => void = () => {}
 
   reads(agent: string, topic: string): boolean {
     return this.#patterns.get(agent)?.some((pattern) => matches(pattern, topic)) === true
@@ -20,6 +20,6 @@ export class TopicReaders {
     const patterns = this.#patterns.get(agent)!
     patterns.splice(patterns.indexOf(pattern), 1)
     if (patterns.length === 0) this.#patterns.delete(agent)
-    this.onLess(agent)
+    this.onRemoved(agent)
   }
 }

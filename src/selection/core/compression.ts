@@ -15,7 +15,11 @@ export const MIN_COMPRESS_BYTES = 2_048
  * The payload size in bytes from which compression pays off. For a nearby peer it must save more CPU time in encryption
  * and system calls than it costs. For distant peers transfer time dominates; `far` assumes 100 Mbit/s.
  */
-export const WORTH: Readonly<Record<Distance, number>> = { near: 65_536, region: 16_384, far: MIN_COMPRESS_BYTES }
+export const COMPRESS_FROM_BYTES: Readonly<Record<Distance, number>> = {
+  near: 65_536,
+  region: 16_384,
+  far: MIN_COMPRESS_BYTES
+}
 
 /** Media types that are already compressed. */
 const PACKED =
@@ -36,9 +40,9 @@ export function chooseCompression(question: CompressionInput): Choice<Compressio
   const { size, datacontenttype, offered, distance, shrinks } = question
   const none = (reason: string) => ({ chosen: 'none' as const, reason })
   const best = BEST.find((one) => offered.includes(one))
-  if (size < WORTH[distance])
+  if (size < COMPRESS_FROM_BYTES[distance])
     return none(
-      `${size} bytes: below ${WORTH[distance]} compression takes longer than it saves, ${DISTANCE_TEXT[distance]}`
+      `${size} bytes: below ${COMPRESS_FROM_BYTES[distance]} compression takes longer than it saves, ${DISTANCE_TEXT[distance]}`
     )
   if (size > MAX_COMPRESSIBLE)
     return none(`${size} bytes: compressing would block the event loop; send a stream to compress it in parts`)

@@ -41,7 +41,7 @@ export class PathStats {
   }
 
   /** Records a round-trip time in ms. */
-  tripped(ms: number): void {
+  recordRoundTrip(ms: number): void {
     this.#trips[this.#count++ % WINDOW] = ms
   }
 
@@ -56,7 +56,7 @@ export class PathStats {
   }
 
   /** Records a bandwidth probe. A complete series sets the estimate, which real load then updates. */
-  weighed(bytes: number, ms: number, now: number): void {
+  recordProbe(bytes: number, ms: number, now: number): void {
     if (now - this.#loadedAt > STALE_MS) {
       this.#throughput = undefined
       this.#bursts = []

@@ -92,11 +92,11 @@ export class TransportSelector {
     this.#offers.delete(transport)
   }
 
-  tripped(transport: Transport, ms: number): void {
+  recordRoundTrip(transport: Transport, ms: number): void {
     const offer = this.#offers.get(transport)
     if (offer === undefined) return
     if (++offer.answers === ANSWERS_TO_RESET) offer.failures = 0
-    offer.experience.tripped(ms)
+    offer.experience.recordRoundTrip(ms)
   }
 
   /** Records that the saturated transport carried `bytes` during the last `ms`. */
@@ -106,15 +106,15 @@ export class TransportSelector {
   }
 
   /** Records a bandwidth probe. */
-  weighed(transport: Transport, bytes: number, ms: number, now: number): void {
-    this.#offers.get(transport)?.experience.weighed(bytes, ms, now)
+  recordProbe(transport: Transport, bytes: number, ms: number, now: number): void {
+    this.#offers.get(transport)?.experience.recordProbe(bytes, ms, now)
   }
 
   /**
    * Returns a bulk transport with unknown throughput, once `share` times the probe size `bytes` has been carried. This
    * spends the probing budget, so the caller should probe it.
    */
-  unweighed(bytes: number, now: number): Transport | undefined {
+  nextToProbe(bytes: number, now: number): Transport | undefined {
     if (this.#carried < bytes * this.#settings.share) return undefined
     const { transports } = BULK
     const known = (transport: Transport): boolean => this.#cost(transport, BULK, now) !== undefined

@@ -23,7 +23,7 @@ function ground(ledger = new Ledger(), step = 0) {
     endOfTurn: (fn: () => void) => void turns.push(fn)
   } as Partial<Clock> as Clock
   const store = {
-    keep: async (snapshot: Snapshot) => {
+    saveSnapshot: async (snapshot: Snapshot) => {
       deeds.push('keep')
       kept.push(snapshot)
       return true

@@ -10,13 +10,13 @@ describe('RttEstimator', () => {
     }
     answers(5, 300)
     answers(150, 50)
-    assert.equal(roundTrip.least, 5, 'it may be a queue')
+    assert.equal(roundTrip.min, 5, 'it may be a queue')
     answers(150, 75)
-    assert.equal(roundTrip.least, 150)
+    assert.equal(roundTrip.min, 150)
     answers(4, 1)
-    assert.equal(roundTrip.least, 4)
+    assert.equal(roundTrip.min, 4)
     now += 86_400_000
     answers(90, 1)
-    assert.ok(roundTrip.least <= 90)
+    assert.ok(roundTrip.min <= 90)
   })
 })

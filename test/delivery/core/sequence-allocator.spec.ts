@@ -35,7 +35,7 @@ describe('SequenceAllocator', () => {
               writing ??= numbering.reserve()
             }
             for (const claim of open.slice(-700)) {
-              if (!numbering.mayLeave(claim)) continue
+              if (!numbering.maySend(claim)) continue
               assert(claim.at < written, `${claim.at} left although only what is below ${written} is reserved`)
               left.add(claim.at)
             }
@@ -50,7 +50,7 @@ describe('SequenceAllocator', () => {
             numbering.failed()
             writing = undefined
           } else if (step === 'crash') {
-            const kept = open.filter((claim) => numbering.mayLeave(claim))
+            const kept = open.filter((claim) => numbering.maySend(claim))
             for (const { at } of kept) left.add(at)
             numbering = new SequenceAllocator(written)
             writing = undefined

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { duplexPair } from 'node:stream'
 import fc from 'fast-check'
-import { OURS } from '../../../protocols/distributed-erlang/constants.ts'
+import { LOCAL_FLAGS } from '../../../protocols/distributed-erlang/constants.ts'
 import { readMail } from '../../../protocols/distributed-erlang/mail.ts'
 import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { Atom, Pid, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
@@ -11,7 +11,7 @@ import { FlushScheduler } from '../../../src/links/flush-scheduler.ts'
 import { systemClock } from '../../../src/system/clock.ts'
 import { until } from '../../kit/until.ts'
 
-const peer = { node: 'shop@127.0.0.1', flags: OURS, creation: 1 }
+const peer = { node: 'shop@127.0.0.1', flags: LOCAL_FLAGS, creation: 1 }
 
 /** A connection whose remote end the test controls. */
 function connected(clock: Clock = systemClock) {
@@ -22,7 +22,7 @@ function connected(clock: Clock = systemClock) {
   const connection = new ErlangConnection({
     socket,
     peer,
-    flags: OURS,
+    flags: LOCAL_FLAGS,
     clock,
     turn: new FlushScheduler(clock),
     tickTime: 60_000,

@@ -1,43 +1,43 @@
 import assert from 'node:assert/strict'
 import { type Duplex, duplexPair } from 'node:stream'
-import { OURS } from '../../../protocols/distributed-erlang/constants.ts'
+import { LOCAL_FLAGS } from '../../../protocols/distributed-erlang/constants.ts'
 import { FrameSplitter } from '../../../protocols/distributed-erlang/frame-splitter.ts'
-import { readMail, type Said } from '../../../protocols/distributed-erlang/mail.ts'
+import { readMail, type TypedPayload } from '../../../protocols/distributed-erlang/mail.ts'
 import { readSignal } from '../../../protocols/distributed-erlang/signal-reader.ts'
 import { encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { TermInput } from '../../../protocols/envelope/erlang-term/input.ts'
 import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envelope/erlang-term/terms.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { ErlangPeer } from '../../../src/gateways/erlang/erlang-peer.ts'
-import { Processes } from '../../../src/gateways/erlang/processes.ts'
+import { PidTable } from '../../../src/gateways/erlang/processes.ts'
 import { FlushScheduler } from '../../../src/links/flush-scheduler.ts'
 import type { Inbound } from '../../../src/messaging/inbound.ts'
 import { systemClock as clock } from '../../../src/system/clock.ts'
 import { until } from '../../kit/until.ts'
 
-const SHOP = { node: 'shop@127.0.0.1', flags: OURS, creation: 1 }
+const SHOP = { node: 'shop@127.0.0.1', flags: LOCAL_FLAGS, creation: 1 }
 const CLERK = new Pid(SHOP.node, 7, 0, 1)
 /** The reply tag of the test's call. */
 const TAG = new Reference(SHOP.node, 1, [1, 2, 3])
 
 /** An ErlangPeer whose output is recorded. */
-function met(ask: (said: Said) => unknown = () => 'ok') {
+function met(ask: (said: TypedPayload) => unknown = () => 'ok') {
   const ends: (Error | undefined)[] = []
-  const told: Said[] = []
+  const told: TypedPayload[] = []
   const neighbour = new ErlangPeer({
     peer: SHOP.node,
     region: undefined,
     zone: undefined,
     clock,
     turn: new FlushScheduler(clock),
-    flags: OURS,
+    flags: LOCAL_FLAGS,
     tickTime: 60_000,
     messageBytes: 2 ** 20,
     dial: async () => {},
     measured: () => {},
     up: () => {},
-    processes: new Processes('phoenix@127.0.0.1', 1, (source) => source),
-    residents: {
+    processes: new PidTable('phoenix@127.0.0.1', 1, (source) => source),
+    agents: {
       has: () => true,
       tell: async (_, said) => void told.push(said),
       ask: async (_, said) => ask(said)

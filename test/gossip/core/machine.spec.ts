@@ -126,7 +126,7 @@ describe('gossip', () => {
     const before = { ...network.sent }
     network.advance(60_000)
     assert.deepEqual(network.sent, before)
-    assert.deepEqual([...network.members[3]!.machine.living(network.now)], [])
+    assert.deepEqual([...network.members[3]!.machine.unexpired(network.now)], [])
     // A node that was away for the whole TTL never gets it.
     network.members[0]!.machine = new GossipMachine({}, seeded(2))
     network.give(0, { kind: 'listen' })
@@ -178,7 +178,7 @@ describe('gossip', () => {
     for (let life = 0; life < 1_000; life++)
       machine.handle({ kind: 'heard', packet: { ...network.packet(1_000), life }, hops: 1, age: 0 }, 0, effects)
     for (const effect of effects) if (effect.kind === 'forgotten') forgotten.push(effect.packets)
-    const living = [...machine.living(0)]
+    const living = [...machine.unexpired(0)]
     assert.equal(living.length + forgotten.reduce((a, b) => a + b, 0), 1_001)
     assert.ok(living.length * 1_000 <= 100_000 && living.length > 70)
     assert.ok(living.some(({ packet }) => packet.origin === 'quiet'))
@@ -193,7 +193,7 @@ describe('gossip', () => {
       const input: GossipInput = { kind: 'heard', packet: { ...network.packet(), life, number: 1 }, hops: 1, age: 0 }
       network.members[1]!.machine.handle(input, 0, forgotten)
     }
-    const living = [...network.members[1]!.machine.living(0)]
+    const living = [...network.members[1]!.machine.unexpired(0)]
     assert.ok(living.some(({ packet }) => packet.origin === 'quiet'))
     assert.equal(living.length, MAX_LIVES)
     assert.equal(forgotten.filter(({ kind }) => kind === 'forgotten').length, 11)

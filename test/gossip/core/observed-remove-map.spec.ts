@@ -8,7 +8,7 @@ const value = (number: number): Uint8Array => Uint8Array.of(number)
 
 /** The observable state: live and seen writes. */
 function stateOf(map: ObservedRemoveMap): unknown {
-  const cells = [...map.cells()].flatMap(({ key }) => map.standing(key))
+  const cells = [...map.cells()].flatMap(({ key }) => map.liveWrites(key))
   const seen = [...map.seen()].filter(([, ranges]) => ranges.length > 0)
   return {
     cells: cells.map(({ key, writer, number, value }) => `${key}=${value} by ${writer} ${number}`).sort(),
@@ -93,10 +93,10 @@ describe('an observed-remove map', () => {
     early.write('early', 'x', value(1), 10)
     late.write('late', 'x', value(2), 1_000_000)
     merge(early, late)
-    assert.deepEqual([...early.get('x')!.value, early.standing('x').length], [2, 2])
+    assert.deepEqual([...early.get('x')!.value, early.liveWrites('x').length], [2, 2])
     const change = early.write('early', 'x', value(3), 20)!
     late.join(change)
-    for (const map of [early, late]) assert.deepEqual([...map.get('x')!.value, map.standing('x').length], [3, 1])
+    for (const map of [early, late]) assert.deepEqual([...map.get('x')!.value, map.liveWrites('x').length], [3, 1])
   })
 
   it('keeps a write that is concurrent with a deletion', () => {
@@ -145,7 +145,7 @@ describe('an observed-remove map', () => {
     })
     for (const change of writes) one.join(change)
     for (const change of writes.reverse()) other.join(change)
-    assert.equal(one.standing('x').length, MAX_SIBLINGS)
+    assert.equal(one.liveWrites('x').length, MAX_SIBLINGS)
     assert.equal(one.get('x')!.time, 2 * MAX_SIBLINGS - 1)
     merge(one, other)
     merge(other, one)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { AtomCache } from '../../../protocols/distributed-erlang/atom-cache.ts'
-import { OURS } from '../../../protocols/distributed-erlang/constants.ts'
+import { LOCAL_FLAGS } from '../../../protocols/distributed-erlang/constants.ts'
 import {
   decodeAlive,
   decodeNames,
@@ -41,7 +41,7 @@ describe('the Erlang distribution codec', () => {
   })
 
   it('round-trips handshake messages', () => {
-    const identity = { node: 'phoenix@127.0.0.1', flags: OURS, creation: 0xdead_beef }
+    const identity = { node: 'phoenix@127.0.0.1', flags: LOCAL_FLAGS, creation: 0xdead_beef }
     const digest = Buffer.alloc(16, 7)
     const messages: [HandshakeMessage, challenged: boolean][] = [
       [{ kind: 'name', ...identity }, false],

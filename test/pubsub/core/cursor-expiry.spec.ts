@@ -5,7 +5,7 @@ const DAY = 86_400_000
 
 describe('cursors of departed publishers', () => {
   const forgettable = (departed: CursorExpiry, now: number, silent: string[] = []) => [
-    ...departed.forgettable(now, (publisher) => silent.includes(publisher))
+    ...departed.expired(now, (publisher) => silent.includes(publisher))
   ]
 
   it('expire after the log retention, or sooner for an empty log', () => {

@@ -8,22 +8,22 @@ const START = 1_000_000
 describe('the replay window', () => {
   it('excludes packets from before the start, an eviction or the validity period', () => {
     const recency = new ReplayWindow(START, limits)
-    assert.equal(recency.believes(START - 1, START + 5), false, 'before this node started')
-    assert.equal(recency.believes(START, START + 5), true)
-    assert.equal(recency.believes(START, START + 70_001), false, 'older than the validity and the skew')
+    assert.equal(recency.accepts(START - 1, START + 5), false, 'before this node started')
+    assert.equal(recency.accepts(START, START + 5), true)
+    assert.equal(recency.accepts(START, START + 70_001), false, 'older than the validity and the skew')
     recency.forgot(START + 10)
-    assert.equal(recency.believes(START + 10, START + 20), false, 'of a stream that may have been forgotten')
-    assert.equal(recency.believes(START + 11, START + 20), true)
+    assert.equal(recency.accepts(START + 10, START + 20), false, 'of a stream that may have been forgotten')
+    assert.equal(recency.accepts(START + 11, START + 20), true)
   })
 
   it('accepts future timestamps within the skew once the lead is stored', () => {
     const recency = new ReplayWindow(START, limits)
     const now = START + 100
-    assert.equal(recency.believes(now + 300, now), false)
+    assert.equal(recency.accepts(now + 300, now), false)
     assert.equal(recency.leadOf(now + 300, now), 512)
     recency.remembered(512)
     assert.equal(recency.leadOf(now + 300, now), undefined)
-    assert.equal(recency.believes(now + 300, now), true)
+    assert.equal(recency.accepts(now + 300, now), true)
     assert.equal(recency.leadOf(now + 10_001, now), undefined)
   })
 
@@ -35,11 +35,11 @@ describe('the replay window', () => {
         const time = START + heard + offset
         const lead = former.leadOf(time, START + heard)
         if (lead !== undefined) former.remembered(lead)
-        if (!former.believes(time, START + heard)) return
+        if (!former.accepts(time, START + heard)) return
         const restarted = START + heard + 1 + down
         const next = new ReplayWindow(restarted, limits)
         next.resume(lead ?? 0, restarted)
-        assert.equal(next.believes(time, restarted + later), false)
+        assert.equal(next.accepts(time, restarted + later), false)
       })
     )
   })

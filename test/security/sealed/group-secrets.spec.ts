@@ -58,7 +58,7 @@ describe('group keys', () => {
       await reader.secrets.take('clerk', publisher.self, busy, randomBytes(GROUP_ID_BYTES))
     assert.deepEqual(publisher.secrets.next(group).id, id)
     left.add(group.topic)
-    reader.secrets.less('clerk')
+    reader.secrets.releaseUnread('clerk')
     assert.notDeepEqual(publisher.secrets.next(group).id, id)
   })
 

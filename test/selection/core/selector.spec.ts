@@ -43,7 +43,7 @@ function selector(...transports: Transport[]): TransportSelector {
 }
 
 function trip(at: TransportSelector, transport: Transport, ms: number, times = 32): void {
-  for (let i = 0; i < times; i++) at.tripped(transport, ms)
+  for (let i = 0; i < times; i++) at.recordRoundTrip(transport, ms)
 }
 
 describe('core/selection: the matrix', () => {
@@ -103,8 +103,8 @@ describe('core/selection: the transport selector', () => {
     for (let now = 250; now <= ms; now += 250) {
       const way = at.choose(bulk, near, now)!
       at.carried(way, (rates[way]! * 2 ** 20) / 4, 250, now)
-      const unknown = at.unweighed(2 ** 20, now)
-      if (unknown !== undefined) at.weighed(unknown, 2 ** 20, 1_000 / rates[unknown]!, now)
+      const unknown = at.nextToProbe(2 ** 20, now)
+      if (unknown !== undefined) at.recordProbe(unknown, 2 ** 20, 1_000 / rates[unknown]!, now)
       if (unknown !== undefined) bursts++
       taken.push(way)
     }
@@ -139,8 +139,8 @@ describe('core/selection: the transport selector', () => {
     for (let now = 250; now <= 60_000; now += 250) {
       assert.equal(at.choose(bulk, near, now), 'tcp')
       at.carried('tcp', 25 * 2 ** 20, 250, now)
-      const unknown = at.unweighed(2 ** 20, now)
-      if (unknown !== undefined) at.weighed(unknown, 2 ** 20, 1_000 / found.shift()!, now)
+      const unknown = at.nextToProbe(2 ** 20, now)
+      if (unknown !== undefined) at.recordProbe(unknown, 2 ** 20, 1_000 / found.shift()!, now)
     }
     assert.deepEqual(found, [])
   })
@@ -151,7 +151,7 @@ describe('core/selection: the transport selector', () => {
     trip(at, 'quic', 1)
     for (let now = 250; now < 10_000; now += 250) {
       at.carried('tcp', 1_000, 250, now)
-      assert.equal(at.unweighed(2 ** 20, now), undefined)
+      assert.equal(at.nextToProbe(2 ** 20, now), undefined)
     }
   })
 
@@ -164,7 +164,7 @@ describe('core/selection: the transport selector', () => {
     assert.equal(at.choose(traffic, near, 0), 'tcp')
     assert.equal(at.choose(traffic, near, 6_000), 'tcp')
     assert.match(at.explain(traffic, near, 6_000).runnersUp[0]!.reason, /has not answered/)
-    at.tripped('quic', 1)
+    at.recordRoundTrip('quic', 1)
     assert.equal(at.choose(traffic, near, 1_999), 'tcp')
     assert.equal(at.choose(traffic, near, 6_000), 'quic')
     at.failed('quic', 6_000)
@@ -175,7 +175,7 @@ describe('core/selection: the transport selector', () => {
     const at = selector('tcp')
     trip(at, 'tcp', 20)
     assert.equal(at.lossy, false)
-    at.tripped('tcp', 225)
+    at.recordRoundTrip('tcp', 225)
     assert.equal(at.lossy, true)
     trip(at, 'tcp', 20)
     assert.equal(at.lossy, false)
@@ -190,7 +190,7 @@ describe('core/selection: the transport selector', () => {
       for (let now = 0; now < 600_000; now += 250) {
         // Log-normal about: a median of 10 ms, one in a hundred above 30.
         for (const transport of ['tcp', 'quic'] as const)
-          at.tripped(transport, 10 * Math.exp(random() + random() + random() - 1.5))
+          at.recordRoundTrip(transport, 10 * Math.exp(random() + random() + random() - 1.5))
         const chosen = at.choose(traffic, near, now)
         if (last !== undefined && chosen !== last) changes++
         last = chosen

@@ -6,7 +6,7 @@ import type { HyParViewOptions } from '../../../../src/overlay/core/hyparview/op
 import type { PlumtreeOptions } from '../../../../src/overlay/core/plumtree/options.ts'
 import { Plumtree, type PlumtreeEffect, type PlumtreeInput } from '../../../../src/overlay/core/plumtree/plumtree.ts'
 import {
-  TICK,
+  TICK_MS,
   type TopologyEffect,
   type TopologyInput,
   type TopologyMember
@@ -79,7 +79,7 @@ export class Swarm {
     this.nodes.push(node)
     this.#byId.set(node.id, node)
     if (contact !== undefined) this.tell(node, { kind: 'join', contact: contact.id })
-    this.#after(1 + this.#chance.below(TICK), () => this.#tick(node))
+    this.#after(1 + this.#chance.below(TICK_MS), () => this.#tick(node))
     return node
   }
 
@@ -226,7 +226,7 @@ export class Swarm {
     if (node.overlay.neighbours[Symbol.iterator]().next().done === true && this.nodes.length > 1) {
       this.tell(node, { kind: 'join', contact: this.#chance.pick(this.nodes).id })
     }
-    this.#after(TICK, () => this.#tick(node))
+    this.#after(TICK_MS, () => this.#tick(node))
   }
 
   #members(): TopologyMember[] {

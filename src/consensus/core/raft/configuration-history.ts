@@ -31,7 +31,7 @@ export class ConfigurationHistory {
     if (entry.kind === 'configuration') this.#entries.push({ index: entry.index, configuration: entry.configuration })
   }
 
-  cutFrom(index: number): void {
+  truncateFrom(index: number): void {
     while (this.#entries.length > 1 && this.index >= index) this.#entries.pop()
   }
 

@@ -85,7 +85,7 @@ function poll(state: RaftState): void {
 }
 
 export function tickFollower(state: RaftState): void {
-  if (++state.elapsed >= state.patience) {
+  if (++state.elapsed >= state.electionTimeout) {
     state.restartTimer()
     // A learner or removed member cannot campaign, but reports that it has no leader.
     if (state.electable) campaign(state)

@@ -8,7 +8,7 @@ import { confirmReads } from './read-index.ts'
 import { append, broadcast, replicate } from './replication.ts'
 import { resumeSnapshot } from './snapshot.ts'
 import type { RaftState } from './state.ts'
-import { handOver, yieldToDisks } from './transfer.ts'
+import { handOver, transferIfDiskStalled } from './transfer.ts'
 import type { MessageOf } from './types.ts'
 
 /** Becomes leader and appends an empty entry, which commits earlier terms (thesis 3.6.2) and enables reads (6.4). */
@@ -29,7 +29,7 @@ export function tickLeader(state: RaftState): void {
   }
   const { transfer } = state
   if (transfer !== undefined && --transfer.ticks <= 0) state.transfer = undefined
-  yieldToDisks(state)
+  transferIfDiskStalled(state)
   if (++state.sinceHeartbeat >= state.options.heartbeatTicks) {
     for (const progress of state.progress.values()) progress.due = true
     sendHeartbeats(state)

@@ -72,8 +72,8 @@ export class RaftLog {
     if (index <= commit)
       throw new RangeError(`Cannot truncate at entry ${index}: the log is committed up to ${commit}.`)
     this.#entries.length = index - this.#offset - 1
-    this.configurations.cutFrom(index)
-    this.writes.cutFrom(index)
+    this.configurations.truncateFrom(index)
+    this.writes.truncateFrom(index)
   }
 
   /**

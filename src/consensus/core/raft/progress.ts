@@ -29,12 +29,12 @@ export class Progress {
   snapshot: Snapshot | undefined
   received = 0
   /** Retransmission timeout of the chunk in flight. */
-  readonly patience = new SnapshotBackoff()
-  readonly window: Inflights
+  readonly backoff = new SnapshotBackoff()
+  readonly inflights: Inflights
 
   constructor(next: number, messages: number, bytes: number) {
     this.next = next
-    this.window = new Inflights(messages, bytes)
+    this.inflights = new Inflights(messages, bytes)
   }
 
   toProbe(next = this.match + 1): void {
@@ -59,8 +59,8 @@ export class Progress {
     this.paused = false
     this.snapshot = undefined
     this.received = 0
-    this.patience.sent()
-    this.window.clear()
+    this.backoff.sent()
+    this.inflights.clear()
   }
 
   /** Records an append that ends at `last`. For an empty append, `last` is its `prevIndex`. */
@@ -72,12 +72,12 @@ export class Progress {
     }
     if (last < this.next) return
     this.next = last + 1
-    this.window.add(last, bytes)
+    this.inflights.add(last, bytes)
   }
 
   /** Records an acknowledgement up to `index`. Returns whether `match` advanced. */
   reached(index: number): boolean {
-    this.window.free(index)
+    this.inflights.free(index)
     if (index <= this.match) return false
     this.match = index
     this.next = Math.max(this.next, index + 1)
@@ -89,7 +89,7 @@ export class Progress {
     if (this.state === 'snapshot' || prevIndex <= this.match || prevIndex >= this.next) return false
     if (this.state === 'probe' && prevIndex !== this.next - 1) return false
     // Loss or reordering wastes the rest of the window, so use a smaller one.
-    if (this.state === 'replicate') this.window.shrink()
+    if (this.state === 'replicate') this.inflights.shrink()
     this.toProbe(Math.min(prevIndex, candidate + 1))
     return true
   }

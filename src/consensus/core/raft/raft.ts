@@ -272,7 +272,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
     if (state.role === 'follower' && state.leader === peer) suspectLeader(state)
     const progress = state.progress.get(peer)
     if (progress?.state === 'replicate') progress.toProbe()
-    progress?.patience.lost()
+    progress?.backoff.lost()
   }
 
   #compact(index: number, snapshot: Snapshot): void {

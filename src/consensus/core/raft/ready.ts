@@ -84,7 +84,7 @@ export class ReadyBuilder {
     this.#hard = hardState ?? before
     state.installed = undefined
     const sync = promised || snapshot !== undefined || entries.length > 0
-    return { number: log.writes.give(log.last, term), sync, hardState, snapshot, entries }
+    return { number: log.writes.submit(log.last, term), sync, hardState, snapshot, entries }
   }
 
   #soft({ role, leader }: RaftState): Ready['soft'] {
@@ -100,9 +100,9 @@ export class ReadyBuilder {
  * cannot take back.
  */
 function committed(state: RaftState): Entry[] {
-  const { log, commit, handedOut, applied, options } = state
+  const { log, commit, applying: handedOut, applied, options } = state
   if (applied < handedOut) return []
   const entries = log.slice(handedOut + 1, Math.min(commit, log.writes.stable), options.maxAppendBytes)
-  state.handedOut += entries.length
+  state.applying += entries.length
   return entries
 }

@@ -12,7 +12,7 @@ import type { EntryContent, MessageOf } from './types.ts'
 export function append(state: RaftState, contents: readonly EntryContent[]): void {
   for (const content of contents) {
     state.log.append({ ...content, index: state.log.last + 1, term: state.term })
-    if (content.kind === 'configuration') state.followMembers()
+    if (content.kind === 'configuration') state.syncProgress()
   }
 }
 
@@ -37,12 +37,12 @@ function sendAppend(state: RaftState, to: string, progress: Progress, must: bool
     sendSnapshot(state, to, progress)
     return false
   }
-  const entries = progress.window.full ? [] : log.slice(progress.next, log.last, options.maxAppendBytes)
+  const entries = progress.inflights.full ? [] : log.slice(progress.next, log.last, options.maxAppendBytes)
   const news = entries.length > 0 || progress.state === 'probe' || progress.sentCommit < Math.min(commit, prevIndex)
   if (!news && !must) return false
   const append = { kind: 'append', prevIndex, prevTerm, entries, commit } as const
   if (entries.length > 0 || progress.state === 'probe' || must) state.sendAtOnce(to, append)
-  else state.tellCommit(to, append)
+  else state.sendCommit(to, append)
   let bytes = 0
   for (const entry of entries) bytes += sizeOf(entry)
   progress.sent(prevIndex + entries.length, bytes, commit)

@@ -26,7 +26,7 @@ export class SnapshotBackoff {
   }
 
   /** Counts a heartbeat reply. Returns whether to retransmit. */
-  isOver(): boolean {
+  shouldResend(): boolean {
     if (++this.#replies <= this.#timeout) return false
     this.#replies = 0
     this.#timeout *= 2

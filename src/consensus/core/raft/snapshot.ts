@@ -31,13 +31,14 @@ export function onSnapshotReply(state: RaftState, { from, index, received }: Mes
   const progress = state.progress.get(from)
   if (progress?.snapshot?.index !== index || received === progress.received) return
   progress.received = Math.min(received, progress.snapshot.data.byteLength)
-  progress.patience.arrived()
+  progress.backoff.arrived()
   sendPart(state, from, progress, progress.snapshot)
 }
 
 /** Resends the current chunk if this heartbeat reply ends its timeout. */
 export function resumeSnapshot(state: RaftState, to: string, progress: Progress): void {
-  if (progress.snapshot !== undefined && progress.patience.isOver()) sendPart(state, to, progress, progress.snapshot)
+  if (progress.snapshot !== undefined && progress.backoff.shouldResend())
+    sendPart(state, to, progress, progress.snapshot)
 }
 
 /** Handles the transport's report on a transfer and resumes probing. */
@@ -81,7 +82,7 @@ export function install(state: RaftState, snapshot: Snapshot): void {
   if (state.log.matches(snapshot.index, snapshot.term)) return
   state.log.restore(snapshot)
   state.installed = snapshot
-  state.handedOut = snapshot.index
+  state.applying = snapshot.index
 }
 
 function joined(parts: readonly Uint8Array[], total: number): Uint8Array {

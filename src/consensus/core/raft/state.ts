@@ -48,7 +48,7 @@ export class RaftState {
   /** As reported by the driver. */
   applied: number
   /** The last index given to the driver to apply. Never above `commit`. */
-  handedOut: number
+  applying: number
   /** The time of the current input, in ms. */
   now = 0
   /** Ticks since the election timer was reset or, on a leader, since the last quorum check. */
@@ -57,7 +57,7 @@ export class RaftState {
   sinceLeader: number
   sinceHeartbeat = 0
   /** The randomised election timeout in ticks (thesis 3.4). */
-  patience = 0
+  electionTimeout = 0
   readonly votes = new Map<string, boolean>()
   /** On a leader, the progress of every other member. */
   readonly progress = new Map<string, Progress>()
@@ -88,7 +88,7 @@ export class RaftState {
     this.term = hardState.term
     this.vote = hardState.vote
     this.log = new RaftLog(snapshot, entries, hardState.term)
-    this.applied = this.handedOut = Math.max(snapshot.index, applied)
+    this.applied = this.applying = Math.max(snapshot.index, applied)
     this.commit = Math.max(this.applied, Math.min(hardState.commit, this.log.last))
     // A restarted node may have granted a lease just before it stopped.
     this.sinceLeader = this.options.lease === undefined ? this.options.electionTicks : 0
@@ -114,7 +114,7 @@ export class RaftState {
     this.atOnce.push({ ...content, from: this.id, to, term })
   }
 
-  tellCommit(to: string, content: MessageContent): void {
+  sendCommit(to: string, content: MessageContent): void {
     this.commits.push({ ...content, from: this.id, to, term: this.term })
   }
 
@@ -125,14 +125,14 @@ export class RaftState {
   restartTimer(): void {
     const { electionTicks } = this.options
     this.elapsed = 0
-    this.patience = electionTicks + Math.floor(this.#random() * electionTicks)
+    this.electionTimeout = electionTicks + Math.floor(this.#random() * electionTicks)
   }
 
   /** Leaves at least two heartbeats for a live leader to be heard, plus up to half an election timeout. */
   shortenTimer(): void {
     const { electionTicks, heartbeatTicks } = this.options
     const left = 2 * heartbeatTicks + Math.floor((this.#random() * electionTicks) / 2)
-    this.elapsed = Math.max(this.elapsed, this.patience - left)
+    this.elapsed = Math.max(this.elapsed, this.electionTimeout - left)
   }
 
   heardLeader(leader: string): void {
@@ -167,11 +167,11 @@ export class RaftState {
   becomeLeader(): void {
     this.leader = this.id
     this.#enter('leader')
-    this.followMembers()
+    this.syncProgress()
   }
 
   /** Makes `progress` match the current configuration. */
-  followMembers(): void {
+  syncProgress(): void {
     const now = members(this.configuration)
     for (const id of this.progress.keys()) if (!now.includes(id)) this.progress.delete(id)
     const { maxInflight, maxInflightBytes } = this.options

@@ -19,7 +19,7 @@ export function transferTo(state: RaftState, to: string): boolean {
  * it would block committed proposals while its heartbeats prevent an election. After an election timeout it transfers
  * to the most up-to-date voter. If all disks are slow, nothing commits and no transfer happens.
  */
-export function yieldToDisks(state: RaftState): void {
+export function transferIfDiskStalled(state: RaftState): void {
   const { log, commit, options } = state
   const { stable } = log.writes
   if (stable >= state.awaited.index) state.awaited = { index: commit, ticks: 0 }

@@ -28,7 +28,7 @@ export class WriteTracker {
     return this.#submitted + 1
   }
 
-  give(last: number, term: number): number {
+  submit(last: number, term: number): number {
     this.#submitted = last
     this.#inFlight.push({ number: ++this.#last, last, term })
     return this.#last
@@ -44,7 +44,7 @@ export class WriteTracker {
   }
 
   /** Invalidates the stored entries from `index` on. */
-  cutFrom(index: number): void {
+  truncateFrom(index: number): void {
     this.stable = Math.min(this.stable, index - 1)
     this.#submitted = Math.min(this.#submitted, index - 1)
     for (const batch of this.#inFlight) batch.last = Math.min(batch.last, index - 1)
@@ -52,7 +52,7 @@ export class WriteTracker {
 
   /** Restarts after a snapshot. It covers only committed entries, so it counts as stable immediately. */
   restart(index: number): void {
-    this.cutFrom(index + 1)
+    this.truncateFrom(index + 1)
     this.stable = this.#submitted = index
   }
 }

@@ -1,11 +1,11 @@
 /** State machine for both sides of the Erlang distribution handshake, version 6. */
 
-import { NEEDED } from '../../../../protocols/distributed-erlang/constants.ts'
+import { REQUIRED_FLAGS } from '../../../../protocols/distributed-erlang/constants.ts'
 import type { HandshakeMessage, Identity } from '../../../../protocols/distributed-erlang/messages.ts'
 import { MeshError } from '../../../../protocols/errors.ts'
 
 /** The local connection state for a node that is connecting. */
-export interface HandshakeResult {
+export interface PeerConnectionState {
   /** A connection already exists, though it may have failed silently. */
   readonly connected: boolean
   /** This node is dialling the peer at the same time. */
@@ -20,7 +20,7 @@ export interface HandshakeOptions {
   readonly challenge: number
   /** MD5 of the cookie and a challenge, which proves knowledge of the cookie. */
   digest(challenge: number): Uint8Array
-  acquaintance(node: string): HandshakeResult
+  connectionState(node: string): PeerConnectionState
 }
 
 /**
@@ -72,7 +72,7 @@ export class Handshake {
 
   #onName(peer: Identity): HandshakeMessage[] {
     this.#setPeer(peer)
-    const { connected, dialling } = this.#options.acquaintance(peer.node)
+    const { connected, dialling } = this.#options.connectionState(peer.node)
     if (connected) {
       this.#expected = 'status'
       return [{ kind: 'status', status: 'alive' }]
@@ -120,7 +120,7 @@ export class Handshake {
 
   #setPeer({ node, flags, creation }: Identity): void {
     if (!/^[^@]+@[^@]+$/.test(node)) throw protocolError('the node name is not of the form name@host')
-    if ((flags & NEEDED) !== NEEDED) throw refusal('not_allowed', `${node} is older than OTP 23`)
+    if ((flags & REQUIRED_FLAGS) !== REQUIRED_FLAGS) throw refusal('not_allowed', `${node} is older than OTP 23`)
     this.#peer = { node, flags, creation }
   }
 

@@ -179,7 +179,7 @@ export class HyParView implements Topology {
     this.#shuffleAt ??= this.#now + this.#random() * this.#options.shuffleInterval
     if (this.#now >= this.#shuffleAt) {
       this.#shuffleAt = this.#now + (0.75 + 0.5 * this.#random()) * this.#options.shuffleInterval
-      this.#requests.forgive()
+      this.#requests.clearRefusals()
       this.#announced.clear()
       this.#passive.shuffle()
     }

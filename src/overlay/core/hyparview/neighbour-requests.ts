@@ -128,7 +128,7 @@ export class NeighbourRequests {
   }
 
   /** Allows peers that refused to be asked again. */
-  forgive(): void {
+  clearRefusals(): void {
     this.#refused.clear()
   }
 }

@@ -53,14 +53,14 @@ export class RevocationList {
   }
 
   /** Whether another non-member's self-revocation fits. */
-  get hearsStrangers(): boolean {
+  get acceptsNonMembers(): boolean {
     return this.#nonMembers < MAX_FROM_NON_MEMBERS
   }
 
   /** Returns false if the entry is known or exceeds the non-member limit. `dropped` receives evicted entries. */
   add(revocation: SignedRevocation, dropped: (revocation: SignedRevocation) => void): boolean {
     const { isStranger } = revocation
-    if (this.knows(revocation) || (isStranger && !this.hearsStrangers)) return false
+    if (this.knows(revocation) || (isStranger && !this.acceptsNonMembers)) return false
     const entries = this.#issuers.get(revocation.issuer) ?? new Map<string, SignedRevocation>()
     const before = entries.get(subjectOf(revocation.peer, revocation.key))
     if (before !== undefined) this.remove(before)

@@ -1,26 +1,26 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { Flag, OURS } from '../../../../protocols/distributed-erlang/constants.ts'
+import { Flag, LOCAL_FLAGS } from '../../../../protocols/distributed-erlang/constants.ts'
 import type { HandshakeMessage } from '../../../../protocols/distributed-erlang/messages.ts'
-import { Handshake, type HandshakeResult } from '../../../../src/gateways/erlang/core/handshake.ts'
+import { Handshake, type PeerConnectionState } from '../../../../src/gateways/erlang/core/handshake.ts'
 
-const STRANGERS: HandshakeResult = { connected: false, dialling: false }
+const STRANGERS: PeerConnectionState = { connected: false, dialling: false }
 
 interface Side {
   node: string
   cookie?: string
   flags?: bigint
-  acquaintance?: HandshakeResult
+  acquaintance?: PeerConnectionState
   dialled?: string
 }
 
-function side({ node, cookie = 'secret', flags = OURS, acquaintance = STRANGERS, dialled }: Side): Handshake {
+function side({ node, cookie = 'secret', flags = LOCAL_FLAGS, acquaintance = STRANGERS, dialled }: Side): Handshake {
   return new Handshake({
     self: { node, flags, creation: 7 },
     dialled,
     challenge: node.length * 1_000_003,
     digest: (challenge) => createHash('md5').update(`${cookie}${challenge}`).digest(),
-    acquaintance: () => acquaintance
+    connectionState: () => acquaintance
   })
 }
 
@@ -78,7 +78,7 @@ describe('the handshake of Erlang nodes', () => {
 
   it('rejects a wrong name, an old version and out-of-order messages', () => {
     assert.throws(() => talk(dialling(), side({ node: 'c@y' })), { code: 'ERR_PROTOCOL' })
-    const old = OURS & ~Flag.handshake23
+    const old = LOCAL_FLAGS & ~Flag.handshake23
     assert.throws(() => talk(dialling({ flags: old }), side({ node: 'b@y' })), { details: { status: 'not_allowed' } })
     assert.throws(() => dialling().handle({ kind: 'acknowledgement', digest: new Uint8Array(16) }), {
       code: 'ERR_PROTOCOL'
