@@ -1,0 +1,23 @@
+/** The `expose` option of the MCP and A2A bridges: agent names, or patterns as in access rules. */
+
+import * as v from 'valibot'
+import { matches } from '../security/authorization/core/pattern.ts'
+
+const PATTERN = 'must be an agent name or a pattern such as "tools.*", "tools.>" or "*"'
+
+export const exposeSchema = v.array(
+  v.pipe(v.string(PATTERN), v.check(isPattern, PATTERN)),
+  'must be a list of agent names or patterns'
+)
+
+/** The node's own `phoenix.` agents are never exposed. */
+export function isExposed(patterns: readonly string[], agent: string): boolean {
+  return !agent.startsWith('phoenix.') && patterns.some((pattern) => matches(pattern, agent))
+}
+
+/** A wildcard must be a whole segment. `tool*` would silently match nothing. */
+function isPattern(text: string): boolean {
+  return text
+    .split('.')
+    .every((part, index, all) => part === '*' || (part === '>' && index === all.length - 1) || /^[^*>]+$/.test(part))
+}

@@ -1,0 +1,31 @@
+/** Maps message data to and from JSON for the MCP and A2A bridges, with the tagged forms of the envelope. */
+
+import { toJson } from '../../protocols/envelope/json.ts'
+import { lower } from '../../protocols/envelope/tags.ts'
+
+/**
+ * A `Date`, `bigint`, `Map`, `Set`, bytes or non-finite number becomes a tagged form such as `{ "$bigint": "1" }`. So
+ * that results match their JSON Schemas, undefined properties are omitted, a lone undefined becomes null and -0 becomes
+ * 0. Throws `ERR_UNREPRESENTABLE` for anything that a message cannot carry.
+ */
+export function toJsonValue(data: unknown): unknown {
+  const { value, tagged } = toJson(data ?? null)
+  return tagged ? simplify(value) : value
+}
+
+/** Decodes tagged forms. It may modify `json`. Throws `ERR_MALFORMED` for an invalid form or excessive nesting. */
+export function fromJsonValue(json: unknown): unknown {
+  return lower(json)
+}
+
+export function isJsonObject(json: unknown): json is Record<string, unknown> {
+  return typeof json === 'object' && json !== null && !Array.isArray(json)
+}
+
+function simplify(json: unknown): unknown {
+  if (Array.isArray(json)) return json.map(simplify)
+  if (!isJsonObject(json)) return json
+  if (json.$number === '-0') return 0
+  const defined = Object.entries(json).filter(([, value]) => !(isJsonObject(value) && '$undefined' in value))
+  return Object.fromEntries(defined.map(([key, value]) => [key, simplify(value)]))
+}
