@@ -1,4 +1,7 @@
 /** The package's main entry point: `createNode`, the public types, message helpers and errors. */
+
+import './system/assert-node-version.ts'
+
 export {
   type Causality,
   type Characteristics,

@@ -1,9 +1,11 @@
 #!/usr/bin/env node
 // Entry point of the `phoenix` executable: checks the Node.js version, handles signals and sets the exit code.
 import module from 'node:module'
+import { versionProblem } from '../system/node-version.ts'
 
-if (Number(process.versions.node.split('.')[0]) < 24) {
-  process.stderr.write(`ERR_UNSUPPORTED: phoenix needs Node.js 24 or newer, and this is ${process.versions.node}\n`)
+const problem = versionProblem()
+if (problem !== undefined) {
+  process.stderr.write(`ERR_UNSUPPORTED: ${problem}\n`)
   process.exit(1)
 }
 // Module loading dominates short commands, and about a third of it is compilation.

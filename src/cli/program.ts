@@ -15,6 +15,7 @@ import { doctor } from './commands/doctor.ts'
 import { explain } from './commands/explain.ts'
 import { gather } from './commands/gather.ts'
 import { gossip } from './commands/gossip.ts'
+import { init } from './commands/init.ts'
 import { keys } from './commands/keys.ts'
 import { peers } from './commands/peers.ts'
 import { publish } from './commands/publish.ts'
@@ -25,6 +26,7 @@ import { subscribe } from './commands/subscribe.ts'
 import { top } from './commands/top.ts'
 
 const COMMANDS: readonly Register[] = [
+  init,
   start,
   peers,
   agents,

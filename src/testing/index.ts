@@ -1,5 +1,7 @@
 /** Entry point of `phoenix-mesh/testing`: real nodes on a simulated network with a virtual clock. */
 
+import '../system/assert-node-version.ts'
+
 export type { DiskConditions, DiskSnapshot } from './disk.ts'
 export type { NetworkConditions } from './medium.ts'
 export { createMesh, type Mesh, type MeshOptions, type RunOptions, type SimulatedNodeOptions } from './mesh.ts'

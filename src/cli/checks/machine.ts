@@ -1,8 +1,8 @@
 /** `phoenix doctor` checks of the Node.js version, the clock and the open file limit. */
 
+import { versionProblem } from '../../system/node-version.ts'
 import { type Check, failure, ok, warning } from './types.ts'
 
-const NODE_MAJOR = 24
 /** Enough for a full mesh of 50 nodes and the agents' own files. */
 const MIN_OPEN_FILES = 1_024
 /** A clock that shows an earlier date is certainly wrong. */
@@ -10,9 +10,8 @@ const EARLIEST = Date.UTC(2025, 0, 1)
 
 export const nodeVersion: Check = () => {
   const { node } = process.versions
-  const major = Number(node.split('.')[0])
-  if (major >= NODE_MAJOR) return [ok('Node.js', node)]
-  return [failure('Node.js', node, `install Node.js ${NODE_MAJOR} or newer`)]
+  const problem = versionProblem(node)
+  return [problem === undefined ? ok('Node.js', node) : failure('Node.js', node, problem)]
 }
 
 export const clock: Check = () => {

@@ -1,0 +1,69 @@
+/** `phoenix init`: writes a starter configuration and agents module. */
+
+import { rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { MeshError } from '../../../protocols/errors.ts'
+import { makeFolder } from '../../system/folder.ts'
+import type { Register } from '../cli.ts'
+import { withJson } from '../options.ts'
+import { Output } from '../output.ts'
+
+const CONFIG = `# Settings for \`phoenix start\`. List them all with \`phoenix start --print-config\`.
+agents: ./agents.mjs
+
+# Holds the node's private key and stored messages. Keep it out of version control.
+dataDir: ./data
+
+# To accept other machines, and to join a mesh:
+# listen: [/ip4/0.0.0.0/tcp/4001]
+# bootstrap: [/dns4/first.example/tcp/4001]
+`
+
+const AGENTS = `// Each export is an agent of that name.
+
+/** @type {import('phoenix-mesh').AgentHandlers} */
+export const greeter = {
+  // Answers requests, by type.
+  handle: {
+    greet: ({ data }) => \`hello \${data?.name ?? 'world'}\`
+  },
+  // Receives one-way messages.
+  receive: ({ data }) => console.log('received', data)
+}
+`
+
+/** The .mjs extension works whatever the project's module type is. */
+const FILES = { 'phoenix.yaml': CONFIG, 'agents.mjs': AGENTS }
+
+export const init: Register = (program, cli) => {
+  withJson(program.command('init').description('Write a starter phoenix.yaml and agents module'))
+    .argument('[folder]', 'where to write them', '.')
+    .addHelpText('after', '\nExample:\n  $ phoenix init && phoenix start')
+    .action(async (folder: string, flags: { json?: boolean }) => {
+      const files = await writeStarter(folder)
+      const lines = [
+        `Wrote ${files.join(' and ')}. Run these in two terminals${folder === '.' ? '' : `, in ${folder}`}:`,
+        '  npx phoenix start',
+        `  npx phoenix request greeter '{"name":"Ada"}' --type greet`
+      ]
+      new Output(cli, flags).value({ files }, lines.join('\n'))
+    })
+}
+
+/** Writes all files or none, and never replaces one. */
+async function writeStarter(folder: string): Promise<string[]> {
+  const written: string[] = []
+  try {
+    await makeFolder(folder)
+    for (const [name, text] of Object.entries(FILES)) {
+      await writeFile(join(folder, name), text, { flag: 'wx' })
+      written.push(join(folder, name))
+    }
+    return written
+  } catch (cause) {
+    for (const file of written) await rm(file)
+    const { code, path = folder } = cause as NodeJS.ErrnoException
+    const problem = code === 'EEXIST' ? 'already exists' : `cannot be written (${code})`
+    throw new MeshError('ERR_CONFIG', `${path} ${problem}. No file was changed. Name another folder.`, { cause })
+  }
+}
