@@ -74,6 +74,12 @@ export function messageOf(event: NodeEvent): string {
         'jobs elsewhere. Unless the process was suspended, the usual cause is a handler that does synchronous work. ' +
         'Move that work to a worker thread, or raise limits.failureTimeout on every node.'
       )
+    case 'clock-skew':
+      return (
+        `clock-skew: the clock of ${event.peer} is ${Math.round(Math.abs(event.offset)) / 1_000} s ` +
+        `${event.offset > 0 ? 'ahead of' : 'behind'} this node's, more than security.clockSkew allows. ` +
+        'Protected messages and rumours may be refused. Synchronise both clocks.'
+      )
     case 'peer-joined':
       return `joined by ${event.name}, PeerId ${event.peer}`
     case 'peer-left':

@@ -73,6 +73,7 @@ export class KeysDriver implements Keys {
     })
     this.#exchange = new KeysExchange({
       clock,
+      clockSkew,
       links,
       certificate: async (agent, key) => {
         const own = key !== undefined ? this.ownById(key) : hosts(agent) ? this.own(agent) : undefined
@@ -125,6 +126,11 @@ export class KeysDriver implements Keys {
     }
     this.#exchange.compare(peer)
     return true
+  }
+
+  /** Measures a connected peer's clock. If it differs too much, both nodes emit `clock-skew`. */
+  checkClock(peer: string): void {
+    if (!this.#stopped && this.#components.isConnected(peer)) this.#exchange.checkClock(peer)
   }
 
   disconnected(peer: string): void {
@@ -226,6 +232,12 @@ export class KeysDriver implements Keys {
   }
 
   #onMembership(event: MembershipEvent): void {
+    if (event.kind === 'member-up') {
+      // An incarnation is normally the member's start time, so one in the future suggests a wrong clock.
+      const { peer, incarnation, expires } = event.member.record
+      const now = this.#components.clock.now()
+      if (Math.max(incarnation - now, now - expires) > this.#components.options.clockSkew) this.checkClock(peer)
+    }
     if (event.kind !== 'entry' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
     this.#others.outdate(event.member.record.peer, event.entry.key.slice(ENTRY_PREFIX.length))
   }

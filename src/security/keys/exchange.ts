@@ -11,6 +11,8 @@ import { type ClockReading, clockOffset } from './core/clock-offset.ts'
 export interface ExchangeComponents {
   readonly clock: Clock
   readonly links: Links
+  /** Tolerated clock difference in ms. */
+  readonly clockSkew: number
   /** Resolves with a local agent's certificate once its keys are stored. */
   readonly certificate: (agent: string, key: string | undefined) => Promise<Uint8Array | undefined>
   readonly revocations: () => { readonly fingerprint: number; readonly blobs: readonly Uint8Array[] }
@@ -29,6 +31,8 @@ interface PendingRequest {
 const TIMEOUT_MS = 5_000
 /** Minimum time between comparisons with one peer, and between full lists sent to it. */
 const MIN_INTERVAL_MS = 1_000
+/** Minimum time between checks of one suspect clock. It also keeps two peers from prompting each other in a loop. */
+const CLOCK_CHECK_INTERVAL_MS = 30_000
 /** Concurrent certificate requests per peer. Further requests are dropped. */
 const MAX_CONCURRENT_REQUESTS = 256
 
@@ -42,6 +46,8 @@ export class KeysExchange implements LinkHandler {
   readonly #compared = new Map<string, { asked: number; since: number }>()
   /** Monotonic time at which each peer was last sent the full list. */
   readonly #listed = new Map<string, number>()
+  /** Monotonic time of each peer's last `checkClock`. */
+  readonly #clockChecked = new Map<string, number>()
   readonly #answering = new Map<string, number>()
   #ask = 0
 
@@ -66,9 +72,21 @@ export class KeysExchange implements LinkHandler {
 
   /** Compares revocation fingerprints and clocks with a peer. */
   compare(peer: string): void {
+    const last = this.#compared.get(peer)?.since ?? Number.NEGATIVE_INFINITY
+    if (this.#components.clock.monotonic() - last >= MIN_INTERVAL_MS) this.#sendComparison(peer)
+  }
+
+  /** Measures a clock that seems wrong. A timestamp alone proves nothing, because it may have been delayed. */
+  checkClock(peer: string): void {
+    const now = this.#components.clock.monotonic()
+    if (now - (this.#clockChecked.get(peer) ?? Number.NEGATIVE_INFINITY) < CLOCK_CHECK_INTERVAL_MS) return
+    this.#clockChecked.set(peer, now)
+    this.#sendComparison(peer)
+  }
+
+  #sendComparison(peer: string): void {
     const { clock, revocations } = this.#components
     const since = clock.monotonic()
-    if (since - (this.#compared.get(peer)?.since ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS) return
     const asked = Math.floor(clock.now())
     this.#compared.set(peer, { asked, since })
     this.#send(peer, { kind: 'compare', time: asked, fingerprint: revocations().fingerprint })
@@ -83,6 +101,7 @@ export class KeysExchange implements LinkHandler {
   disconnected(peer: string): void {
     this.#compared.delete(peer)
     this.#listed.delete(peer)
+    this.#clockChecked.delete(peer)
   }
 
   stop(): void {
@@ -107,6 +126,7 @@ export class KeysExchange implements LinkHandler {
         const { fingerprint } = this.#components.revocations()
         const time = Math.floor(this.#components.clock.now())
         trySend(link, { kind: 'compared', asked: message.time, time, fingerprint })
+        if (Math.abs(message.time - time) > this.#components.clockSkew) this.checkClock(peer)
         this.#compareWith(peer, message.fingerprint)
         break
       }

@@ -9,6 +9,7 @@ describe('KeysExchange', () => {
     const [told] = [a, b].map(({ table, place }) => {
       const nothing = { fingerprint: 0, blobs: [] }
       return new KeysExchange({
+        clockSkew: 60_000,
         clock: place.clock,
         links: table,
         revocations: () => nothing,
