@@ -1,14 +1,16 @@
 import type { Disk } from '../base/ports.ts'
-import { loadIdentity, seedOf } from '../network/identity.ts'
+import { IDENTITY_FILE, loadIdentity, seedOf } from '../network/identity.ts'
 import { createLibp2pNetwork } from '../network/network.ts'
 import { openRules } from '../security/authorization/rules.ts'
 import { HostKey } from '../security/keys/host-key.ts'
 import { FileDisk } from '../storage/file-disk.ts'
 import { lockFolder } from '../storage/folder-lock.ts'
 import { systemClock } from '../system/clock.ts'
+import { protectEntries } from '../system/control/ownership.ts'
 import { busyTime } from '../system/load.ts'
 import { systemRng } from '../system/random.ts'
 import { udp } from '../system/udp.ts'
+import { tracingEnvironment } from '../telemetry/environment.ts'
 import { assemble } from './assemble.ts'
 import { type NodeOptions, resolveConfig } from './config/config.ts'
 import { withDefaultLogger } from './event-log.ts'
@@ -33,12 +35,24 @@ export function createNode(options: NodeOptions = {}): Promise<Node> {
   return createNodeOn(options, (disk) => disk)
 }
 
+/** Like `createNode`, but `/readyz` fails while `isLoading` returns true. The CLI loads its agents in that time. */
+export function createLoadingNode(options: NodeOptions, isLoading: () => boolean): Promise<Node> {
+  return createNodeOn(options, (disk) => disk, isLoading)
+}
+
 /** Like `createNode`, but wraps the disk. Tests use this to discard unsynced writes. */
-export async function createNodeOn(options: NodeOptions, through: (disk: Disk) => Disk): Promise<Node> {
+export async function createNodeOn(
+  options: NodeOptions,
+  through: (disk: Disk) => Disk,
+  isLoading?: () => boolean
+): Promise<Node> {
   const given = resolveConfig(options)
   const { passphrase, ...security } = given.security
   const { authority } = given
   const rules = typeof authority === 'string' ? await openRules(authority) : undefined
+  const tracing = options.observability?.tracing
+  const otel = tracing && tracingEnvironment(tracing, process.env, (message) => process.emitWarning(message))
+  if (given.dataDir !== undefined) await protectEntries(given.dataDir, [IDENTITY_FILE, 'store', 'groups'])
   const identity = await loadIdentity(given.dataDir, passphrase)
   // `node.config` is public, and the passphrase is no longer needed.
   const config = { ...given, security: { ...security, passphrase: undefined } }
@@ -55,7 +69,7 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
   })
   const { dataDir } = config
   const gateways = await gatewaysOf(config, systemRng)
-  const tracer = await openTracer(config, { network, clock: systemClock, rng: systemRng })
+  const tracer = await openTracer(config, { network, clock: systemClock, rng: systemRng }, otel)
   const world = {
     tracer,
     network,
@@ -66,6 +80,7 @@ export async function createNodeOn(options: NodeOptions, through: (disk: Disk) =
     rng: systemRng,
     busy: busyTime,
     logging,
+    isLoading,
     identity: new HostKey(seedOf(identity))
   }
   if (dataDir === undefined) return assemble(config, world, network.libp2p)

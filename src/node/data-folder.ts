@@ -85,7 +85,11 @@ export function repairData(dataDir: string, options: MaintenanceOptions = {}): P
 /** Verifies the folder and archives it. The node may be running. */
 export function backupData(dataDir: string, path: string, options: MaintenanceOptions = {}): Promise<BackupResult> {
   return explained(`Cannot write the backup ${path}`, async () => {
-    if (typeof path !== 'string' || path === '' || ENTRIES.includes(relative(dataDir, path).split(sep)[0]!)) {
+    if (
+      typeof path !== 'string' ||
+      path === '' ||
+      ENTRIES.includes(relative(dataDir, path).split(sep)[0]!.toLowerCase())
+    ) {
       const message = `The backup path must name a file outside the node's own files, but is ${JSON.stringify(path)}.`
       throw new MeshError('ERR_CONFIG', message, { details: { key: 'path' } })
     }

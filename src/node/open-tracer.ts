@@ -1,4 +1,5 @@
 import { setAmbientContext } from '../messaging/trace-context.ts'
+import type { TracingEnvironment } from '../telemetry/environment.ts'
 import type { Tracer } from '../telemetry/types.ts'
 import type { NodeConfig } from './config/config.ts'
 import type { Platform } from './platform.ts'
@@ -6,15 +7,16 @@ import type { Platform } from './platform.ts'
 /** Creates the tracer if tracing is configured. Otherwise the OpenTelemetry packages are not loaded. */
 export async function openTracer(
   { name, observability: { tracing } }: NodeConfig,
-  { clock, rng, network }: Pick<Platform, 'clock' | 'rng' | 'network'>
+  { clock, rng, network }: Pick<Platform, 'clock' | 'rng' | 'network'>,
+  environment: TracingEnvironment = {}
 ): Promise<Tracer | undefined> {
-  if (tracing === undefined) return undefined
+  if (tracing === undefined || environment.disabled) return undefined
   const { OpenTelemetryTracer } = await import('../telemetry/tracer.ts')
   const { openExporter } = await import('../telemetry/exporter.ts')
   const { peer } = network.host
   const tracer = new OpenTelemetryTracer({
-    ...(await openExporter(tracing.exporter)),
-    sample: tracing.sample,
+    ...(await openExporter(environment.endpoint ?? tracing.exporter)),
+    sample: environment.sample ?? tracing.sample,
     clock,
     rng,
     name: name ?? peer.slice(-8),

@@ -30,6 +30,8 @@ export interface Platform {
   rules?: WatchedFile | undefined
   /** Gateways to systems outside the mesh. */
   gateways?: readonly Gateway[] | undefined
+  /** Whether the application is still registering its agents. The node is not ready until it has finished. */
+  isLoading?: (() => boolean) | undefined
   /** Present if tracing is configured. */
   tracer?: Tracer | undefined
   /** Where events are logged. A simulated node has none, and logs only to a configured logger. */

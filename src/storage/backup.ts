@@ -6,6 +6,7 @@ import { mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { constants, createGunzip, createGzip } from 'node:zlib'
+import { pipe } from 'it-pipe'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Disk, DiskFile } from '../base/ports.ts'
 import { makeFolder } from '../system/folder.ts'
@@ -62,7 +63,7 @@ export async function restoreBackup(file: string, target: string, options: Resto
   const moved: string[] = []
   try {
     await assertEmpty(target, RESTORE_STAGING)
-    const files = await extract(readBackup(file, size, options), staging)
+    const files = await pipe(readBackup(file, size, options), (pieces) => extract(pieces, staging))
     await options.prepare(new FileDisk(staging))
     for (const name of await readdir(staging)) {
       await rename(join(staging, name), join(target, name))

@@ -1,10 +1,10 @@
 /** Implements the `Disk` port on the real file system. */
 
 import { close, constants, type Dirent, fdatasync, fstatSync, ftruncate, open, read, write } from 'node:fs'
-import { open as openHandle, readdir, rename, unlink } from 'node:fs/promises'
+import { readdir, rename, unlink } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Disk, DiskFile } from '../base/ports.ts'
-import { makeFolder } from '../system/folder.ts'
+import { makeFolder, syncFolder } from '../system/folder.ts'
 
 /** Not 'a+', because append mode ignores the write position. */
 const FLAGS = constants.O_RDWR | constants.O_CREAT
@@ -66,15 +66,6 @@ export class FileDisk implements Disk {
   async #make(): Promise<void> {
     // A new folder is durable only once its parent is synced.
     for (const made of await makeFolder(this.path)) await syncFolder(dirname(made))
-  }
-}
-
-async function syncFolder(path: string): Promise<void> {
-  const folder = await openHandle(path, 'r')
-  try {
-    await folder.sync()
-  } finally {
-    await folder.close()
   }
 }
 

@@ -2,10 +2,9 @@
 
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
-import { join, relative, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { MeshError } from '../../protocols/errors.ts'
 import { claim } from '../system/control/claim.ts'
-import { checkSocketPath } from '../system/control/path.ts'
 
 /** A folder that exists inside the data folder until a restore is complete. */
 export const RESTORE_STAGING = 'restore.partial'
@@ -16,19 +15,15 @@ export const RESTORE_STAGING = 'restore.partial'
  * running process holds it.
  *
  * @example
- * await using claimed = await claimFolder('./data')
+ * await using claimed = await lockFolder('./data')
  */
 export async function lockFolder(dataDir: string): Promise<AsyncDisposable> {
   if (existsSync(join(dataDir, RESTORE_STAGING))) {
     const message = `The restore into ${dataDir} is not complete. If it was interrupted, empty the folder and run it again.`
     throw new MeshError('ERR_CONFIG', message, { details: { key: 'dataDir' } })
   }
-  const absolute = join(resolve(dataDir), 'claim.sock')
-  const fromHere = relative('', absolute)
-  // Socket paths are limited to about 100 bytes, so use the shorter form.
-  const path = checkSocketPath(fromHere.length < absolute.length ? fromHere : absolute, dataDir)
   const server = createServer((socket) => socket.destroy())
-  await claim(server, path)
+  await claim(server, resolve(dataDir, 'claim.sock'))
   server.unref()
   return { [Symbol.asyncDispose]: () => new Promise((released) => server.close(() => released())) }
 }

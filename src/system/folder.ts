@@ -1,4 +1,4 @@
-import { mkdir, stat } from 'node:fs/promises'
+import { mkdir, open, stat } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 
 /**
@@ -25,4 +25,13 @@ async function make(folder: string): Promise<boolean | 'orphan'> {
     if (code === 'EEXIST' && (await stat(folder)).isDirectory()) return false
     throw error
   }
+}
+
+/** Makes the folder's entries durable. Windows and some shared file systems cannot sync a folder. */
+export async function syncFolder(path: string): Promise<void> {
+  if (process.platform === 'win32') return
+  await using folder = await open(path, 'r')
+  await folder.sync().catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EINVAL' && error.code !== 'ENOTSUP') throw error
+  })
 }

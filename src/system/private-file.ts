@@ -1,12 +1,16 @@
 import { randomBytes } from 'node:crypto'
 import { link, open, rename, unlink } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { syncFolder } from './folder.ts'
 
 /** Atomic writes of owner-only files: write a temporary file, fsync it, then move it into place. */
 
-/** Returns the octal mode if the group or others have any access. Always undefined on Windows. */
+/** The modes that Kubernetes' `fsGroup` gives a private file on a writable volume and in a read-only Secret. */
+const FS_GROUP_MODES = [0o660, 0o440]
+
+/** Returns the octal mode if the group or others have access, except through `fsGroup`. Undefined on Windows. */
 export function looseMode(mode: number): string | undefined {
-  if (process.platform === 'win32' || (mode & 0o077) === 0) return undefined
+  if (process.platform === 'win32' || (mode & 0o077) === 0 || FS_GROUP_MODES.includes(mode & 0o777)) return undefined
   return (mode & 0o777).toString(8)
 }
 
@@ -41,10 +45,5 @@ async function writeAtomically(
     await handle.close()
   }
   await place(temporary)
-  const folder = await open(dirname(file), 'r')
-  try {
-    await folder.sync()
-  } finally {
-    await folder.close()
-  }
+  await syncFolder(dirname(file))
 }

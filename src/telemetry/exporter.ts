@@ -8,11 +8,11 @@ export interface OpenExporter {
   readonly close: () => Promise<void>
 }
 
-/** Further settings come from OpenTelemetry's variables, such as `OTEL_EXPORTER_OTLP_HEADERS`. */
-export async function openExporter(given: string | SpanExporter): Promise<OpenExporter> {
-  if (typeof given !== 'string') return { exporter: given, close: async () => {} }
+/** A `URL` is used unchanged. Further settings come from variables such as `OTEL_EXPORTER_OTLP_HEADERS`. */
+export async function openExporter(given: string | URL | SpanExporter): Promise<OpenExporter> {
+  if (typeof given !== 'string' && !(given instanceof URL)) return { exporter: given, close: async () => {} }
   const { OTLPTraceExporter } = await import('@opentelemetry/exporter-trace-otlp-http')
-  const exporter = new OTLPTraceExporter({ url: tracesAt(given) })
+  const exporter = new OTLPTraceExporter({ url: given instanceof URL ? given.href : tracesAt(given) })
   return { exporter, close: () => exporter.shutdown() }
 }
 

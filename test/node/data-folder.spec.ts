@@ -55,17 +55,11 @@ describe('the data folder of a node', () => {
     await using _node = await createNode({ dataDir: folder.path })
   })
 
-  it('may have a path too long for a socket if its relative path is short', async () => {
+  it('may have a path too long for a socket', async () => {
     await using folder = await temporaryFolder()
-    const deep = join(folder.path, 'x'.repeat(100))
-    const there = process.cwd()
-    await assert.rejects(createNode({ dataDir: join(deep, 'data') }), refusesWith(taken))
-    process.chdir(deep)
-    try {
-      await using _node = await createNode({ dataDir: join(deep, 'data') })
-    } finally {
-      process.chdir(there)
-    }
+    const dataDir = join(folder.path, 'x'.repeat(100), 'data')
+    await using _node = await createNode({ dataDir })
+    await assert.rejects(createNode({ dataDir }), refusesWith(taken))
   })
 
   it('is named in the error and left unchanged if it is not writable', async () => {

@@ -5,7 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import type { MeshError } from '../../../protocols/errors.ts'
 import { IDENTITY_FILE, readIdentity } from '../../network/identity.ts'
 import { verifyData } from '../../node/data-folder.ts'
-import { controlPath } from '../../system/control/path.ts'
+import { checkOwner } from '../../system/control/ownership.ts'
 import { looseMode } from '../../system/private-file.ts'
 import { type Check, failure, ok, reasonOf, warning } from './types.ts'
 
@@ -13,7 +13,7 @@ export const dataFolder: Check = async ({ dataDir }) => {
   if (dataDir === undefined)
     return [warning('data folder', 'none', 'set one with --data, or all state is lost on restart')]
   try {
-    controlPath(dataDir)
+    await checkOwner(dataDir)
     const folder = await nearestExisting(resolve(dataDir))
     await access(folder, constants.R_OK | constants.W_OK | constants.X_OK)
     const there = folder === resolve(dataDir)

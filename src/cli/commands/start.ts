@@ -70,11 +70,12 @@ async function run(
 ): Promise<void> {
   if (config.dataDir === undefined) throw new MeshError('ERR_NO_DATA_DIR', 'phoenix start needs a data folder: --data')
   await using control = await openControlSocket(config.dataDir)
-  const { createNode } = await import('../../node/create.ts')
+  const { createLoadingNode } = await import('../../node/create.ts')
   const { jsonLogger, textLogger } = await import('../../telemetry/log.ts')
   const logger = config.logger ?? (output.json || config.debug ? jsonLogger : textLogger)(cli.stderr)
   const logLevel = config.logLevel ?? (config.debug ? 'debug' : 'info')
-  await using node = await createNode({ ...options, logger, logLevel, start: true })
+  let loading = true
+  await using node = await createLoadingNode({ ...options, logger, logLevel, start: true }, () => loading)
   const interrupted = new Promise<void>((resolve) => {
     if (cli.signal.aborted) resolve()
     cli.signal.addEventListener('abort', () => resolve(), { once: true })
@@ -86,6 +87,7 @@ async function run(
     interrupted,
     new Promise((resolve) => setTimeout(resolve, REGISTRATION_WAIT_MS).unref())
   ])
+  loading = false
   control.answer(node)
   announce(output, node, names)
   const error = await Promise.race([interrupted, running.then(() => interrupted), displaced])

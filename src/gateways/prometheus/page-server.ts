@@ -1,4 +1,4 @@
-/** Minimal HTTP/1.1 server for the metrics page, with optional bearer authentication. */
+/** Minimal HTTP/1.1 server for the metrics page, with optional bearer authentication, and for health probes. */
 
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -24,9 +24,16 @@ export interface Page {
   readonly body: string
 }
 
+export interface ProbeResult {
+  readonly ok: boolean
+  readonly text: string
+}
+
 export interface PageServerEvents {
   /** `accept` is the request's Accept header. */
   page(accept: string): Promise<Page>
+  /** Answers a health probe, which needs no token. Returns undefined for any other path. */
+  probe?(path: string): ProbeResult | undefined
   /** Called for a missing or wrong token. */
   refused(address: string, error: MeshError): void
 }
@@ -34,6 +41,7 @@ export interface PageServerEvents {
 const MAX_CONNECTIONS = 64
 const TIMEOUT_MS = 10_000
 const MAX_HEADERS = 8_192
+const PROBE_HEADERS = { 'content-type': 'text/plain', 'cache-control': 'no-store' }
 const NO_CERTIFICATE = { authorized: false, getPeerX509Certificate: () => undefined }
 
 /**
@@ -85,8 +93,11 @@ export class PageServer {
     // A fixed deadline, which reading slowly cannot extend.
     const timer = setTimeout(() => socket.destroy(), this.#timeout).unref()
     response.on('close', () => clearTimeout(timer))
-    if (url.split('?', 1)[0] !== this.#options.path) return end(response, 404)
+    const path = url.split('?', 1)[0]!
+    const probe = this.#events.probe?.(path)
+    if (probe === undefined && path !== this.#options.path) return end(response, 404)
     if (method !== 'GET' && method !== 'HEAD') return end(response, 405, { allow: 'GET, HEAD' })
+    if (probe !== undefined) return end(response, probe.ok ? 200 : 503, PROBE_HEADERS, `${probe.text}\n`)
     if (!this.#admits(headers.authorization)) {
       this.#events.refused(
         socket.remoteAddress ?? '',

@@ -6,7 +6,8 @@ import { type TracingOptions, tracing } from './tracing.ts'
 export interface ObservabilityOptions {
   /**
    * Serves `node.metrics()` to Prometheus at `/metrics` on this `host:port`. Port 0 picks a free port, shown in
-   * `node.endpoints`. Addresses other than loopback need a token. Default: off.
+   * `node.endpoints`. Addresses other than loopback need a token, which `/healthz` and `/readyz` do not ask for.
+   * Default: off.
    */
   listen?: string | undefined
   /** The bearer token that scrapers must send, at least 16 characters. Default: no authentication. */

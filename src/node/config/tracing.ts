@@ -5,12 +5,12 @@ import * as v from 'valibot'
 export interface TracingOptions {
   /**
    * The fraction of traces started on this node that are sampled, from 0 to 1. Traces started elsewhere keep their
-   * sampling decision. Default 0.01.
+   * sampling decision. Default: from `OTEL_TRACES_SAMPLER`, or 0.01.
    */
   sample?: number | undefined
   /**
-   * The URL of an OTLP/HTTP collector, or an OpenTelemetry `SpanExporter`, which the caller must shut down. Default
-   * `'http://localhost:4318'`.
+   * The URL of an OTLP/HTTP collector, or an OpenTelemetry `SpanExporter`, which the caller must shut down. Default:
+   * from `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT` or `OTEL_EXPORTER_OTLP_ENDPOINT`, or `'http://localhost:4318'`.
    */
   exporter?: string | SpanExporter | undefined
 }

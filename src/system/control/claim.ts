@@ -1,4 +1,4 @@
-/** Locks a data folder by binding a Unix socket in it. */
+/** Locks a data folder by binding a Unix socket in it, or a named pipe on Windows. */
 
 import { chmodSync } from 'node:fs'
 import { lstat, unlink } from 'node:fs/promises'
@@ -7,17 +7,18 @@ import { dirname, resolve } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 import { MeshError } from '../../../protocols/errors.ts'
 import { makeFolder } from '../folder.ts'
-import { checkOwner } from './ownership.ts'
+import { protectFolder } from './ownership.ts'
+import { type SocketAddress, socketAddress } from './path.ts'
 
 /**
  * Listens on a socket that only this user can open, replacing a stale one. Throws `ERR_CONFIG` if a live process holds
- * the socket, or if the folder cannot be created or other users control it.
+ * the socket, or if the folder cannot be created or belongs to another user.
  */
 export async function claim(server: Server, path: string): Promise<void> {
   await makeFolder(dirname(path)).catch(({ code }: NodeJS.ErrnoException) => {
     throw unwritable('made', path, code)
   })
-  await checkOwner(dirname(path))
+  await protectFolder(dirname(path))
   if (!(await take(server, path))) throw refusal('is taken: another node is running on this data folder', path)
 }
 
@@ -27,7 +28,8 @@ export async function claim(server: Server, path: string): Promise<void> {
  */
 async function take(server: Server, path: string): Promise<boolean> {
   if (await bind(server, path)) return true
-  if (await answers(path)) return false
+  // A named pipe disappears with its process, so it is never stale.
+  if (process.platform === 'win32' || (await answers(path))) return false
   const removalLock = createServer((socket) => socket.destroy())
   if (!(await take(removalLock, siblingPath(path)))) return false
   try {
@@ -46,9 +48,20 @@ function siblingPath(path: string): string {
 
 /** Returns false if the path exists, even as a stale socket. */
 async function bind(server: Server, path: string): Promise<boolean> {
-  const code = await listen(server, path)
+  const address = addressOf(path)
+  const code = await listen(server, address.name)
+  if (code === undefined) server.once('close', () => address[Symbol.dispose]())
+  else address[Symbol.dispose]()
   if (code !== undefined && code !== 'EADDRINUSE') throw unwritable('written', path, code)
   return code === undefined
+}
+
+function addressOf(path: string): SocketAddress {
+  try {
+    return socketAddress(path)
+  } catch (error) {
+    throw unwritable('written', path, (error as NodeJS.ErrnoException).code)
+  }
 }
 
 /** Resolves with the error code, or undefined on success. */
@@ -68,7 +81,7 @@ function listen(server: Server, path: string): Promise<string | undefined> {
       if (mask !== undefined) process.umask(mask)
     }
     // Worker threads cannot change the umask, so restrict the mode right after binding.
-    if (mask === undefined && server.listening) chmodSync(path, 0o600)
+    if (mask === undefined && server.listening && process.platform !== 'win32') chmodSync(path, 0o600)
   })
 }
 
@@ -82,9 +95,10 @@ async function removeStale(path: string): Promise<void> {
   })
 }
 
-function answers(path: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = createConnection(path)
+async function answers(path: string): Promise<boolean> {
+  using address = addressOf(path)
+  return await new Promise((resolve) => {
+    const socket = createConnection(address.name)
     socket.once('connect', () => {
       socket.destroy()
       resolve(true)

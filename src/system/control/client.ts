@@ -1,10 +1,12 @@
 /** The CLI's client for a running node's control socket. */
 
+import { once } from 'node:events'
 import { createConnection, type Socket } from 'node:net'
+import { basename } from 'node:path'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { LineReader } from './line-reader.ts'
-import { checkOwner } from './ownership.ts'
-import { controlPath } from './path.ts'
+import { checkEntry, checkOwner } from './ownership.ts'
+import { controlPath, socketAddress } from './path.ts'
 import { type ErrorShape, MAX_LINE, type Request, type Response } from './types.ts'
 
 /** The socket is paused when a call has more unread items than this. */
@@ -120,18 +122,17 @@ export class ControlClient implements AsyncDisposable {
 export async function connectControl(dataDir: string): Promise<ControlClient | undefined> {
   const path = controlPath(dataDir)
   await checkOwner(path)
-  return new Promise((resolve, reject) => {
-    const socket = createConnection(path)
-    const failed = (cause: NodeJS.ErrnoException) => {
-      if (cause.code === 'ENOENT' || cause.code === 'ECONNREFUSED') resolve(undefined)
-      else reject(new MeshError('ERR_CONFIG', `the control socket ${path} cannot be opened (${cause.code})`, { cause }))
-    }
-    socket.once('error', failed)
-    socket.once('connect', () => {
-      socket.off('error', failed)
-      resolve(new ControlClient(socket))
-    })
-  })
+  await checkEntry(dataDir, basename(path))
+  try {
+    using address = socketAddress(path)
+    const socket = createConnection(address.name)
+    await once(socket, 'connect')
+    return new ControlClient(socket)
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException
+    if (code === 'ENOENT' || code === 'ECONNREFUSED') return undefined
+    throw new MeshError('ERR_CONFIG', `the control socket ${path} cannot be opened (${code})`, { cause })
+  }
 }
 
 function result(end: { done: unknown } | { error: Error }): unknown {

@@ -14,7 +14,7 @@ export interface ControlServer extends AsyncDisposable {
 
 /**
  * Listens on `<dataDir>/control.sock` for this user only. Calls wait until `operations` resolves. Rejects with
- * `ERR_CONFIG` if another node runs on the folder or the path is too long.
+ * `ERR_CONFIG` if another node runs on the folder.
  *
  * @example
  * await using control = await serveControl('./data', { peers: () => node.peers() })

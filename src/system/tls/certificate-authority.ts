@@ -57,7 +57,8 @@ export class CertificateAuthority {
    */
   async issue(file: string, names: readonly string[], days: number): Promise<{ cert: string; key: string }> {
     const paths = { cert: join(this.#folder, `${file}.crt`), key: join(this.#folder, `${file}.key`) }
-    if (!/^[\w-][\w.-]*$/.test(file) || paths.key === join(this.#folder, AUTHORITY.key)) {
+    // On macOS and Windows, CA.key and ca.key are one file.
+    if (!/^[\w-][\w.-]*$/.test(file) || `${file.toLowerCase()}.key` === AUTHORITY.key) {
       throw new MeshError('ERR_USAGE', `The certificate file name ${file} is invalid or reserved`)
     }
     const { publicKey, privateKey } = await newKeys()

@@ -169,12 +169,6 @@ describe('control socket', () => {
     assert.equal((await stat(controlPath(folder))).size, 8)
   })
 
-  it('suggests a fix if the socket path is too long', async () => {
-    const deep = join(folder, 'x'.repeat(120))
-    assert.throws(() => controlPath(deep), /the limit is 103: choose a data folder with a shorter path/)
-    await assert.rejects(serveControl(deep, {}), withCode('ERR_CONFIG'))
-  })
-
   describe('with invalid input', () => {
     async function exchange(socket: Socket, bytes: string | Uint8Array): Promise<string> {
       const answers: Buffer[] = []

@@ -21,18 +21,16 @@ describe('the owner of a control socket', () => {
     await checkOwner('/nowhere/at/all', another)
   })
 
-  it('must not use a world-writable folder', async () => {
+  it('is the only user who can replace it in a world-writable folder', async () => {
     await using folder = await temporaryFolder()
     const open = join(folder.path, 'open')
     await mkdir(open)
     await chmod(open, 0o777)
     const server = createServer()
-    await assert.rejects(claim(server, join(open, 'control.sock')), { ...refusal, message: /chmod o-w/ })
     const link = join(folder.path, 'link')
     await symlink(open, link)
-    await assert.rejects(claim(server, join(link, 'control.sock')), { ...refusal, message: /chmod o-w/ })
-    await chmod(open, 0o755)
-    await claim(server, join(open, 'control.sock'))
+    await claim(server, join(link, 'control.sock'))
+    assert.equal((await stat(open)).mode & 0o7777, 0o1777)
     assert.equal((await stat(join(open, 'control.sock'))).mode & 0o777, 0o600)
     server.close()
   })
