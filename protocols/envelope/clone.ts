@@ -1,6 +1,7 @@
 import { copyFrom } from './copy.ts'
 import { isBytes, Kind, survey } from './kinds.ts'
 import { plainForm } from './plain-form.ts'
+import { copyTypedArray, isTypedArray } from './typed-arrays.ts'
 
 /** Kinds that cannot be serialised. Local sends reject them too, so that they behave like remote sends. */
 const REFUSED = Kind.refused | Kind.loneSurrogate
@@ -17,11 +18,13 @@ export function cloneData(value: unknown): unknown {
 function copy(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(copy)
+  if (Object.getPrototypeOf(value) === Object.prototype) return copyMembers(value as Record<string, unknown>)
   // Small arrays come from a slab, like those received from the network.
   if (isBytes(value)) return copyFrom(value, 0)
   if (value instanceof Date) return new Date(value.getTime())
   if (value instanceof Map) return new Map(Array.from(value, ([key, item]) => [copy(key), copy(item)]))
   if (value instanceof Set) return new Set(Array.from(value, copy))
+  if (isTypedArray(value)) return copyTypedArray(value)
   return copyMembers(value as Record<string, unknown>)
 }
 

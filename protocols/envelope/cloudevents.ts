@@ -1,8 +1,8 @@
 /** Converts between messages and CloudEvents in the JSON event format. */
 
+import { isDate, isUint8Array } from 'node:util/types'
 import { MeshError } from '../errors.ts'
 import { parseText, toJson, toText } from './json.ts'
-import { isBytes } from './kinds.ts'
 import type { ExtensionValue, Message } from './message.ts'
 import { isExtensionName } from './syntax.ts'
 import { base64, checkDepth, fromBase64, lower } from './tags.ts'
@@ -69,7 +69,7 @@ export function toContext(message: Message): Record<string, ExtensionValue> {
 
 function dataOf(data: unknown): Record<string, unknown> {
   if (data === undefined) return {}
-  if (typeof data === 'object' && data !== null && isBytes(data)) return { data_base64: base64(data) }
+  if (isUint8Array(data)) return { data_base64: base64(data) }
   const { value, tagged } = toJson(data, '$.data')
   return tagged ? { data: value, phoenixdata: TAGGED } : { data: value }
 }
@@ -169,6 +169,6 @@ function readExtensions(given: ReadonlyMap<string, unknown>): Record<string, Ext
 
 /** Converts the SDK's Date and binary values to their canonical strings (CloudEvents §3.1.1). */
 function canonical(value: unknown): unknown {
-  if (value instanceof Date && !Number.isNaN(value.getTime())) return value.toISOString()
-  return value instanceof Uint8Array ? base64(value) : value
+  if (isDate(value) && !Number.isNaN(value.getTime())) return value.toISOString()
+  return isUint8Array(value) ? base64(value) : value
 }

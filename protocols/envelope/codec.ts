@@ -1,3 +1,4 @@
+import { isUint8Array } from 'node:util/types'
 import { MeshError } from '../errors.ts'
 import { fromCloudEvent, toCloudEvent } from './cloudevents.ts'
 import * as erlang from './erlang-term/data.ts'
@@ -43,7 +44,7 @@ export function encode(message: Message, format: Format): Uint8Array {
  * message, or `ERR_UNSUPPORTED` for an unknown format.
  */
 export function decode(bytes: Uint8Array, format: Format): Message {
-  if (!(bytes instanceof Uint8Array)) throw new MeshError('ERR_MALFORMED', 'decode() expects a Uint8Array')
+  if (!isUint8Array(bytes)) throw new MeshError('ERR_MALFORMED', 'decode() expects a Uint8Array')
   switch (format) {
     case 'messagepack':
       return fromMap(unpack(new Uint8Array(bytes)))

@@ -11,7 +11,11 @@ interface Name {
 }
 
 /** Parses valid JSON, given the positions of its escaped keys. */
-export function parseEscapedNames(text: string, names: readonly Name[]): unknown {
+export function parseEscapedNames(
+  text: string,
+  names: readonly Name[],
+  parse: (text: string) => unknown = JSON.parse
+): unknown {
   // The placeholder prefix needs no escaping and occurs nowhere else in the text.
   let mark = '@'
   while (text.includes(mark)) mark += '@'
@@ -23,7 +27,7 @@ export function parseEscapedNames(text: string, names: readonly Name[]): unknown
     originals.push(JSON.parse(text.slice(from, to)))
     at = to
   }
-  return renamed(JSON.parse(shown + text.slice(at)), mark, originals)
+  return renamed(parse(shown + text.slice(at)), mark, originals)
 }
 
 /** Finds the escaped keys in valid JSON, in order and in linear time. */

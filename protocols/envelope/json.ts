@@ -1,9 +1,11 @@
 import { isUtf8 } from 'node:buffer'
 import { MeshError } from '../errors.ts'
 import { escapedNames, parseEscapedNames } from './escaped-names.ts'
-import { Kind, survey } from './kinds.ts'
+import { invalidJson } from './json-errors.ts'
+import { isBytes, Kind, survey } from './kinds.ts'
 import { plainForm } from './plain-form.ts'
-import { lift, lower } from './tags.ts'
+import { base64, lift, lower } from './tags.ts'
+import { elementsOf, isTypedArray } from './typed-arrays.ts'
 
 /** Encodes message data as UTF-8 JSON (RFC 8259). Values that JSON cannot express use the tagged forms of tags.ts. */
 
@@ -16,7 +18,8 @@ const TAGGED =
   Kind.set |
   Kind.notFinite |
   Kind.minusZero |
-  Kind.tagLike
+  Kind.tagLike |
+  Kind.typedArray
 
 /**
  * Converts to a JSON value and reports whether tagged forms were needed. It always copies, because `JSON.stringify`
@@ -43,6 +46,27 @@ export function toText(value: unknown, root?: string): string {
   return JSON.stringify(toJson(value, root).value)
 }
 
+const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown }
+
+/**
+ * Serialises received data without tagged forms, for people and for programs that know only JSON. Bigints become
+ * digits, bytes become base64, and typed arrays, Sets and Maps become lists. The original types are not recoverable.
+ */
+export function toPlainText(value: unknown, indent?: number): string {
+  const special = survey(value) & TAGGED
+  return JSON.stringify(value ?? null, special ? untagged : undefined, indent)
+}
+
+function untagged(this: Record<string, unknown>, key: string, converted: unknown): unknown {
+  const value = this[key]
+  if (typeof value === 'bigint') return rawJSON(String(value))
+  if (typeof value === 'number' && !Number.isFinite(value)) return String(value)
+  if (typeof value !== 'object' || value === null) return value
+  if (isBytes(value)) return base64(value)
+  if (isTypedArray(value)) return elementsOf(value)
+  return value instanceof Map || value instanceof Set ? [...value] : converted
+}
+
 export function stringify(value: unknown): Uint8Array {
   return utf8(toText(value))
 }
@@ -53,23 +77,48 @@ export function parse(bytes: Uint8Array): unknown {
 }
 
 /** Parses JSON without decoding tagged forms. Throws `ERR_MALFORMED`. */
-export function parsePlain(bytes: Uint8Array): unknown {
+export function parsePlain(bytes: Uint8Array, bigints?: Bigints): unknown {
   if (!isUtf8(bytes)) throw new MeshError('ERR_MALFORMED', 'the text is not valid UTF-8')
-  return parseText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'))
+  return parseText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8'), bigints)
 }
 
-export function parseText(text: string): unknown {
-  const value = parseAny(text)
-  const names = escapedNames(text)
-  return names.length === 0 ? value : parseEscapedNames(text, names)
-}
+/**
+ * Selects the integers beyond `Number.MAX_SAFE_INTEGER` that are parsed as bigints. `'if-changed'` keeps a number that
+ * prints with the same digits, so every number that a node wrote is read as a number again.
+ */
+type Bigints = 'always' | 'if-changed'
 
-function parseAny(text: string): unknown {
+/** The first test is several times faster than the second, which rules out fractions and most strings. */
+const LONG_DIGITS = /\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d\d/
+const LONG_INTEGER = /(?:^|[\s:,[])-?\d{16}/
+/** Parsing decimal digits takes superlinear time. */
+const MAX_DIGITS = 4_096
+
+/**
+ * The parser for all JSON input. It keeps the digits of large integers and skips a byte order mark. Throws
+ * `ERR_MALFORMED` with `details.line` and `details.column`.
+ */
+export function parseText(given: string, bigints: Bigints = 'if-changed'): unknown {
+  const text = given.charCodeAt(0) === 0xfeff ? given.slice(1) : given
+  const parse = LONG_DIGITS.test(text) && LONG_INTEGER.test(text) ? exactParser(bigints) : JSON.parse
   try {
-    return JSON.parse(text)
+    const value = parse(text)
+    const names = escapedNames(text)
+    return names.length === 0 ? value : parseEscapedNames(text, names, parse)
   } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', 'the text is not valid JSON', { cause })
+    throw cause instanceof MeshError ? cause : invalidJson(text, cause as Error)
   }
+}
+
+function exactParser(bigints: Bigints): (text: string) => unknown {
+  return (text) =>
+    JSON.parse(text, (_key, value: unknown, { source = '' }: { source?: string } = {}) => {
+      if (typeof value !== 'number' || Number.isSafeInteger(value) || !/^-?\d+$/.test(source)) return value
+      if (source.length > MAX_DIGITS) {
+        throw new MeshError('ERR_MALFORMED', `the JSON has an integer of more than ${MAX_DIGITS} digits`)
+      }
+      return bigints === 'if-changed' && String(value) === source ? value : BigInt(source)
+    })
 }
 
 export function utf8(text: string): Uint8Array {

@@ -1,4 +1,5 @@
 import { MeshError } from '../errors.ts'
+import { isTypedArray } from './typed-arrays.ts'
 
 /**
  * Defines which values are valid message data and detects the special kinds in a value. Encoders check here first, so
@@ -24,7 +25,8 @@ export const Kind = {
   protoKey: 512,
   /** A string that is not well-formed UTF-16 and so cannot be encoded as UTF-8. */
   loneSurrogate: 1024,
-  refused: 2048
+  refused: 2048,
+  typedArray: 4096
 } as const
 
 /** Maximum nesting depth of data, estimated at ten times the usual depth. It also stops cycles. */
@@ -75,7 +77,8 @@ function lookInside(value: object, depth: number): number {
   if (prototype === Date.prototype) return Number.isNaN((value as Date).getTime()) ? Kind.refused : Kind.date
   if (prototype === Map.prototype) return Kind.map | lookAll(flatten(value as Map<unknown, unknown>), depth)
   if (prototype === Set.prototype) return Kind.set | lookAll(value as Set<unknown>, depth)
-  return Kind.refused
+  // The wire form of a typed array takes two more levels.
+  return isTypedArray(value) && depth + 2 < MAX_DEPTH ? Kind.typedArray : Kind.refused
 }
 
 function lookMembers(value: Record<string, unknown>, depth: number): number {
@@ -119,7 +122,7 @@ function* flatten(map: Map<unknown, unknown>): Iterable<unknown> {
   }
 }
 
-/** Accepts Uint8Array and Buffer, which arrives as a Uint8Array. Other typed arrays would lose their element type. */
+/** Accepts Uint8Array and Buffer, which arrives as a Uint8Array. */
 export function isBytes(value: object): value is Uint8Array {
   const prototype = Object.getPrototypeOf(value)
   return (prototype === Uint8Array.prototype || prototype === Buffer.prototype) && ArrayBuffer.isView(value)
@@ -191,6 +194,6 @@ function describe(value: unknown): string {
   if (Array.isArray(value) && Object.getPrototypeOf(value) === Array.prototype) return 'an array with holes'
   if (Object.prototype.toString.call(value) === '[object Date]') return 'an invalid Date'
   const name = (value as { constructor?: { name?: unknown } }).constructor?.name
-  if (Object.getPrototypeOf(value) === Object.prototype) return 'a key with a lone surrogate'
+  if ([Object.prototype, null].includes(Object.getPrototypeOf(value))) return 'a key with a lone surrogate'
   return `an instance of ${typeof name === 'string' && name !== '' ? name : 'a class'}`
 }

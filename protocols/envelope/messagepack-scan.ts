@@ -20,6 +20,8 @@ let source: Uint8Array
 let position: number
 let end: number
 let tagged: boolean
+/** For each timestamp finer than 1 ms: the offset of its first 32 bits, and their value after truncation. */
+let truncations: [offset: number, word: number][] | undefined
 
 /**
  * Throws `ERR_MALFORMED` unless `bytes[from, to)` is exactly one value. Returns true if the value may contain a tagged
@@ -30,9 +32,22 @@ export function scan(bytes: Uint8Array, from: number, to: number): boolean {
   position = from
   end = to
   tagged = false
+  truncations = undefined
   skip(0)
   if (position !== end) throw malformed('trailing bytes')
   return tagged
+}
+
+/**
+ * Given the bytes of the last `scan`, returns a copy with timestamps truncated to 1 ms if any needs it. msgpackr adds
+ * the fraction in floating point, which can round into the next second.
+ */
+export function withWholeMilliseconds(bytes: Uint8Array): Uint8Array {
+  if (truncations === undefined) return bytes
+  const copy = new Uint8Array(bytes)
+  const view = new DataView(copy.buffer)
+  for (const [offset, word] of truncations) view.setUint32(offset, word)
+  return copy
 }
 
 /** Body sizes of the tokens 0xc0 to 0xd3, or -1 if the size is not fixed. */
@@ -136,6 +151,11 @@ function checkTimestamp(start: number, size: number): void {
   const view = new DataView(source.buffer, source.byteOffset + start, size)
   const nanoseconds = size === 8 ? view.getUint32(0) >>> 2 : view.getUint32(0)
   if (nanoseconds >= 1e9) throw malformed('an invalid timestamp')
+  const excess = nanoseconds % 1e6
+  if (excess > 0) {
+    truncations ??= []
+    truncations.push([start, view.getUint32(0) - (size === 8 ? 4 * excess : excess)])
+  }
   if (size === 8) return
   const seconds = view.getBigInt64(4)
   const past = seconds > MAX_SECONDS || seconds < -MAX_SECONDS || (seconds === MAX_SECONDS && nanoseconds > 0)

@@ -3,7 +3,7 @@ import { MeshError } from '../errors.ts'
 import { Kind, survey } from './kinds.ts'
 import { readPlain } from './messagepack-plain-reader.ts'
 import { NOT_PLAIN, writePlain } from './messagepack-plain-writer.ts'
-import { scan } from './messagepack-scan.ts'
+import { scan, withWholeMilliseconds } from './messagepack-scan.ts'
 import { plainForm } from './plain-form.ts'
 import { lift, lower } from './tags.ts'
 
@@ -16,17 +16,17 @@ const packr = new Packr({ useRecords: false, variableMapSize: true, useBigIntExt
 const unpackr = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'bigint' })
 
 const REFUSED = Kind.refused | Kind.loneSurrogate
-const TAGGED = Kind.map | Kind.set | Kind.minusZero | Kind.tagLike | Kind.protoKey
+const TAGGED = Kind.map | Kind.set | Kind.minusZero | Kind.tagLike | Kind.protoKey | Kind.typedArray
 
 /** Converts a value to a form that msgpackr preserves. Throws `ERR_UNREPRESENTABLE`. */
-function prepare(value: unknown, root: string | undefined): unknown {
+function prepare(value: unknown, root: string | undefined, useToJson = true): unknown {
   const kinds = survey(value)
-  if (kinds & REFUSED) return prepare(plainForm(value, REFUSED, 'MessagePack', root), root)
+  if (kinds & REFUSED) return prepare(plainForm(value, REFUSED, 'MessagePack', root, useToJson), root, useToJson)
   return kinds & TAGGED ? lift(value, TAGGED) : value
 }
 
 /** Encodes a value into bytes that the caller owns. Throws `ERR_UNREPRESENTABLE` with a path that starts at `root`. */
-export function pack(value: unknown, root?: string): Uint8Array {
+export function pack(value: unknown, root?: string, useToJson = true): Uint8Array {
   const shared = slab
   const from = used
   const end = writePlain(value, shared, from, shared.length)
@@ -37,7 +37,7 @@ export function pack(value: unknown, root?: string): Uint8Array {
   }
   // The fast path may have failed for lack of space. Make space for the next call.
   if (slab.length - used < SLAB_BYTES / 2) newSlab()
-  const bytes = packr.pack(prepare(value, root))
+  const bytes = packr.pack(prepare(value, root, useToJson))
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
@@ -86,7 +86,7 @@ function unpackAny(bytes: Uint8Array): unknown {
   let value: unknown
   try {
     // msgpackr adds a property to its input, so give it a separate view.
-    value = unpackr.unpack(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
+    value = unpackr.unpack(withWholeMilliseconds(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)))
   } catch (cause) {
     throw new MeshError('ERR_MALFORMED', 'the MessagePack could not be read', { cause })
   }

@@ -1,4 +1,6 @@
-import { refuse } from './kinds.ts'
+import { isDate, isUint8Array } from 'node:util/types'
+import { isBytes, MAX_WIRE_DEPTH, refuse } from './kinds.ts'
+import { containerOf } from './realm.ts'
 
 /**
  * Key of the method that converts a received message to a plain object. Its attributes are lazy getters, which encoders
@@ -7,56 +9,106 @@ import { refuse } from './kinds.ts'
 export const PLAIN_FORM: unique symbol = Symbol('plain form')
 
 /**
- * Fallback for data that an encoder rejected. Returns a copy with every received message converted to a plain object,
- * or throws like `refuse` if there is none. Ordinary data never pays for this traversal.
+ * Fallback for data that an encoder rejected. Returns a copy in which received messages, values of other realms and
+ * objects with `toJSON` are converted, or throws like `refuse` if there are none. Ordinary data never pays for this
+ * traversal.
  */
-export function plainForm(value: unknown, kinds: number, format: string, root?: string): unknown {
-  const form = new PlainForm()
-  let plain: unknown
+export function plainForm(value: unknown, kinds: number, format: string, root?: string, useToJson = true): unknown {
+  const form = new PlainForm(useToJson)
   try {
-    plain = form.of(value)
+    const plain = form.of(value)
+    if (form.converted) return plain
   } catch {
     // The value is too deep or a getter threw. `refuse` reports that below.
   }
-  return form.found && plain !== undefined ? plain : refuse(value, kinds, format, root)
+  return refuse(value, kinds, format, root)
 }
 
 class PlainForm {
-  found = false
+  converted = false
+  readonly #useToJson: boolean
   /** Copies by original. A copy is registered before it is filled, so cycles are preserved and rejected later. */
   readonly #forms = new Map<object, unknown>()
+  #depth = 0
+
+  constructor(useToJson: boolean) {
+    this.#useToJson = useToJson
+  }
 
   of(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value
-    if (!this.#forms.has(value)) this.#form(value)
+    if (++this.#depth > MAX_WIRE_DEPTH) throw new RangeError('the value is nested too deeply')
+    if (!this.#forms.has(value)) this.#forms.set(value, this.#convert(value))
+    this.#depth--
     return this.#forms.get(value)
   }
 
-  #form(value: object): void {
-    const prototype = Object.getPrototypeOf(value)
-    if (PLAIN_FORM in value) {
-      this.found = true
-      this.#forms.set(value, this.of((value[PLAIN_FORM] as () => object)()))
-    } else if (prototype === Array.prototype) {
-      const given = value as unknown[]
-      const items: unknown[] = this.#begin(value, [])
-      // Stop at the first hole. A sparse array can have billions, and is rejected later.
-      for (let i = 0; i < given.length && i in given; i++) items.push(this.of(given[i]))
-      items.length = given.length
-    } else if (prototype === Map.prototype) {
-      const map = this.#begin(value, new Map())
-      for (const [key, item] of value as Map<unknown, unknown>) map.set(this.of(key), this.of(item))
-    } else if (prototype === Set.prototype) {
-      const set = this.#begin(value, new Set())
-      for (const item of value as Set<unknown>) set.add(this.of(item))
-    } else if (prototype === Object.prototype || prototype === null) {
-      const members = this.#begin(value, Object.create(null))
-      for (const [key, item] of Object.entries(value)) members[key] = this.of(item)
-    } else this.#forms.set(value, value)
+  #convert(value: object): unknown {
+    if (isBytes(value)) return value
+    if (isUint8Array(value)) return this.#begin(value, new Uint8Array(value.buffer, value.byteOffset, value.length))
+    if (isDate(value)) return this.#begin(value, new Date(value.getTime()))
+    if (PLAIN_FORM in value) return this.#replace(value, value[PLAIN_FORM] as () => unknown)
+    return this.#useToJson && needsToJson(value) ? this.#replace(value, value.toJSON) : this.#copy(value)
   }
 
-  #begin<Form>(value: object, form: Form): Form {
+  #replace(value: object, method: () => unknown): unknown {
+    let result: unknown
+    try {
+      result = method.call(value)
+    } catch {
+      // Left in place, so that the encoder reports its path.
+      return value
+    }
+    this.converted = true
+    if (Object(result).toJSON !== method) return this.of(result)
+    // The method returned `this` or `{ ...this }`, and must not be called again.
+    return this.of(Object.fromEntries(Object.entries(result as object).filter(([, item]) => item !== method)))
+  }
+
+  #copy(value: object): object {
+    switch (containerOf(value)) {
+      case 'Array': {
+        const given = value as unknown[]
+        const items: unknown[] = this.#begin(value, [])
+        // Stop at the first hole. A sparse array can have billions, and is rejected later.
+        for (let i = 0; i < given.length && i in given; i++) items.push(this.of(given[i]))
+        items.length = given.length
+        return items
+      }
+      case 'Map': {
+        const map = this.#begin(value, new Map())
+        for (const [key, item] of value as Map<unknown, unknown>) map.set(this.of(key), this.of(item))
+        return map
+      }
+      case 'Set': {
+        const set = this.#begin(value, new Set())
+        for (const item of value as Set<unknown>) set.add(this.of(item))
+        return set
+      }
+      case 'Object': {
+        const members = this.#begin(value, Object.create(null))
+        for (const [key, item] of Object.entries(value)) members[key] = this.of(item)
+        return members
+      }
+      default:
+        return value
+    }
+  }
+
+  #begin<Form extends object>(value: object, form: Form): Form {
+    if (prototypeOf(value) !== prototypeOf(form)) this.converted = true
     this.#forms.set(value, form)
     return form
   }
+}
+
+function prototypeOf(value: object): object {
+  return Object.getPrototypeOf(value) ?? Object.prototype
+}
+
+/** `toJSON` applies only to values that the encoders reject, so a value's encoding never depends on its siblings. */
+function needsToJson(value: object): value is { toJSON(): unknown } {
+  if (!('toJSON' in value) || typeof value.toJSON !== 'function' || ArrayBuffer.isView(value)) return false
+  const container = containerOf(value)
+  return container === undefined || (container === 'Object' && Object.keys(value).includes('toJSON'))
 }

@@ -1,5 +1,6 @@
 import { MeshError } from '../errors.ts'
 import { isBytes, Kind, MAX_WIRE_DEPTH, TAG_NAMES } from './kinds.ts'
+import { isTypedArray, readTypedArray, TYPED_ARRAY_KEY, tagTypedArray } from './typed-arrays.ts'
 
 /**
  * Tagged forms represent values that a format does not support natively. Each is an object with a single key:
@@ -38,7 +39,7 @@ function liftObject(value: object, kinds: number): unknown {
   if (value instanceof Date) return kinds & Kind.date ? { $date: value.toISOString() } : value
   if (value instanceof Map) return { $map: Array.from(value, ([key, item]) => [lift(key, kinds), lift(item, kinds)]) }
   if (value instanceof Set) return { $set: Array.from(value, (item) => lift(item, kinds)) }
-  return liftMembers(value as Record<string, unknown>, kinds)
+  return liftMembers(isTypedArray(value) ? tagTypedArray(value) : (value as Record<string, unknown>), kinds)
 }
 
 function liftMembers(value: Record<string, unknown>, kinds: number): unknown {
@@ -82,7 +83,9 @@ function lowerMembers(value: Record<string, unknown>, depth: number): unknown {
     if (after !== before) value[key] = after
   }
   const only = keys[0]
-  if (keys.length !== 1 || only!.charCodeAt(0) !== 0x24 || !ESCAPED.test(only!)) return value
+  if (keys.length !== 1 || only!.charCodeAt(0) !== 0x24) return value
+  if (only === TYPED_ARRAY_KEY) return readTypedArray(value[only]) ?? value
+  if (!ESCAPED.test(only!)) return value
   if (only!.charCodeAt(1) === 0x24) return { [only!.slice(1)]: value[only!] }
   return READERS[only!.slice(1) as Tag](value[only!])
 }

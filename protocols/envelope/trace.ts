@@ -1,7 +1,7 @@
 import type { TraceContext } from './message.ts'
 
 /**
- * W3C Trace Context level 1, plus the random flag of level 2. These functions never throw. An invalid trace counts as
+ * W3C Trace Context level 2. These functions never throw. An invalid trace counts as
  * absent, and the receiver starts a new one (§2.2, "Processing model").
  */
 
@@ -46,7 +46,7 @@ export function isSampled({ traceparent }: TraceContext): boolean {
 
 export type StateMember = readonly [key: string, value: string]
 
-const STATE_KEY = /^(?:[a-z][a-z0-9_*/-]{0,255}|[a-z0-9][a-z0-9_*/-]{0,240}@[a-z][a-z0-9_*/-]{0,13})$/
+const STATE_KEY = /^[a-z0-9][a-z0-9_*/@-]{0,255}$/
 /** Printable ASCII except `,` and `=`, without a trailing space (§3.3.1.3.2). */
 const STATE_VALUE = /^[\x20-\x2b\x2d-\x3c\x3e-\x7e]{0,255}[\x21-\x2b\x2d-\x3c\x3e-\x7e]$/
 

@@ -1,5 +1,7 @@
+import { isUint8Array } from 'node:util/types'
 import { MeshError } from '../errors.ts'
 import type { Message } from './message.ts'
+import { containerOf } from './realm.ts'
 import { isExtensionName, isMediaType, isTimestamp, isUri, isUriReference } from './syntax.ts'
 import { CHARACTERISTICS } from './taxonomy.ts'
 import { parseTraceparent, parseTracestate } from './trace.ts'
@@ -117,7 +119,7 @@ const STRUCTURES: Readonly<Record<string, Readonly<Record<string, Rule>>>> = {
     signed: FLAG,
     authenticated: FLAG,
     encrypted: FLAG,
-    proof: rule('bytes', (value) => value instanceof Uint8Array),
+    proof: rule('bytes', isUint8Array),
     delegation: TEXT
   },
   qos: {
@@ -223,8 +225,7 @@ function isCount(value: unknown): boolean {
 
 function isPlain(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false
-  const prototype = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null
+  return containerOf(value) === 'Object'
 }
 
 function noMessage(): MeshError {

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { cachedString } from '../string-cache.ts'
+import { readTypedArray, TYPED_ARRAY_KEY } from '../typed-arrays.ts'
 import { Tag, VERSION } from './constants.ts'
 import type { TermInput } from './input.ts'
 import { TermOutput } from './output.ts'
@@ -90,14 +91,21 @@ function readList(input: TermInput, level: number): unknown {
 
 function readMap(input: TermInput, level: number): unknown {
   const members: Record<string, unknown> = {}
-  for (let left = input.count(input.word(), 2); left > 0; left--) {
+  const size = input.count(input.word(), 2)
+  for (let left = size; left > 0; left--) {
     const key = readKey(input)
     if (key === undefined) return readOtherKeys(input, members, left, level)
     const value = readData(input, level)
+    if (size === 1 && key === TYPED_ARRAY_KEY) return typedArrayOf(value) ?? { [key]: value }
     if (key === '__proto__') Object.defineProperty(members, key, { value, ...OWN })
     else members[key] = value
   }
   return members
+}
+
+/** Erlang sends the bytes back as a plain binary, which was read as a string if it happens to be valid UTF-8. */
+function typedArrayOf(body: unknown): unknown {
+  return readTypedArray(isPair(body) && typeof body[1] === 'string' ? [body[0], Buffer.from(body[1])] : body)
 }
 
 const OWN = { enumerable: true, configurable: true, writable: true } as const

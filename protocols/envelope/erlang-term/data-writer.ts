@@ -1,6 +1,7 @@
 /** Encodes message data as Erlang terms. The envelope README lists the mapping. */
 
 import { isBytes, MAX_DEPTH } from '../kinds.ts'
+import { isTypedArray, tagTypedArray } from '../typed-arrays.ts'
 import { Tag } from './constants.ts'
 import type { TermOutput } from './output.ts'
 
@@ -59,6 +60,7 @@ function writeObject(out: TermOutput, value: object, level: number): void {
   else if (prototype === Date.prototype) writeDate(out, value as Date)
   else if (prototype === Map.prototype) writeMap(out, value as Map<unknown, unknown>, level + 1)
   else if (prototype === Set.prototype) writeSet(out, value as Set<unknown>, level + 1)
+  else if (isTypedArray(value)) writeMembers(out, tagTypedArray(value), level + 1)
   else throw NOT_DATA
 }
 

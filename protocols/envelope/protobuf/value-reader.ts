@@ -1,4 +1,5 @@
 import { MAX_DEPTH } from '../kinds.ts'
+import { readTypedArray, TYPED_ARRAY_KEY } from '../typed-arrays.ts'
 import * as tags from './tags.ts'
 import { malformed, readText } from './text.ts'
 
@@ -163,7 +164,7 @@ function readItems(end: number, level: number): unknown[] {
   return items
 }
 
-function readMembers(end: number, level: number): Record<string, unknown> {
+function readMembers(end: number, level: number): object {
   deepen(level)
   const members: Record<string, unknown> = {}
   const first = named
@@ -183,7 +184,8 @@ function readMembers(end: number, level: number): Record<string, unknown> {
   }
   if (next < named) throw malformed('a name without a value')
   named = first
-  return members
+  const tagged = next === first + 1 && names[first] === TYPED_ARRAY_KEY
+  return tagged ? (readTypedArray(members[TYPED_ARRAY_KEY]) ?? members) : members
 }
 
 const OWN = { enumerable: true, configurable: true, writable: true } as const

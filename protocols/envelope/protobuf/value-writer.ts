@@ -1,5 +1,6 @@
 import { isBytes, Kind, MAX_DEPTH } from '../kinds.ts'
 import { plainForm } from '../plain-form.ts'
+import { isTypedArray, tagTypedArray } from '../typed-arrays.ts'
 import type { BackwardWriter } from './backward-writer.ts'
 import * as tags from './tags.ts'
 
@@ -89,6 +90,8 @@ function writeObject(out: BackwardWriter, value: object, level: number): void {
   } else if (prototype === Set.prototype) {
     writeItems(out, [...(value as Set<unknown>)], level)
     out.close(before, SET)
+  } else if (isTypedArray(value)) {
+    writeObject(out, tagTypedArray(value), level)
   } else {
     throw REFUSED
   }
