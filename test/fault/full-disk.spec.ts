@@ -30,7 +30,7 @@ class Ledger {
   }
 
   /** False if the disk is full. */
-  async send(agent: Agent, options: { ttl?: number } = {}): Promise<boolean> {
+  async send(agent: Agent, options: { ttl?: number; delay?: number } = {}): Promise<boolean> {
     const n = this.#next++
     const id = this.#named ? { id: `order-${n}` } : {}
     try {
@@ -43,7 +43,7 @@ class Ledger {
     return true
   }
 
-  async fill(agent: Agent, options: { ttl?: number } = {}): Promise<void> {
+  async fill(agent: Agent, options: { ttl?: number; delay?: number } = {}): Promise<void> {
     while (await this.send(agent, options));
     assert.ok(this.stored.length > 20)
   }
@@ -99,6 +99,54 @@ describe('a full disk', () => {
     ledger.assertHandledOnce()
     await ledger.fill(await node.agent('shop'))
     assert.ok(ledger.stored.length > 1.8 * ledger.handled.length)
+  })
+
+  for (const { size, named, restart, receiver } of cases) {
+    it(`sends a scheduled backlog: ${JSON.stringify({ size, named, restart })}`, async () => {
+      await using mesh = await createMesh({ nodes: 2, disks: { capacity: CAPACITY / (size < 100 ? 2 : 1) } })
+      const ledger = new Ledger(size, named)
+      await ledger.fill(await mesh.nodes[0]!.agent('shop'), { delay: 20_000 })
+      if (restart) {
+        await mesh.advance(25_000)
+        mesh.crash(0)
+        await mesh.restart(0)
+      }
+      await mesh.nodes[receiver]!.agent('billing', ledger.receiver)
+      await mesh.advance(40_000)
+      ledger.assertHandledOnce()
+      await ledger.fill(await (await mesh.restart(0)).agent('shop'), { delay: 600_000 })
+      assert.ok(ledger.stored.length > 1.5 * ledger.handled.length)
+    })
+  }
+
+  for (const when of [{}, { delay: 5_000 }]) {
+    it(`replays expired dead letters once, across restarts: ${JSON.stringify(when)}`, async () => {
+      await using mesh = await createMesh({ nodes: 1, disks: { capacity: CAPACITY } })
+      const ledger = new Ledger(10_000)
+      await ledger.fill(await mesh.nodes[0]!.agent('shop'), { ttl: 10_000, ...when })
+      await mesh.advance(30_000)
+      const { deadLetters } = await mesh.restart(0)
+      for await (const { id } of deadLetters.list()) await deadLetters.replay(id)
+      for (let i = 0; i < 2; i++) {
+        await (await mesh.restart(0)).agent('billing', ledger.receiver)
+        await mesh.advance(10_000)
+        ledger.assertHandledOnce()
+        for await (const { id } of mesh.nodes[0]!.deadLetters.list()) assert.fail(`${id} is a dead letter`)
+      }
+    })
+  }
+
+  it('keeps scheduled sends that expired while the node was down as dead letters', async () => {
+    await using mesh = await createMesh({ nodes: 1, disks: { capacity: CAPACITY } })
+    const ledger = new Ledger(10_000)
+    await ledger.fill(await mesh.nodes[0]!.agent('shop'), { ttl: 1_000, delay: 5_000 })
+    mesh.crash(0)
+    for (let i = 0; i < 2; i++) {
+      await mesh.advance(10_000)
+      await mesh.restart(0)
+    }
+    for await (const { data } of mesh.nodes[0]!.deadLetters.list()) ledger.handled.push((data as [number])[0])
+    ledger.assertHandledOnce()
   })
 
   it('lets a spill queue drain while pushes fail, and frees its space', async () => {

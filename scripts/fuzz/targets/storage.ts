@@ -1,4 +1,5 @@
 import { decodeAttemptState, encodeAttemptState } from '../../../src/delivery/sender/attempt-record.ts'
+import { decodeReference, encodeReference } from '../../../src/delivery/sender/outbox-reference.ts'
 import { ArchiveReader, packArchive } from '../../../src/storage/archive.ts'
 import { encodeBatch, salvageKeys } from '../../../src/storage/batch.ts'
 import { classifyTail } from '../../../src/storage/torn-write.ts'
@@ -15,6 +16,11 @@ export const storage: readonly Target[] = [
     write: encodeAttemptState,
     values: [{ attempts: 3, spared: 1, crashes: 2, number: 1_025, sequence: 7, peer: 'peer', coordinated: 'group' }],
     codes: ['ERR_CORRUPT', 'ERR_MALFORMED']
+  }),
+  target({
+    name: 'outbox reference',
+    read: decodeReference,
+    inputs: [encodeReference({ accepted: 1_700, keepsDeadline: true, key: 'scheduled/00000000000001/one' })]
   }),
   target({
     name: 'backup archive',

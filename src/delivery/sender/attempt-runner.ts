@@ -255,8 +255,9 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     const { numbers, store, outboxStore } = this.#components
     if (trackedSend.replaces === undefined) numbers.release(trackedSend)
     else numbers.abandon(trackedSend)
+    // Its body, if any, still belongs to the scheduled send or the dead letter.
     store()
-      .write(outboxStore.removal(trackedSend))
+      .write(outboxStore.removal({ record: trackedSend.record }))
       .catch(() => {})
     this.#owner.refused(trackedSend, error)
   }

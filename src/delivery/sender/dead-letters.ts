@@ -15,6 +15,7 @@ import type { DeliveryEvent } from '../events.ts'
 import type { DeadLetterHeader } from './dead-letter-record.ts'
 import { type DeadLetterStore, deletionOf, type StoredDeadLetter } from './dead-letter-store.ts'
 import type { LostItem } from './lost-item.ts'
+import type { MessageBody } from './outbox-reference.ts'
 import { attemptKey, restoreSequence } from './outbox-store.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
@@ -72,6 +73,8 @@ export interface Undelivered {
   readonly draft: Draft | undefined
   readonly attempts: number
   readonly record: string
+  readonly body?: MessageBody | undefined
+  readonly replaces?: readonly Change[] | undefined
   readonly claim: Claim | undefined
   readonly claimedAt: string
   readonly coordinated: string
@@ -127,14 +130,17 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   async #keep(lost: Undelivered, letter: Pick<DeadLetter, 'agent' | 'code' | 'reason' | 'attempts'>): Promise<void> {
-    const { record, claim, claimedAt, coordinated } = lost
+    const { record, body, claim, claimedAt, coordinated } = lost
     const draft = lost.draft ?? (await this.#components.load(record))
     const others: Change[] = record === '' ? [] : [{ key: attemptKey(record), value: undefined }]
     const peer = claim === undefined ? '' : claimedAt
     const kept = { peer, number: claim?.at ?? 0, ...(coordinated === '' ? {} : { coordinated }) }
     const head: Omit<DeadLetterHeader, 'at'> = { ...letter, ...kept, id: draft.idText }
     // A stored message stays where it is: copying an expired backlog would double it on disk.
-    if (this.#components.store().version(record) !== 0) head.body = [record, draft.extra?.sequence ?? 0]
+    const key = body?.key ?? record
+    if (this.#components.store().version(key) !== 0) head.body = [key, draft.extra?.sequence ?? 0]
+    // The new letter becomes the only owner of the body.
+    if (body !== undefined) others.push({ key: record, value: undefined }, ...(lost.replaces ?? []))
     await this.#add(head, draft, claim, others)
   }
 
@@ -244,8 +250,10 @@ export class DeadLetterQueue implements DeadLetters {
     trackedSend.claimedAt = trackedSend.storedAt = entry.peer
     trackedSend.transmitted = entry.claim !== undefined
     trackedSend.coordinated = entry.coordinated
-    if (template.durable) trackedSend.replaces = deletionOf(entry)
-    else await store().write(deletionOf(entry))
+    if (template.durable) {
+      trackedSend.replaces = [{ key: entry.record, value: undefined }]
+      if (entry.body !== undefined) trackedSend.body = { key: entry.body, keepsDeadline: false }
+    } else await store().write(deletionOf(entry))
     const receipt = ship(trackedSend)
     // The replay is in flight, so repeated sends can now join it.
     box.release(entry)

@@ -4,6 +4,7 @@ import type { Change } from '../../base/core/change.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { Store } from '../../storage/types.ts'
 import { attemptKey } from './outbox-store.ts'
+import type { TrackedSend } from './tracked-send.ts'
 
 /** The longest that a deletion waits for another write. */
 const LINGER_MS = 1_000
@@ -27,9 +28,10 @@ export class DeleteBatcher {
   }
 
   /** `named` holds the writes that remember a caller-supplied id. */
-  add(record: string, named: readonly Change[] | undefined): void {
+  add({ record, body }: Pick<TrackedSend, 'record' | 'body'>, named: readonly Change[] | undefined): void {
     if (this.#changes.length === 0) queueMicrotask(this.#removeAll)
     this.#changes.push({ key: record, value: undefined })
+    if (body !== undefined) this.#changes.push({ key: body.key, value: undefined })
     const state = attemptKey(record)
     if (this.#store().version(state) !== 0) this.#changes.push({ key: state, value: undefined })
     if (named !== undefined) this.#changes.push(...named)

@@ -123,14 +123,17 @@ export class DeliveryService {
     const templates = new Map<AttributeSet, Template>()
     const trackedSends: TrackedSend[] = []
     const { limits, protect } = this.#components
-    for await (const stored of this.#outboxStore.recover(this.#deadLetterStore.bodies(), this.#unreadable)) {
-      const { record, message, accepted, attempts, spared, peer, number, content, coordinated } = stored
-      const { attributes } = message
+    const bodies = this.#deadLetterStore.bodies()
+    for (const stored of await this.#outboxStore.recover(bodies, this.#unreadable)) {
+      const { record, draft, body, accepted, attempts, spared, peer, number, content, coordinated } = stored
+      const { attributes } = draft
       let template = templates.get(attributes)
       if (template === undefined)
         templates.set(attributes, (template = storedTemplate(attributes, true, limits, protect)))
-      const trackedSend = this.#dispatcher.factory.restore(template, Draft.of(message.outgoing()), accepted, number > 0)
+      const trackedSend = this.#dispatcher.factory.restore(template, draft, accepted, number > 0)
       trackedSend.record = record
+      trackedSend.body = body
+      if (body !== undefined) bodies.add(body.key)
       if (trackedSend.name !== undefined) trackedSend.content = content
       trackedSend.attempts = attempts
       trackedSend.crashes = stored.crashes
@@ -145,7 +148,7 @@ export class DeliveryService {
       trackedSends.push(trackedSend)
     }
     this.#dispatcher.resume(trackedSends)
-    await this.scheduler.load()
+    await this.scheduler.load(bodies)
   }
 
   /** Sends at most once. Resolves when the link has accepted the message and is writable. */

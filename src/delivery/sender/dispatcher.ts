@@ -219,7 +219,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     this.#components.numbers.release(trackedSend)
     const named = trackedSend.name === undefined ? undefined : names.done(trackedSend)
     // Without an outbox record, a lost id would not be restored by a resend, so write it now.
-    if (trackedSend.record !== '') this.#removals.add(trackedSend.record, named)
+    if (trackedSend.record !== '') this.#removals.add(trackedSend, named)
     else if (named !== undefined && named.length > 0) void store().write(named).catch(ignored)
     this.#leave(trackedSend)
     trackedSend.ended(!trackedSend.template.acknowledged ? 'sent' : trackedSend.again ? 'duplicate' : 'delivered')

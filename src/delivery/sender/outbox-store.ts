@@ -5,8 +5,10 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Change } from '../../base/core/change.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Store } from '../../storage/types.ts'
+import { codeOf } from '../failures.ts'
 import { type AttemptState, decodeAttemptState, encodeAttemptState } from './attempt-record.ts'
-import { decodeRecord, encodeRecord, type StoredMessage } from './outbox-record.ts'
+import { decodeRecord, encodeRecord, type SendProgress } from './outbox-record.ts'
+import { decodeReference, encodeReference, type MessageBody, type OutboxReference } from './outbox-reference.ts'
 import type { TrackedSend } from './tracked-send.ts'
 
 const PREFIX = 'outbox/'
@@ -18,9 +20,17 @@ const DIGITS = 14
 /** Precomputed last two digits, which make keys cheap to build. */
 const LAST_TWO = Array.from({ length: 0x100 }, (_, n) => n.toString(16).padStart(2, '0'))
 
+interface RecoveredMessage extends SendProgress {
+  record: string
+  draft: Draft
+  crashes: number
+  body: MessageBody | undefined
+}
+
 /**
  * The outbox on disk. A message is written once, as `outbox/<n>` in the order of sending. Later attempts write only a
- * small `t/<n>` record, so delivering a backlog does not copy it.
+ * small `t/<n>` record, so delivering a backlog does not copy it. For the same reason, the record of a due
+ * scheduled send or a replayed dead letter only refers to the stored message.
  */
 export class OutboxStore {
   readonly #store: () => Store
@@ -52,34 +62,56 @@ export class OutboxStore {
     const number = trackedSend.claim?.at ?? 0
     const sequence = draft!.extra?.sequence ?? 0
     const state = { accepted, attempts, spared, crashes, content, coordinated, peer, number, sequence }
-    const changes: Change[] = stored ? [] : [{ key: record, value: encodeRecord(state, draft!) }]
-    if (stored || crashes > 0) changes.push({ key: attemptKey(record), value: encodeAttemptState(state) })
+    const { body } = trackedSend
+    const changes: Change[] = stored
+      ? []
+      : [{ key: record, value: body ? encodeReference({ ...body, accepted }) : encodeRecord(state, draft!) }]
+    // A reference has no room for attempt state, and that of a dead letter's old record is out of date.
+    const overridesBody = body !== undefined && (attempts > 0 || !body.keepsDeadline)
+    if (stored || crashes > 0 || overridesBody)
+      changes.push({ key: attemptKey(record), value: encodeAttemptState(state) })
     if (replaces !== undefined && !stored) changes.push(...replaces)
     return changes
   }
 
   /** The writes that delete a message. */
-  removal({ record }: TrackedSend): Change[] {
-    return record === '' ? [] : [record, attemptKey(record)].map((key) => ({ key, value: undefined }))
+  removal({ record, body }: { record: string; body?: MessageBody | undefined }): Change[] {
+    if (record === '') return []
+    return [record, attemptKey(record), ...(body ? [body.key] : [])].map((key) => ({ key, value: undefined }))
   }
 
   /** Rejects with `ERR_STORAGE` or `ERR_CORRUPT`. */
   async load(record: string): Promise<Draft> {
-    const bytes = await this.#store().get(record)
-    if (bytes === undefined) throw new MeshError('ERR_CORRUPT', `The outbox record ${record} is missing.`)
-    const draft = Draft.of(decodeRecord(bytes, this.#decoder).message.outgoing())
+    const bytes = await this.#read(record)
+    const body = decodeReference(bytes)
+    const { draft } = this.#decode(body ? await this.#read(body.key) : bytes, body)
     const state = await this.#store().get(attemptKey(record))
     if (state !== undefined) restoreSequence(draft, decodeAttemptState(state))
     return draft
   }
 
-  /** Yields the stored messages in the order of sending, except the records in `dead`, which belong to dead letters. */
-  async *recover(
+  async #read(record: string): Promise<Uint8Array> {
+    const bytes = await this.#store().get(record)
+    if (bytes === undefined) throw new MeshError('ERR_CORRUPT', `The outbox record ${record} is missing.`)
+    return bytes
+  }
+
+  #decode(bytes: Uint8Array, reference: OutboxReference | undefined): SendProgress & { draft: Draft } {
+    const { message, ...progress } = decodeRecord(bytes, this.#decoder)
+    const draft = Draft.of(message.outgoing())
+    if (reference?.keepsDeadline === false) draft.extra = { ...draft.extra, deadline: undefined }
+    return { ...progress, accepted: reference?.accepted ?? progress.accepted, draft }
+  }
+
+  /** Returns the stored messages in the order of sending, except the records in `dead`, which belong to dead letters. */
+  async recover(
     dead: ReadonlySet<string>,
     unreadable: (key: string, error: unknown) => void
-  ): AsyncGenerator<StoredMessage & { record: string; crashes: number }> {
+  ): Promise<Iterable<RecoveredMessage>> {
     const store = this.#store()
+    const messages = new Map<string, RecoveredMessage>()
     const states = new Map<string, Uint8Array>()
+    const dangling: string[] = []
     for await (const [key, value] of store.entries(ATTEMPT_PREFIX)) states.set(key, value)
     for await (const [record, value] of store.entries(PREFIX)) {
       this.#last = Math.max(this.#last, parseInt(record.slice(PREFIX.length), 16))
@@ -88,13 +120,23 @@ export class OutboxStore {
       states.delete(key)
       if (dead.has(record)) continue
       try {
-        yield { record, crashes: 0, ...decodeRecord(value, this.#decoder), ...(state && decodeAttemptState(state)) }
+        const body = decodeReference(value)
+        if (body !== undefined) {
+          // A replayed dead letter's old record comes earlier and is not a message of its own.
+          messages.delete(body.key)
+          if (store.version(body.key) === 0) dangling.push(record, key)
+        }
+        const message = this.#decode(body ? await this.#read(body.key) : value, body)
+        messages.set(record, { record, body, crashes: 0, ...message, ...(state && decodeAttemptState(state)) })
       } catch (error) {
+        if (codeOf(error) === 'ERR_STORAGE') throw error
         unreadable(record, error)
       }
     }
-    // A repair can leave attempt state without its message. A new message with the same key must not inherit it.
-    if (states.size > 0) await store.write(Array.from(states.keys(), (key) => ({ key, value: undefined })))
+    // A repair can leave attempt state or a reference without its message. A new message must not inherit either.
+    const orphans = [...states.keys(), ...dangling]
+    if (orphans.length > 0) await store.write(orphans.map((key) => ({ key, value: undefined })))
+    return messages.values()
   }
 }
 

@@ -54,8 +54,8 @@ const BACKPRESSURE_TIMEOUT_MS = 60_000
  * Passes due messages to the ordinary delivery paths. Their callers are gone, so every failure becomes a dead letter
  * or an event.
  *
- * A durable message moves to the outbox in one write. Copies for `to: 'all'` take several writes, so they carry an
- * explicit id, which makes repeating the handoff after a crash idempotent.
+ * The outbox adopts a durable message's record in one small write. Copies for `to: 'all'` take several writes, so they
+ * carry an explicit id, which makes repeating the handoff after a crash idempotent.
  */
 export class ScheduledHandoff {
   readonly #components: HandoffComponents
@@ -97,7 +97,8 @@ export class ScheduledHandoff {
       if (!this.#owner.claim(send)) return
       if (template.durable && codeOf(error) !== 'ERR_TTL') this.#owner.postpone(send)
       else {
-        await this.#reportLoss({ template, draft }, error)
+        send.adopted = template.durable
+        await this.#reportLoss({ template, draft }, error, send.record)
         await this.#finish(send, Promise.reject(error))
       }
       return
@@ -110,16 +111,18 @@ export class ScheduledHandoff {
       end.status === 'rejected' ? [end.reason] : []
     )
     const unstored = errors.find((error) => ['ERR_STORAGE', 'ERR_STOPPED'].includes(codeOf(error)))
-    if (template.durable && unstored !== undefined) this.#owner.storageFailed(send, unstored)
-    else await this.#finish(send, outcomeOf(receipts))
+    if (template.durable && unstored !== undefined) {
+      send.adopted = false
+      this.#owner.storageFailed(send, unstored)
+    } else await this.#finish(send, outcomeOf(receipts))
   }
 
-  /** Removes the record unless the outbox has replaced it, which it has not for copies, duplicates and expired sends. */
-  async #finish({ record, outcome }: ScheduledSend, result: Promise<Receipt>): Promise<void> {
+  /** Removes the record unless it was adopted, which it is not for copies and duplicates. */
+  async #finish({ record, outcome, adopted }: ScheduledSend, result: Promise<Receipt>): Promise<void> {
     outcome.resolve(result)
     const store = this.#components.store()
     try {
-      if (record !== '' && store.version(record) !== 0) await store.write([{ key: record, value: undefined }])
+      if (!adopted && store.version(record) !== 0) await store.write([{ key: record, value: undefined }])
     } catch {
       // The next start repeats the handoff, and the message is recognised by its id.
     }
@@ -171,13 +174,15 @@ export class ScheduledHandoff {
     const trackedSend = dispatcher.factory.restore(copy.template, copy.draft, Math.floor(clock.now()))
     // Like a replayed dead letter, it was accepted earlier and must end delivered or as a dead letter.
     trackedSend.resent = true
-    if (send.template.durable && !send.toAll) trackedSend.replaces = [{ key: send.record, value: undefined }]
+    if (send.template.durable && !send.toAll) trackedSend.body = { key: send.record, keepsDeadline: true }
     try {
       return await (trackedSend.name === undefined ? dispatcher.ship(trackedSend) : names.send(trackedSend))
     } catch (error) {
       if (codeOf(error) === 'ERR_ID_REUSED') await this.#reportLoss(copy, error)
       else if (codeOf(error) === 'ERR_STOPPED' && !send.template.durable) this.#reportDropped(send.template, error)
       throw error
+    } finally {
+      send.adopted = trackedSend.body !== undefined && trackedSend.record !== ''
     }
   }
 
@@ -203,10 +208,10 @@ export class ScheduledHandoff {
     }
   }
 
-  /** Stores a dead letter. At-most-once messages have no dead letters and get an event. */
-  async #reportLoss({ template, draft }: Copy, error: unknown): Promise<void> {
+  /** Stores a dead letter, which adopts `record`. At-most-once messages get an event instead. */
+  async #reportLoss({ template, draft }: Copy, error: unknown, record = ''): Promise<void> {
     if (template.delivery === 'at-most-once') return this.#reportDropped(template, error)
-    const lost = { template, draft, record: '', attempts: 0, claim: undefined, claimedAt: '', coordinated: '' }
+    const lost = { template, draft, record, attempts: 0, claim: undefined, claimedAt: '', coordinated: '' }
     await this.#components.letters.addMessage(lost, codeOf(error), error)
   }
 

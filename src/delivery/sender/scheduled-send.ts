@@ -31,6 +31,8 @@ export class ScheduledSend implements TimetableEntry {
   slot = -1
   /** True while the scheduler holds the message: it is not sent, cancelled or dropped. */
   pending = false
+  /** The outbox or a dead letter has taken over its record and will delete it. */
+  adopted = false
   /** Undefined once the message is on disk. */
   draft: Draft | undefined
   /** The first write of a durable message. */

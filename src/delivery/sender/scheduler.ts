@@ -59,14 +59,15 @@ export class Scheduler implements HandoffOwner {
     return this.#size
   }
 
-  /** Restores the durable sends of an earlier run. */
-  async load(): Promise<void> {
+  /** Restores the durable sends of an earlier run, except the records that the outbox or a dead letter has `adopted`. */
+  async load(adopted: ReadonlySet<string>): Promise<void> {
     const { store, limits, protect, clock } = this.#components
     const templates = new Map<AttributeSet, Template>()
     const sends: ScheduledSend[] = []
     for await (const [record, value] of store().entries(SCHEDULED_PREFIX)) {
       const { sequence, toAll } = parseRecordKey(record)
       this.#sequence = Math.max(this.#sequence, sequence)
+      if (adopted.has(record)) continue
       try {
         const { message, accepted: due } = decodeRecord(value, this.#decoder)
         const template = templates.get(message.attributes) ?? storedTemplate(message.attributes, true, limits, protect)
@@ -210,7 +211,7 @@ export class Scheduler implements HandoffOwner {
         spared: 0,
         peer: undefined,
         number: 0,
-        content: '',
+        content: send.content,
         coordinated: ''
       }
       send.written = store().write([{ key: send.record, value: encodeRecord(progress, draft) }], 'intake')

@@ -16,6 +16,7 @@ import type { OutboxEntry } from '../core/outbox.ts'
 import type { ScheduledSend } from '../core/send-scheduler.ts'
 import type { Claim } from '../core/sequence-allocator.ts'
 import type { JobState } from './job-state.ts'
+import type { MessageBody } from './outbox-reference.ts'
 
 /** Receives the result of each transmission. `error` is undefined for an acknowledgement. */
 export interface TrackedSendOwner {
@@ -90,6 +91,8 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   stored = false
   /** The deletion of the dead letter that it was, written together with its record. */
   replaces: readonly Change[] | undefined
+  /** Set if the message was already on disk. Its record then refers to that copy, and owns it once stored. */
+  body: MessageBody | undefined
   /** It was accepted earlier, as a replayed dead letter was, so any failure must produce a dead letter. */
   resent = false
   /** Digests of its identity and content, if the caller supplied an id. */

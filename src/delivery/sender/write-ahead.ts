@@ -130,7 +130,10 @@ export class WriteAhead {
     const changes = outboxStore.changes(trackedSend)
     const { claim, claimedAt } = trackedSend
     const reservation = claim === undefined ? undefined : numbers.reserve(claimedAt, changes)
-    const written = store().write(changes, trackedSend.stored ? 'drain' : isIntake(trackedSend) ? 'intake' : 'normal')
+    const written = store().write(
+      changes,
+      trackedSend.stored || trackedSend.body ? 'drain' : isIntake(trackedSend) ? 'intake' : 'normal'
+    )
     let group = this.#groups.at(-1)
     // Writes in one fdatasync share a promise, so no promise is allocated per message.
     if (group?.written !== written) this.#groups.push((group = new Group(written, this.#tell)))
@@ -189,6 +192,6 @@ function mayLeaveEarly({ template, name, resent }: TrackedSend): boolean {
 }
 
 /** Whether its record adds to the store, as opposed to updating or replacing one. */
-function isIntake({ stored, replaces }: TrackedSend): boolean {
-  return !stored && replaces === undefined
+function isIntake({ stored, replaces, body }: TrackedSend): boolean {
+  return !stored && replaces === undefined && body === undefined
 }
