@@ -187,7 +187,7 @@ export interface DepartedLogs {
   logs: DepartedLog[]
 }
 
-export type QueueOutcome = 'done' | 'returned' | 'failed' | 'declined' | 'held'
+export type QueueOutcome = 'done' | 'returned' | 'failed' | 'declined' | 'held' | 'interrupted'
 
 export interface AssignedMessage {
   /** Identifies this assignment. A message that is assigned again gets a new tag. */

@@ -7,7 +7,7 @@ import type { AssignedMessage, QueueAssignment, QueueOutcome, QueueReport } from
 // Each of these is written as its index.
 const MODES = ['work', 'empty', 'probe', 'handover'] as const
 const STATES = ['active', 'draining', 'closed'] as const
-const OUTCOMES = ['done', 'returned', 'failed', 'declined', 'held'] as const
+const OUTCOMES = ['done', 'returned', 'failed', 'declined', 'held', 'interrupted'] as const
 
 export function encodeAssignment({ session, member, round, mode, messages }: QueueAssignment): Uint8Array {
   const writer = new ByteWriter(512).number(session).number(member).number(round).number(MODES.indexOf(mode))

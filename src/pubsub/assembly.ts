@@ -85,6 +85,7 @@ export class PubSubAssembly {
       rng,
       limits,
       dropped,
+      poisoned: (queue, job) => incidents.queuePoisoned(queue, job, codec.decode(job.bytes, self).id),
       send: (peer, assignment) => {
         if (peer === self) this.queueMembers.assigned(self, assignment)
         else this.#outbound.send([peer], FRAME.assign, encodeAssignment(assignment))

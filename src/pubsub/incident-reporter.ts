@@ -1,5 +1,6 @@
 import type { RefusalReason } from '../security/sealed/core/refusal.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
+import type { Job } from './core/queue-backlog.ts'
 import type { QueueDropReason } from './core/queue-group.ts'
 import type { PubSubStats } from './stats.ts'
 import type { PubSubComponents } from './types.ts'
@@ -25,6 +26,14 @@ export class IncidentReporter {
     this.#coalescer.note(`queue ${reason} ${queue}`, count, (_notes, messages) =>
       this.#components.emit({ kind: 'queue-dropped', queue, reason, messages })
     )
+  }
+
+  /** Not coalesced, because each event identifies one publication. */
+  queuePoisoned(queue: string, { topic, crashed = [] }: Job, id: string): void {
+    const crashes = crashed.length
+    const message = `${crashes} members failed on this publication (limits.maxCrashes), so it is not delivered again.`
+    this.#components.overflow.dropped(1)
+    this.#components.emit({ kind: 'queue-poisoned', queue, topic, id, crashes, message })
   }
 
   refused(peer: string, reason: RefusalReason): void {

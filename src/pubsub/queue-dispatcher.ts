@@ -5,6 +5,7 @@ import type { Clock, RandomSource, Timer } from '../base/ports.ts'
 import { TopicCache } from './core/cache.ts'
 import type { Reader } from './core/explain.ts'
 import type { QueueInterest } from './core/interest.ts'
+import type { Job } from './core/queue-backlog.ts'
 import { memberKey, type QueueDropReason, QueueGroup, type QueueMember } from './core/queue-group.ts'
 import type { PubSubLimits } from './limits.ts'
 
@@ -15,6 +16,7 @@ export interface QueueDispatcherComponents {
   readonly limits: PubSubLimits
   send(peer: string, assignment: QueueAssignment): void
   dropped(queue: string, messages: number, reason: QueueDropReason): void
+  poisoned(queue: string, job: Job): void
   /** Publishers that wait for room in a backlog may try again. */
   relieved(): void
 }
@@ -164,7 +166,8 @@ export class QueueDispatcher {
       group = new QueueGroup(this.#c.limits.queue, {
         serial: () => ++this.#serial,
         send: (peer, assignment) => this.#c.send(peer, { ...assignment, session }),
-        dropped: (messages, reason) => this.#c.dropped(queue, messages, reason)
+        dropped: (messages, reason) => this.#c.dropped(queue, messages, reason),
+        poisoned: (job) => this.#c.poisoned(queue, job)
       })
       this.#groups.set(queue, group)
     }

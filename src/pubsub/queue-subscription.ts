@@ -47,8 +47,8 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly #worker: QueueWorker
   readonly #screen: MessageFilter
   readonly #room: QueueLimits['maxQueue']
-  /** The outcome of a message whose loop ends without asking for the next. */
-  readonly #abandoned: 'failed' | 'done'
+  /** Whether a message that a loop leaves unfinished is delivered again. */
+  readonly #redelivers: boolean
   readonly #idle = new PendingReads<Loop>()
   readonly #running = new Map<Loop, { task: Task; since: number }>()
   readonly #aborter = new AbortController()
@@ -67,7 +67,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.owner = owner
     this.#c = components
     this.#room = limits.maxQueue
-    this.#abandoned = delivery === 'at-least-once' ? 'failed' : 'done'
+    this.#redelivers = delivery === 'at-least-once'
     this.#worker = new QueueWorker(member, components.self, limits.maxQueue.messages)
     this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
   }
@@ -149,7 +149,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
         return this.#idle.wait(loop)
       },
       return: () => {
-        this.#finish(loop, this.#abandoned)
+        this.#finish(loop, this.#redelivers ? 'failed' : 'done')
         this.#idle.leave(loop)
         this.#serve()
         return Promise.resolve({ done: true, value: undefined })
@@ -159,7 +159,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     return loop
   }
 
-  #finish(loop: Loop, outcome: 'done' | 'failed' | 'declined'): void {
+  #finish(loop: Loop, outcome: 'done' | 'failed' | 'interrupted' | 'declined'): void {
     const running = this.#running.get(loop)
     if (running === undefined) return
     this.#running.delete(loop)
@@ -222,7 +222,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     if (this.signal.aborted) return Promise.resolve()
     this.#aborter.abort(new MeshError('ERR_ABORTED', `The subscription to "${this.pattern}" was closed.`))
     this.#idle.end()
-    for (const loop of this.#running.keys()) this.#finish(loop, this.#abandoned)
+    for (const loop of this.#running.keys()) this.#finish(loop, this.#redelivers ? 'interrupted' : 'done')
     this.#drop(this.#worker.close(), 'closed')
     this.#flush()
     this.#c.closed()

@@ -257,6 +257,8 @@ export type PubSubEvent =
   | { kind: 'lost'; publisher: string; channel: number | undefined; packets: number | undefined }
   /** Publications for a queue group were discarded. At most one event a second for each group and reason. */
   | { kind: 'queue-dropped'; queue: string; reason: QueueDropReason; messages: number }
+  /** A queue group gave up on a publication of this node after `limits.maxCrashes` members failed on it. */
+  | { kind: 'queue-poisoned'; queue: string; topic: string; id: string; crashes: number; message: string }
   /** The publisher is gone and no peer can supply its log entries `from` to `to`. They are read if it returns. */
   | { kind: 'publications-unavailable'; owner: string; pattern: string; publisher: string; from: number; to: number }
   /** Reading this node's publication log failed. The subscriber on `peer` keeps its position and tries again. */

@@ -164,3 +164,61 @@ describe('queue groups', () => {
     }
   })
 })
+
+describe('a poison publication', () => {
+  for (const [maxCrashes, failure] of [
+    [3, 'crash'],
+    [2, 'restart'],
+    [2, 'throw']
+  ] as const) {
+    it(`is given up after ${maxCrashes} members ${failure}, and its batch is not`, async () => {
+      await using mesh = await createMesh({ nodes: range(5).map(() => ({ limits: { maxCrashes } })) })
+      const events = record(mesh.nodes[0]!.events())
+      const finished = new Set<number>()
+      const fatal: string[] = []
+      const work = async (node: number, subscription: Subscription): Promise<void> => {
+        await using jobs = subscription
+        for await (const { data, id } of jobs) {
+          if (data === 150) {
+            fatal.push(id)
+            if (failure !== 'throw') mesh.crash(node)
+            if (failure === 'restart') await mesh.restart(node)
+            throw new Error('poison')
+          }
+          finished.add(data)
+        }
+      }
+      for (const node of range(4, 1)) {
+        const jobs = (await mesh.nodes[node]!.agent('worker')).subscribe('jobs.>', { queue: 'pool', ...RELIABLE })
+        await jobs.ready
+        work(node, jobs).catch(() => {})
+      }
+      await publish(mesh, 0, range(300), { encrypt: failure === 'throw' })
+      await mesh.advance(60_000)
+      assert.deepEqual([fatal.length, finished.size], [maxCrashes, 299])
+      const reports = events.all.filter((event) => event.kind === 'queue-poisoned')
+      assert.deepEqual(
+        reports.map(({ topic, id, crashes }) => [topic, id, crashes]),
+        [['jobs.new', fatal[0], maxCrashes]]
+      )
+    })
+  }
+
+  it('is not suspected when members are closed, or all cut off at once', async () => {
+    await using mesh = await createMesh({ nodes: 5 })
+    for (const node of range(4, 1)) {
+      const worker = await join(mesh, node, RELIABLE, () => 600_000)
+      if (node === 1) await publish(mesh, 0, [7])
+      await mesh.advance(1_000)
+      assert.deepEqual(worker.started, [7])
+      await worker.subscription.close()
+    }
+    for (const node of range(4, 1)) await join(mesh, node, RELIABLE, () => 600_000)
+    await mesh.advance(1_000)
+    mesh.partition([0], range(4, 1))
+    await mesh.advance(30_000)
+    const local = await join(mesh, 0, RELIABLE)
+    await mesh.advance(1_000)
+    assert.deepEqual(local.started, [7])
+  })
+})

@@ -29,5 +29,37 @@ export const queueGroups: readonly Mutant[] = [
     file: 'src/pubsub/core/queue-worker.ts',
     find: "if (this.#canReturn(task)) this.settle(task, 'returned')",
     replace: "if (this.state === 'closed') this.settle(task, 'returned')"
+  },
+  {
+    name: 'a poison publication is redelivered for ever',
+    promise,
+    scenario,
+    file,
+    find: 'job.crashed.length < this.#limits.maxCrashes ||',
+    replace: 'job.crashed.length > 0 ||'
+  },
+  {
+    name: 'a poison publication is dropped silently',
+    promise,
+    scenario,
+    file,
+    find: 'this.#ports.poisoned(job)',
+    replace: 'void job'
+  },
+  {
+    name: 'a queue job is given up one crash early',
+    promise,
+    scenario,
+    file,
+    find: 'job.crashed.length < this.#limits.maxCrashes ||',
+    replace: 'job.crashed.length < this.#limits.maxCrashes - 1 ||'
+  },
+  {
+    name: 'a returned queue job is forgotten',
+    promise,
+    scenario,
+    file,
+    find: "if (outcome !== 'done') returned",
+    replace: "if (outcome === 'failed') returned"
   }
 ]

@@ -1,6 +1,7 @@
 import type { Subscription } from '../../../src/pubsub/types.ts'
+import type { Mesh } from '../../../src/testing/index.ts'
 import { FaultInjector } from '../fault-injector.ts'
-import { RARE } from '../simulation-run.ts'
+import { RARE, type SimulationRun } from '../simulation-run.ts'
 import type { Scenario } from './types.ts'
 
 interface Job {
@@ -14,7 +15,8 @@ const LONG_JOB_MS = 600_000
 
 /**
  * Two publishers feed a queue group whose members crash, resubscribe and are cut off. At least once, every job finishes.
- * At most once, none starts twice. After the faults, each job runs once and none waits behind a long job.
+ * At most once, none starts twice. After the faults, each job runs once and none waits behind a long job. A poison
+ * job is given up and reported.
  */
 export const queueGroups: Scenario = {
   name: 'queue-groups',
@@ -90,5 +92,37 @@ export const queueGroups: Scenario = {
       calm.every(({ starts }) => starts === 1),
       'without faults each job starts once'
     )
+    await checkPoison(play, mesh)
   }
+}
+
+/** One job in a burst ends every loop that reads it. */
+async function checkPoison(play: SimulationRun, mesh: Mesh): Promise<void> {
+  const [total, maxCrashes] = [60, 3]
+  const poison = play.chance.below(total)
+  const seen = { finished: 0, crashes: 0, reports: 0 }
+  const work = async (subscription: Subscription): Promise<void> => {
+    for await (const { data } of subscription) {
+      if (data === poison) break
+      seen.finished++
+    }
+    seen.crashes++
+  }
+  void (async () => {
+    for await (const event of mesh.nodes[0]!.events()) {
+      if (event.kind === 'queue-poisoned' && event.queue === 'fragile') seen.reports++
+    }
+  })()
+  for (let i = 0; i <= maxCrashes; i++) {
+    const agent = await mesh.run(mesh.nodes[i]!.agent('fragile'))
+    const subscription = agent.subscribe('risky', { queue: 'fragile', delivery: 'at-least-once' })
+    await mesh.run(subscription.ready)
+    void work(subscription)
+  }
+  const agent = await mesh.run(mesh.nodes[0]!.agent('risky-planner'))
+  await mesh.run(Promise.all(Array.from({ length: total }, (_, id) => agent.publish('risky', id))))
+  const isDone = (): boolean => seen.finished === total - 1 && seen.reports > 0
+  await play.until(mesh, 'a poison job is reported and the others finish', isDone, () => seen, 30_000)
+  await mesh.advance(2_000)
+  play.must(seen.crashes === maxCrashes && seen.reports === 1, 'a poison job ends maxCrashes loops', seen)
 }

@@ -85,6 +85,7 @@ export function createPublishSubscribe(
       directFanout: limits.directFanout,
       messageBytes: limits.messageBytes,
       subscriptions: limits.subscriptions,
+      queue: { ...DEFAULT_LIMITS.queue, maxCrashes: limits.maxCrashes },
       recency: { ...DEFAULT_LIMITS.recency, skew: config.security.clockSkew },
       log: { ...DEFAULT_LIMITS.log, retention: limits.retention }
     }

@@ -10,6 +10,10 @@ export interface Job {
   redelivered: boolean
   /** Keys of the members whose filter or rules rejected it. */
   declined: string[] | undefined
+  /** Keys of the members that died with it, or whose loop ended on it. */
+  crashed: string[] | undefined
+  /** It was the only job in its latest assignment, so it did not wait in a prefetched batch. */
+  alone: boolean
 }
 
 interface Ticket {

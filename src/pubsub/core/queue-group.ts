@@ -12,6 +12,8 @@ export interface QueueGroupLimits {
   readonly bytes: number
   /** ms for which a backlog is kept after its last matching member has gone. */
   readonly retention: number
+  /** How many members a job may take down before it is given up. */
+  readonly maxCrashes: number
 }
 
 export interface QueueGroupPorts {
@@ -19,6 +21,8 @@ export interface QueueGroupPorts {
   serial(): number
   send(peer: string, assignment: Omit<QueueAssignment, 'session'>): void
   dropped(messages: number, reason: QueueDropReason): void
+  /** The job reached `maxCrashes` and is not assigned again. */
+  poisoned(job: Job): void
 }
 
 export type QueueDropReason = 'backlog-full' | 'no-members' | 'member-lost' | 'closed'
@@ -57,6 +61,9 @@ export function memberKey(peer: string, member: number): string {
 /**
  * Work dispatcher for one queue group at one publisher. Jobs stay in the backlog until a member has credit, and a member
  * grants credit only while one of its loops is idle.
+ *
+ * A job that was involved in a crash is no longer batched. Before the deciding crash it is a suspect, and its member
+ * gets no further work, so that one poison job does not take others with it.
  *
  * Invariant: a job is either in the backlog or in flight to exactly one member.
  */
@@ -122,7 +129,11 @@ export class QueueGroup {
 
   push(topic: string, bytes: Uint8Array): void {
     while (this.#full && this.#backlog.take() !== undefined) this.#ports.dropped(1, 'backlog-full')
-    this.#enqueue({ serial: this.#ports.serial(), topic, bytes, redelivered: false, declined: undefined }, 'back')
+    const serial = this.#ports.serial()
+    this.#enqueue(
+      { serial, topic, bytes, redelivered: false, declined: undefined, crashed: undefined, alone: false },
+      'back'
+    )
   }
 
   join(member: QueueMember, now: number): void {
@@ -197,7 +208,8 @@ export class QueueGroup {
       if (job === undefined || outcome === 'held') continue
       member.inFlight.delete(tag)
       if (outcome === 'declined') job.declined = [...(job.declined ?? []), member.key]
-      if (outcome === 'failed') job.redelivered = true
+      if (outcome === 'failed' && this.#chargeCrash(job, member)) continue
+      if (outcome === 'failed' || outcome === 'interrupted') job.redelivered = true
       if (outcome !== 'done') returned.push(job)
     }
     this.#requeue(returned)
@@ -209,7 +221,7 @@ export class QueueGroup {
     const members = this.#eligible(avoid)
     const share = Math.ceil(this.waiting / members.length)
     for (const member of members) {
-      const messages = this.#take(member, Math.min(member.credit, share))
+      const messages = this.#take(member, Math.min(member.credit, share), true)
       if (messages.length > 0) this.#send(member, 'work', messages, now)
       else if (member.pulled) this.#send(member, 'empty', [], now)
     }
@@ -229,7 +241,7 @@ export class QueueGroup {
     let unconfirmed = 0
     for (const member of members) {
       if (member.confirmedRound === member.round || !member.handedOver) {
-        const messages = this.#take(member, share)
+        const messages = this.#take(member, share, false)
         const mustKeep = member.inFlight.size > 0 && !member.handedOver
         if (messages.length > 0 || mustKeep) this.#send(member, 'handover', messages, now)
       }
@@ -266,21 +278,26 @@ export class QueueGroup {
     return this.#backlog.lengthOf(key) + this.#backlog.lengthOf(pattern)
   }
 
-  #take(member: MemberState, limit: number): AssignedMessage[] {
+  #take(member: MemberState, limit: number, isolate: boolean): AssignedMessage[] {
+    if (limit === 0 || (isolate && member.inFlight.values().some((job) => this.#isSuspect(job)))) return []
     const messages: AssignedMessage[] = []
     let size = 0
     while (messages.length < limit) {
       const job = this.#backlog.take(member.key) ?? this.#backlog.take(member.pattern)
       if (job === undefined) break
       size += job.bytes.length
-      if (size > MAX_BATCH_BYTES && messages.length > 0) {
+      const isolated = isolate && job.crashed !== undefined
+      if ((isolated || size > MAX_BATCH_BYTES) && messages.length > 0) {
         this.#enqueue(job, 'front')
         break
       }
       const tag = this.#ports.serial()
       member.inFlight.set(tag, job)
       messages.push({ tag, redelivered: job.redelivered, topic: job.topic, bytes: job.bytes })
+      job.alone = false
+      if (isolated) break
     }
+    if (messages.length === 1) member.inFlight.get(messages[0]!.tag)!.alone = true
     return messages
   }
 
@@ -301,7 +318,25 @@ export class QueueGroup {
 
   #remove(member: MemberState): void {
     this.#members.delete(member.key)
+    if (member.delivery === 'at-least-once' && member.inFlight.size > 0) {
+      for (const [tag, job] of member.inFlight) if (this.#chargeCrash(job, member)) member.inFlight.delete(tag)
+      // Other members may have died at the same time. They must answer a probe before they can be charged to these jobs.
+      for (const other of this.#members.values()) other.credit = other.probeAt = 0
+    }
     this.#reclaim(member, () => true)
+  }
+
+  /** Counts a crash, once for each member. At the limit it reports the job and returns true. */
+  #chargeCrash(job: Job, { key }: MemberState): boolean {
+    job.crashed ??= []
+    if (!job.crashed.includes(key)) job.crashed.push(key)
+    if (job.crashed.length < this.#limits.maxCrashes || !job.alone) return false
+    this.#ports.poisoned(job)
+    return true
+  }
+
+  #isSuspect({ crashed }: Job): boolean {
+    return crashed !== undefined && crashed.length >= this.#limits.maxCrashes - 1
   }
 
   /** Takes back assignments whose outcome will never be known. */

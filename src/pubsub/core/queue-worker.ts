@@ -114,7 +114,7 @@ export class QueueWorker {
 
   settle(task: Task, outcome: Exclude<QueueOutcome, 'held'>): void {
     const { source, tag } = task
-    if (outcome === 'failed' && !this.#canReturn(task)) {
+    if ((outcome === 'failed' || outcome === 'interrupted') && !this.#canReturn(task)) {
       this.#tasks.unshift({ ...task, redelivered: true })
       this.bytes += task.bytes.length
     } else if (source !== undefined) {
