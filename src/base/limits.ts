@@ -232,3 +232,8 @@ export const limits = v.pipe(
     deliveryLease: given.deliveryLease ?? given.deliveryTimeout === undefined
   }))
 )
+
+/** The maximum frame size in bytes: the largest payload plus an allowance for headers. */
+export function maxFrameOf(limits: Limits): number {
+  return limits.messageBytes + 65_536
+}

@@ -32,8 +32,3 @@ export interface DatagramTransport {
     record: TransportRecord
   ): ClientCall
 }
-
-/** Optional transports, undefined unless configured. */
-export interface OptionalTransports {
-  readonly datagram: DatagramTransport | undefined
-}

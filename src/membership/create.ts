@@ -1,18 +1,42 @@
+import type { Limits } from '../base/limits.ts'
+import type { LinkTable } from '../links/link-table.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { bootstrapFile } from './bootstrap.ts'
 import { SwimDriver } from './driver.ts'
-import type { MembershipDriver, MembershipInit } from './types.ts'
+import type { DuplicateIdentityEvent, MembershipDriver } from './types.ts'
 
-/**
- * Creates a node's membership service and registers its protocol. It stays idle until `start`. Throws `ERR_CONFIG` for
- * an unknown or invalid option.
- *
- * @example
- * const membership = createMembership({ host, links, clock, dice, self: { name: 'edge-7', region: 'eu', zone: 'eu-a' } })
- * host.onConnect = (peer) => membership.connected(peer)
- * host.onDisconnect = (peer) => membership.disconnected(peer)
- * await host.start()
- * await membership.start()
- * await membership.announced(membership.set('agent/worker/1', {}))
- */
-export function createMembership(init: MembershipInit): MembershipDriver {
-  return new SwimDriver(init)
+interface Config {
+  name: string
+  region: string | undefined
+  zone: string | undefined
+  bootstrap: readonly string[]
+  bootstrapFile: string | undefined
+  /** Only `'auto'` limits the size of the full mesh. */
+  overlay: 'auto' | object
+  limits: Limits
+}
+
+interface Components
+  extends FeatureContext<DuplicateIdentityEvent | { kind: 'bootstrap-failed'; code: string; message: string }> {
+  links: LinkTable
+}
+
+/** Creates the membership service and registers its protocol. It stays idle until `start`. */
+export function createMembership(config: Config, { host, links, clock, rng, emit }: Components): MembershipDriver {
+  const { name, region, zone, bootstrap, bootstrapFile: file, limits } = config
+  return new SwimDriver({
+    host,
+    links,
+    clock,
+    rng,
+    emit,
+    self: { name, region, zone },
+    report: (error) => emit({ kind: 'bootstrap-failed', code: error.code, message: error.message }),
+    options: {
+      bootstrap: file === undefined ? bootstrap : bootstrapFile(file),
+      failureTimeout: limits.failureTimeout,
+      maxMembers: limits.members,
+      fullMeshLimit: config.overlay === 'auto' ? limits.fullMesh : limits.members
+    }
+  })
 }

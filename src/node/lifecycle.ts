@@ -42,7 +42,7 @@ export class Lifecycle {
 
   async #openGateways(): Promise<void> {
     const parts = this.#parts
-    const { atlas, registry, foreign, host, name, clock, emit } = parts
+    const { routeSync, registry, foreign, host, name, clock, emit } = parts
     const inside: GatewayComponents = {
       peer: host.peer,
       name,
@@ -51,7 +51,7 @@ export class Lifecycle {
       emit,
       gate: parts.world.network.gate,
       guest: (name, origin) => parts.agents.guest(name, origin),
-      agents: (name) => atlas.locations(name, registry),
+      agents: (name) => routeSync.locations(name, registry),
       changes: (signal) => parts.events.read(signal, isAgentChange),
       refused: () => void parts.counters.outsidersRefused++,
       metrics: () => metricsOf(parts)
@@ -127,7 +127,7 @@ export class Lifecycle {
     parts.order.stop()
     parts.paths.stop()
     parts.alarm.stop()
-    parts.atlas.stop()
+    parts.routeSync.stop()
     parts.coalescer.stop()
     parts.refusals.stop()
     await parts.links.stop()

@@ -186,7 +186,7 @@ export class MeshNode implements Node {
 
   peers(): Peer[] {
     const { membership, host } = this.#services
-    const agents = Map.groupBy(this.#services.atlas.locations(undefined, []), ({ peer }) => peer)
+    const agents = Map.groupBy(this.#services.routeSync.locations(undefined, []), ({ peer }) => peer)
     return Array.from(membership.members(), ({ record: { peer, name, region, zone } }) => ({
       peerId: peer,
       name,
@@ -199,8 +199,8 @@ export class MeshNode implements Node {
   }
 
   agents(name?: string): AgentLocation[] {
-    const { atlas, registry, foreign } = this.#services
-    return [...atlas.locations(name, registry), ...foreign.locations(name)]
+    const { routeSync, registry, foreign } = this.#services
+    return [...routeSync.locations(name, registry), ...foreign.locations(name)]
   }
 
   monitor(name: string, options: { signal?: AbortSignal } = {}): AsyncIterableIterator<AgentChange & { at: number }> {

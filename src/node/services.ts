@@ -1,49 +1,60 @@
-import type { MeshError } from '../../protocols/errors.ts'
-import { ActiveHandlers } from '../agent/active-handlers.ts'
+import type { ActiveHandlers } from '../agent/active-handlers.ts'
 import type { ReceiveContext } from '../agent/context.ts'
+import { createAgents, createRegistry } from '../agent/create.ts'
 import type { AgentManager } from '../agent/host/agent-manager.ts'
-import { LoadShedder } from '../agent/host/load-shedder.ts'
+import type { LoadShedder } from '../agent/host/load-shedder.ts'
 import type { AgentRegistry } from '../agent/host/registry.ts'
-import { SlotOffers } from '../agent/slot-offers.ts'
 import { EventHub } from '../base/event-hub.ts'
 import type { Clock, Gatekeeper, Host } from '../base/ports.ts'
-import { TimerQueue } from '../base/timer-queue.ts'
+import type { TimerQueue } from '../base/timer-queue.ts'
+import { createCausalOrder } from '../causality/create.ts'
 import type { CausalDriver } from '../causality/driver.ts'
+import { createConsensus } from '../consensus/create.ts'
 import type { ConsensusGroups } from '../consensus/groups.ts'
-import { Sequencer } from '../consensus/total-order/sequencer.ts'
+import type { Sequencer } from '../consensus/total-order/sequencer.ts'
+import { createDatagrams } from '../datagram/create.ts'
 import type { DatagramDriver } from '../datagram/driver.ts'
-import type { OptionalTransports } from '../datagram/types.ts'
-import { IdempotentReceiver } from '../delivery/receiver/idempotent-receiver.ts'
+import { createReceiving, createSending } from '../delivery/create.ts'
+import type { IdempotentReceiver } from '../delivery/receiver/idempotent-receiver.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
 import type { JobPools } from '../delivery/sender/job-pools.ts'
-import { lossesOf, lost } from '../delivery/sender/losses.ts'
 import { whenNeeded } from '../directory/activation.ts'
 import { createDirectory } from '../directory/directory.ts'
 import type { Directory } from '../directory/types.ts'
 import { RefusalReporter } from '../gateways/refusal-reporter.ts'
+import { createGossip } from '../gossip/create.ts'
 import type { GossipDriver } from '../gossip/gossip.ts'
+import { createLinks } from '../links/create.ts'
 import type { LinkTable } from '../links/link-table.ts'
+import { createMembership } from '../membership/create.ts'
 import type { MembershipDriver } from '../membership/types.ts'
+import { createMessageBuilder } from '../messaging/create.ts'
 import type { MessageBuilder } from '../messaging/message-builder.ts'
-import { PointToPoint } from '../messaging/point-to-point.ts'
-import { RequestResponse } from '../messaging/request-response.ts'
-import { SentLog } from '../messaging/sent-log.ts'
+import type { PointToPoint } from '../messaging/point-to-point.ts'
+import type { RequestResponse } from '../messaging/request-response.ts'
+import type { SentLog } from '../messaging/sent-log.ts'
+import { createOverlay } from '../overlay/create.ts'
 import type { OverlayDriver } from '../overlay/overlay.ts'
-import { OverlayRelay } from '../overlay/overlay-relay.ts'
+import { createPipelines } from '../pipeline/create.ts'
 import type { Pipelines } from '../pipeline/pipelines.ts'
+import { createPublishSubscribe } from '../pubsub/create.ts'
 import type { PubSub } from '../pubsub/types.ts'
 import { RateLimitDriver } from '../rate-limits/rate-limit-driver.ts'
-import { Router } from '../routing/core/router.ts'
-import { ForeignTable } from '../routing/foreign-hosts.ts'
+import type { Router } from '../routing/core/router.ts'
+import { createRouting } from '../routing/create.ts'
+import type { AgentChange } from '../routing/events.ts'
+import type { ForeignTable } from '../routing/foreign-hosts.ts'
 import { LoadReporter } from '../routing/load-reporter.ts'
-import { RouteSync } from '../routing/route-sync.ts'
-import { Authorizer } from '../security/authorization/authorizer.ts'
-import { ProtectionPolicy } from '../security/core/policy.ts'
+import type { RouteSync } from '../routing/route-sync.ts'
+import type { Authorizer } from '../security/authorization/authorizer.ts'
+import type { ProtectionPolicy } from '../security/core/policy.ts'
+import { createKeys, createSealing, createSecurity } from '../security/create.ts'
 import type { KeysDriver } from '../security/keys/driver.ts'
 import type { SealingService } from '../security/sealed/sealing-service.ts'
-import { TopicReaders } from '../security/sealed/topic-readers.ts'
-import { Unsealer } from '../security/sealed/unsealer.ts'
+import type { TopicReaders } from '../security/sealed/topic-readers.ts'
+import type { Unsealer } from '../security/sealed/unsealer.ts'
+import { createSelection } from '../selection/create.ts'
 import type { PathMonitor } from '../selection/path-monitor.ts'
 import type { Store } from '../storage/types.ts'
 import { AgentMetrics } from '../telemetry/agent-metrics.ts'
@@ -54,16 +65,8 @@ import { EventLog } from './event-log.ts'
 import type { NodeEvent, NodeEventBody } from './events.ts'
 import { NodeStorage } from './persistence.ts'
 import type { Platform } from './platform.ts'
-import { createAgents, createKeys, createRegistry } from './wiring/agents.ts'
-import { createConsensus } from './wiring/groups.ts'
-import { createDatagrams, createDistances, createLinks, createPaths } from './wiring/links.ts'
-import { createOverlay, createView } from './wiring/members.ts'
-import { createMessageBuilder, createOrder, createResolver } from './wiring/messages.ts'
-import { createPipelines } from './wiring/pipelines.ts'
-import { createSending } from './wiring/sending.ts'
-import { createGossip, createPublishSubscribe, createSealing } from './wiring/topics.ts'
 
-/** The composition root: constructs all of a node's services and connects them to each other. */
+/** The composition root: calls the factory of each feature and connects the resulting services. */
 export class Services {
   readonly name: string
   readonly host: Host
@@ -77,7 +80,7 @@ export class Services {
   readonly overlay: OverlayDriver
   readonly directory: Directory
   readonly router: Router
-  readonly atlas: RouteSync
+  readonly routeSync: RouteSync
   readonly foreign: ForeignTable
   readonly paths: PathMonitor
   readonly sent: SentLog
@@ -89,7 +92,7 @@ export class Services {
   readonly keys: KeysDriver
   readonly sealing: SealingService
   readonly unsealing: Unsealer
-  readonly readers = new TopicReaders()
+  readonly readers: TopicReaders
   readonly policy: ProtectionPolicy
   readonly order: CausalDriver
   readonly pipelines: Pipelines
@@ -106,7 +109,7 @@ export class Services {
   readonly caller: Caller
   readonly pools: JobPools
   readonly alarm: TimerQueue<ReceiveContext>
-  readonly handling = new ActiveHandlers()
+  readonly handling: ActiveHandlers
   readonly persistence: NodeStorage
   readonly coalescer: Coalescer
   readonly shedder: LoadShedder
@@ -125,231 +128,105 @@ export class Services {
     this.clock = clock
     this.name = config.name ?? host.peer.slice(-8)
     this.log = new EventLog(world.logging ?? config, this.name, clock)
-    const { counters, events, emit, handling, readers } = this
-    const ground = { config, world, emit }
-    const random = (): number => rng.random()
+    const { counters, events, emit } = this
     const persistence = (this.persistence = new NodeStorage(world, config.limits.spillBytes, emit))
-    const store = (): Store => this.store
-    const coalescer = (this.coalescer = new Coalescer(clock))
-    const telling = { counters, coalescer, emit }
-    const work = (this.work = new AgentMetrics(clock, config.observability.listen !== undefined))
-    const authority = (this.authority = new Authorizer(config.authority, world.rules, {
-      self: host.peer,
-      clock,
-      ...telling,
-      isRevoked: (peer) => this.keys.isRevoked(peer),
-      hasRevoked: () => this.keys.hasRevoked,
-      zoneOf: (peer) => (peer === host.peer ? config.zone : this.membership.member(peer)?.record.zone)
-    }))
+    this.coalescer = new Coalescer(clock)
+    this.work = new AgentMetrics(clock, config.observability.listen !== undefined)
 
-    const links = (this.links = createLinks(ground, {
-      counters,
-      heard: (peer) => this.membership.heard(peer),
-      keys: () => this.keys,
-      hosts: (agent) => this.registry.has(agent)
-    }))
-    const membership = (this.membership = createView(ground, links, this.name))
-    const overlay = (this.overlay = createOverlay(ground, links, membership))
-    const { broadcast } = overlay
-    new OverlayRelay({ host, clock, rng, relay: config.relay, neighbours: () => overlay.neighbours })
-    const directory = (this.directory = createDirectory({
+    // Each tier extends the components of the one below, so using a service before it exists is a type error.
+    const foundation = {
       host,
-      routing: network.routing,
       clock,
-      ownRecord: () => membership.signedRecord(host.peer)
-    }))
+      rng,
+      counters,
+      emit,
+      coalescer: this.coalescer,
+      work: this.work,
+      tracer: world.tracer,
+      identity: world.identity,
+      gate: network.gate,
+      store: () => persistence.store,
+      spills: () => persistence.spills,
+      state: () => persistence.state
+    }
+    // References to services that are built later. No factory may call these during construction.
+    const later = {
+      keys: () => this.keys,
+      unsealing: () => this.unsealing,
+      onHeard: (peer: string) => this.membership.heard(peer),
+      zoneOf: (peer: string) => (peer === host.peer ? config.zone : this.membership.member(peer)?.record.zone),
+      hostsAgent: (agent: string) => this.registry.has(agent)
+    }
+
+    const security = createSecurity(config, { ...foundation, ...later, rulesFile: world.rules })
+    this.authority = security.authority
+    this.policy = security.policy
+    const links = (this.links = createLinks(config, { ...foundation, ...security, ...later }))
+    const membership = (this.membership = createMembership({ ...config, name: this.name }, { ...foundation, links }))
+    this.overlay = createOverlay(config, { ...foundation, links, membership, broadcast: network.broadcast })
+    const ownRecord = () => membership.signedRecord(host.peer)
+    const directory = (this.directory = createDirectory({ host, routing: network.routing, clock, ownRecord }))
     whenNeeded(membership, () => directory.start())
-    const self = { peer: host.peer, region: config.region, zone: config.zone }
-    const router = (this.router = new Router({ self, random, events: { push: emit }, defer: queueMicrotask }))
-    const atlas = (this.atlas = new RouteSync(membership, router, clock, emit, authority))
-    const foreign = (this.foreign = new ForeignTable(router, emit, authority))
-    const distance = createDistances(ground, membership)
-    const paths = (this.paths = createPaths(ground, links, distance))
-    const resolver = createResolver(ground, {
-      router,
-      membership,
-      directory,
-      counters,
-      foreign,
-      claims: authority,
-      unauthorizedHosts: (name) => atlas.unauthorizedHosts(name)
-    })
+    const networkTier = { ...foundation, ...security, links, membership, directory, broadcast: this.overlay.broadcast }
 
-    const shedder = (this.shedder = new LoadShedder({
-      clock,
-      failureTimeout: config.limits.failureTimeout,
-      ...telling
+    const routing = createRouting(config, { ...networkTier, claims: security.authority })
+    this.router = routing.router
+    this.routeSync = routing.routeSync
+    this.foreign = routing.foreign
+    const { paths, distance } = createSelection(config, networkTier)
+    this.paths = paths
+    const local = createRegistry(config, { ...networkTier, ...routing, ...later })
+    this.registry = local.registry
+    this.shedder = local.shedder
+    this.handling = local.handling
+    this.alarm = local.alarm
+    const keys = (this.keys = createKeys(config, { ...networkTier, ...later }))
+    const messageBuilder = (this.messageBuilder = createMessageBuilder(config, { ...networkTier, distance }))
+    const consensus = (this.consensus = createConsensus(config, {
+      ...networkTier,
+      ...local,
+      marks: world.marks,
+      mayHave: (agent, peer) => this.agents.mayHave(agent, peer),
+      closings: ({ name, instance }, signal) =>
+        events.read(signal, (event): event is NodeEvent & AgentChange => {
+          if (event.kind !== 'agent-down' || event.peer !== host.peer) return false
+          return event.name === name && event.instance === instance
+        })
     }))
-    const policy = (this.policy = new ProtectionPolicy(config.security.policy))
-    const offers = new SlotOffers({
-      clock,
-      instances: (agent) => {
-        const group = router.group(agent)
-        const local = group?.targets.get(host.peer)?.members.length ?? 0
-        return { local, remote: (group?.size ?? 0) - local }
-      }
-    })
-    const registry = (this.registry = createRegistry(ground, {
-      offers,
-      ...telling,
-      shedder,
-      authority,
-      policy,
-      keys: () => this.keys
-    }))
-    const keys = (this.keys = createKeys(ground, {
-      links,
-      membership,
-      registry,
-      store,
-      counters,
-      coalescer,
-      authority
-    }))
-    const messageBuilder = (this.messageBuilder = createMessageBuilder(ground, links, distance))
-    const alarm = (this.alarm = new TimerQueue(clock, (context) => context.late?.(), true))
-    const consensus = (this.consensus = createConsensus(ground, {
-      links,
-      membership,
-      registry,
-      persistence,
-      events,
-      agents: () => this.agents,
-      authority
-    }))
+    const order = (this.order = createCausalOrder(config, networkTier))
+    const routingTier = { ...networkTier, ...routing, ...local, paths, keys, messageBuilder, consensus, order }
 
-    this.sequencer = new Sequencer({
-      clock,
-      gapTimeout: config.limits.totalGapTimeout,
-      emit,
-      deliver: registry.deliver
-    })
-    const receiver = (this.receiver = new IdempotentReceiver({
-      store,
-      clock,
-      emit,
-      turn: links.turn,
-      deliver: this.sequencer.deliver,
-      entropy: Buffer.from(rng.bytes(4)).readInt32LE()
-    }))
-    const order = (this.order = createOrder(ground, links, membership))
-    const losses = lossesOf(counters, emit)
-    const orphaned = (reason: MeshError): void => handling.orphaned(reason)
-    const pointToPoint = (this.pointToPoint = new PointToPoint({
-      clock,
-      turn: links.turn,
-      deliver: registry.deliver,
-      order,
-      orphaned,
-      ...losses,
-      cancelled: () => handling.abortCancelled(),
-      recognise: (inbound) => receiver.receive(inbound)
-    }))
-    const requests = (this.requests = new RequestResponse(clock, random, messageBuilder, registry.serve))
-    links.register(pointToPoint)
-    links.register(requests)
-    this.datagrams = createDatagrams(ground, {
-      links,
-      membership,
-      order,
-      messageBuilder,
-      registry,
-      counters,
-      late: losses.late,
-      orphaned
-    })
-    const sent = (this.sent = new SentLog((peer) =>
-      peer === host.peer ? 'local' : (foreign.at(peer)?.transport ?? host.transportTo(peer) ?? 'tcp')
-    ))
-    const { forwarder, delivery, caller, pools } = createSending(ground, {
-      links,
-      roads: this.roads,
-      router,
-      resolver,
-      messageBuilder,
-      foreign,
-      paths,
-      pointToPoint,
-      requests,
-      order,
-      registry,
-      receiver,
-      groups: consensus,
-      policy,
-      sent,
-      store,
-      asked: work.asked,
-      lost: (inbound, error) => lost(telling, inbound.target, inbound, error),
+    const receiving = createReceiving(config, routingTier)
+    this.sequencer = receiving.sequencer
+    this.receiver = receiving.receiver
+    this.pointToPoint = receiving.pointToPoint
+    this.requests = receiving.requests
+    this.datagrams = createDatagrams(config, { ...routingTier, ...receiving, udp: world.datagrams })
+    const sending = createSending(config, {
+      ...routingTier,
+      ...receiving,
+      datagrams: this.datagrams,
       feed: (pipeline, item) => this.pipelines.get(pipeline).send(item)
     })
-    this.delivery = delivery
-    this.caller = caller
-    this.pools = pools
+    this.delivery = sending.delivery
+    this.caller = sending.caller
+    this.pools = sending.pools
+    this.sent = sending.sent
+    const deliveryTier = { ...routingTier, ...sending }
 
-    const pubsub = (this.pubsub = createPublishSubscribe(ground, {
-      broadcast,
-      links,
-      membership,
-      order,
-      router,
-      counters,
-      authority,
-      policy,
-      sent,
-      lineage: messageBuilder.lineage,
-      atMostOnce: delivery,
-      groups: consensus,
-      spills: () => persistence.spills,
-      unsealing: () => this.unsealing
-    }))
-    const sealing = (this.sealing = createSealing(ground, { links, membership, keys, readers, authority }))
-    const unsealing = (this.unsealing = new Unsealer({
-      clock,
-      opener: sealing.opener,
-      policy,
-      refused: (peer, reason) =>
-        coalescer.note(`refused ${reason} ${peer}`, 0, (count) => emit({ kind: 'refused', peer, reason, count }))
-    }))
-    this.gossip = createGossip(ground, { broadcast, links, membership, counters, store, authority })
+    this.pubsub = createPublishSubscribe(config, { ...deliveryTier, unsealing: later.unsealing })
+    const sealed = createSealing(routingTier)
+    this.sealing = sealed.sealing
+    this.unsealing = sealed.unsealing
+    this.readers = sealed.readers
+    this.gossip = createGossip(config, networkTier)
     const first = config.bootstrap.length === 0 && config.bootstrapFile === undefined
     this.rates = new RateLimitDriver({ clock, links, membership, first })
+    this.agents = createAgents(config, { ...deliveryTier, ...sealed, pubsub: this.pubsub })
+    this.load = world.busy && new LoadReporter(membership, clock, world.busy, () => rng.random())
+    this.pipelines = createPipelines(config, { ...deliveryTier, agents: this.agents })
 
-    const agents = (this.agents = createAgents(ground, {
-      offers,
-      membership,
-      directory,
-      registry,
-      atlas,
-      messageBuilder,
-      alarm,
-      handling,
-      shedder,
-      resolver,
-      router,
-      delivery,
-      caller,
-      pubsub,
-      sealing,
-      unsealing,
-      readers,
-      keys,
-      counters,
-      coalescer,
-      forwarder,
-      persistence,
-      consensus,
-      policy,
-      authority,
-      sent,
-      work
-    }))
-    this.load = world.busy && new LoadReporter(membership, clock, world.busy, random)
-    this.pipelines = createPipelines(ground, { messageBuilder, router, agents, caller, delivery, policy, sent })
-    authority.onChange(() => {
-      atlas.review()
-      foreign.review()
-      resolver.review()
-    })
+    security.authority.onChange(routing.reviewRoutes)
     const refused = (protocol: string): void => {
       counters[protocol === 'connection' ? 'connectionsRefused' : 'streamsRefused']++
     }
@@ -386,10 +263,6 @@ export class Services {
 
   get keeper(): Gatekeeper | undefined {
     return this.world.network.gate
-  }
-
-  get roads(): OptionalTransports {
-    return { datagram: this.datagrams }
   }
 
   get endpoints(): string[] {

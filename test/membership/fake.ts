@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Clock, ConnectionTransport, Host, OpenConnection, RandomSource, Timer } from '../../src/base/ports.ts'
 import type { Link, LinkHandler, Links } from '../../src/links/types.ts'
-import { createMembership } from '../../src/membership/create.ts'
+import { SwimDriver } from '../../src/membership/driver.ts'
 import type { MembershipDriver, MembershipDriverOptions } from '../../src/membership/types.ts'
 import { seeded } from '../base/core/seeded.ts'
 
@@ -76,7 +76,7 @@ export class FakeNetwork {
     const host = new FakeHost(this, peer)
     this.hosts.set(peer, host)
     const self = { name: peer, region: 'eu', zone: 'eu-a' }
-    const membership = createMembership({
+    const membership = new SwimDriver({
       host,
       links: host,
       clock: this.clock,

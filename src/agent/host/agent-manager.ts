@@ -49,7 +49,7 @@ export interface AgentManagerComponents {
   directory: Pick<Directory, 'provide' | 'provided' | 'withdraw'>
   registry: AgentRegistry
   router: Pick<Router, 'group'>
-  atlas: RouteSync
+  routeSync: RouteSync
   messageBuilder: MessageBuilder
   alarm: TimerQueue<ReceiveContext>
   handling: ActiveHandlers
@@ -139,9 +139,9 @@ export class AgentManager {
 
   /** Announces an agent that is already in the registry. */
   async #announce(local: Hosted, options: WaitOptions): Promise<void> {
-    const { atlas, membership, directory, clock } = this.#components
+    const { routeSync, membership, directory, clock } = this.#components
     const { name, instance, coordinated } = local
-    atlas.localUp(name, instance, coordinated)
+    routeSync.localUp(name, instance, coordinated)
     const version = membership.set(agentKey(name, instance), coordinated === undefined ? {} : { coordinated })
     directory.provide(name)
     await bounded(membership.announced(version), clock, options)
@@ -224,10 +224,10 @@ export class AgentManager {
   }
 
   async #withdraw(local: LocalAgent): Promise<void> {
-    const { registry, atlas, membership, directory } = this.#components
+    const { registry, routeSync, membership, directory } = this.#components
     const { name, instance } = local
     registry.remove(local)
-    atlas.localDown(name, instance)
+    routeSync.localDown(name, instance)
     if (!registry.has(name)) directory.withdraw(name)
     const version = membership.delete(agentKey(name, instance))
     await membership.announced(version).catch(() => {})

@@ -3,7 +3,7 @@
 import type { MeshError } from '../../../protocols/errors.ts'
 import type { Cancellable } from '../../base/cancellation.ts'
 import type { Clock } from '../../base/ports.ts'
-import type { OptionalTransports } from '../../datagram/types.ts'
+import type { DatagramTransport } from '../../datagram/types.ts'
 import type { LinkTable } from '../../links/link-table.ts'
 import type { LocalBus } from '../../messaging/local-bus.ts'
 import type { MessageBuilder, MessageOverrides } from '../../messaging/message-builder.ts'
@@ -26,7 +26,7 @@ export interface CallerComponents {
   self: string
   clock: Clock
   links: LinkTable
-  roads: OptionalTransports
+  datagrams: DatagramTransport | undefined
   router: Router
   resolver: Resolver
   messageBuilder: MessageBuilder

@@ -18,14 +18,14 @@ export class RemoteCalls {
   /** A single reply goes to `asker`, and a stream to the call's `reader`. */
   send(peer: string, question: OutgoingRequest, asker: Requester): ClientCall {
     const { template, data, options, deadline, stream } = question
-    const { links, roads, messageBuilder, requests, paths, sent } = this.#components
+    const { links, datagrams, messageBuilder, requests, paths, sent } = this.#components
     const source = streamOf(data)
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, options.overrides)
     messageBuilder.encode(draft, source === undefined ? data : undefined)
     const lone = source === undefined && !stream
-    if (lone && isRealTime(paths, peer, draft) && roads.datagram?.takes(peer, draft)) {
-      return roads.datagram.request(peer, draft, asker, deadline, sent.asked(draft, peer, 'datagram'))
+    if (lone && isRealTime(paths, peer, draft) && datagrams?.takes(peer, draft)) {
+      return datagrams.request(peer, draft, asker, deadline, sent.asked(draft, peer, 'datagram'))
     }
     // Only idempotent requests need a private copy, because they can be resent after transmission.
     if (options.idempotent && draft.data === data) draft.data = copyFrom(draft.data, 0)

@@ -51,7 +51,8 @@ export class AtMostOnce {
     overrides: SendOverrides | undefined,
     deadlines: SendDeadlines | undefined
   ): Promise<Receipt> {
-    const { router, links, roads, self, pointToPoint, order, messageBuilder, sent, foreign, paths } = this.#components
+    const { router, links, datagrams, self, pointToPoint, order, messageBuilder, sent, foreign, paths } =
+      this.#components
     const constraints = constraintsFor(this.#components, template.flow, overrides?.constraints)
     const member = router.choose(template.name, undefined, links.turn.monotonic, constraints)
     // Copy before the first wait, because the caller may modify the data.
@@ -69,7 +70,7 @@ export class AtMostOnce {
     if (peer === self || outside !== undefined) return this.#postLocally(outside?.deliver, peer, draft, data, overrides)
     messageBuilder.encode(draft, data)
     if (goesByDatagram(this.#components, peer, draft, ordered)) {
-      roads.datagram!.post(peer, draft)
+      datagrams!.post(peer, draft)
       return Promise.resolve(new SettledReceipt(draft, 'sent', 1, peer, sent, 'datagram'))
     }
     const lane = laneFor(template.lane, draft.data)

@@ -155,7 +155,7 @@ export class AttemptSender {
     if (place === undefined && goesByDatagram(this.#components, peer, draft, ordered)) {
       transmission.way = 'datagram'
       this.forget(transmission)
-      this.#components.roads.datagram!.track(peer, draft, transmission.attempts, transmission)
+      this.#components.datagrams!.track(peer, draft, transmission.attempts, transmission)
       return
     }
     const lane = laneFor(template.lane, draft.data)

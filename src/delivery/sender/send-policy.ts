@@ -6,7 +6,7 @@ import { describeProtection } from '../../base/core/protection.ts'
 import { RETRY_MAX } from '../../base/core/retry.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { CausalDriver } from '../../causality/driver.ts'
-import type { OptionalTransports } from '../../datagram/types.ts'
+import type { DatagramTransport } from '../../datagram/types.ts'
 import type { LinkTable } from '../../links/link-table.ts'
 import type { Deliver, Inbound } from '../../messaging/inbound.ts'
 import type { LocalBus } from '../../messaging/local-bus.ts'
@@ -29,7 +29,7 @@ export interface SendingComponents {
   self: string
   clock: Clock
   links: LinkTable
-  roads: OptionalTransports
+  datagrams: DatagramTransport | undefined
   router: Router
   resolver: Resolver
   pools: JobPools
@@ -129,15 +129,14 @@ export function isRealTime(paths: Pick<PathMonitor, 'isRealTime'>, peer: string,
  * real-time messages must not be held back.
  */
 export function goesByDatagram(
-  { roads, paths, order }: SendingComponents,
+  { datagrams, paths, order }: SendingComponents,
   peer: string,
   draft: Draft,
   ordered: boolean
 ): boolean {
-  const { datagram } = roads
-  if (datagram === undefined || !isRealTime(paths, peer, draft)) return false
+  if (datagrams === undefined || !isRealTime(paths, peer, draft)) return false
   draft.stamp = ordered ? order.stampDatagram(peer) : undefined
-  return (!ordered || draft.stamp !== undefined) && datagram.takes(peer, draft)
+  return (!ordered || draft.stamp !== undefined) && datagrams.takes(peer, draft)
 }
 
 /** Throws `ERR_UNTRUSTED` if a message to an external host needs end-to-end protection. Gateways offer only TLS. */

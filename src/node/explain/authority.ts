@@ -8,20 +8,20 @@ import { principalOf } from '../../security/authorization/inbound-authorizer.ts'
 
 export interface AuthorityComponents {
   authority: Authorizer
-  atlas: Pick<RouteSync, 'unauthorizedHosts'>
+  routeSync: Pick<RouteSync, 'unauthorizedHosts'>
 }
 
 const NO_SOURCE = { chosen: 'unknown', reason: 'it depends on the sender: give the message a source' } as const
 
 /** Only local rules are known, and a remote receiver applies its own. `at` is the receiving node, if any. */
 export function authorityOf(
-  { authority, atlas }: AuthorityComponents,
+  { authority, routeSync }: AuthorityComponents,
   { source, type = '', security, routing }: Partial<Message>,
   name: string,
   self: string,
   at: string | undefined
 ): Choice<'allowed' | 'refused' | 'unknown'> {
-  const strangers = atlas.unauthorizedHosts(name)
+  const strangers = routeSync.unauthorizedHosts(name)
   if (at === undefined && strangers > 0) {
     const hosts = strangers === 1 ? 'a host' : `${strangers} hosts`
     return {

@@ -11,7 +11,7 @@ import type { ExplainComponents, Explanation } from './types.ts'
 
 /** Implements `node.explain()`, for both dry runs and recently sent messages. */
 export function explainer(services: Services): Node['explain'] {
-  const { router, host, clock, messageBuilder, foreign, links, overlay, paths, roads, sent, authority, atlas } =
+  const { router, host, clock, messageBuilder, foreign, links, overlay, paths, datagrams, sent, authority, routeSync } =
     services
   const { pubsub, membership, consensus, policy } = services
   const components: ExplainComponents = {
@@ -23,9 +23,9 @@ export function explainer(services: Services): Node['explain'] {
     links,
     overlay,
     paths,
-    roads,
+    datagrams,
     authority,
-    atlas,
+    routeSync,
     pubsub,
     membership,
     groupFor: consensus.groupFor,

@@ -3,7 +3,7 @@
 import type { Lane } from '../../../protocols/framing/constants.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { Host } from '../../base/ports.ts'
-import type { OptionalTransports } from '../../datagram/types.ts'
+import type { DatagramTransport } from '../../datagram/types.ts'
 import type { ForeignTable } from '../../routing/foreign-hosts.ts'
 import { SMALL, type Traffic } from '../../selection/core/scenario.ts'
 import type { Candidate } from '../../selection/core/selector.ts'
@@ -19,7 +19,7 @@ export interface TransportComponents {
   host: Host
   foreign: ForeignTable
   paths: PathMonitor
-  roads: OptionalTransports
+  datagrams: DatagramTransport | undefined
 }
 
 /** The properties of a message that affect its transport. */
@@ -99,7 +99,7 @@ function streamThen(
 
 /** Why a real-time message does not use a datagram, or undefined if it does. */
 function whyNoDatagram(
-  { paths, roads }: TransportComponents,
+  { paths, datagrams }: TransportComponents,
   peer: string,
   { traffic, numbered, safeguarded, sent }: Carried
 ): string | undefined {
@@ -111,11 +111,11 @@ function whyNoDatagram(
       ? `${traffic.size} bytes exceed the safe datagram size of ${SMALL}`
       : 'strong consistency requires a reliable stream'
   }
-  if (roads.datagram === undefined) return 'switched off at this node (transports.datagram)'
+  if (datagrams === undefined) return 'switched off at this node (transports.datagram)'
   if (sent !== undefined) {
     return 'the datagram path was down or congested, or a causal dependency was still in flight on the stream'
   }
-  return roads.datagram.isOpen(peer) ? undefined : 'no datagram has reached the peer yet'
+  return datagrams.isOpen(peer) ? undefined : 'no datagram has reached the peer yet'
 }
 
 function withRunnerUp(choice: TransportChoice, transport: Candidate['transport'], reason: string): TransportChoice {

@@ -1,0 +1,171 @@
+/** Factories of the agent services. Delivery needs the registry, and the agent manager in turn needs delivery. */
+
+import type { Limits } from '../base/limits.ts'
+import { TimerQueue } from '../base/timer-queue.ts'
+import type { ConsensusGroups } from '../consensus/groups.ts'
+import type { DeliveryEvent } from '../delivery/events.ts'
+import type { Caller } from '../delivery/requests/caller.ts'
+import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
+import type { Forwarder } from '../delivery/sender/forwarder.ts'
+import { lost } from '../delivery/sender/losses.ts'
+import type { Directory } from '../directory/types.ts'
+import type { MembershipDriver } from '../membership/types.ts'
+import type { MessageBuilder } from '../messaging/message-builder.ts'
+import type { SentLog } from '../messaging/sent-log.ts'
+import { PublicationFactory } from '../pubsub/publishing.ts'
+import type { PubSub } from '../pubsub/types.ts'
+import type { Router } from '../routing/core/router.ts'
+import type { AgentChange } from '../routing/events.ts'
+import type { Resolver } from '../routing/resolver.ts'
+import type { RouteSync } from '../routing/route-sync.ts'
+import type { Authorizer } from '../security/authorization/authorizer.ts'
+import { InboundAuthorizer } from '../security/authorization/inbound-authorizer.ts'
+import type { ProtectionPolicy } from '../security/core/policy.ts'
+import type { SealingServices } from '../security/create.ts'
+import type { KeysDriver } from '../security/keys/driver.ts'
+import type { HostKey } from '../security/keys/host-key.ts'
+import { noProtection, type ProtectionEvent, ProtectionGate, protectBy } from '../security/protection-gate.ts'
+import type { SpillFolders } from '../storage/spill-folders.ts'
+import type { AgentMetrics } from '../telemetry/agent-metrics.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { ActiveHandlers } from './active-handlers.ts'
+import type { ReceiveContext } from './context.ts'
+import type { AgentEvent } from './events.ts'
+import { AgentManager } from './host/agent-manager.ts'
+import { agentNode } from './host/agent-node.ts'
+import { LoadShedder } from './host/load-shedder.ts'
+import { Mailboxes } from './host/mailboxes.ts'
+import { AgentRegistry } from './host/registry.ts'
+import { HandlerRecorder } from './recorder.ts'
+import { SlotOffers } from './slot-offers.ts'
+import type { LocalStateBackend } from './state-backend.ts'
+import { tracedSends } from './tracing/traced-sends.ts'
+
+interface Components extends FeatureContext<AgentChange | AgentEvent | DeliveryEvent | ProtectionEvent> {
+  router: Router
+  authority: Authorizer
+  policy: ProtectionPolicy
+}
+
+interface RegistryServices {
+  registry: AgentRegistry
+  shedder: LoadShedder
+  offers: SlotOffers
+  handling: ActiveHandlers
+  alarm: TimerQueue<ReceiveContext>
+}
+
+/** Creates the registry of local agents, with its admission checks and the state that all handlers share. */
+export function createRegistry(
+  { limits }: { limits: Limits },
+  components: Components & { keys: () => KeysDriver }
+): RegistryServices {
+  const { host, clock, counters, coalescer, emit, router, authority, policy, keys } = components
+  const reporting = { counters, coalescer, emit }
+  const shedder = new LoadShedder({ clock, failureTimeout: limits.failureTimeout, ...reporting })
+  const offers = new SlotOffers({
+    clock,
+    instances: (agent) => {
+      const group = router.group(agent)
+      const local = group?.targets.get(host.peer)?.members.length ?? 0
+      return { local, remote: (group?.size ?? 0) - local }
+    }
+  })
+  const keyOf = (agent: string) => keys().own(agent).certificate.id
+  const protection = new ProtectionGate({ self: host.peer, policy, keyOf, ...reporting })
+  const gate = new InboundAuthorizer(authority, clock)
+  const registry = new AgentRegistry(
+    host.peer,
+    limits.agents,
+    shedder,
+    (inbound, error) => lost(reporting, inbound.target, inbound, error),
+    // Check protection first, so authorization knows which claims are verified.
+    {
+      refusal: (action, message) => protection.refusal(message) ?? gate.refusal(action, message),
+      permits: (action, message, type) => gate.permits(action, message, type)
+    },
+    offers
+  )
+  const alarm = new TimerQueue<ReceiveContext>(clock, (context) => context.late?.(), true)
+  return { registry, shedder, offers, handling: new ActiveHandlers(), alarm }
+}
+
+interface AgentsComponents extends Components, RegistryServices, SealingServices {
+  identity: HostKey
+  membership: MembershipDriver
+  directory: Directory
+  routeSync: RouteSync
+  resolver: Resolver
+  messageBuilder: MessageBuilder
+  delivery: DeliveryService
+  caller: Caller
+  forwarder: Forwarder
+  pubsub: PubSub
+  keys: KeysDriver
+  consensus: ConsensusGroups
+  sent: Pick<SentLog, 'transportTo'>
+  work: AgentMetrics
+  state: () => LocalStateBackend
+  spills: () => SpillFolders | undefined
+}
+
+/** Creates the manager that registers agents and connects them to the messaging patterns. */
+export function createAgents({ limits }: { limits: Limits }, components: AgentsComponents): AgentManager {
+  const { host, identity, clock, rng, tracer, counters, coalescer, emit, work, state, spills } = components
+  const { membership, directory, registry, routeSync, messageBuilder, alarm, handling, shedder, offers } = components
+  const { resolver, router, delivery, caller, pubsub, forwarder, consensus, sent } = components
+  const { authority, sealing, readers, unsealing, policy, keys } = components
+  const { peer } = host
+  const { groupFor } = consensus
+  const node = agentNode({
+    clock,
+    resolver,
+    delivery,
+    caller,
+    pubsub,
+    publications: new PublicationFactory(messageBuilder, groupFor),
+    authority,
+    identity,
+    self: peer,
+    tracer,
+    policy,
+    sealer: sealing.sealer,
+    unsealing,
+    readers,
+    keyOf: (agent) => keys.own(agent).certificate.id,
+    requestTimeout: limits.requestTimeout
+  })
+  return new AgentManager({
+    self: peer,
+    clock,
+    rng,
+    limits,
+    emit,
+    groupFor,
+    authority,
+    work,
+    coordinator: (group) => consensus.coordinator(group),
+    protect: protectBy(policy),
+    protectGuest: noProtection(policy),
+    membership,
+    directory,
+    registry,
+    router,
+    routeSync,
+    messageBuilder,
+    alarm,
+    handling,
+    shedder,
+    offers,
+    home: state,
+    mailboxes: new Mailboxes({
+      counters,
+      coalescer,
+      emit,
+      spills,
+      forwarder: () => forwarder
+    }),
+    node: tracer === undefined ? node : tracedSends(node, tracer, sent.transportTo),
+    recorder: tracer && ((agent) => new HandlerRecorder(tracer, agent))
+  })
+}

@@ -1,0 +1,18 @@
+import type { Limits } from '../base/limits.ts'
+import type { LinkTable } from '../links/link-table.ts'
+import type { MembershipDriver } from '../membership/types.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { CausalDriver, type CausalEvent } from './driver.ts'
+
+interface Components extends FeatureContext<CausalEvent> {
+  links: LinkTable
+  membership: MembershipDriver
+}
+
+/** Creates the service that holds messages back until their causal dependencies are delivered. */
+export function createCausalOrder(config: { limits: Limits }, components: Components): CausalDriver {
+  const { causalGapTimeout: gapTimeout, causalWaiting: waiting, causalWaitingBytes: waitingBytes } = config.limits
+  const { host, clock, links, membership, emit } = components
+  const limits = { gapTimeout, waiting, waitingBytes }
+  return new CausalDriver({ self: host.peer, clock, links, membership, limits, emit })
+}

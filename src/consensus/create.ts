@@ -1,0 +1,44 @@
+import { type Limits, maxFrameOf } from '../base/limits.ts'
+import type { Disk } from '../base/ports.ts'
+import type { LinkTable } from '../links/link-table.ts'
+import type { MembershipDriver } from '../membership/types.ts'
+import type { Authorizer } from '../security/authorization/authorizer.ts'
+import type { Store } from '../storage/types.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { callRefusal } from './call-authorization.ts'
+import type { GroupEvent } from './events.ts'
+import { ConsensusGroups } from './groups.ts'
+
+interface Components
+  extends FeatureContext<GroupEvent>,
+    Pick<ConstructorParameters<typeof ConsensusGroups>[0], 'mayHave' | 'closings'> {
+  links: LinkTable
+  membership: MembershipDriver
+  authority: Authorizer
+  /** The local agents. */
+  registry: Iterable<{ name: string; instance: string }>
+  store: () => Store
+  marks: Disk | undefined
+}
+
+/** Creates the node's consensus groups, and applies the access rules to their voters and clients. */
+export function createConsensus({ limits }: { limits: Limits }, components: Components): ConsensusGroups {
+  const { host, clock, rng, emit, links, membership, authority, registry, store, marks, mayHave, closings } = components
+  return new ConsensusGroups({
+    self: host.peer,
+    clock,
+    rng,
+    links,
+    membership,
+    emit,
+    store,
+    marks,
+    mayHave,
+    closings,
+    maxFrame: maxFrameOf(limits),
+    admits: (peer, group) => authority.refusalOfHost('vote', peer, group) === undefined,
+    refusal: (peer, group, call) => callRefusal(authority, peer, group, call),
+    refusalOfOwn: (action, group) => authority.refusalOfOwn(action, group),
+    hasAgent: ({ name, instance }) => [...registry].some((one) => one.name === name && one.instance === instance)
+  })
+}

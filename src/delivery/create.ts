@@ -1,0 +1,155 @@
+/** Factories of the services that receive and send point-to-point messages and requests. */
+
+import type { MeshError } from '../../protocols/errors.ts'
+import type { Limits } from '../base/limits.ts'
+import type { CausalDriver } from '../causality/driver.ts'
+import { Sequencer, type SequencerEvent } from '../consensus/total-order/sequencer.ts'
+import type { OrderingGroups } from '../consensus/total-order/types.ts'
+import type { DatagramDriver } from '../datagram/driver.ts'
+import type { LinkTable } from '../links/link-table.ts'
+import type { Deliver, Inbound } from '../messaging/inbound.ts'
+import { LocalBus } from '../messaging/local-bus.ts'
+import type { MessageBuilder } from '../messaging/message-builder.ts'
+import { PointToPoint } from '../messaging/point-to-point.ts'
+import { RequestResponse } from '../messaging/request-response.ts'
+import { SentLog } from '../messaging/sent-log.ts'
+import type { Serve } from '../messaging/served-call.ts'
+import type { Router } from '../routing/core/router.ts'
+import type { ForeignTable } from '../routing/foreign-hosts.ts'
+import type { Resolver } from '../routing/resolver.ts'
+import type { ProtectionPolicy } from '../security/core/policy.ts'
+import { protectBy } from '../security/protection-gate.ts'
+import type { PathMonitor } from '../selection/path-monitor.ts'
+import type { Store } from '../storage/types.ts'
+import type { AgentMetrics } from '../telemetry/agent-metrics.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import type { DeliveryEvent } from './events.ts'
+import { IdempotentReceiver, type WriteFailedEvent } from './receiver/idempotent-receiver.ts'
+import { Caller } from './requests/caller.ts'
+import { DeliveryService, type DeliveryServiceComponents } from './sender/delivery-service.ts'
+import { Forwarder } from './sender/forwarder.ts'
+import { JobPools } from './sender/job-pools.ts'
+import { lossesOf, lost } from './sender/losses.ts'
+
+interface Components extends FeatureContext<DeliveryEvent | SequencerEvent | WriteFailedEvent> {
+  links: LinkTable
+  order: CausalDriver
+  messageBuilder: MessageBuilder
+  /** The local agents. */
+  registry: { deliver: Deliver; accept: Deliver; serve: Serve }
+  store: () => Store
+}
+
+interface ReceivingComponents extends Components {
+  handling: { orphaned(reason: MeshError): void; abortCancelled(): void }
+}
+
+interface ReceivingServices {
+  sequencer: Sequencer
+  receiver: IdempotentReceiver
+  pointToPoint: PointToPoint
+  requests: RequestResponse
+  /** Reports a message that arrived after causal order had skipped it. */
+  droppedLate: (peer: string) => void
+  /** Aborts the handlers whose sender is gone. */
+  orphaned: (reason: MeshError) => void
+}
+
+/** Registers the link protocols. A numbered message passes deduplication, then total order, then reaches its agent. */
+export function createReceiving({ limits }: { limits: Limits }, components: ReceivingComponents): ReceivingServices {
+  const { clock, rng, counters, emit, links, order, messageBuilder, registry, handling, store } = components
+  const { turn } = links
+  const sequencer = new Sequencer({ clock, gapTimeout: limits.totalGapTimeout, emit, deliver: registry.deliver })
+  const entropy = Buffer.from(rng.bytes(4)).readInt32LE()
+  const receiver = new IdempotentReceiver({ store, clock, emit, turn, deliver: sequencer.deliver, entropy })
+  const losses = lossesOf(counters, emit)
+  const orphaned = (reason: MeshError): void => handling.orphaned(reason)
+  const pointToPoint = new PointToPoint({
+    clock,
+    turn,
+    deliver: registry.deliver,
+    order,
+    orphaned,
+    ...losses,
+    cancelled: () => handling.abortCancelled(),
+    recognise: (inbound) => receiver.receive(inbound)
+  })
+  const requests = new RequestResponse(clock, () => rng.random(), messageBuilder, registry.serve)
+  links.register(pointToPoint)
+  links.register(requests)
+  return { sequencer, receiver, pointToPoint, requests, droppedLate: losses.late, orphaned }
+}
+
+interface SenderComponents extends Components, ReceivingServices {
+  datagrams: DatagramDriver | undefined
+  router: Router
+  resolver: Resolver
+  foreign: ForeignTable
+  paths: PathMonitor
+  consensus: OrderingGroups
+  policy: ProtectionPolicy
+  work: AgentMetrics
+  /** Replays a dead-lettered item into its pipeline. */
+  feed: DeliveryServiceComponents['feed']
+}
+
+interface SendingServices {
+  delivery: DeliveryService
+  caller: Caller
+  forwarder: Forwarder
+  pools: JobPools
+  sent: SentLog
+}
+
+/** Creates the services that send messages and requests to local and remote agents. */
+export function createSending({ limits }: { limits: Limits }, components: SenderComponents): SendingServices {
+  const { host, clock, rng, tracer, emit, links, datagrams, router, resolver, foreign, paths, order } = components
+  const { messageBuilder, pointToPoint, requests, registry, receiver, consensus, store, feed, work } = components
+  const protect = protectBy(components.policy)
+  const sent = new SentLog((peer) =>
+    peer === host.peer ? 'local' : (foreign.at(peer)?.transport ?? host.transportTo(peer) ?? 'tcp')
+  )
+  const pools = new JobPools({
+    clock,
+    router,
+    resolver,
+    reserve: (peer, template, reservation) => caller.reserve(peer, template, reservation)
+  })
+  const shared = {
+    self: host.peer,
+    clock,
+    tracer,
+    links,
+    datagrams,
+    router,
+    resolver,
+    foreign,
+    paths,
+    order,
+    messageBuilder,
+    pointToPoint,
+    pools,
+    sent,
+    maxCrashes: limits.maxCrashes,
+    bus: new LocalBus(clock),
+    lost: (inbound: Inbound, error: unknown) => lost(components, inbound.target, inbound, error)
+  }
+  const caller: Caller = new Caller({ ...shared, requests, asked: work.asked, serve: registry.serve })
+  const forwarder = new Forwarder({ ...shared, deliver: registry.accept, protect })
+  const delivery = new DeliveryService({
+    ...shared,
+    limits,
+    emit,
+    store,
+    groups: consensus,
+    protect,
+    feed,
+    deliver: (inbound) => {
+      if (inbound.place === undefined) registry.deliver(inbound)
+      else receiver.receive(inbound)
+    },
+    random: () => rng.random(),
+    nonce: () => Buffer.from(rng.bytes(16)).toString('base64url')
+  })
+  return { delivery, caller, forwarder, pools, sent }
+}

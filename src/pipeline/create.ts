@@ -1,0 +1,51 @@
+import type { AgentManager } from '../agent/host/agent-manager.ts'
+import type { Limits } from '../base/limits.ts'
+import type { Caller } from '../delivery/requests/caller.ts'
+import { tracedRequest } from '../delivery/requests/traced-request.ts'
+import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
+import type { MessageBuilder } from '../messaging/message-builder.ts'
+import type { SentLog } from '../messaging/sent-log.ts'
+import type { Router } from '../routing/core/router.ts'
+import type { ProtectionPolicy } from '../security/core/policy.ts'
+import { protectBy } from '../security/protection-gate.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { pipelineCalls } from './calls.ts'
+import { Pipelines } from './pipelines.ts'
+import type { PipelineEvent } from './port.ts'
+import { tracedItem } from './traced-item.ts'
+
+interface Components extends FeatureContext<PipelineEvent> {
+  messageBuilder: MessageBuilder
+  router: Router
+  agents: AgentManager
+  caller: Caller
+  delivery: DeliveryService
+  policy: ProtectionPolicy
+  sent: Pick<SentLog, 'transportTo'>
+}
+
+/** Creates the node's pipelines: stages are called as agents, and failed items become dead letters. */
+export function createPipelines({ limits }: { limits: Limits }, components: Components): Pipelines {
+  const { host, clock, rng, tracer, emit, messageBuilder, router, agents, caller, delivery, policy, sent } = components
+  const { lineage } = messageBuilder
+  const request: Caller['request'] = (...given) => caller.request(...given)
+  const port = pipelineCalls({
+    self: host.peer,
+    lineage,
+    limits,
+    router,
+    agents,
+    protect: protectBy(policy),
+    caller: { request: tracer ? tracedRequest(request, tracer, sent.transportTo) : request }
+  })
+  return new Pipelines({
+    port,
+    clock,
+    rng,
+    record: tracer && ((owner, pipeline) => tracedItem(owner, pipeline, tracer)),
+    events: (event) => {
+      emit(event)
+      if (event.kind === 'pipeline-dead-letter') void delivery.letters.addItem(event)
+    }
+  })
+}

@@ -1,0 +1,90 @@
+import type { Limits } from '../base/limits.ts'
+import type { Broadcast } from '../base/ports.ts'
+import type { CausalDriver } from '../causality/driver.ts'
+import type { OrderingGroups } from '../consensus/total-order/types.ts'
+import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
+import type { LinkTable } from '../links/link-table.ts'
+import type { MembershipDriver } from '../membership/types.ts'
+import type { MessageBuilder, PublishedMessage } from '../messaging/message-builder.ts'
+import type { SentLog } from '../messaging/sent-log.ts'
+import type { Router } from '../routing/core/router.ts'
+import type { Authorizer } from '../security/authorization/authorizer.ts'
+import type { ProtectionPolicy } from '../security/core/policy.ts'
+import { protectBy } from '../security/protection-gate.ts'
+import type { Unsealer } from '../security/sealed/unsealer.ts'
+import type { SpillFolders } from '../storage/spill-folders.ts'
+import type { StorageEvent } from '../storage/types.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { topicAuthorizer } from './authorization.ts'
+import { DEFAULT_LIMITS } from './limits.ts'
+import { numberPublication, publicationCodec } from './publishing.ts'
+import { createPubSub } from './pubsub.ts'
+import { subscriptionOverflow } from './subscription-overflow.ts'
+import type { PubSub, PubSubEvent } from './types.ts'
+
+interface Config {
+  security: { clockSkew: number }
+  limits: Limits
+}
+
+interface Components extends FeatureContext<PubSubEvent | StorageEvent> {
+  broadcast: Broadcast
+  links: LinkTable
+  membership: MembershipDriver
+  order: CausalDriver
+  router: Router
+  messageBuilder: MessageBuilder
+  delivery: DeliveryService
+  consensus: OrderingGroups
+  authority: Authorizer
+  policy: ProtectionPolicy
+  sent: SentLog
+  spills: () => SpillFolders | undefined
+  unsealing: () => Unsealer
+}
+
+/** Creates publish-subscribe with its codec, access checks, total order and overflow handling. */
+export function createPublishSubscribe(config: Config, components: Components): PubSub {
+  const { host, clock, rng, counters, emit, broadcast, links, membership, order, router, spills } = components
+  const { delivery: atMostOnce, consensus: groups } = components
+  const { lineage } = components.messageBuilder
+  const { limits } = config
+  const codec = publicationCodec(limits.messageBytes)
+  const admission = topicAuthorizer(components.authority, codec, host.peer)
+  return createPubSub({
+    membership,
+    links,
+    broadcast,
+    host,
+    clock,
+    rng,
+    order,
+    emit,
+    report: emit,
+    codec,
+    admission,
+    prefetchKeys: (publisher, unread) => components.unsealing().prefetch(publisher, unread),
+    ordering: { groups, number: numberPublication, admission },
+    published: (message, result) => components.sent.published((message as PublishedMessage).draft, result),
+    overflow: subscriptionOverflow({
+      self: host.peer,
+      lineage,
+      limits,
+      clock,
+      counters,
+      spills,
+      atMostOnce,
+      protect: protectBy(components.policy),
+      unsealing: components.unsealing,
+      knows: (agent) => router.has(agent)
+    }),
+    limits: {
+      directFanout: limits.directFanout,
+      messageBytes: limits.messageBytes,
+      subscriptions: limits.subscriptions,
+      queue: { ...DEFAULT_LIMITS.queue, maxCrashes: limits.maxCrashes },
+      recency: { ...DEFAULT_LIMITS.recency, skew: config.security.clockSkew },
+      log: { ...DEFAULT_LIMITS.log, retention: limits.retention }
+    }
+  })
+}

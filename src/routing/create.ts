@@ -1,0 +1,59 @@
+import type { Limits } from '../base/limits.ts'
+import type { Directory } from '../directory/types.ts'
+import type { MembershipDriver } from '../membership/types.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import type { CircuitEvent } from './core/circuit-breaker.ts'
+import { Router } from './core/router.ts'
+import type { AgentChange, PeerEvent } from './events.ts'
+import { ForeignTable } from './foreign-hosts.ts'
+import { Resolver } from './resolver.ts'
+import { type Claims, RouteSync } from './route-sync.ts'
+
+interface Config {
+  region: string | undefined
+  zone: string | undefined
+  limits: Limits
+}
+
+interface Components extends FeatureContext<AgentChange | PeerEvent | CircuitEvent> {
+  membership: MembershipDriver
+  directory: Directory
+  /** Decides which hosts may offer an agent name. */
+  claims: Claims
+}
+
+interface RoutingServices {
+  router: Router
+  routeSync: RouteSync
+  foreign: ForeignTable
+  resolver: Resolver
+  /** Checks all routes again. Call it when the access rules change. */
+  reviewRoutes: () => void
+}
+
+/** Creates the routing table, the services that fill it, and the resolver of agent names. */
+export function createRouting({ region, zone, limits }: Config, components: Components): RoutingServices {
+  const { host, clock, rng, counters, emit, membership, directory, claims } = components
+  const self = { peer: host.peer, region, zone }
+  const router = new Router({ self, random: () => rng.random(), events: { push: emit }, defer: queueMicrotask })
+  const routeSync = new RouteSync(membership, router, clock, emit, claims)
+  const foreign = new ForeignTable(router, emit, claims)
+  const resolver = new Resolver({
+    host,
+    clock,
+    router,
+    membership,
+    directory,
+    foreign,
+    claims,
+    resolveTimeout: limits.resolveTimeout,
+    unauthorizedHosts: (name) => routeSync.unauthorizedHosts(name),
+    throttled: () => void counters.throttled++
+  })
+  const reviewRoutes = (): void => {
+    routeSync.review()
+    foreign.review()
+    resolver.review()
+  }
+  return { router, routeSync, foreign, resolver, reviewRoutes }
+}

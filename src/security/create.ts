@@ -1,0 +1,145 @@
+/** Factories of the security services. Links need the first group, and keys and sealing in turn need links. */
+
+import { type Limits, maxFrameOf } from '../base/limits.ts'
+import type { LinkTable } from '../links/link-table.ts'
+import type { MembershipDriver } from '../membership/types.ts'
+import { sourceOf } from '../messaging/source.ts'
+import type { Store } from '../storage/types.ts'
+import type { WatchedFile } from '../system/watched-file.ts'
+import type { FeatureContext } from '../telemetry/feature-context.ts'
+import { Authorizer } from './authorization/authorizer.ts'
+import type { Rule } from './authorization/core/types.ts'
+import type { AuthorityEvent } from './authorization/events.ts'
+import { SecureChannelFactory } from './channel/secure-channel-factory.ts'
+import { type PolicyRule, ProtectionPolicy } from './core/policy.ts'
+import { KeysDriver } from './keys/driver.ts'
+import type { KeyEvent } from './keys/events.ts'
+import type { HostKey } from './keys/host-key.ts'
+import type { RefusalReason } from './sealed/core/refusal.ts'
+import { SealingService } from './sealed/sealing-service.ts'
+import { TopicReaders } from './sealed/topic-readers.ts'
+import { Unsealer } from './sealed/unsealer.ts'
+
+interface Config {
+  authority: string | readonly Rule[]
+  security: ConstructorParameters<typeof KeysDriver>[0]['options'] & { policy: readonly PolicyRule[] }
+  limits: Limits
+}
+
+interface SecurityComponents extends FeatureContext<AuthorityEvent> {
+  rulesFile: WatchedFile | undefined
+  keys: () => KeysDriver
+  hostsAgent: (agent: string) => boolean
+  zoneOf: (peer: string) => string | undefined
+}
+
+interface SecurityServices {
+  authority: Authorizer
+  policy: ProtectionPolicy
+  secureChannels: SecureChannelFactory
+}
+
+/** Creates the access rules, the protection policy and the secure channels between agents. */
+export function createSecurity(config: Config, components: SecurityComponents): SecurityServices {
+  const { host, clock, rng, counters, coalescer, emit, rulesFile, keys, hostsAgent, zoneOf } = components
+  const { security, limits } = config
+  return {
+    authority: new Authorizer(config.authority, rulesFile, {
+      self: host.peer,
+      clock,
+      counters,
+      coalescer,
+      emit,
+      zoneOf,
+      isRevoked: (peer) => keys().isRevoked(peer),
+      hasRevoked: () => keys().hasRevoked
+    }),
+    policy: new ProtectionPolicy(security.policy),
+    secureChannels: new SecureChannelFactory({
+      self: host.peer,
+      clock,
+      rng,
+      keys,
+      hosts: hostsAgent,
+      sourceOf,
+      clockSkew: security.clockSkew,
+      timeout: limits.handshakeTimeout,
+      mostInflated: maxFrameOf(limits)
+    })
+  }
+}
+
+interface KeysComponents extends FeatureContext<KeyEvent> {
+  identity: HostKey
+  links: LinkTable
+  membership: MembershipDriver
+  authority: Authorizer
+  store: () => Store
+  hostsAgent: (agent: string) => boolean
+}
+
+/** Creates the service that manages the agents' signing and encryption keys. */
+export function createKeys({ security }: Config, components: KeysComponents): KeysDriver {
+  const { host, identity, clock, rng, counters, coalescer, emit, links, membership, store, authority } = components
+  return new KeysDriver({
+    host: identity,
+    clock,
+    rng,
+    counters,
+    coalescer,
+    emit,
+    links,
+    membership,
+    store,
+    options: security,
+    hosts: components.hostsAgent,
+    isConnected: (peer) => host.isConnected(peer),
+    mayRevoke: (issuer, peer) => authority.mayRevoke(issuer, peer),
+    hangUp: (peer) => {
+      authority.reconsider()
+      void host.hangUp(peer).catch(() => {})
+    }
+  })
+}
+
+interface SealingComponents
+  extends FeatureContext<{ kind: 'refused'; peer: string; reason: RefusalReason; count: number }> {
+  identity: HostKey
+  links: LinkTable
+  membership: MembershipDriver
+  keys: KeysDriver
+  authority: Authorizer
+  policy: ProtectionPolicy
+}
+
+export interface SealingServices {
+  sealing: SealingService
+  unsealing: Unsealer
+  readers: TopicReaders
+}
+
+/** Creates the services that sign, encrypt, verify and decrypt publications and rumours. */
+export function createSealing(components: SealingComponents): SealingServices {
+  const { identity, clock, rng, coalescer, emit, links, membership, keys, authority, policy } = components
+  const readers = new TopicReaders()
+  const sealing = new SealingService({
+    links,
+    membership,
+    keys,
+    clock,
+    rng,
+    root: identity.secret('phoenix group keys 1'),
+    refusal: (reader, topic) => authority.judgeReader(reader, topic),
+    refused: (refusal) => authority.report(refusal),
+    reads: (reader, topic) => readers.reads(reader, topic)
+  })
+  readers.onRemoved = (agent) => sealing.secrets.releaseUnread(agent)
+  const unsealing = new Unsealer({
+    clock,
+    opener: sealing.opener,
+    policy,
+    refused: (peer, reason) =>
+      coalescer.note(`refused ${reason} ${peer}`, 0, (count) => emit({ kind: 'refused', peer, reason, count }))
+  })
+  return { sealing, unsealing, readers }
+}
