@@ -82,6 +82,11 @@ export interface WaitOptions {
 /** The transport of a connection. 'relay' goes through a third peer, and 'memory' is the test kit's. */
 export type ConnectionTransport = 'tcp' | 'quic' | 'relay' | 'memory'
 
+export interface DialOptions extends WaitOptions {
+  /** If a dial by PeerId fails, searches in the background for a path through other nodes. */
+  detour?: boolean
+}
+
 export interface OpenOptions extends WaitOptions {
   /** The transport to use. Default: the one that `transportTo` returns, or any address that answers. */
   transport?: ConnectionTransport | undefined
@@ -117,7 +122,9 @@ export interface Host {
    */
   open(peer: string, protocol: string, options?: OpenOptions): Promise<Channel>
   /** Dials a multiaddr (or a known peer) and resolves with the PeerId reached. */
-  dial(target: string, options?: WaitOptions): Promise<string>
+  dial(target: string, options?: DialOptions): Promise<string>
+  /** Returns a multiaddr for each host behind a DNS name, or else the address itself. Never rejects. */
+  expand?(address: string): Promise<string[]>
   hangUp(peer: string): Promise<void>
   /** Closes a connection that the mesh no longer needs, unless the host uses it, for example for relaying. */
   letGo(peer: string): Promise<void>

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../protocols/errors.ts'
+import { expandHostPort } from '../network/host-port.ts'
 
 /** Supplies the bootstrap addresses. Called for each join attempt. */
 export type BootstrapSource = () => Promise<readonly string[]>
@@ -7,7 +8,7 @@ export type BootstrapSource = () => Promise<readonly string[]>
 const MAX_FILE_BYTES = 1 << 20
 
 /**
- * Reads bootstrap addresses from a file with one multiaddr per line, skipping empty lines and `#` comments. The file is
+ * Reads bootstrap addresses from a file with one address per line, skipping empty lines and `#` comments. The file is
  * read at each attempt, so it may be written after the node starts. Rejects with `ERR_BOOTSTRAP` if it is unreadable.
  *
  * @example
@@ -26,5 +27,5 @@ export function bootstrapFile(path: string): BootstrapSource {
 
 export function parseAddresses(text: string): string[] {
   const lines = text.split('\n').map((line) => line.trim())
-  return lines.filter((line) => line !== '' && !line.startsWith('#'))
+  return lines.filter((line) => line !== '' && !line.startsWith('#')).map(expandHostPort)
 }

@@ -8,6 +8,7 @@ import { estimateSize } from './core/encoded-size.ts'
 import { MembershipMachine } from './core/machine.ts'
 import { type MembershipOptions, tickInterval, withDefaults } from './core/options.ts'
 import type { Member, MemberRecord, MembershipEvent } from './core/types.ts'
+import { JoinDiagnostics } from './join-diagnostics.ts'
 import { OverlayLinks } from './overlay-links.ts'
 import { RecordSigner } from './record-signer.ts'
 import type { MembershipDriver, MembershipInit } from './types.ts'
@@ -25,6 +26,9 @@ export class SwimDriver implements MembershipDriver {
   readonly #waiters = new Waiters()
   readonly #listeners = new Set<(event: MembershipEvent) => void>()
   readonly #bootstrap: BootstrapSource
+  readonly #diagnostics = new JoinDiagnostics()
+  /** When the connection to each member last closed, in monotonic ms. */
+  readonly #lostAt = new WeakMap<Member, number>()
   readonly #signer: RecordSigner
   readonly #options: MembershipOptions
   readonly #leaveTimeout: number
@@ -113,6 +117,14 @@ export class SwimDriver implements MembershipDriver {
     return this.#waiters.until(() => this.#machine.announced.exchanged >= peers, options)
   }
 
+  joinStatus(): { peers: number; attempts: string[] } {
+    const { host } = this.#init
+    const attempts = this.#diagnostics.explain(this.self.addresses, [...this.members()], (peer) =>
+      host.isConnected(peer)
+    )
+    return { peers: this.#machine.announced.exchanged, attempts }
+  }
+
   subscribe(listener: (event: MembershipEvent) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -151,6 +163,8 @@ export class SwimDriver implements MembershipDriver {
   }
 
   disconnected(peer: string): void {
+    const member = this.member(peer)
+    if (member !== undefined) this.#lostAt.set(member, this.#init.clock.monotonic())
     this.#links.disconnected(peer)
     this.#handle({ kind: 'disconnected', peer })
   }
@@ -240,27 +254,60 @@ export class SwimDriver implements MembershipDriver {
     const { host, clock } = this.#init
     const abort = new AbortController()
     const timer = clock.after(2 * this.#options.failureTimeout, () => abort.abort())
-    const reached = await host.dial(target, { signal: abort.signal }).catch((cause: unknown) => {
-      if (isAddress(target))
-        this.#report(new MeshError('ERR_BOOTSTRAP', `cannot reach ${target}`, { cause, details: { target } }))
+    const options = { signal: abort.signal, detour: this.#needsDetour(target) }
+    const reached = await host.dial(target, options).catch((cause: unknown) => {
+      this.#dialFailed(target, abort.signal.aborted ? 'no answer in time' : reasonOf(cause), cause)
       return undefined
     })
+    if (reached !== undefined) this.#diagnostics.record(target, { reached })
     timer.cancel()
     this.#handle({ kind: 'dialled', target, reached })
     if (reached !== undefined && host.isConnected(reached)) this.connected(reached)
   }
 
+  /**
+   * A full mesh connects to every live member, through other nodes if necessary. A member that just disconnected has
+   * probably crashed, and a search by every node would be wasted.
+   */
+  #needsDetour(peer: string): boolean {
+    const member = this.member(peer)
+    if (this.sparse || member?.state !== 'alive') return false
+    const lostAt = this.#lostAt.get(member) ?? Number.NEGATIVE_INFINITY
+    return this.#init.clock.monotonic() - lostAt > this.#options.failureTimeout
+  }
+
+  #dialFailed(target: string, reason: string, cause: unknown): void {
+    this.#diagnostics.record(target, { reason })
+    const source = this.#diagnostics.targets?.get(target)
+    if (source === undefined) return
+    // A name with many hosts often lists some that are down. That matters only to an isolated node.
+    if (source !== target && this.#machine.announced.exchanged > 0) return
+    this.#report(new MeshError('ERR_BOOTSTRAP', `cannot reach ${target}: ${reason}`, { cause, details: { target } }))
+  }
+
   async #readBootstrap(): Promise<void> {
     const generation = this.#generation
-    const addresses = await this.#bootstrap().catch((cause: unknown) => {
-      this.#report(
+    const { host } = this.#init
+    const targets = new Map<string, string>()
+    let error: MeshError | undefined
+    try {
+      const sources = await this.#bootstrap()
+      // Each host behind a name is its own target. Otherwise nodes that start together could form separate meshes.
+      const expanded = host.expand && (await Promise.all(sources.map((source) => host.expand?.(source))))
+      for (const [i, source] of sources.entries()) {
+        for (const target of expanded?.[i] ?? [source]) targets.set(target, source)
+      }
+    } catch (cause) {
+      error =
         cause instanceof MeshError
           ? cause
           : new MeshError('ERR_BOOTSTRAP', 'Cannot obtain the bootstrap addresses', { cause })
-      )
-      return []
-    })
-    if (generation === this.#generation) this.#handle({ kind: 'bootstrap', addresses })
+      this.#report(error)
+    }
+    if (generation !== this.#generation) return
+    this.#diagnostics.targets = targets
+    this.#diagnostics.sourceError = error?.message
+    this.#handle({ kind: 'bootstrap', addresses: [...targets.keys()] })
   }
 
   #report(error: MeshError): void {
@@ -281,8 +328,8 @@ export class SwimDriver implements MembershipDriver {
   }
 }
 
-function isAddress(target: string): boolean {
-  return target.startsWith('/')
+function reasonOf(cause: unknown): string {
+  return String(cause instanceof MeshError ? (cause.details?.reason ?? cause.message) : cause)
 }
 
 /** Copies a value through MessagePack, so that it equals what peers decode and the caller cannot mutate it. */

@@ -74,6 +74,8 @@ export interface MembershipDriver extends Membership {
    * reject with `ERR_STOPPED`.
    */
   stop(options: { leave: boolean }): Promise<void>
+  /** The number of peers that `joined` counts, and sentences that say what was tried to reach more. */
+  joinStatus(): { peers: number; attempts: string[] }
   /** Call these from `Host.onConnect` and `Host.onDisconnect`. */
   connected(peer: string): void
   disconnected(peer: string): void

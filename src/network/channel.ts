@@ -1,7 +1,7 @@
 import type { Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Channel, ConnectionTransport } from '../base/ports.ts'
-import { batchWindowUpdates } from './window-updates.ts'
+import { batchWindowUpdates } from './patches/window-updates.ts'
 
 const ignore = (): void => {}
 

@@ -14,10 +14,12 @@ export class DetourSearch {
   readonly #connector: DetourConnector
   /** Limit in ms for the search and the handshake together. */
   readonly #timeout: number
+  readonly #interval: number
   readonly #recent = new Set<string>()
   #searches = 0
 
-  constructor(connector: DetourConnector, timeout: number) {
+  constructor(connector: DetourConnector, timeout: number, interval: number = SEARCH_INTERVAL_MS) {
+    this.#interval = interval
     this.#connector = connector
     this.#timeout = timeout
   }
@@ -26,7 +28,7 @@ export class DetourSearch {
     if (this.#recent.has(peer) || this.#recent.size >= MAX_RECENT_PEERS || this.#searches >= MAX_SEARCHES) return
     this.#recent.add(peer)
     this.#searches++
-    setTimeout(() => this.#recent.delete(peer), SEARCH_INTERVAL_MS).unref()
+    setTimeout(() => this.#recent.delete(peer), this.#interval).unref()
     const signal = AbortSignal.timeout(this.#timeout)
     detour(peer, { signal })
       .then((channel) => this.#connector.connect(channel, peer, signal))

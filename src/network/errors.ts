@@ -4,10 +4,33 @@ import { MeshError } from '../../protocols/errors.ts'
 
 export function unreachable(peer: string, cause: unknown): MeshError {
   if (cause instanceof MeshError) return cause
-  return new MeshError('ERR_PEER_UNREACHABLE', `Peer ${peer} cannot be reached: ${textOf(cause)}`, {
+  const reason = dialFailure(cause)
+  return new MeshError('ERR_PEER_UNREACHABLE', `Peer ${peer} cannot be reached: ${reason}`, {
     cause,
-    details: { peer }
+    details: { peer, reason }
   })
+}
+
+/** Explanations of common dial errors, matched against the error's name and message. */
+const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
+  [/ECONNREFUSED/, 'the connection was refused'],
+  [/ENOTFOUND|EAI_AGAIN/, 'the name does not resolve'],
+  [/dial self/, 'the address leads to this node itself'],
+  [/UnexpectedPeer|does not match expected|but connected to/, 'the node there has a different peer ID'],
+  [/NoValidAddresses/, 'no enabled transport supports the address'],
+  [/DialDenied|ConnectionIntercepted/, "this node's security.connections or a temporary ban forbids it"],
+  [
+    /EncryptionFailed|UnexpectedEOF|ECONNRESET|StreamReset/,
+    "the handshake failed; check the port, privateNetwork and the peer's security.connections"
+  ]
+]
+
+function dialFailure(cause: unknown): string {
+  if (cause instanceof AggregateError) return [...new Set(cause.errors.map(dialFailure))].sort().join('; ')
+  // The WebSocket transport rejects with an event that has no details.
+  if (cause instanceof Event) return 'the connection failed'
+  const known = DIAL_FAILURES.find(([pattern]) => pattern.test(String(cause)))
+  return known === undefined ? textOf(cause) : `${known[1]} (${textOf(cause)})`
 }
 
 export function streamRefused(peer: string, protocol: string, cause: unknown): MeshError {

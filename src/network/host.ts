@@ -6,6 +6,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type {
   Channel,
   ConnectionTransport,
+  DialOptions,
   Host,
   OpenConnection,
   OpenOptions,
@@ -19,8 +20,10 @@ import { Dialer, isPeer, parsePeer } from './dialer.ts'
 import { streamRefused, textOf, unreachable, untilAborted } from './errors.ts'
 import type { Identity } from './identity.ts'
 import type { HostLimits } from './limits.ts'
-import { stopLibp2p } from './shutdown.ts'
-import { PeerTransports, roundTripOf, transportOf } from './transports.ts'
+import type { NameResolver } from './name-resolver.ts'
+import { roundTripOf } from './patches/internals.ts'
+import { stopLibp2p } from './patches/shutdown.ts'
+import { PeerTransports, transportOf } from './transports.ts'
 
 /** Addresses accepted per call of `learn`. A peer with more is misconfigured or hostile. */
 const MAX_LEARNED = 16
@@ -29,6 +32,9 @@ const MAX_CIRCUIT_ADDRESSES = 4
 /** Protocol prefix and peer tag that mark a connection as needed for relaying. */
 const RELAY_PROTOCOLS = '/libp2p/circuit/relay/'
 const RELAYED_TAG = 'circuit-relay-source'
+/** Time between searches for a path to a member that is known to be alive. */
+const MEMBER_SEARCH_INTERVAL_MS = 5_000
+
 export class Libp2pHost implements Host {
   readonly peer: string
   onConnect: (peer: string) => void = () => {}
@@ -48,6 +54,8 @@ export class Libp2pHost implements Host {
   readonly #dialer: Dialer
   readonly #detours: DetourConnector
   readonly #search: DetourSearch
+  readonly #memberSearch: DetourSearch
+  readonly #names: NameResolver
   readonly #handled = new Set<string>()
   /** Cache for `transportTo`, which runs per message. Invalidated when the peer's connections change. */
   readonly #transports = new Map<string, ConnectionTransport>()
@@ -57,10 +65,12 @@ export class Libp2pHost implements Host {
   #starting: Promise<void> | undefined
   #stopping: Promise<void> | undefined
 
-  constructor(libp2p: Libp2p, identity: Identity, limits: HostLimits, detours: DetourConnector) {
+  constructor(libp2p: Libp2p, identity: Identity, limits: HostLimits, detours: DetourConnector, names: NameResolver) {
     this.#libp2p = libp2p
     this.#detours = detours
     this.#search = new DetourSearch(detours, limits.dialTimeout)
+    this.#memberSearch = new DetourSearch(detours, limits.dialTimeout, MEMBER_SEARCH_INTERVAL_MS)
+    this.#names = names
     this.#identity = identity
     this.#limits = limits
     this.#dialer = new Dialer(libp2p, limits)
@@ -104,6 +114,7 @@ export class Libp2pHost implements Host {
       await this.#starting
     } catch (cause) {
       await this.stop()
+      if (cause instanceof MeshError) throw cause
       throw new MeshError('ERR_LISTEN', `Cannot listen on ${failedAddresses(cause)}`, { cause })
     }
   }
@@ -161,9 +172,19 @@ export class Libp2pHost implements Host {
   }
 
   // Async so that a stopped host rejects and does not throw synchronously.
-  async dial(target: string, options: WaitOptions = {}): Promise<string> {
+  async dial(target: string, options: DialOptions = {}): Promise<string> {
     this.#mustRun()
-    return this.#dialer.dial(target, options)
+    if (options.detour !== true) return this.#dialer.dial(target, options)
+    // Silent addresses can outlast the caller's signal, so the search follows the dial itself.
+    const dialling = this.#dialer.dial(target).catch((error: unknown) => {
+      if (this.detour !== undefined && this.#libp2p.status === 'started') this.#memberSearch.begin(target, this.detour)
+      throw error
+    })
+    return untilAborted(dialling, `Dialling ${target}`, options.signal)
+  }
+
+  expand(address: string): Promise<string[]> {
+    return this.#names.expand(address)
   }
 
   async hangUp(peer: string): Promise<void> {

@@ -2,9 +2,9 @@
 
 import { type KadDHTComponents, kadDHT, passthroughMapper } from '@libp2p/kad-dht'
 import { KAD_PROTOCOL, PROVIDER_LIFETIME } from '../../protocols/directory/constants.ts'
-import { type DhtRefused, limitDhtRequests } from './dht-limiter.ts'
-import { ActiveQueries, limitDials, limitPings, withoutClosestPeers, withoutKeepAlive } from './dht-tuning.ts'
-import { cachePeerInfo } from './peer-info-cache.ts'
+import { type DhtRefused, limitDhtRequests } from './patches/dht-limiter.ts'
+import { ActiveQueries, limitDials, limitPings, withoutClosestPeers, withoutKeepAlive } from './patches/dht-tuning.ts'
+import { cachePeerInfo } from './patches/peer-info-cache.ts'
 
 /**
  * Replication factor, as in BitTorrent (BEP 5). libp2p's default of 20 costs about 40 dials per agent registration. If

@@ -1,7 +1,7 @@
 /** Assembles the libp2p node with its transports, encryption, gate, gossipsub and DHT. */
 
 import { identify } from '@libp2p/identify'
-import type { Address, Libp2p, PeerId } from '@libp2p/interface'
+import type { Address, Libp2p, PeerId, Transport } from '@libp2p/interface'
 import { ping } from '@libp2p/ping'
 import { circuitRelayAddressesLast, loopbackAddressLast, publicAddressesFirst } from '@libp2p/utils'
 import { yamux } from '@libp2p/yamux'
@@ -10,27 +10,29 @@ import { createLibp2p } from 'libp2p'
 import { KAD_PROTOCOL } from '../../protocols/directory/constants.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Network } from '../base/ports.ts'
-import { unpooled } from '../base/unpooled.ts'
 import { systemClock } from '../system/clock.ts'
 import { withAddressTimeout } from './address-timeout.ts'
 import { GossipBroadcast, gossip } from './broadcast.ts'
-import { coalescingTcp } from './coalescing-tcp.ts'
 import { KademliaRouting } from './content-routing.ts'
 import { type DetourComponents, DetourConnector } from './detour.ts'
-import { fastNoise } from './fast-noise.ts'
+import { DiscoveryDialer } from './discovery-dialer.ts'
 import { ConnectionGate, type ConnectionGateOptions } from './gate/connection-gate.ts'
-import { guardGossip } from './gossip-guard.ts'
 import { Libp2pHost } from './host.ts'
 import type { Identity } from './identity.ts'
 import { kademlia } from './kademlia.ts'
 import { defaultHostLimits, type HostLimits } from './limits.ts'
+import { type Libp2pModules, requireProtection, withServices } from './modules.ts'
+import { NameResolver } from './name-resolver.ts'
 import { Nat } from './nat/nat.ts'
 import { withNullLogger } from './null-logger.ts'
 import { OwnAddresses } from './own-addresses.ts'
+import { coalescingTcp } from './patches/coalescing-tcp.ts'
+import { dhtLimiterCheck } from './patches/dht-limiter.ts'
+import { fastNoise } from './patches/fast-noise.ts'
+import { guardGossip, onIgnored } from './patches/gossip-guard.ts'
+import { unpoolPeerId } from './patches/internals.ts'
 import { protectorOf } from './private-network.ts'
-import { quicTransport } from './quic/transport.ts'
 import { defaultRelay, type RelayConfig, relayGater, relayListen, relayServer, relayTransport } from './relay.ts'
-import { onIgnored } from './scores.ts'
 import { StorePruner, type StorePrunerComponents } from './store-pruner.ts'
 import { rankOf, transportOf } from './transports.ts'
 
@@ -38,6 +40,9 @@ export interface NetworkOptions {
   identity: Identity
   /** Listen multiaddrs. With `[]`, peers can dial the node only through relays. */
   listen: readonly string[]
+  /** Multiaddrs to advertise in place of the listen addresses. */
+  announce?: readonly string[] | undefined
+  modules?: Libp2pModules | undefined
   /** Enables TCP for listening and dialling. Default true. */
   tcp?: boolean
   /** Listens and dials over QUIC too. Default false. */
@@ -73,30 +78,42 @@ export interface Libp2pNetwork extends Network {
  */
 export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp2pNetwork> {
   const limits: HostLimits = { ...defaultHostLimits, ...options.limits }
-  for (const address of options.listen) checkListen(address, options.quic === true)
-  const own = new OwnAddresses()
+  const { announce = [], modules = {} } = options
+  // Only an added transport knows which addresses it supports. libp2p asks it at the start.
+  if (!modules.transports?.length) for (const address of options.listen) checkListen(address, options.quic === true)
+  const own = new OwnAddresses(announce)
   const relay = options.relay ?? defaultRelay
   const nat = new Nat()
   const gate = new ConnectionGate(options.gate)
   const connectionProtector = options.privateNetwork && (await protectorOf(options.privateNetwork))
+  const names = new NameResolver((host, ip) => gate.checkDial(host, ip))
+  const discovery = new DiscoveryDialer()
+  const transports = await transportsOf(options, limits, gate)
+  const services = {
+    identify: identify({ runOnLimitedConnection: true }),
+    ping: ping(),
+    own: own.service,
+    pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),
+    ...(relay.server && { relay: relayServer(relay) }),
+    ...(options.nat === true && { nat: nat.service }),
+    gossip: gossip(limits, (peer) => gate.refusals(peer)),
+    dht: kademlia((peer, error) => gate.refuse(peer, KAD_PROTOCOL, error)),
+    dhtLimiterCheck,
+    detours: (components: DetourComponents) => new DetourConnector(components)
+  }
   const libp2p = await createLibp2p({
     start: false,
     ...withNullLogger(),
     privateKey: options.identity.privateKey,
-    addresses: { listen: [...options.listen, ...relayListen(limits)], announceFilter: own.filter },
-    transports: [
-      ...(options.tcp === false
-        ? []
-        : [
-            coalescingTcp({
-              shared: options.nat === true,
-              attend: (server) => gate.attend(server),
-              lookup: gate.lookup
-            })
-          ]),
-      ...(options.quic === true ? [quicTransport(limits, gate.lookup)] : []),
-      relayTransport(limits, options.listen.length === 0 || options.nat === true)
-    ].map(withAddressTimeout(limits.addressDialTimeout)),
+    addresses: {
+      listen: [...options.listen, ...relayListen(limits)],
+      appendAnnounce: [...announce],
+      announceFilter: own.filter
+    },
+    transports: transports.map((create) => (components) => names.attach(create(components as never))),
+    peerDiscovery: (modules.peerDiscovery ?? []).map(
+      (create) => (components) => discovery.watch(create(components as never))
+    ),
     connectionEncrypters: [fastNoise()],
     streamMuxers: [multiplexer(limits)],
     connectionGater: { ...relayGater(relay), ...gate.gater },
@@ -112,22 +129,13 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     },
     // libp2p's monitor aborts healthy connections under load. The mesh's own pings account for event loop lag.
     connectionMonitor: { enabled: false, abortConnectionOnPingFailure: false },
-    services: {
-      identify: identify({ runOnLimitedConnection: true }),
-      ping: ping(),
-      own: own.service,
-      pruner: (components: StorePrunerComponents) => new StorePruner(components, systemClock),
-      ...(relay.server && { relay: relayServer(relay) }),
-      ...(options.nat === true && { nat: nat.service }),
-      gossip: gossip(limits, (peer) => gate.refusals(peer)),
-      dht: kademlia((peer, error) => gate.refuse(peer, KAD_PROTOCOL, error)),
-      detours: (components: DetourComponents) => new DetourConnector(components)
-    }
+    services: withServices(services, modules.services, discovery)
   })
   gate.watch(libp2p)
   onIgnored(libp2p.services.gossip, (peer) => gate.refuse(peer, 'gossipsub', new MeshError('ERR_LIMIT', IGNORED)))
   const heard = guardGossip(libp2p.services.gossip, gate)
-  const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours)
+  const host = new Libp2pHost(libp2p, options.identity, limits, libp2p.services.detours, names)
+  discovery.attach(libp2p, (peer) => host.isMember(peer))
   libp2p.services.pruner.isMember = (peer) => host.isMember(peer)
   libp2p.services.pruner.onPruned = (peer) => host.forget(peer)
   libp2p.addEventListener('connection:open', ({ detail }) => unpoolPeerId(detail.remotePeer))
@@ -160,11 +168,33 @@ function multiplexer(limits: HostLimits) {
   })
 }
 
-/** The DHT and gossipsub keep the PeerId of a connection after it has closed. Its bytes are views into pooled buffers. */
-function unpoolPeerId(peer: PeerId): void {
-  const multihash = peer.toMultihash()
-  multihash.digest = unpooled(multihash.digest)
-  if (peer.type === 'Ed25519') Object.assign(peer.publicKey, { raw: unpooled(peer.publicKey.raw) })
+type TransportFactory = (components: never) => Transport
+
+async function transportsOf(
+  options: NetworkOptions,
+  limits: HostLimits,
+  gate: ConnectionGate
+): Promise<TransportFactory[]> {
+  const { tcp = true, quic = false, nat = false, listen, modules, privateNetwork } = options
+  const transports: TransportFactory[] = []
+  if (tcp) transports.push(coalescingTcp({ shared: nat, attend: (server) => gate.attend(server) }))
+  if (quic) transports.push(await loadQuic(limits))
+  transports.push(relayTransport(limits, listen.length === 0 || nat))
+  for (const create of modules?.transports ?? []) {
+    transports.push(privateNetwork === undefined ? create : (components) => requireProtection(create(components)))
+  }
+  return transports.map(withAddressTimeout(limits.addressDialTimeout))
+}
+
+/** Imported on demand, because the package loads a native binary that some systems cannot run. */
+async function loadQuic(limits: HostLimits): Promise<TransportFactory> {
+  const { quicTransport } = await import('./quic/transport.ts').catch((cause: unknown) => {
+    const message =
+      `transports.quic needs the native binary of @chainsafe/libp2p-quic, which cannot be loaded on this ${process.platform}-${process.arch} system. ` +
+      'Install with optional dependencies, or use TCP.'
+    throw new MeshError('ERR_CONFIG', message, { cause, details: { key: 'transports.quic' } })
+  })
+  return quicTransport(limits)
 }
 
 function directFirst(a: Address, b: Address): -1 | 0 | 1 {

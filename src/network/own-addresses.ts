@@ -1,5 +1,5 @@
 import type { Connection, Libp2pEvents, TypedEventTarget } from '@libp2p/interface'
-import type { Multiaddr } from '@multiformats/multiaddr'
+import { type Multiaddr, multiaddr } from '@multiformats/multiaddr'
 
 interface Components {
   readonly addressManager: { confirmObservedAddr(address: Multiaddr, options: { type: 'transport' }): void }
@@ -9,7 +9,7 @@ interface Components {
 const CIRCUIT = '/p2p-circuit'
 
 /**
- * Makes libp2p advertise exactly the addresses that the node listens on, directly or through a relay.
+ * Makes libp2p advertise exactly the listen addresses, or `announce` in their place, and the relayed addresses.
  *
  * By default libp2p withholds a public address until a dial-back confirms it. It also advertises circuits through a
  * relay's ephemeral source port, where nothing listens.
@@ -17,6 +17,12 @@ const CIRCUIT = '/p2p-circuit'
 export class OwnAddresses {
   /** Source addresses of each connected peer's inbound connections. */
   readonly #sources = new Map<string, Set<string>>()
+  readonly #announce: readonly string[]
+
+  /** libp2p's own `announce` option would also hide the relayed addresses. Pass the list to it as `appendAnnounce`. */
+  constructor(announce: readonly string[] = []) {
+    this.#announce = announce.map((address) => `${multiaddr(address)}/p2p/`)
+  }
 
   /** The libp2p service factory. */
   readonly service = ({ addressManager, events }: Components): object => {
@@ -32,7 +38,8 @@ export class OwnAddresses {
     const sources = new Set([...this.#sources.values()].flatMap((of) => [...of]))
     return addresses.filter((address) => {
       const [relay, relayed] = address.toString().split(CIRCUIT)
-      return relayed === undefined || !sources.has(relay!)
+      if (relayed !== undefined) return !sources.has(relay!)
+      return this.#announce.length === 0 || this.#announce.some((prefix) => address.toString().startsWith(prefix))
     })
   }
 

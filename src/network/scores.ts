@@ -1,28 +1,12 @@
 /** Gossipsub peer scoring parameters. */
 
-import type { GossipSub, GossipsubOpts } from '@libp2p/gossipsub'
+import type { GossipsubOpts } from '@libp2p/gossipsub'
 
 /**
  * Score per recent violation. A fifth of the ban threshold stops gossip with the peer, and all of it graylists the
  * peer.
  */
 const VIOLATION_WEIGHT = -10
-
-/** A private member of gossipsub. */
-interface GossipInternals {
-  acceptFrom(peer: string): boolean
-}
-
-/** Reports each RPC that gossipsub ignores because its sender is graylisted. */
-export function onIgnored(gossip: GossipSub, ignored: (peer: string) => void): void {
-  const internals = gossip as unknown as GossipInternals
-  const accepts = internals.acceptFrom.bind(gossip)
-  internals.acceptFrom = (peer) => {
-    const accepted = accepts(peer)
-    if (!accepted) ignored(peer)
-    return accepted
-  }
-}
 
 /**
  * See "GossipSub: Attack-Resilient Message Propagation" (Vyzovitis et al., 2020, section 4). Unless noted, thresholds

@@ -5,8 +5,8 @@ import type { KadDHTComponents } from '@libp2p/kad-dht'
 import { MAX_HOST_RECORD_LIFETIME } from '../../protocols/directory/constants.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { unpooled } from '../base/unpooled.ts'
-import { TABLE_TAG } from './dht-tuning.ts'
 import { parsePeer } from './dialer.ts'
+import { TABLE_TAG } from './patches/dht-tuning.ts'
 
 export type StorePrunerComponents = Pick<KadDHTComponents, 'datastore' | 'peerStore' | 'connectionManager' | 'events'>
 type Key = Parameters<StorePrunerComponents['datastore']['put']>[0]

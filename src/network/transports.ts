@@ -34,11 +34,6 @@ export function bestOf(connections: readonly Connection[], wanted?: ConnectionTr
   return best
 }
 
-/** Round-trip time in ms. Available only for QUIC, since Node.js does not expose TCP's. */
-export function roundTripOf(connection: Connection): number | undefined {
-  return (connection as { muxer?: { roundTrip?: number } }).muxer?.roundTrip
-}
-
 /** Synchronous cache of each peer's transports. The peer store is async, and this is read per message. */
 export class PeerTransports {
   readonly #offers = new Map<string, readonly ConnectionTransport[]>()

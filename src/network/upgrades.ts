@@ -19,7 +19,7 @@ export function beforeUpgrades(
         if (typeof member !== 'function') return member
         const method = member.bind(target)
         if (name !== 'upgradeInbound' && name !== 'upgradeOutbound') return method
-        return (connection: MultiaddrConnection, init: UpgradeInit) => {
+        return async (connection: MultiaddrConnection, init: UpgradeInit) => {
           see(connection, init)
           return method(connection, init)
         }

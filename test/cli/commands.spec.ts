@@ -391,7 +391,7 @@ describe('the CLI', function () {
       assert.deepEqual([code, error.code], [1, 'ERR_BOOTSTRAP'])
       assert.match(error.message, /\/ip4\/127\.0\.0\.1\/tcp\/1/)
       const lonely = start('lonely', '--bootstrap', '/ip4/127.0.0.1/tcp/1')
-      await lonely.printed(/ERR_BOOTSTRAP: cannot reach \/ip4\/127\.0\.0\.1\/tcp\/1; trying again/)
+      await lonely.printed(/ERR_BOOTSTRAP: cannot reach \/ip4\/127\.0\.0\.1\/tcp\/1: .*refused.*; trying again/)
       assert.equal((await lonely.stop()).code, 0)
     })
 

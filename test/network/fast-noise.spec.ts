@@ -5,10 +5,10 @@ import type { MessageStream } from '@libp2p/interface'
 import fc from 'fast-check'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { cipher } from '../../src/network/cipher.ts'
-import { fastReader } from '../../src/network/fast-noise.ts'
 import { loadIdentity } from '../../src/network/identity.ts'
 import { createLibp2pNetwork } from '../../src/network/network.ts'
-import { NoiseReader } from '../../src/network/noise-reader.ts'
+import { fastReader } from '../../src/network/patches/fast-noise.ts'
+import { NoiseReader } from '../../src/network/patches/noise-reader.ts'
 import { until } from '../kit/until.ts'
 
 const key = randomBytes(32)

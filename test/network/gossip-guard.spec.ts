@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { RPC } from '@libp2p/gossipsub/message'
-import { weightOf } from '../../src/network/gossip-guard.ts'
+import { weightOf } from '../../src/network/patches/gossip-guard.ts'
 
 const control = { ihave: [], iwant: [], graft: [], prune: [], idontwant: [] }
 const weigh = (rpc: Partial<RPC>): number => weightOf(RPC.encode({ subscriptions: [], messages: [], ...rpc }))

@@ -3,7 +3,7 @@ import { Socket } from 'node:net'
 import type { Stream } from '@libp2p/interface'
 import { loadIdentity } from '../../src/network/identity.ts'
 import { createLibp2pNetwork, type Libp2pNetwork } from '../../src/network/network.ts'
-import { batchWindowUpdates } from '../../src/network/window-updates.ts'
+import { batchWindowUpdates } from '../../src/network/patches/window-updates.ts'
 
 /** Write coalescing and window batching use libp2p internals. These tests detect an upgrade that breaks them. */
 describe('the cost of a single small message', () => {

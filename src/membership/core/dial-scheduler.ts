@@ -119,7 +119,8 @@ export class DialScheduler {
     const member = this.#view.known.get(target)
     if (reached === undefined && this.#view.sparse && member !== undefined) watch(this.#view, member)
     if (reached !== undefined && reached !== target) {
-      if (this.#reached.size < MAX_REMEMBERED) this.#reached.set(target, reached)
+      this.#reached.set(target, reached)
+      if (this.#reached.size > MAX_REMEMBERED) this.#reached.delete(this.#reached.keys().next().value!)
     }
     if (this.#view.ready && !this.#view.leaving) this.#dialWanted()
   }

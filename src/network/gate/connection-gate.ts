@@ -11,11 +11,11 @@ import { MISBEHAVIOUR_DEFAULTS, type MisbehaviourLimits, MisbehaviourTracker } f
 import { ADMISSION_DEFAULTS, type AdmissionLimits, OPEN_GATE } from '../core/options.ts'
 import { PeerQuota } from '../core/peer-quota.ts'
 import { parsePeer } from '../dialer.ts'
-import { filterAccepts } from './accept-filter.ts'
+import { filterAccepts } from '../patches/accept-filter.ts'
+import { watchStreams } from '../patches/stream-guard.ts'
 import { filteredLookup } from './lookup.ts'
 import { PeerList, type PeerOrigin } from './rules.ts'
-import { watchStreams } from './streams.ts'
-import { ipOf, remoteIpOf, subnetsOf } from './subnets.ts'
+import { ipOf, subnetsOf } from './subnets.ts'
 
 export type ConnectionGateOptions = Partial<GateRules & AdmissionLimits & MisbehaviourLimits>
 
@@ -79,7 +79,7 @@ export class ConnectionGate implements Gatekeeper {
   use(rules: GateRules): void {
     this.#list(rules)
     for (const connection of this.#libp2p?.getConnections() ?? []) {
-      const origin = { peer: connection.remotePeer.toString(), ip: remoteIpOf(connection) }
+      const origin = { peer: connection.remotePeer.toString(), ip: ipOf(connection.remoteAddr) }
       if (!this.#permits(origin, true)) connection.abort(forbidden(origin))
     }
     for (const [socket, ip] of this.#gatewaySockets) if (!this.#permits({ ip }, false)) socket.destroy()
@@ -107,8 +107,13 @@ export class ConnectionGate implements Gatekeeper {
     (host, ip) => this.#refuseDial(host, ip)
   )
 
+  /** Throws `ERR_FORBIDDEN` unless the rules permit `ip`, an address of `host`. */
+  checkDial(host: string, ip: string): void {
+    if (!this.permitsAddress(ip)) throw this.#refuseDial(host, ip)
+  }
+
   connect<S extends Socket>(host: string, open: (lookup: LookupFunction) => S): S {
-    if (isIP(host) > 0 && !this.permitsAddress(host)) throw this.#refuseDial(host, host)
+    if (isIP(host) > 0) this.checkDial(host, host)
     const socket = open(this.lookup)
     socket.once('close', () => this.#gatewaySockets.delete(socket))
     socket.once('connect', () => {
@@ -171,13 +176,17 @@ export class ConnectionGate implements Gatekeeper {
   }
 
   #subnetsOf(connections: readonly Connection[]): readonly Subnet[] {
-    return connections.flatMap((connection) => this.#boundsOf(remoteIpOf(connection)))
+    return connections.flatMap((connection) => this.#boundsOf(ipOf(connection.remoteAddr)))
   }
 
   /** Attaches the gate to a libp2p node. */
   watch(libp2p: Libp2p): void {
     this.#libp2p = libp2p
-    watchStreams(libp2p, (connection, stream) => this.#count(connection, stream))
+    watchStreams(
+      libp2p,
+      (connection, stream) => this.#count(connection, stream),
+      (peer, error) => this.onRefused(peer, error)
+    )
   }
 
   attend(server: Server): void {
@@ -209,7 +218,7 @@ export class ConnectionGate implements Gatekeeper {
 
   #count(connection: Connection, stream: Stream): void {
     const peer = connection.remotePeer.toString()
-    const from = this.#boundsOf(remoteIpOf(connection))[0]?.name ?? peer
+    const from = this.#boundsOf(ipOf(connection.remoteAddr))[0]?.name ?? peer
     if (this.#opened.take(from, 1, systemClock.monotonic())) return
     const error = new MeshError('ERR_LIMIT', `too many new streams a second from ${from}`, { details: { peer } })
     stream.abort(error)
@@ -302,7 +311,7 @@ export class ConnectionGate implements Gatekeeper {
 }
 
 function originOf(peer: PeerId, wire: MultiaddrConnection): PeerOrigin & { readonly peer: string } {
-  return { peer: peer.toString(), ip: remoteIpOf(wire) }
+  return { peer: peer.toString(), ip: ipOf(wire.remoteAddr) }
 }
 
 function forbidden({ peer, ip }: PeerOrigin): MeshError {

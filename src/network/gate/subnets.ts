@@ -1,8 +1,7 @@
 /** Extracts IP addresses from connections and groups them into subnets for admission limits. */
 
-import { isIP, type Socket } from 'node:net'
+import { isIP } from 'node:net'
 import { parseIPv4, parseIPv6 } from '@chainsafe/is-ip/parse'
-import type { Connection, MultiaddrConnection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { Subnet } from '../core/connection-admission.ts'
 
@@ -15,15 +14,6 @@ export function ipOf(address: Multiaddr): string | undefined {
   if (first === undefined || rest.some(({ name }) => name === 'p2p-circuit')) return undefined
   // Sockets do not resolve an IP address that is written as a name, such as /dns4/10.0.0.1.
   return isIP(first.value ?? '') > 0 ? first.value : undefined
-}
-
-/**
- * The IP address at the other end of a direct connection. A connection that was dialled by name keeps the name as its
- * multiaddr, so that a redial resolves it again. Only its socket, which libp2p does not expose, has the address.
- */
-export function remoteIpOf(connection: Connection | MultiaddrConnection): string | undefined {
-  const wire = (connection as { maConn?: object }).maConn ?? connection
-  return ipOf(connection.remoteAddr) ?? (wire as { socket?: Socket }).socket?.remoteAddress
 }
 
 /** A /24 is the smallest routed block. Its share lets a cluster on one network use all of a node's connections. */

@@ -1,9 +1,8 @@
 /** Tracks this host's public addresses, as peers observe them on outbound connections. */
 
-import type { Socket } from 'node:net'
-import type { Connection } from '@libp2p/interface'
 import { isPrivate } from '@libp2p/utils'
 import type { Multiaddr } from '@multiformats/multiaddr'
+import { localPortOf } from '../patches/internals.ts'
 import { transportOf } from '../transports.ts'
 import type { NatComponents } from './components.ts'
 
@@ -24,7 +23,7 @@ export class ObservedAddresses {
       const transport = transportOf(connection.remoteAddr.toString())
       if (transport !== 'tcp' && transport !== 'quic') return
       const address = withoutPeer(observedAddr)
-      if (!isPrivate(address)) this.#seen.set(connection.id, { address, transport, port: portOf(connection) })
+      if (!isPrivate(address)) this.#seen.set(connection.id, { address, transport, port: localPortOf(connection) })
     })
     events.addEventListener('connection:close', ({ detail }) => this.#seen.delete(detail.id))
   }
@@ -44,8 +43,3 @@ export function withoutPeer(address: Multiaddr): Multiaddr {
 }
 
 const P2P = 421
-
-/** Reads a socket that libp2p does not expose. */
-function portOf(connection: Connection): number | undefined {
-  return (connection as { maConn?: { socket?: Socket } }).maConn?.socket?.localPort
-}

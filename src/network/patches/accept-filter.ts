@@ -20,7 +20,12 @@ interface Listening {
  */
 export function filterAccepts(server: Server, refuses: (ip: string) => boolean): void {
   server.on('listening', () => {
-    const listening = (server as unknown as { _handle: Listening })._handle
+    const listening = (server as unknown as { _handle?: Listening })._handle
+    if (typeof listening?.onconnection !== 'function') {
+      // The runtime cannot be pinned, and the connection gater enforces the same rules a step later.
+      process.emitWarning('This runtime cannot reject TCP connections early. Connection floods will cost more CPU.')
+      return
+    }
     const accept = listening.onconnection
     const name: { address?: string | undefined } = {}
     listening.onconnection = function (error, accepted) {

@@ -1,5 +1,5 @@
 import { Uint8ArrayList } from 'uint8arraylist'
-import { releaseBuffer } from '../base/release-buffer.ts'
+import { releaseBuffer } from '../../base/release-buffer.ts'
 
 type Bytes = Uint8Array | Uint8ArrayList
 

@@ -3,8 +3,8 @@
 import { isPeerId, KEEP_ALIVE } from '@libp2p/interface'
 import type { KadDHT, KadDHTComponents } from '@libp2p/kad-dht'
 import type { Ping } from '@libp2p/ping'
-import { MeshError } from '../../protocols/errors.ts'
-import { withMember } from './with-member.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { withMember } from '../with-member.ts'
 
 /** The peer store tag of peers in the DHT routing table. */
 export const TABLE_TAG = 'kad-peer'

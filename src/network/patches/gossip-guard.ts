@@ -1,18 +1,18 @@
 /** Rate-limits each peer's gossipsub RPCs before they are decoded. */
 
 import type { GossipSub } from '@libp2p/gossipsub'
-import type { PeerId, Stream } from '@libp2p/interface'
+import type { PeerId } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { Cursor } from '../../protocols/envelope/varint.ts'
-import { MeshError } from '../../protocols/errors.ts'
-import { GOSSIP_LIMITS } from '../../protocols/publish-subscribe/constants.ts'
-import { systemClock } from '../system/clock.ts'
-import { RebroadcastLimiter } from './core/rebroadcast-limiter.ts'
-import { batchWindowUpdates } from './window-updates.ts'
+import { Cursor } from '../../../protocols/envelope/varint.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { GOSSIP_LIMITS } from '../../../protocols/publish-subscribe/constants.ts'
+import { systemClock } from '../../system/clock.ts'
+import { RebroadcastLimiter } from '../core/rebroadcast-limiter.ts'
+import { guardError } from './guard-error.ts'
 
 /** Private members of gossipsub. */
 interface Reader {
-  createInboundStream(peer: PeerId, stream: Stream): void
+  acceptFrom(peer: string): boolean
   pipePeerReadStream(peer: PeerId, rpcs: AsyncIterable<Uint8ArrayList | Uint8Array>): Promise<void>
 }
 
@@ -59,13 +59,8 @@ export function weightOf(rpc: Uint8Array): number {
  */
 export function guardGossip(gossip: GossipSub, gate: GossipGate): () => void {
   const repetition = new RebroadcastLimiter(GOSSIP_LIMITS, systemClock.monotonic())
-  const reader = gossip as unknown as Reader
-  const create = reader.createInboundStream.bind(gossip)
+  const reader = readerOf(gossip)
   const read = reader.pipePeerReadStream.bind(gossip)
-  reader.createInboundStream = (peer, stream) => {
-    batchWindowUpdates(stream, () => undefined)
-    create(peer, stream)
-  }
   reader.pipePeerReadStream = (peerId, rpcs) => {
     const peer = peerId.toString()
     const may = repetition.listen(peer, gate.addressOf(peer))
@@ -81,4 +76,21 @@ export function guardGossip(gossip: GossipSub, gate: GossipGate): () => void {
     return read(peerId, within())
   }
   return () => repetition.heard()
+}
+
+/** Reports each RPC that gossipsub ignores because its sender is graylisted. */
+export function onIgnored(gossip: GossipSub, ignored: (peer: string) => void): void {
+  const reader = readerOf(gossip)
+  const accepts = reader.acceptFrom.bind(gossip)
+  reader.acceptFrom = (peer) => {
+    const accepted = accepts(peer)
+    if (!accepted) ignored(peer)
+    return accepted
+  }
+}
+
+function readerOf(gossip: GossipSub): Reader {
+  const reader = gossip as unknown as Reader
+  if (typeof reader.acceptFrom === 'function' && typeof reader.pipePeerReadStream === 'function') return reader
+  throw guardError('the gossipsub rate limit', '@libp2p/gossipsub')
 }

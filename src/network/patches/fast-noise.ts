@@ -4,7 +4,7 @@ import { type NoiseComponents, type NoiseExtensions, noise } from '@chainsafe/li
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto'
 import type { ConnectionEncrypter, MessageStream, SecuredConnection } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { cipher } from './cipher.ts'
+import { cipher } from '../cipher.ts'
 import { NoiseReader } from './noise-reader.ts'
 
 type Bytes = Uint8Array | Uint8ArrayList

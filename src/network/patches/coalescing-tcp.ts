@@ -1,20 +1,21 @@
-import type { LookupFunction, Server, Socket } from 'node:net'
+import { Server, type Socket } from 'node:net'
 import type { Transport } from '@libp2p/interface'
 import { type TCPComponents, tcp } from '@libp2p/tcp'
 import type { Uint8ArrayList } from 'uint8arraylist'
-import { releaseBuffer } from '../base/release-buffer.ts'
-import { beforeUpgrades } from './upgrades.ts'
+import { releaseBuffer } from '../../base/release-buffer.ts'
+import { beforeUpgrades } from '../upgrades.ts'
+import { guardError } from './guard-error.ts'
 
 /**
  * libp2p's TCP transport with coalesced writes. `@libp2p/tcp` writes the length, Yamux header, data and authentication
  * tag separately. This wrapper uses one system call.
  */
 export function coalescingTcp(
-  options: { shared?: boolean; attend?: (server: Server) => void; lookup?: LookupFunction } = {}
+  options: { shared?: boolean; attend?: (server: Server) => void } = {}
 ): (components: TCPComponents) => Transport {
   // libp2p passes these to `server.listen()`. Without `exclusive`, node:cluster workers share one port, even port 0.
   const listenOpts = { noDelay: true, exclusive: true }
-  const dialOpts = { noDelay: true, lookup: options.lookup }
+  const dialOpts = { noDelay: true }
   const create = tcp({ dialOpts, listenOpts })
   return (components) => {
     const transport = create(components)
@@ -22,7 +23,9 @@ export function coalescingTcp(
     const listen = transport.createListener.bind(transport)
     transport.createListener = (init) => {
       const listener = listen(init)
-      options.attend?.((listener as unknown as { server: Server }).server)
+      const { server } = listener as { server?: unknown }
+      if (!(server instanceof Server)) throw guardError('the connection rate limit', '@libp2p/tcp')
+      options.attend?.(server)
       return listener
     }
     return beforeUpgrades(transport, (connection, { initiator }) => {

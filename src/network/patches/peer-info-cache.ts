@@ -2,8 +2,8 @@
 
 import { setImmediate as turn } from 'node:timers/promises'
 import type { PeerInfo, PeerStore } from '@libp2p/interface'
-import { GenerationalCache } from '../base/core/generational-cache.ts'
-import { systemClock } from '../system/clock.ts'
+import { GenerationalCache } from '../../base/core/generational-cache.ts'
+import { systemClock } from '../../system/clock.ts'
 
 const MIN_TTL_MS = 1_000
 const MAX_ENTRIES = 4_096

@@ -1,15 +1,18 @@
 /** Rate-limits each peer's inbound DHT messages and bytes. */
 
-import type { StreamHandler } from '@libp2p/interface'
+import type { Startable, StreamHandler } from '@libp2p/interface'
 import type { KadDHTComponents } from '@libp2p/kad-dht'
-import { TABLE_BYTES, TABLE_MESSAGES } from '../../protocols/directory/constants.ts'
-import { MeshError } from '../../protocols/errors.ts'
-import { systemClock } from '../system/clock.ts'
-import { PeerQuota } from './core/peer-quota.ts'
-import { withMember } from './with-member.ts'
+import { KAD_PROTOCOL, TABLE_BYTES, TABLE_MESSAGES } from '../../../protocols/directory/constants.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { systemClock } from '../../system/clock.ts'
+import { PeerQuota } from '../core/peer-quota.ts'
+import { withMember } from '../with-member.ts'
+import { guardError } from './guard-error.ts'
 
 type Registrar = KadDHTComponents['registrar']
 export type DhtRefused = (peer: string, error: MeshError) => void
+
+const limitedHandlers = new WeakSet<StreamHandler>()
 
 /** Counts LEB128 length-prefixed messages in a byte stream. */
 class MessageCounter {
@@ -72,7 +75,22 @@ export function limitDhtRequests(registrar: Registrar, refused: DhtRefused): Reg
       })
       return handler(stream, connection)
     }
-  const handle: Registrar['handle'] = (protocol, handler, options) =>
-    registrar.handle(protocol, guarded(handler), options)
+  const handle: Registrar['handle'] = (protocol, handler, options) => {
+    const limited = guarded(handler)
+    limitedHandlers.add(limited)
+    return registrar.handle(protocol, limited, options)
+  }
   return withMember(registrar, 'handle', handle)
+}
+
+/** A libp2p service that fails the start if the DHT registered its handler without the limiter. */
+export function dhtLimiterCheck({ registrar }: { registrar: Registrar }): Startable {
+  return {
+    start() {},
+    stop() {},
+    afterStart() {
+      if (limitedHandlers.has(registrar.getHandler(KAD_PROTOCOL).handler)) return
+      throw guardError('the DHT rate limit', '@libp2p/kad-dht')
+    }
+  }
 }

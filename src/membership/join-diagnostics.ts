@@ -1,0 +1,55 @@
+import type { Member } from './core/types.ts'
+
+const MAX_OUTCOMES = 1_024
+/** Bootstrap addresses, and separately members, that one explanation lists. */
+const MAX_LISTED = 8
+
+/** Keeps the latest outcome of each dial, to explain why a node has too few peers. */
+export class JoinDiagnostics {
+  /** Maps each current bootstrap target to the configured address that it was resolved from. */
+  targets: ReadonlyMap<string, string> | undefined
+  /** Why the bootstrap addresses could not be read. */
+  sourceError: string | undefined
+  readonly #outcomes = new Map<string, { reached: string } | { reason: string }>()
+
+  record(target: string, outcome: { reached: string } | { reason: string }): void {
+    this.#outcomes.delete(target)
+    this.#outcomes.set(target, outcome)
+    if (this.#outcomes.size > MAX_OUTCOMES) this.#outcomes.delete(this.#outcomes.keys().next().value!)
+  }
+
+  /** Returns one sentence for each bootstrap target and each member that could not be dialled. */
+  explain(own: readonly string[], members: readonly Member[], isConnected: (peer: string) => boolean): string[] {
+    const unreachable = members.flatMap(({ record: { peer, name } }) => {
+      const outcome = this.#outcomes.get(peer)
+      if (isConnected(peer) || outcome === undefined || !('reason' in outcome)) return []
+      return [`Member ${JSON.stringify(name)} cannot be dialled and may need the announce option: ${outcome.reason}.`]
+    })
+    return [...truncate(this.#bootstrapLines(own, members)), ...truncate(unreachable)]
+  }
+
+  #bootstrapLines(own: readonly string[], members: readonly Member[]): string[] {
+    if (this.sourceError !== undefined) return [`${this.sourceError}.`]
+    if (this.targets === undefined) return ['The bootstrap addresses have not been resolved yet.']
+    if (this.targets.size === 0) return ['The node has no bootstrap addresses and is waiting for other nodes.']
+    return Array.from(this.targets, ([target, source]) => {
+      const label = target === source ? target : `${source} at ${target}`
+      return `Bootstrap ${label}: ${this.#statusOf(target, own, members)}.`
+    })
+  }
+
+  #statusOf(target: string, own: readonly string[], members: readonly Member[]): string {
+    if (own.some((address) => address === target || address.startsWith(`${target}/p2p/`)))
+      return "this node's own address"
+    const outcome = this.#outcomes.get(target)
+    const peer = outcome !== undefined && 'reached' in outcome ? outcome.reached : target.split('/p2p/').at(-1)
+    if (members.some(({ record }) => record.peer === peer)) return 'joined'
+    if (outcome === undefined) return 'no answer yet'
+    if ('reason' in outcome) return outcome.reason
+    return 'connected, but the peer sent no membership; check that it is a mesh node and admits this one'
+  }
+}
+
+function truncate(lines: string[]): string[] {
+  return lines.length <= MAX_LISTED ? lines : [...lines.slice(0, MAX_LISTED), `(${lines.length - MAX_LISTED} more.)`]
+}

@@ -1,0 +1,28 @@
+/** Accessors for private members of libp2p's connections and peer IDs. */
+
+import type { Socket } from 'node:net'
+import type { Connection, PeerId } from '@libp2p/interface'
+import { unpooled } from '../../base/unpooled.ts'
+import type { NativeConnection } from '../quic/native.ts'
+
+/** Round-trip time in ms. Available only for QUIC, since Node.js does not expose TCP's. */
+export function roundTripOf(connection: Connection): number | undefined {
+  return (connection as { muxer?: { roundTrip?: number } }).muxer?.roundTrip
+}
+
+/** Available only for TCP. */
+export function localPortOf(connection: Connection): number | undefined {
+  return (connection as { maConn?: { socket?: Socket } }).maConn?.socket?.localPort
+}
+
+/** The connection inside a muxer factory of `@chainsafe/libp2p-quic`. */
+export function nativeConnectionOf(muxerFactory: unknown): NativeConnection {
+  return (muxerFactory as { init: { connection: NativeConnection } }).init.connection
+}
+
+/** The DHT and gossipsub keep a PeerId after its connection has closed. Its bytes are views into pooled buffers. */
+export function unpoolPeerId(peer: PeerId): void {
+  const multihash = peer.toMultihash()
+  multihash.digest = unpooled(multihash.digest)
+  if (peer.type === 'Ed25519') Object.assign(peer.publicKey, { raw: unpooled(peer.publicKey.raw) })
+}
