@@ -1,6 +1,7 @@
 /** Validates a handler's mailbox options and fills in the defaults. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { OVERFLOW_STRATEGIES } from '../base/core/overflow.ts'
 import { queueLimitsOf } from '../base/core/queue-options.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import type { MailboxLimits } from '../base/limits.ts'
@@ -16,13 +17,13 @@ export interface MailboxPlan {
 }
 
 const GROUP: MailboxRedirect = { name: undefined, peer: undefined, instance: undefined }
-const OVERFLOWS: readonly string[] = ['reject', 'drop-oldest', 'drop-newest', 'spill-to-disk', 'redirect']
 const KEYS = ['overflow', 'highWatermark', 'lowWatermark', 'maxQueue', 'redirect'] as const
 
 /** Throws `ERR_CONFIG` naming the key. */
 export function mailboxOf(options: HandlerOptions, { messages, bytes, ...marks }: MailboxLimits): MailboxPlan {
   const { overflow = 'reject', redirect, delivery } = options
-  if (!OVERFLOWS.includes(overflow)) throw refuse('overflow', `must be one of ${OVERFLOWS.join(', ')}`)
+  if (!OVERFLOW_STRATEGIES.includes(overflow))
+    throw refuse('overflow', `must be one of ${OVERFLOW_STRATEGIES.join(', ')}`)
   if (overflow === 'redirect' && delivery === 'exactly-once') {
     throw refuse(
       'overflow',

@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
+import { OVERFLOW_RULES, type OverflowRules } from '../base/core/overflow.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 import { PausedSenders } from '../messaging/paused-senders.ts'
 import type { MailboxOverflow, MailboxRedirect } from '../messaging/types.ts'
@@ -28,6 +29,7 @@ export interface MailboxHost extends MailboxSpillHost {
  */
 export class Mailbox {
   readonly #plan: MailboxPlan
+  readonly #rules: OverflowRules
   readonly #host: MailboxHost
   readonly #queue: BoundedQueue<Inbound>
   /** Messages that arrived at a full queue. They keep their senders' credit, which bounds this list. */
@@ -40,9 +42,10 @@ export class Mailbox {
     this.#plan = plan
     this.#host = host
     const { overflow, limits } = plan
-    const strategy = overflow === 'drop-oldest' ? overflow : 'reject'
-    this.#queue = new BoundedQueue(limits, strategy, (oldest) => this.#drop(oldest, 'was dropped for a newer one'))
-    if (overflow === 'spill-to-disk') this.#spill = new MailboxSpill(type, this.#queue, limits, host, refilled)
+    const { queue, divertTo } = (this.#rules = OVERFLOW_RULES[overflow])
+    const why = queue === 'drop-oldest' ? 'was dropped for a newer one' : 'was dropped'
+    this.#queue = new BoundedQueue(limits, queue, (dropped) => this.#drop(dropped, why))
+    if (divertTo === 'disk') this.#spill = new MailboxSpill(type, this.#queue, limits, host, refilled)
   }
 
   /** Queued messages, including those on disk. */
@@ -104,26 +107,24 @@ export class Mailbox {
   }
 
   get #pausesSenders(): boolean {
-    return this.#plan.overflow === 'reject' ? this.#queue.pressed : this.#excess.length > 0
+    return this.#rules.backpressure ? this.#queue.pressed : this.#excess.length > 0
   }
 
   /** Applies the overflow strategy. Returns false if it could not take the message. */
   #overflow(inbound: Inbound): boolean {
     const { overflow, diversion } = this.#plan
-    switch (overflow) {
-      case 'drop-newest':
-        this.#drop(inbound, 'was dropped')
-        return true
-      case 'spill-to-disk':
+    switch (this.#rules.divertTo) {
+      case 'disk':
         if (this.#excess.length > 0 || !this.#spill!.push(inbound)) return false
         this.#host.overflowed(overflow, 'queue-full', inbound)
         return true
-      case 'redirect':
+      case 'agent':
         if (!this.#host.redirect(inbound, diversion)) return false
         this.#host.overflowed(overflow, 'queue-full', inbound)
         return true
       default:
-        return false
+        // A dropping queue has already disposed of the message.
+        return this.#rules.queue !== 'reject'
     }
   }
 

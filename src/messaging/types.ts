@@ -10,6 +10,7 @@ import type {
   RetryStrategy,
   TraceContext
 } from '../../protocols/envelope/message.ts'
+import type { OverflowStrategy } from '../base/core/overflow.ts'
 import type { PublishPath } from '../base/core/topic.ts'
 
 /** Limits how long the caller waits. To limit the lifetime of a message, use `ttl`. */
@@ -24,7 +25,7 @@ export interface WaitOptions {
 export type Target = string | { name: string; peer?: { toString(): string } | undefined; instance?: string | undefined }
 
 /** What happens to a message when a handler's mailbox is full. See `MailboxOptions.overflow`. */
-export type MailboxOverflow = 'reject' | 'drop-oldest' | 'drop-newest' | 'spill-to-disk' | 'redirect'
+export type MailboxOverflow = OverflowStrategy
 
 /** Options common to sends, requests and publications. Omitted options take the defaults of the message type. */
 export interface MessageOptions extends WaitOptions {

@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_PEER_BYTES } from '../../protocols/publish-subscribe/constants.ts'
+import { OVERFLOW_STRATEGIES } from '../base/core/overflow.ts'
 import { queueLimitsOf } from '../base/core/queue-options.ts'
 import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from '../base/core/watermarks.ts'
 import { MESSAGE_OPTIONS } from '../messaging/message-options.ts'
@@ -17,7 +18,6 @@ const PUBLISH_KEYS = new Set([
   ...MESSAGE_OPTIONS
 ])
 const DELIVERIES = new Set(['at-most-once', 'at-least-once'])
-const OVERFLOWS = new Set(['drop-oldest', 'drop-newest', 'reject', 'spill-to-disk', 'redirect'])
 
 function refuse(key: string, why: string): MeshError {
   return new MeshError('ERR_CONFIG', `${key}: ${why}`, { details: { key } })
@@ -36,8 +36,8 @@ export function checkSubscribe(options: SubscribeOptions): QueueLimits {
   checkKeys(options, SUBSCRIBE_KEYS)
   if (!DELIVERIES.has(options.delivery ?? 'at-most-once'))
     throw refuse('delivery', `"${options.delivery}" is not supported. Use 'at-most-once' or 'at-least-once'.`)
-  if (!OVERFLOWS.has(options.overflow ?? 'reject'))
-    throw refuse('overflow', `"${options.overflow}" is not supported. Use one of ${[...OVERFLOWS].join(', ')}.`)
+  if (!OVERFLOW_STRATEGIES.includes(options.overflow ?? 'reject'))
+    throw refuse('overflow', `"${options.overflow}" is not supported. Use one of ${OVERFLOW_STRATEGIES.join(', ')}.`)
   checkQueue(options)
   checkLog(options)
   if (deliveryOf(options) === 'at-least-once' && (options.overflow ?? 'reject') !== 'reject')

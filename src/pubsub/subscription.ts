@@ -3,6 +3,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
+import { OVERFLOW_RULES, type OverflowRules } from '../base/core/overflow.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
@@ -45,6 +46,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   readonly pattern: string
   readonly owner: string
   readonly overflow: NonNullable<SubscribeOptions['overflow']>
+  readonly #rules: OverflowRules
   readonly #id = ++serial
   readonly #screen: MessageFilter
   readonly #queue: BoundedQueue<Queued>
@@ -79,15 +81,15 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
     const parked = { ...limits, maxQueue: { messages: MAX_PARKED, bytes: limits.maxQueue.bytes } }
     this.#parked = new BoundedQueue(parked, 'reject', () => {})
-    const drops = this.overflow === 'drop-oldest' || this.overflow === 'drop-newest' ? this.overflow : 'reject'
-    this.#queue = new BoundedQueue(limits, drops, (_item, bytes) => this.#drop('queue-full', bytes))
+    this.#rules = OVERFLOW_RULES[this.overflow]
+    this.#queue = new BoundedQueue(limits, this.#rules.queue, (_item, bytes) => this.#drop('queue-full', bytes))
     this.#redirect = options.redirect
-    if (this.overflow === 'spill-to-disk') this.#spill = this.#openSpill()
+    if (this.#rules.divertTo === 'disk') this.#spill = this.#openSpill()
   }
 
   /** Whether it is applying backpressure. */
   get pressing(): boolean {
-    return this.overflow === 'reject' && this.#queue.pressed && !this.#overrun
+    return this.#rules.backpressure && this.#queue.pressed && !this.#overrun
   }
 
   /** Aborted when the subscription is closed. */
@@ -96,7 +98,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   get paced(): boolean {
-    return this.overflow === 'reject'
+    return this.#rules.backpressure
   }
 
   get full(): boolean {
@@ -129,14 +131,14 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
       if (next !== undefined) this.#waiting.answer(next)
       return
     }
-    if (this.overflow === 'reject') this.#admit(publisher, item, pressing)
+    if (this.#rules.backpressure) this.#admit(publisher, item, pressing)
     else if (this.#spill?.active || !this.#queue.push(item, bytes.length)) this.#exceed(item)
   }
 
   /** Spills or redirects a message that did not fit. */
   #exceed(item: Queued): void {
     const { length } = item.bytes
-    if (this.overflow === 'drop-newest') return
+    if (this.#rules.divertTo === undefined) return
     const dealtWith = this.#spill === undefined ? this.#sendOn(item) : this.#spill.push(item)
     if (!dealtWith) {
       this.#drop('rejected', length)
@@ -210,7 +212,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
 
   #take(): Message | undefined {
     for (let item = this.#next(); item !== undefined; item = this.#next()) {
-      if (this.overflow === 'reject') this.#relieve()
+      if (this.#rules.backpressure) this.#relieve()
       const message = this.#read(item)
       if (message !== undefined) return message
     }

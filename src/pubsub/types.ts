@@ -1,6 +1,7 @@
 /** Options, results, events and interfaces of publish-subscribe. */
 
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
+import type { OverflowStrategy } from '../base/core/overflow.ts'
 import type { QueueOptions } from '../base/core/queue-options.ts'
 import type { Broadcast, Clock, Disk, Host, RandomSource } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
@@ -102,7 +103,7 @@ export interface SubscribeOptions extends QueueOptions {
    * - `'redirect'` sends the overflow at most once to the `redirect` agent. It keeps its type, data, trace and
    *   remaining `ttl`, and its subject is the topic.
    */
-  overflow?: 'drop-oldest' | 'drop-newest' | 'reject' | 'spill-to-disk' | 'redirect' | undefined
+  overflow?: OverflowStrategy | undefined
   redirect?: RedirectTarget | undefined
   /**
    * Resumes where the subscription with this `name` stopped, even after subscriber and publishers restart. Throws

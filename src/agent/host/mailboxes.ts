@@ -1,6 +1,7 @@
 /** Connects mailboxes to the node's counters, events, spill folders and forwarder. */
 
 import type { MailboxHost } from '../../agent/mailbox.ts'
+import { OVERFLOW_RULES } from '../../base/core/overflow.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { Forwarder } from '../../delivery/sender/forwarder.ts'
 import { type LossComponents, lost } from '../../delivery/sender/losses.ts'
@@ -34,7 +35,7 @@ export class Mailboxes {
       slow: (queued) => emit({ kind: 'slow-consumer', agent, queued }),
       dropped: (inbound, error) => lost(this.#components, agent, inbound, error),
       overflowed: (strategy, reason, { peer }) => {
-        this.#count(strategy)
+        counters[OVERFLOW_RULES[strategy].counter]++
         coalescer.note(`overflow ${strategy} ${reason} ${peer} ${agent}`, 0, (count) =>
           emit({ kind: 'overflow', agent, strategy, count, reason, peer })
         )
@@ -51,14 +52,5 @@ export class Mailboxes {
         emit({ kind: 'reclaimed', agent, messages })
       }
     }
-  }
-
-  #count(strategy: string): void {
-    const { counters } = this.#components
-    if (strategy === 'drop-oldest') counters.droppedOldest++
-    else if (strategy === 'drop-newest') counters.droppedNewest++
-    else if (strategy === 'spill-to-disk') counters.spilled++
-    else if (strategy === 'redirect') counters.redirected++
-    else counters.refused++
   }
 }

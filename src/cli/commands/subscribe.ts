@@ -2,6 +2,7 @@
 
 import { InvalidArgumentError, Option } from 'commander'
 import type { Message } from '../../../protocols/envelope/message.ts'
+import { OVERFLOW_RULES, OVERFLOW_STRATEGIES } from '../../base/core/overflow.ts'
 import type { Cli, Register } from '../cli.ts'
 import { count, withSession } from '../options.ts'
 import { Output } from '../output.ts'
@@ -27,11 +28,9 @@ export const subscribe: Register = (program, cli) => {
     .argument('<pattern>', '* matches one token, a trailing > matches one or more')
     .option('--count <messages>', 'exit after this many messages', count)
     .addOption(
-      new Option('--overflow <policy>', 'what to do when the output falls behind').choices([
-        'drop-oldest',
-        'drop-newest',
-        'reject'
-      ])
+      new Option('--overflow <policy>', 'what to do when the output falls behind').choices(
+        OVERFLOW_STRATEGIES.filter((name) => OVERFLOW_RULES[name].divertTo === undefined)
+      )
     )
     .addOption(
       new Option('--delivery <guarantee>', 'with at-least-once, a slow reader slows the publishers').choices([
