@@ -44,5 +44,5 @@ export interface AgentNode {
   readonly requestTimeout: number
   /** Withdraws the calling agent from the mesh, and resolves once that is announced. */
   closeAgent(): Promise<void>
-  bounded<T>(promise: Promise<T>, options: WaitOptions): Promise<T>
+  withDeadline<T>(promise: Promise<T>, options: WaitOptions): Promise<T>
 }

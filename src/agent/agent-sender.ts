@@ -1,5 +1,5 @@
 import { cloneData } from '../../protocols/envelope/clone.ts'
-import { MeshError } from '../../protocols/errors.ts'
+import { aborted } from '../base/deadline.ts'
 import { checkMessage, checkSendOptions } from '../messaging/options.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
 import type { Receipt, SendOptions, Target } from '../messaging/types.ts'
@@ -31,8 +31,7 @@ export class AgentSender {
       template.group === undefined
         ? overridesOf(this.#node, template, options)
         : orderedOverrides(this.#node, template, options, place)
-    if (options.signal?.aborted)
-      throw new MeshError('ERR_ABORTED', 'the caller aborted', { cause: options.signal.reason })
+    if (options.signal?.aborted) throw aborted(options.signal)
     if (isScheduled(options)) {
       return this.#node.schedule(template, data, overrides, scheduleOf(options, this.#node.wallClock()))
     }
@@ -59,7 +58,7 @@ export class AgentSender {
   #placeForAll(template: Template, options: SendOptions): Promise<number> {
     const { id, key = '', timeout = Number.POSITIVE_INFINITY, signal } = options
     const place = this.#node.place(template, id, key, Math.min(timeout, template.timeout))
-    return this.#node.bounded(place, { signal })
+    return this.#node.withDeadline(place, { signal })
   }
 }
 

@@ -1,15 +1,9 @@
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
-import {
-  checkMessage,
-  checkProtection,
-  checkRequestOptions,
-  checkWait,
-  checkWaitKeys,
-  invalidOption
-} from '../messaging/options.ts'
+import { checkMessage, checkProtection, checkRequestOptions, checkWait, checkWaitKeys } from '../messaging/options.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
 import { currentAgent } from '../messaging/trace-context.ts'
 import type { MessageOptions, PublishResult, Receipt, RequestOptions, SendOptions, Target } from '../messaging/types.ts'
@@ -320,10 +314,10 @@ export class Agent {
     const { drain = true, timeout = DRAIN_TIMEOUT_MS, signal } = options
     if (typeof drain !== 'boolean') throw invalidOption('drain', 'true or false')
     this.#closing ??= this.#close()
-    const announced = this.#node.bounded(this.#closing, options)
+    const announced = this.#node.withDeadline(this.#closing, options)
     // A handler that closes its own agent would wait for itself.
     if (!drain || this.#inbox.active === 0 || currentAgent() === this.name) return announced
-    const finished = this.#node.bounded(this.#inbox.finished(), { timeout, signal }).catch((error: MeshError) => {
+    const finished = this.#node.withDeadline(this.#inbox.finished(), { timeout, signal }).catch((error: MeshError) => {
       if (error.code !== 'ERR_TIMEOUT') throw error
     })
     await Promise.all([announced, finished])

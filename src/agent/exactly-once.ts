@@ -3,6 +3,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Random } from '../base/core/machine.ts'
+import { backoff } from '../base/core/retry.ts'
 import type { Coordinator, DeliveryLock } from '../base/ports.ts'
 import type { ContextHost, ReceiveContext } from './context.ts'
 import { ReplicatedStateBackend } from './state-backend.ts'
@@ -59,7 +60,7 @@ async function repeat(
         'ERR_CONFLICT',
         `The commit conflicted with other commits in all ${runs} runs of the handler.`
       )
-    const delay = Math.min(MAX_DELAY_MS, FIRST_DELAY_MS * 2 ** (runs - 1)) * host.random()
+    const delay = backoff(FIRST_DELAY_MS, runs - 1, MAX_DELAY_MS) * host.random()
     await new Promise<void>((resolve) => void host.clock.after(delay, resolve))
     if (context.settled) return
   }

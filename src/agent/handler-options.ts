@@ -1,7 +1,8 @@
 /** Validates the options of `receive()` and `handle()`. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { invalidOption, isDuration } from '../messaging/options.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
+import { isDuration } from '../messaging/options.ts'
 import type { HandlerOptions } from './types.ts'
 
 /** Throws `ERR_CONFIG`. */

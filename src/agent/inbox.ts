@@ -2,8 +2,8 @@
 
 import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { Inbound } from '../messaging/inbound.ts'
-import { invalidOption } from '../messaging/options.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { DEFAULT_TYPE } from '../messaging/templates.ts'
 import type { AgentStats } from '../telemetry/agent-metrics.ts'

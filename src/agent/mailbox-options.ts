@@ -1,6 +1,6 @@
 /** Validates a handler's mailbox options and fills in the defaults. */
 
-import { MeshError } from '../../protocols/errors.ts'
+import { optionError } from '../base/core/option-errors.ts'
 import { OVERFLOW_STRATEGIES } from '../base/core/overflow.ts'
 import { queueLimitsOf } from '../base/core/queue-options.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
@@ -23,14 +23,14 @@ const KEYS = ['overflow', 'highWatermark', 'lowWatermark', 'maxQueue', 'redirect
 export function mailboxOf(options: HandlerOptions, { messages, bytes, ...marks }: MailboxLimits): MailboxPlan {
   const { overflow = 'reject', redirect, delivery } = options
   if (!OVERFLOW_STRATEGIES.includes(overflow))
-    throw refuse('overflow', `must be one of ${OVERFLOW_STRATEGIES.join(', ')}`)
+    throw optionError('overflow', `must be one of ${OVERFLOW_STRATEGIES.join(', ')}`)
   if (overflow === 'redirect' && delivery === 'exactly-once') {
-    throw refuse(
+    throw optionError(
       'overflow',
       "cannot be 'redirect' for an exactly-once handler, whose messages must stay with one instance"
     )
   }
-  if (redirect !== undefined && overflow !== 'redirect') throw refuse('redirect', "requires overflow: 'redirect'")
+  if (redirect !== undefined && overflow !== 'redirect') throw optionError('redirect', "requires overflow: 'redirect'")
   const limits = queueLimitsOf(options, { ...marks, maxQueue: { messages, bytes } })
   if (redirect === undefined) return { overflow, limits, diversion: GROUP }
   return { overflow, limits, diversion: partsOf(redirect) }
@@ -40,8 +40,4 @@ export function withoutMailbox(options: HandlerOptions): Omit<HandlerOptions, ke
   const rest = { ...options }
   for (const key of KEYS) delete rest[key]
   return rest
-}
-
-function refuse(key: string, why: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${key} ${why}`, { details: { key } })
 }

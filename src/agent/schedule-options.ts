@@ -1,6 +1,7 @@
 import { isDate } from 'node:util/types'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
-import { invalidOption, isDuration } from '../messaging/options.ts'
+import { isDuration } from '../messaging/options.ts'
 import type { SendOptions } from '../messaging/types.ts'
 
 /** Validates `delay` and `at`, of which at least one is given. Throws `ERR_CONFIG` naming the option. */

@@ -2,8 +2,8 @@
 
 import { decodeData, encodeData } from '../../protocols/envelope/data.ts'
 import type { Payload } from '../../protocols/envelope/message.ts'
-import { MeshError } from '../../protocols/errors.ts'
 import type { Change } from '../base/core/change.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { LocalStateBackend, ReplicatedStateBackend, StateBackend } from './state-backend.ts'
 import type { AgentState, StateChange } from './types.ts'
 
@@ -79,7 +79,7 @@ export class AgentStateStore implements AgentState {
   /** Returns the storage key. Throws `ERR_CONFIG` if `key` is invalid. */
   place(key: string): string {
     if (typeof key !== 'string' || key === '' || !key.isWellFormed() || Buffer.byteLength(key) > MAX_KEY_BYTES) {
-      throw wrong('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
+      throw invalidOption('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
     }
     return this.prefix + key
   }
@@ -89,7 +89,7 @@ export class AgentStateStore implements AgentState {
    * `ERR_UNREPRESENTABLE`.
    */
   encode(changes: readonly StateChange[], known: { version(place: string): number | undefined }): Change[] {
-    if (!Array.isArray(changes)) throw wrong('changes', 'a list of puts and deletes')
+    if (!Array.isArray(changes)) throw invalidOption('changes', 'a list of puts and deletes')
     const encoded = changes.map((change: StateChange) => this.#encode(change))
     // If a version is unknown, assume that the key set changes.
     const same = encoded.every(({ key, value }) => {
@@ -107,7 +107,7 @@ export class AgentStateStore implements AgentState {
       case 'delete':
         return { key: this.place(change.key), value: undefined }
       default:
-        throw wrong('changes', `a list of { type: 'put', key, value } and { type: 'delete', key }`)
+        throw invalidOption('changes', `a list of { type: 'put', key, value } and { type: 'delete', key }`)
     }
   }
 }
@@ -117,8 +117,4 @@ const NOTHING = new Uint8Array(0)
 /** Copies first, because the bytes may belong to the store and the caller may modify the decoded value. */
 function decoded(bytes: Uint8Array): Payload {
   return decodeData(new Uint8Array(bytes), 'messagepack')
-}
-
-function wrong(key: string, must: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${key} must be ${must}`, { details: { key } })
 }

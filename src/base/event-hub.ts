@@ -1,5 +1,7 @@
+import { QueuedIterator } from './queued-iterator.ts'
+
 /** Maximum events buffered per reader. The oldest are dropped first. */
-const KEPT = 1024
+const MAX_BUFFERED = 1024
 
 /** Broadcasts events to any number of async iterators. Each sees the events emitted after it was created. */
 export class EventHub<T> {
@@ -18,7 +20,7 @@ export class EventHub<T> {
   }
 
   emit(event: T): void {
-    if (this.#collecting && this.#backlog.length < KEPT) this.#backlog.push(event)
+    if (this.#collecting && this.#backlog.length < MAX_BUFFERED) this.#backlog.push(event)
     for (const reader of this.#readers) reader.push(event)
   }
 
@@ -53,49 +55,33 @@ export class EventHub<T> {
   }
 }
 
-class EventReader<T> implements AsyncIterableIterator<T> {
+class EventReader<T> extends QueuedIterator<T> {
   readonly #left: () => void
   readonly #events: T[] = []
-  /** Pending `next()` calls, oldest first. */
-  readonly #waiting: ((result: IteratorResult<T>) => void)[] = []
-  #closed = false
 
   constructor(left: () => void) {
+    super()
     this.#left = left
   }
 
   push(event: T): void {
-    const waiting = this.#waiting.shift()
-    if (waiting !== undefined) {
-      waiting({ done: false, value: event })
+    if (this.hasReader) {
+      this.deliver(event)
       return
     }
-    if (this.#events.length >= KEPT) this.#events.shift()
+    if (this.#events.length >= MAX_BUFFERED) this.#events.shift()
     this.#events.push(event)
   }
 
-  next(): Promise<IteratorResult<T>> {
-    const event = this.#events.shift()
-    if (event !== undefined) return Promise.resolve({ done: false, value: event })
-    if (this.#closed) return Promise.resolve({ done: true, value: undefined })
-    return new Promise((resolve) => {
-      this.#waiting.push(resolve)
-    })
+  protected take(): T | undefined {
+    return this.#events.shift()
   }
 
-  return(): Promise<IteratorResult<T>> {
-    this.close()
+  protected discard(): void {
     this.#events.length = 0
-    return Promise.resolve({ done: true, value: undefined })
   }
 
-  close(): void {
-    this.#closed = true
+  protected detach(): void {
     this.#left()
-    for (const waiting of this.#waiting.splice(0)) waiting({ done: true, value: undefined })
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this
   }
 }

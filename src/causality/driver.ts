@@ -6,6 +6,7 @@ import { decodeComing, decodeFill, decodeMissing, decodeStatements } from '../..
 import { CAUSALITY, DeliveryPath, DestinationKind, Kind } from '../../protocols/causality/constants.ts'
 import type { IncomingStamp, OutgoingStamp } from '../../protocols/causality/messages.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { BoundedSet } from '../base/core/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { StreamLink } from '../links/link.ts'
 import type { LinkTable } from '../links/link-table.ts'
@@ -53,7 +54,7 @@ export class CausalDriver implements LinkHandler {
   readonly #frames: CausalFrames
   readonly #out: OrderedDispatcher
   readonly #sink = { push: (effect: CausalEffect<OrderedMessage>) => this.#perform(effect) }
-  readonly #gone = new Set<string>()
+  readonly #gone = new BoundedSet<string>(MAX_GONE)
   /** This node's incarnation when it began to send to each destination. */
   readonly #incarnations = new WeakMap<Destination, number>()
   readonly #unsubscribe: () => void
@@ -252,7 +253,6 @@ export class CausalDriver implements LinkHandler {
     // Evicted only means that the view is full.
     if (event.kind !== 'member-down' || event.reason === 'evicted') return
     const { peer } = event.member.record
-    if (this.#gone.size >= MAX_GONE) this.#gone.delete(this.#gone.values().next().value!)
     this.#gone.add(peer)
     this.#handle({ kind: 'gone', peer })
   }

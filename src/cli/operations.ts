@@ -5,7 +5,7 @@ import { toJson } from '../../protocols/envelope/json.ts'
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError, toRemoteShape } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
-import { bounded } from '../base/bounded-wait.ts'
+import { withDeadline } from '../base/deadline.ts'
 import type { DeadLetter } from '../delivery/sender/dead-letters.ts'
 import type { RequestOptions, SendOptions, Target } from '../messaging/types.ts'
 import type { Node } from '../node/node.ts'
@@ -67,7 +67,7 @@ export function operationsOf(node: Node): Operations {
       agent = undefined
       throw error
     })
-    return bounded(agent, systemClock, { signal })
+    return withDeadline(agent, systemClock, { signal })
   }
   return {
     ...consensusOperations(node),

@@ -2,9 +2,9 @@
 
 import { cloneData } from '../../protocols/envelope/clone.ts'
 import { MeshError } from '../../protocols/errors.ts'
-import { bounded } from '../base/bounded-wait.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
+import { withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
-import { invalidOption } from '../messaging/options.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { GroupClient } from './client/group-client.ts'
 import type { Asked, LocalReplica } from './client/types.ts'
@@ -133,7 +133,7 @@ abstract class Group implements ConsensusGroup {
     try {
       const late = (): MeshError =>
         new MeshError('ERR_NO_QUORUM', 'Timed out waiting for the election to have a leader.', { details: { name } })
-      await bounded(candidacy.known, clock, wait, late)
+      await withDeadline(candidacy.known, clock, wait, late)
     } catch (error) {
       void candidacy.resign().catch(() => {})
       throw error

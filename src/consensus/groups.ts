@@ -2,11 +2,11 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { MeshError } from '../../protocols/errors.ts'
-import { bounded } from '../base/bounded-wait.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
+import { withDeadline } from '../base/deadline.ts'
 import type { Clock, Coordinator, Disk, RandomSource } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { Membership } from '../membership/types.ts'
-import { invalidOption } from '../messaging/options.ts'
 import type { GroupFor } from '../messaging/ordering.ts'
 import type { Action } from '../security/authorization/core/types.ts'
 import type { Store } from '../storage/types.ts'
@@ -145,7 +145,7 @@ export class ConsensusGroups implements OrderingGroups {
     const settings = settingsOf(name, options)
     const known = this.#opened.get(name)
     if (known !== undefined) {
-      const group = await bounded(known.group, this.#components.clock, options)
+      const group = await withDeadline(known.group, this.#components.clock, options)
       checkSame(name, known.settings, settings, group.status().voters)
       return group
     }
@@ -155,7 +155,7 @@ export class ConsensusGroups implements OrderingGroups {
     this.#opened.set(name, { settings, group })
     // Allow a retry after a failure.
     group.catch(() => this.#opened.delete(name))
-    return bounded(group, this.#components.clock, options)
+    return withDeadline(group, this.#components.clock, options)
   }
 
   async #begin(name: string, { voters, learners, machine }: GroupSettings): Promise<KeyValues | OwnMachine> {
@@ -229,7 +229,7 @@ export class ConsensusGroups implements OrderingGroups {
   async letGo(): Promise<void> {
     await Promise.all([...this.#open.values()].map((group) => group.letGo(RELEASE_TIMEOUT_MS)))
     const handingOver = Array.from(this.#open.keys(), async (name) => this.#replicas.get(name)?.transfer())
-    await bounded(Promise.allSettled(handingOver), this.#components.clock, { timeout: RELEASE_TIMEOUT_MS }).catch(
+    await withDeadline(Promise.allSettled(handingOver), this.#components.clock, { timeout: RELEASE_TIMEOUT_MS }).catch(
       () => {}
     )
   }

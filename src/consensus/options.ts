@@ -1,7 +1,8 @@
 /** Validates the arguments of `node.consensus()` and of group methods. */
 
 import { MAX_GROUP_BYTES, MAX_MEMBERS } from '../../protocols/raft/constants.ts'
-import { checkWait, invalidOption, isCount } from '../messaging/options.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
+import { checkWait, isCount } from '../messaging/options.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import { isPeer } from '../network/dialer.ts'
 import type { Consistency } from './client/types.ts'

@@ -1,10 +1,11 @@
+import { BoundedMap } from '../base/core/bounded-map.ts'
+
 /** A bounded FIFO cache with an expiry time per entry, in monotonic ms. */
 export class ExpiringCache<Value> {
-  readonly #capacity: number
-  readonly #entries = new Map<string, { value: Value; until: number }>()
+  readonly #entries: BoundedMap<string, { value: Value; until: number }>
 
   constructor(capacity: number) {
-    this.#capacity = capacity
+    this.#entries = new BoundedMap(capacity)
   }
 
   get size(): number {
@@ -20,11 +21,7 @@ export class ExpiringCache<Value> {
   }
 
   set(key: string, value: Value, until: number): void {
-    this.#entries.delete(key)
-    this.#entries.set(key, { value, until })
-    if (this.#entries.size <= this.#capacity) return
-    const [oldest] = this.#entries.keys()
-    this.#entries.delete(oldest!)
+    this.#entries.touch(key, { value, until })
   }
 
   delete(key: string): void {

@@ -3,14 +3,15 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import { encodeStandalone } from '../../protocols/envelope/standalone.ts'
 import { MAX_FANOUT, MAX_MAP_NAME_BYTES, MAX_TTL } from '../../protocols/gossip/constants.ts'
-import { aborted, bounded } from '../base/bounded-wait.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import { protectionOf } from '../base/core/protection.ts'
 import { queueLimitsOf } from '../base/core/queue-options.ts'
 import { validatePattern, validateTopic } from '../base/core/topic.ts'
 import { DEFAULT_QUEUE_LIMITS } from '../base/core/watermarks.ts'
+import { aborted, withDeadline } from '../base/deadline.ts'
 import type { Clock } from '../base/ports.ts'
 import { Draft, type MessageBuilder } from '../messaging/message-builder.ts'
-import { checkProtection, checkWait, invalidOption } from '../messaging/options.ts'
+import { checkProtection, checkWait } from '../messaging/options.ts'
 import { sourceOf } from '../messaging/source.ts'
 import { currentTrace } from '../messaging/trace-context.ts'
 import type { Authorizer } from '../security/authorization/authorizer.ts'
@@ -86,7 +87,7 @@ export function gossipOf({ driver, messageBuilder, clock, peer, running, ...part
         await sealer.protect(peer, topic, draft, protection | policy.demands(TYPE, topic))
         await driver.spread(topic, encodeStandalone(draft), ttl, fanout)
       }
-      await bounded(spread(), clock, options)
+      await withDeadline(spread(), clock, options)
       return { id: draft.idText }
     },
     listen: (pattern, options = {}) => {

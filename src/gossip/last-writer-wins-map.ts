@@ -2,6 +2,7 @@ import { pack, unpack } from '../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from '../../protocols/gossip/constants.ts'
 import type { Cell } from '../../protocols/gossip/messages.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import { unpooled } from '../base/unpooled.ts'
 import type { SharedMap } from './shared-map.ts'
 import type { GossipMap, GossipMapChange } from './types.ts'
@@ -36,8 +37,8 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
 
   set(key: string, value: V): void {
     const isKey = typeof key === 'string' && key !== '' && key.isWellFormed() && Buffer.byteLength(key) <= MAX_KEY_BYTES
-    if (!isKey) throw wrong('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
-    if (value === undefined) throw wrong('value', 'defined. To remove a key, use delete().')
+    if (!isKey) throw invalidOption('key', `a string of 1 to ${MAX_KEY_BYTES} bytes`)
+    if (value === undefined) throw invalidOption('value', 'defined. To remove a key, use delete().')
     const bytes = pack(value, '$')
     if (bytes.length > MAX_VALUE_BYTES) {
       const text = `The value has ${bytes.length} bytes; the limit is ${MAX_VALUE_BYTES}.`
@@ -77,8 +78,4 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
 function valueIn<V>(cell: Cell | undefined): V | undefined {
   // Copy first, because decoded byte arrays are views into the input.
   return cell && (unpack(cell.value.slice()) as V)
-}
-
-function wrong(key: string, must: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${key} must be ${must}`, { details: { key } })
 }

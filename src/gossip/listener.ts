@@ -3,6 +3,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
+import { QueuedIterator } from '../base/queued-iterator.ts'
 import type { MessageCodec } from '../pubsub/types.ts'
 import type { Coalescer } from '../telemetry/coalesce.ts'
 import type { GossipEvent, Rumour } from './types.ts'
@@ -27,13 +28,11 @@ export interface RumourListenerComponents {
  * Lazily yields the rumours that were stored when it was created, then new ones from a bounded queue. Invariant: reads
  * are pending only while nothing is available.
  */
-export class RumourListener implements AsyncIterableIterator<Rumour> {
+export class RumourListener extends QueuedIterator<Rumour> {
   readonly pattern: string
-  readonly #before: Iterator<ReceivedRumour>
+  #before: Iterator<ReceivedRumour>
   readonly #queue: BoundedQueue<ReceivedRumour>
-  readonly #readers: ((result: IteratorResult<Rumour>) => void)[] = []
   readonly #components: RumourListenerComponents
-  #closed = false
 
   constructor(
     pattern: string,
@@ -41,6 +40,7 @@ export class RumourListener implements AsyncIterableIterator<Rumour> {
     before: Iterator<ReceivedRumour>,
     components: RumourListenerComponents
   ) {
+    super()
     this.pattern = pattern
     this.#before = before
     this.#components = components
@@ -48,36 +48,26 @@ export class RumourListener implements AsyncIterableIterator<Rumour> {
   }
 
   offer(heard: ReceivedRumour): void {
-    const rumour = this.#readers.length > 0 ? this.#read(heard) : undefined
-    if (rumour !== undefined) this.#readers.shift()!({ done: false, value: rumour })
-    else if (this.#readers.length === 0) this.#queue.push(heard, heard.bytes.length)
+    if (!this.hasReader) {
+      this.#queue.push(heard, heard.bytes.length)
+      return
+    }
+    const rumour = this.#read(heard)
+    if (rumour !== undefined) this.deliver(rumour)
   }
 
-  next(): Promise<IteratorResult<Rumour>> {
-    const value = this.#closed ? undefined : this.#take()
-    if (value !== undefined) return Promise.resolve({ done: false, value })
-    if (this.#closed) return Promise.resolve({ done: true, value: undefined })
-    return new Promise((take) => this.#readers.push(take))
-  }
-
-  return(): Promise<IteratorResult<Rumour>> {
-    this.close()
-    return Promise.resolve({ done: true, value: undefined })
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this
-  }
-
-  close(): void {
-    if (this.#closed) return
-    this.#closed = true
+  protected discard(): void {
+    this.#before = [].values()
     this.#queue.clear()
-    this.#components.left(this)
-    for (const take of this.#readers.splice(0)) take({ done: true, value: undefined })
   }
 
-  #take(): Rumour | undefined {
+  protected detach(): void {
+    // A closed listener yields nothing more, not even buffered rumours.
+    this.discard()
+    this.#components.left(this)
+  }
+
+  protected take(): Rumour | undefined {
     for (;;) {
       const { done, value } = this.#before.next()
       const heard = done ? this.#queue.shift() : value

@@ -1,5 +1,6 @@
 /** Exponential backoff with full jitter between attempts to reach a peer. */
 
+import { backoff } from '../base/core/retry.ts'
 import type { Clock, RandomSource } from '../base/ports.ts'
 
 const BASE_MS = 50
@@ -52,7 +53,7 @@ export class DialBackoff {
     const former = this.#failures.get(target)
     if (former !== undefined && now < former.until) return
     const count = (former?.count ?? 0) + 1
-    const until = now + Math.min(MAX_MS, BASE_MS * 2 ** (count - 1)) * this.#rng.random()
+    const until = now + backoff(BASE_MS, count - 1, MAX_MS) * this.#rng.random()
     if (this.#failures.size > MAX_TARGETS) this.#failures.clear()
     this.#failures.set(target, { count, until, over: undefined })
   }

@@ -1,6 +1,7 @@
 import type { Delivery, DeliveryGuarantee, RetryStrategy } from '../../protocols/envelope/message.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { RetryPolicy } from '../base/core/retry.ts'
-import { invalidOption, isCount, isDuration } from './options.ts'
+import { isCount, isDuration } from './options.ts'
 import type { GuaranteeOptions, SendOptions } from './types.ts'
 
 /** A message's delivery guarantee, resolved from its send options and validated. */

@@ -2,6 +2,7 @@ import { MAX_ID_BYTES } from '../../protocols/envelope/header-layout.ts'
 import { isLastTime } from '../../protocols/envelope/iso-time.ts'
 import { checkAttributes } from '../../protocols/envelope/validate.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { ProtectionOptions } from '../base/core/protection.ts'
 import { MAX_RETRY_AFTER } from '../base/core/retry.ts'
 import { MESSAGE_OPTIONS } from './message-options.ts'
@@ -138,8 +139,4 @@ export function isCount(value: unknown): value is number {
 
 function unknownOption(call: string, key: string): MeshError {
   return new MeshError('ERR_CONFIG', `${call} has no option "${key}".`, { details: { key } })
-}
-
-export function invalidOption(key: string, must: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${key} must be ${must}`, { details: { key } })
 }

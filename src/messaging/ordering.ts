@@ -2,8 +2,8 @@
 
 import type { Characteristics, Ordering } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import type { Guarantee } from './guarantee.ts'
-import { invalidOption } from './options.ts'
 import type { MessageOptions, SendOptions } from './types.ts'
 
 /** `group` is the consensus group that assigns a total order. */

@@ -18,6 +18,7 @@ import {
   writeProducerSequence
 } from '../../protocols/point-to-point/codec.ts'
 import { Kind, PROTOCOL } from '../../protocols/point-to-point/constants.ts'
+import { BoundedSet } from '../base/core/bounded-map.ts'
 import type { Clock } from '../base/ports.ts'
 import type { CausalDriver } from '../causality/driver.ts'
 import type { FlushScheduler } from '../links/flush-scheduler.ts'
@@ -277,10 +278,9 @@ export class PointToPoint implements LinkHandler {
   #cancelled(state: LinkState, sequence: number): void {
     if (sequence >= state.received) throw new MeshError('ERR_PROTOCOL', 'The peer cancelled an unsent message.')
     if (state.open === 0) return
-    const cancelled = (state.cancelled ??= new Set())
     // Cancellations that crossed their acks stay in the set, so it needs a bound.
-    if (cancelled.size >= MAX_CANCELLED) cancelled.delete(cancelled.values().next().value!)
-    cancelled.add(sequence)
+    state.cancelled ??= new BoundedSet(MAX_CANCELLED)
+    state.cancelled.add(sequence)
     this.#options.cancelled?.()
   }
 

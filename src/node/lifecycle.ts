@@ -1,7 +1,7 @@
 /** Starts, drains and stops a node's services in dependency order. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { bounded } from '../base/bounded-wait.ts'
+import { withDeadline } from '../base/deadline.ts'
 import { CONTROL_PLANE } from '../consensus/groups.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { isAgentChange } from './events.ts'
@@ -71,7 +71,7 @@ export class Lifecycle {
     // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
     void parts.pubsub.drained()
     await Promise.allSettled([
-      bounded(parts.agents.withdrawAll(), parts.clock, { timeout: WITHDRAW_TIMEOUT_MS }),
+      withDeadline(parts.agents.withdrawAll(), parts.clock, { timeout: WITHDRAW_TIMEOUT_MS }),
       parts.delivery.scheduler.drain(),
       parts.gossip.drained(),
       ...(parts.world.gateways ?? []).map((gateway) => gateway.drain?.())

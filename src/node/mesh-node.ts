@@ -10,7 +10,7 @@ import { type AgentKeys, agentKeys } from '../agent/host/keys.ts'
 import { Placements } from '../agent/placement/placements.ts'
 import type { Placement } from '../agent/placement/types.ts'
 import type { AgentHandlers } from '../agent/types.ts'
-import { bounded } from '../base/bounded-wait.ts'
+import { withDeadline } from '../base/deadline.ts'
 import type { Reachability } from '../base/ports.ts'
 import type { ConsensusGroup, OpenConsensus } from '../consensus/types.ts'
 import type { DeadLetters } from '../delivery/sender/dead-letters.ts'
@@ -173,7 +173,7 @@ export class MeshNode implements Node {
       }
       const waiting = new AbortController()
       const joined = this.#services.membership.joined(peers, { signal: waiting.signal })
-      return bounded(joined, this.#services.clock, options).finally(() => waiting.abort())
+      return withDeadline(joined, this.#services.clock, options).finally(() => waiting.abort())
     } catch (error) {
       return Promise.reject(error)
     }
@@ -279,10 +279,10 @@ export class MeshNode implements Node {
     const end = clock.monotonic() + timeout
     if (started && drain) {
       const forDraining = Math.max(timeout / 2, timeout - LEAVE_RESERVE_MS)
-      await bounded(this.#lifecycle.drained(), clock, { timeout: forDraining }).catch(() => {})
+      await withDeadline(this.#lifecycle.drained(), clock, { timeout: forDraining }).catch(() => {})
     }
     // A start in progress must also notice the stop and release its resources.
-    await bounded(
+    await withDeadline(
       Promise.all([this.#lifecycle.close(), this.#starting?.catch(() => {})]),
       clock,
       { timeout: Math.max(LEAVE_RESERVE_MS, end - clock.monotonic()) },

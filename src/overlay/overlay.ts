@@ -1,6 +1,7 @@
 /** Runs a node's overlay: decides which connections it keeps and which protocol carries its broadcasts. */
 
 import { OVERLAY_KEY } from '../../protocols/hyparview/constants.ts'
+import { BoundedSet } from '../base/core/bounded-map.ts'
 import type { Choice } from '../base/core/choice.ts'
 import type { Timer } from '../base/ports.ts'
 import type { MembershipEvent } from '../membership/core/types.ts'
@@ -29,7 +30,7 @@ export class OverlayDriver {
   readonly #plumtree: PlumtreeBroadcast
   readonly #neighbours: NeighbourManager
   readonly #pruner: ConnectionPruner
-  readonly #gone = new Set<string>()
+  readonly #gone = new BoundedSet<string>(MAX_GONE)
   /** The peer and overlay pairs already reported by `overlay-mixed`. */
   readonly #mixed = new Set<string>()
   #options: 'auto' | OverlayOptions
@@ -232,7 +233,6 @@ export class OverlayDriver {
       const { peer } = event.member.record
       this.#neighbours.handle({ kind: 'unreachable', peer })
       if (event.reason !== 'dead') return
-      if (this.#gone.size >= MAX_GONE) this.#gone.delete(this.#gone.keys().next().value!)
       this.#gone.add(peer)
     } else if (event.kind === 'member-up') {
       const { peer } = event.member.record

@@ -1,7 +1,7 @@
 /** Validates the options of `publish()` and `subscribe()`. */
 
-import { MeshError } from '../../protocols/errors.ts'
 import { MAX_PEER_BYTES } from '../../protocols/publish-subscribe/constants.ts'
+import { optionError } from '../base/core/option-errors.ts'
 import { OVERFLOW_STRATEGIES } from '../base/core/overflow.ts'
 import { queueLimitsOf } from '../base/core/queue-options.ts'
 import { DEFAULT_QUEUE_LIMITS, type QueueLimits } from '../base/core/watermarks.ts'
@@ -19,15 +19,11 @@ const PUBLISH_KEYS = new Set([
 ])
 const DELIVERIES = new Set(['at-most-once', 'at-least-once'])
 
-function refuse(key: string, why: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${key}: ${why}`, { details: { key } })
-}
-
 /** Throws `ERR_CONFIG` for the first unknown option. */
 function checkKeys(options: object, keys: ReadonlySet<string>, prefix = ''): void {
-  if (Object(options) !== options) throw refuse('options', 'must be an object')
+  if (Object(options) !== options) throw optionError('options', 'must be an object')
   for (const [key, value] of Object.entries(options)) {
-    if (value !== undefined && !keys.has(key)) throw refuse(prefix + key, 'unknown option')
+    if (value !== undefined && !keys.has(key)) throw optionError(prefix + key, 'unknown option')
   }
 }
 
@@ -35,17 +31,21 @@ function checkKeys(options: object, keys: ReadonlySet<string>, prefix = ''): voi
 export function checkSubscribe(options: SubscribeOptions): QueueLimits {
   checkKeys(options, SUBSCRIBE_KEYS)
   if (!DELIVERIES.has(options.delivery ?? 'at-most-once'))
-    throw refuse('delivery', `"${options.delivery}" is not supported. Use 'at-most-once' or 'at-least-once'.`)
+    throw optionError('delivery', `"${options.delivery}" is not supported. Use 'at-most-once' or 'at-least-once'.`)
   if (!OVERFLOW_STRATEGIES.includes(options.overflow ?? 'reject'))
-    throw refuse('overflow', `"${options.overflow}" is not supported. Use one of ${OVERFLOW_STRATEGIES.join(', ')}.`)
+    throw optionError(
+      'overflow',
+      `"${options.overflow}" is not supported. Use one of ${OVERFLOW_STRATEGIES.join(', ')}.`
+    )
   checkQueue(options)
   checkLog(options)
   if (deliveryOf(options) === 'at-least-once' && (options.overflow ?? 'reject') !== 'reject')
-    throw refuse('overflow', `"${options.overflow}" can lose messages. At-least-once delivery requires 'reject'.`)
+    throw optionError('overflow', `"${options.overflow}" can lose messages. At-least-once delivery requires 'reject'.`)
   const named = typeof options.redirect === 'object' ? options.redirect?.name : options.redirect
   if ((options.overflow === 'redirect') !== (typeof named === 'string' && named !== ''))
-    throw refuse('redirect', "must name an agent if overflow is 'redirect', and must be omitted otherwise")
-  if (options.filter !== undefined && typeof options.filter !== 'function') throw refuse('filter', 'must be a function')
+    throw optionError('redirect', "must name an agent if overflow is 'redirect', and must be omitted otherwise")
+  if (options.filter !== undefined && typeof options.filter !== 'function')
+    throw optionError('filter', 'must be a function')
   return queueLimitsOf(options, DEFAULT_QUEUE_LIMITS)
 }
 
@@ -64,31 +64,31 @@ const FROM_KEYS = new Set(['time', 'sequence', 'publisher', 'after'])
 
 function checkLog(options: SubscribeOptions): void {
   const { durable, name } = options
-  if (durable !== undefined && typeof durable !== 'boolean') throw refuse('durable', 'must be true or false')
-  if (durable && name === undefined) throw refuse('name', 'is required for a durable subscription')
-  if (name !== undefined && !durable) throw refuse('name', 'requires "durable: true"')
+  if (durable !== undefined && typeof durable !== 'boolean') throw optionError('durable', 'must be true or false')
+  if (durable && name === undefined) throw optionError('name', 'is required for a durable subscription')
+  if (name !== undefined && !durable) throw optionError('name', 'requires "durable: true"')
   if (name !== undefined && !isName(name))
-    throw refuse('name', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
+    throw optionError('name', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
   if (readsLogs(options) && options.delivery === 'at-most-once')
-    throw refuse('delivery', 'must be \'at-least-once\' with "durable" or "from"')
+    throw optionError('delivery', 'must be \'at-least-once\' with "durable" or "from"')
   checkFrom(options.from)
   if (durable && typeof options.from === 'object' && 'after' in options.from)
-    throw refuse('from.after', 'cannot be combined with "durable", which stores its own positions')
+    throw optionError('from.after', 'cannot be combined with "durable", which stores its own positions')
 }
 
 function checkQueue(options: SubscribeOptions): void {
   if (options.queue === undefined) return
-  if (!isName(options.queue)) throw refuse('queue', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
+  if (!isName(options.queue)) throw optionError('queue', `must be a string of 1 to ${MAX_NAME_LENGTH} characters`)
   for (const key of ['durable', 'name', 'from'] as const) {
     if (options[key] === undefined || options[key] === false) continue
-    throw refuse(
+    throw optionError(
       'queue',
       `cannot be combined with "${key}". For jobs that survive restarts, use send() with "durable".`
     )
   }
   for (const key of ['overflow', 'redirect', 'highWatermark', 'lowWatermark'] as const) {
     if (options[key] === undefined) continue
-    throw refuse('queue', `cannot be combined with "${key}", because the backlog stays at the publisher`)
+    throw optionError('queue', `cannot be combined with "${key}", because the backlog stays at the publisher`)
   }
 }
 
@@ -98,18 +98,18 @@ function isName(name: unknown): boolean {
 
 function checkFrom(from: SubscribeOptions['from']): void {
   if (from === undefined || from === 'now' || from === 'start') return
-  if (Object(from) !== from) throw refuse('from', "must be 'now', 'start', { time } or { sequence }")
+  if (Object(from) !== from) throw optionError('from', "must be 'now', 'start', { time } or { sequence }")
   checkKeys(from, FROM_KEYS, 'from.')
   const { time, sequence, publisher } = from
   if ((time === undefined) === (sequence === undefined))
-    throw refuse('from', 'must have exactly one of "time" and "sequence"')
+    throw optionError('from', 'must have exactly one of "time" and "sequence"')
   if (sequence !== undefined && !(Number.isSafeInteger(sequence) && sequence >= 1))
-    throw refuse('from.sequence', 'must be a positive integer')
-  if (time !== undefined && !isTime(time)) throw refuse('from.time', 'must be a Date or a timestamp in ms')
+    throw optionError('from.sequence', 'must be a positive integer')
+  if (time !== undefined && !isTime(time)) throw optionError('from.time', 'must be a Date or a timestamp in ms')
   if (publisher !== undefined && !isPeer(publisher))
-    throw refuse('from.publisher', 'must be a PeerId or its string form')
+    throw optionError('from.publisher', 'must be a PeerId or its string form')
   if ('after' in from && !(Array.isArray(from.after) && from.after.every(isOffset)))
-    throw refuse('from.after', 'must be an array of subscription.position values')
+    throw optionError('from.after', 'must be an array of subscription.position values')
 }
 
 function isOffset(place: unknown): boolean {
@@ -137,9 +137,10 @@ export function checkPublish(
 ): void {
   checkKeys(options, PUBLISH_KEYS)
   const { delivery = 'at-most-once', waitFor, timeout } = options
-  if (!DELIVERIES.has(delivery)) throw refuse('delivery', "must be 'at-most-once' or 'at-least-once' for a publication")
+  if (!DELIVERIES.has(delivery))
+    throw optionError('delivery', "must be 'at-most-once' or 'at-least-once' for a publication")
   if (waitFor !== undefined && !(Number.isSafeInteger(waitFor?.subscribers) && waitFor.subscribers >= 1)) {
-    throw refuse('waitFor.subscribers', 'must be a positive integer')
+    throw optionError('waitFor.subscribers', 'must be a positive integer')
   }
-  if (timeout !== undefined && !(timeout >= 0)) throw refuse('timeout', 'must be a non-negative number')
+  if (timeout !== undefined && !(timeout >= 0)) throw optionError('timeout', 'must be a non-negative number')
 }

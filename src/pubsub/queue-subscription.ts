@@ -5,13 +5,13 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { QueueAssignment, QueueReport } from '../../protocols/publish-subscribe/messages.ts'
 import { matches } from '../base/core/topic-pattern.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
+import { PendingReads } from '../base/pending-reads.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { QueueInterest } from './core/interest.ts'
 import type { QueueDropReason } from './core/queue-group.ts'
 import { QueueWorker, type Task } from './core/queue-worker.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription } from './ordered/ordered-subscription.ts'
-import { PendingReads } from './pending-reads.ts'
 import type { Publication } from './subscription-spill.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
@@ -49,7 +49,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly #room: QueueLimits['maxQueue']
   /** Whether a message that a loop leaves unfinished is delivered again. */
   readonly #redelivers: boolean
-  readonly #idle = new PendingReads<Loop>()
+  readonly #idle = new PendingReads<Message, Loop>()
   readonly #running = new Map<Loop, { task: Task; since: number }>()
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }

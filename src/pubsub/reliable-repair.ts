@@ -1,6 +1,7 @@
 /** Fills gaps in at-least-once streams from publication logs. */
 
 import type { NumberedBatch } from '../../protocols/publish-subscribe/messages.ts'
+import { backoff } from '../base/core/retry.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { mayHaveHeard } from './core/witness.ts'
 import type { LocalSubscriptions } from './local-subscriptions.ts'
@@ -124,7 +125,7 @@ export class ReliableRepair {
     if (gone === undefined) return
     gone.timer?.cancel()
     if (gone.tries > MAX_BACKOFF_EXPONENT) return
-    gone.timer = this.#c.clock.after(RETRY_MS * 2 ** gone.tries++, () => this.#seek(publisher))
+    gone.timer = this.#c.clock.after(backoff(RETRY_MS, gone.tries++), () => this.#seek(publisher))
   }
 
   #seek(publisher: string): void {

@@ -3,6 +3,7 @@
 import { encodeNumbered } from '../../protocols/publish-subscribe/codec.ts'
 import { FRAME } from '../../protocols/publish-subscribe/constants.ts'
 import type { StreamAck } from '../../protocols/publish-subscribe/messages.ts'
+import { backoff } from '../base/core/retry.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { type Numbered, RetainedStream, type Span } from './core/retained-stream.ts'
 import type { PubSubLimits } from './limits.ts'
@@ -99,7 +100,7 @@ export class ReliableStream {
     const { pending, away } = this.#stream
     if (this.#retry !== undefined || !(pending || this.#probePending) || away) return
     const { clock, limits } = this.#components
-    this.#retry = clock.after(limits.tail * 2 ** Math.min(this.#tries, MAX_BACKOFF_EXPONENT), () => {
+    this.#retry = clock.after(backoff(limits.tail, Math.min(this.#tries, MAX_BACKOFF_EXPONENT)), () => {
       this.#retry = undefined
       this.#tries++
       this.#retransmit()

@@ -3,6 +3,7 @@
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
+import { PendingReads } from '../base/pending-reads.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { type Lease, LeaseQueue } from './core/lease-queue.ts'
 import { type Shed, SheddingPolicy } from './core/shedding.ts'
@@ -11,7 +12,6 @@ import type { Feed } from './log/types.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription, Settling } from './ordered/ordered-subscription.ts'
 import { PendingKeyQueue, type Postponement, type ReliableIterator } from './pending-key-queue.ts'
-import { PendingReads } from './pending-reads.ts'
 import type { Publication } from './subscription-spill.ts'
 import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
@@ -57,7 +57,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   readonly #components: ReliableSubscriptionComponents
   readonly #aborter = new AbortController()
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
-  readonly #waiting = new PendingReads<Loop>()
+  readonly #waiting = new PendingReads<Message, Loop>()
   readonly #shedding = new SheddingPolicy()
   #closed = false
   #ended: Promise<void> | undefined

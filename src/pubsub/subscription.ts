@@ -5,10 +5,10 @@ import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import { OVERFLOW_RULES, type OverflowRules } from '../base/core/overflow.ts'
 import type { QueueLimits } from '../base/core/watermarks.ts'
+import { PendingReads } from '../base/pending-reads.ts'
 import type { Backpressure, PressureSource } from './backpressure.ts'
 import { MessageFilter, type MessageFilterComponents } from './message-filter.ts'
 import type { OrderedSubscription } from './ordered/ordered-subscription.ts'
-import { PendingReads } from './pending-reads.ts'
 import { type Publication, SubscriptionSpill } from './subscription-spill.ts'
 import type {
   RedirectTarget,
@@ -58,7 +58,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   readonly #stats = { received: 0, delivered: 0, dropped: 0, redelivered: 0 }
   /** The part of a batch from disk that did not fit in the queue. */
   #restored: Queued[] = []
-  readonly #waiting = new PendingReads<AsyncIterator<Message>>()
+  readonly #waiting = new PendingReads<Message, AsyncIterator<Message>>()
   #overrun = false
   #closed = false
   ready: Promise<void> = Promise.resolve()

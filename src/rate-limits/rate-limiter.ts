@@ -3,6 +3,7 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { PROMISE } from '../../protocols/rate-limits/constants.ts'
 import type { RateEntry, RateMessage } from '../../protocols/rate-limits/messages.ts'
+import { aborted } from '../base/deadline.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import { Wakeup } from '../base/wakeup.ts'
 import { LeaseBucket } from './core/lease-bucket.ts'
@@ -190,8 +191,4 @@ export class RateLimiter {
     for (const ticket of [...this.#waiting.keys()]) this.#take(ticket)?.reject(error)
     this.#ready.reject(error)
   }
-}
-
-function aborted(signal: AbortSignal): MeshError {
-  return new MeshError('ERR_ABORTED', 'the caller aborted', { cause: signal.reason })
 }

@@ -1,5 +1,5 @@
-import { MeshError } from '../../protocols/errors.ts'
 import { MAX_ID_BYTES, MAX_KEY_BYTES, MAX_TOKENS } from '../../protocols/rate-limits/constants.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import { checkWait } from '../messaging/options.ts'
 import type { RateLimitDriver } from './rate-limit-driver.ts'
 import type { RateLimits } from './types.ts'
@@ -11,28 +11,28 @@ export function rateLimits(rates: RateLimitDriver, running: () => void): RateLim
       running()
       checkId(id)
       if (typeof options !== 'object' || options === null)
-        throw wrong('options', 'an object with capacity and refillRate')
+        throw invalidOption('options', 'an object with capacity and refillRate')
       const { capacity, refillRate, burst = 0, distributed = false, ...unknown } = options
-      if (!isTokens(capacity, 1)) throw wrong('capacity', `an integer from 1 to ${MAX_TOKENS}`)
-      if (!isTokens(burst, 0)) throw wrong('burst', `an integer from 0 to ${MAX_TOKENS}`)
+      if (!isTokens(capacity, 1)) throw invalidOption('capacity', `an integer from 1 to ${MAX_TOKENS}`)
+      if (!isTokens(burst, 0)) throw invalidOption('burst', `an integer from 0 to ${MAX_TOKENS}`)
       if (typeof refillRate !== 'number' || !(refillRate > 0) || refillRate > MAX_TOKENS) {
-        throw wrong('refillRate', `a positive number of tokens per second, up to ${MAX_TOKENS}`)
+        throw invalidOption('refillRate', `a positive number of tokens per second, up to ${MAX_TOKENS}`)
       }
-      if (typeof distributed !== 'boolean') throw wrong('distributed', 'true or false')
-      for (const key of Object.keys(unknown)) throw wrong(key, 'omitted: a rate limit has no such option')
+      if (typeof distributed !== 'boolean') throw invalidOption('distributed', 'true or false')
+      for (const key of Object.keys(unknown)) throw invalidOption(key, 'omitted: a rate limit has no such option')
       return rates.create({ id, capacity, refillRate, burst, distributed })
     },
     acquire: async (id, tokens = 1, options = {}) => {
       running()
       checkId(id)
-      if (typeof options !== 'object' || options === null) throw wrong('options', 'an object or undefined')
+      if (typeof options !== 'object' || options === null) throw invalidOption('options', 'an object or undefined')
       checkWait(options)
       const { key, wait, signal: _signal, timeout: _timeout, ...unknown } = options
-      if (!isTokens(tokens, 1)) throw wrong('tokens', 'a positive integer')
+      if (!isTokens(tokens, 1)) throw invalidOption('tokens', 'a positive integer')
       if (key !== undefined && !isText(key, MAX_KEY_BYTES))
-        throw wrong('key', `a string of at most ${MAX_KEY_BYTES} bytes`)
-      if (wait !== undefined && typeof wait !== 'boolean') throw wrong('wait', 'true or false')
-      for (const key of Object.keys(unknown)) throw wrong(key, 'omitted: acquire has no such option')
+        throw invalidOption('key', `a string of at most ${MAX_KEY_BYTES} bytes`)
+      if (wait !== undefined && typeof wait !== 'boolean') throw invalidOption('wait', 'true or false')
+      for (const key of Object.keys(unknown)) throw invalidOption(key, 'omitted: acquire has no such option')
       return rates.acquire(id, tokens, options)
     },
     get: (id) => rates.get(id),
@@ -41,7 +41,7 @@ export function rateLimits(rates: RateLimitDriver, running: () => void): RateLim
 }
 
 function checkId(id: unknown): void {
-  if (id === '' || !isText(id, MAX_ID_BYTES)) throw wrong('id', `a string of 1 to ${MAX_ID_BYTES} bytes`)
+  if (id === '' || !isText(id, MAX_ID_BYTES)) throw invalidOption('id', `a string of 1 to ${MAX_ID_BYTES} bytes`)
 }
 
 function isText(value: unknown, limit: number): boolean {
@@ -50,8 +50,4 @@ function isText(value: unknown, limit: number): boolean {
 
 function isTokens(value: unknown, least: number): boolean {
   return Number.isSafeInteger(value) && (value as number) >= least && (value as number) <= MAX_TOKENS
-}
-
-function wrong(key: string, must: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${key} must be ${must}`, { details: { key } })
 }

@@ -1,7 +1,7 @@
 /** The slow path of routing: waits for capacity or looks up a name when the router has no available instance. */
 
 import { MeshError, wasThrown } from '../../protocols/errors.ts'
-import { bounded, type WaitBounds } from '../base/bounded-wait.ts'
+import { type WaitBounds, withDeadline } from '../base/deadline.ts'
 import type { Clock, Host } from '../base/ports.ts'
 import { ExpiringCache } from '../directory/cache.ts'
 import type { Directory } from '../directory/types.ts'
@@ -65,7 +65,7 @@ export class Resolver {
       this.#components.throttled()
       return this.#awaitSlot(name, type, constraints, bounds)
     }
-    return bounded(this.#found(name, constraints), clock, bounds)
+    return withDeadline(this.#found(name, constraints), clock, bounds)
   }
 
   /**
@@ -152,7 +152,7 @@ export class Resolver {
     const { promise, resolve } = Promise.withResolvers<void>()
     const waiter = router.wait(name, type, constraints, resolve, true)
     if (waiter === undefined) resolve()
-    return bounded(promise, clock, bounds).catch((error: unknown) => {
+    return withDeadline(promise, clock, bounds).catch((error: unknown) => {
       waiter?.leave()
       throw error
     })

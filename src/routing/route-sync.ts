@@ -1,5 +1,6 @@
 /** Keeps the router in step with the membership view, and emits peer and agent events. */
 
+import { BoundedMap } from '../base/core/bounded-map.ts'
 import type { Clock, Timer } from '../base/ports.ts'
 import type { Entry, Member, MembershipEvent } from '../membership/core/types.ts'
 import type { Membership } from '../membership/types.ts'
@@ -45,7 +46,7 @@ export class RouteSync {
   readonly #emit: (event: AgentChange | PeerEvent) => void
   readonly #claims: Claims
   /** The last node of each name that has no instance, for `agent-moved` events. */
-  readonly #lastPeers = new Map<string, string>()
+  readonly #lastPeers = new BoundedMap<string, string>(MAX_LAST_PEERS)
   #timer: Timer | undefined
 
   constructor(
@@ -177,7 +178,6 @@ export class RouteSync {
   #down(name: string, instance: string, peer: string): void {
     this.#emit({ kind: 'agent-down', name, instance, peer })
     if (this.#router.has(name)) return
-    if (this.#lastPeers.size >= MAX_LAST_PEERS) this.#lastPeers.delete(this.#lastPeers.keys().next().value!)
     this.#lastPeers.set(name, peer)
   }
 

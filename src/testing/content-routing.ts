@@ -1,7 +1,8 @@
 /** A simulated DHT, standing in for Kademlia. */
 
 import { MeshError } from '../../protocols/errors.ts'
-import { abortable } from '../base/abortable.ts'
+import { fnv1a } from '../base/core/hash.ts'
+import { abortable } from '../base/deadline.ts'
 import type { ContentRouting, WaitOptions } from '../base/ports.ts'
 import type { HostEnvironment, SimulatedHost } from './host.ts'
 
@@ -133,7 +134,5 @@ function byPrefix<T>(table: Map<string, T>, key: string): T | undefined {
 
 /** Replaces the XOR metric. Any order on which all hosts agree is sufficient. */
 function distance(key: string, peer: string): number {
-  let hash = 0x811c9dc5
-  for (const character of `${key}\n${peer}`) hash = Math.imul(hash ^ character.charCodeAt(0), 0x01000193)
-  return hash >>> 0
+  return fnv1a(`${key}\n${peer}`) >>> 0
 }

@@ -2,7 +2,7 @@
 
 import { sha256 } from 'multiformats/hashes/sha2'
 import { MeshError } from '../../protocols/errors.ts'
-import { abortable } from '../base/abortable.ts'
+import { abortable } from '../base/deadline.ts'
 import type { Channel, ConnectionTransport, Host, OpenConnection, OpenOptions, WaitOptions } from '../base/ports.ts'
 import type { SimulatedChannel } from './channel.ts'
 import { type Endpoint, SimulatedConnection } from './connection.ts'

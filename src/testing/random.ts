@@ -1,3 +1,4 @@
+import { fnv1a } from '../base/core/hash.ts'
 import type { RandomSource } from '../base/ports.ts'
 
 /**
@@ -19,9 +20,9 @@ export function seededRng(seed: string): RandomSource {
 }
 
 function sfc32(seed: string): () => number {
-  let a = fnv1a(seed, 0x811c9dc5)
-  let b = fnv1a(seed, 0x9e3779b9)
-  let c = fnv1a(seed, 0x243f6a88)
+  let a = fnv1a(seed, seed.length, 0x811c9dc5)
+  let b = fnv1a(seed, seed.length, 0x9e3779b9)
+  let c = fnv1a(seed, seed.length, 0x243f6a88)
   let counter = 1
   const next = (): number => {
     const sum = (a + b + counter) | 0
@@ -33,10 +34,4 @@ function sfc32(seed: string): () => number {
   }
   for (let i = 0; i < 15; i++) next()
   return () => next() / 2 ** 32
-}
-
-function fnv1a(text: string, basis: number): number {
-  let hash = basis
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return hash
 }

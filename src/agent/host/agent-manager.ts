@@ -12,7 +12,7 @@ import type { SlotOffers } from '../../agent/slot-offers.ts'
 import { AgentStateStore } from '../../agent/state.ts'
 import { ReplicatedStateBackend, type StateBackend } from '../../agent/state-backend.ts'
 import type { AgentHandlers } from '../../agent/types.ts'
-import { bounded } from '../../base/bounded-wait.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { Clock, Coordinator, RandomSource } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
@@ -113,7 +113,7 @@ export class AgentManager {
     this.#local.set(agent, local)
     try {
       if (local.placed === undefined) await this.#announce(local, options)
-      else await bounded(this.#offered(name, local.placed), clock, options)
+      else await withDeadline(this.#offered(name, local.placed), clock, options)
     } catch (error) {
       // The caller never gets the agent, so it cannot close it.
       void agent.close()
@@ -144,9 +144,9 @@ export class AgentManager {
     routeSync.localUp(name, instance, coordinated)
     const version = membership.set(agentKey(name, instance), coordinated === undefined ? {} : { coordinated })
     directory.provide(name)
-    await bounded(membership.announced(version), clock, options)
+    await withDeadline(membership.announced(version), clock, options)
     // Nodes outside the membership view can find it only through the directory.
-    if (membership.crowded) await bounded(directory.provided(name), clock, options)
+    if (membership.crowded) await withDeadline(directory.provided(name), clock, options)
   }
 
   /** Whether the peer is known to have registered the agent with `placed`, and is authorized to host it. */

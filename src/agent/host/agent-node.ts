@@ -5,8 +5,8 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Protection } from '../../../protocols/secure-channel/constants.ts'
 import type { AgentNode } from '../../agent/agent-port.ts'
-import { bounded } from '../../base/bounded-wait.ts'
 import { protectionOf } from '../../base/core/protection.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Caller } from '../../delivery/requests/caller.ts'
 import type { DeliveryService } from '../../delivery/sender/delivery-service.ts'
@@ -68,7 +68,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     place: (template, id, key, timeout) => delivery.place(template, id, key, timeout),
     members: (name) => resolver.members(name),
     resolve: (name, options) => resolver.resolve(name, undefined, undefined, options),
-    bounded: (promise, options) => bounded(promise, clock, options),
+    withDeadline: (promise, options) => withDeadline(promise, clock, options),
     request: (template, data, options) => caller.request(template, data, options),
     stream: (template, data, options) => caller.stream(template, data, options),
     publish: (source, topic, data, options, parent = parentOf(options.trace)) => {

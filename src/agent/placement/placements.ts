@@ -2,13 +2,14 @@
 
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { invalidOption } from '../../base/core/option-errors.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { GroupClient } from '../../consensus/client/group-client.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
 import { peerOf } from '../../consensus/options.ts'
 import type { Placed } from '../../consensus/placement-record.ts'
 import { MEMBERS, type PlacementRecord, placedOf, recordOf } from '../../consensus/placement-record.ts'
-import { checkWait, invalidOption } from '../../messaging/options.ts'
+import { checkWait } from '../../messaging/options.ts'
 import type { WaitOptions } from '../../messaging/types.ts'
 import type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './types.ts'
 

@@ -3,11 +3,16 @@
  * 1998). They must mix well and give the same result on every node, but need not be cryptographic.
  */
 
-/** FNV-1a over UTF-16 code units, 32 bits. */
+/** 32-bit FNV-1a over the first `length` UTF-16 code units. Apply `>>> 0` for an unsigned result. */
+export function fnv1a(text: string, length = text.length, basis = 0x811c9dc5): number {
+  let hash = basis
+  for (let i = 0; i < length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return hash
+}
+
+/** A well-mixed, unsigned 32-bit hash. */
 export function hashText(text: string): number {
-  let hash = 0x811c9dc5
-  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
-  return mix(hash)
+  return mix(fnv1a(text))
 }
 
 /** The hash of an agent instance. */

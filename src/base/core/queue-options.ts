@@ -1,4 +1,4 @@
-import { MeshError } from '../../../protocols/errors.ts'
+import { optionError } from './option-errors.ts'
 import type { QueueLimits } from './watermarks.ts'
 
 /** User options for a bounded queue, which `queueLimitsOf` validates and completes. */
@@ -11,9 +11,9 @@ export interface QueueOptions {
 /** Default watermarks are lowered to fit a smaller `maxQueue`. Throws `ERR_CONFIG`. */
 export function queueLimitsOf(options: QueueOptions, defaults: QueueLimits): QueueLimits {
   const given = options.maxQueue ?? {}
-  if (Object(given) !== given) throw refuse('maxQueue', 'must be an object')
+  if (Object(given) !== given) throw optionError('maxQueue', 'must be an object')
   for (const key of Object.keys(given)) {
-    if (key !== 'messages' && key !== 'bytes') throw refuse(`maxQueue.${key}`, 'not supported')
+    if (key !== 'messages' && key !== 'bytes') throw optionError(`maxQueue.${key}`, 'not supported')
   }
   const { messages = defaults.maxQueue.messages, bytes = defaults.maxQueue.bytes } = given
   const highWatermark = options.highWatermark ?? Math.min(defaults.highWatermark, messages)
@@ -22,16 +22,12 @@ export function queueLimitsOf(options: QueueOptions, defaults: QueueLimits): Que
   whole('maxQueue.bytes', bytes, 1)
   whole('highWatermark', highWatermark, 1)
   whole('lowWatermark', lowWatermark, 0)
-  if (highWatermark > messages) throw refuse('highWatermark', 'must not exceed maxQueue.messages')
-  if (lowWatermark >= highWatermark) throw refuse('lowWatermark', 'must be below highWatermark')
+  if (highWatermark > messages) throw optionError('highWatermark', 'must not exceed maxQueue.messages')
+  if (lowWatermark >= highWatermark) throw optionError('lowWatermark', 'must be below highWatermark')
   return { highWatermark, lowWatermark, maxQueue: { messages, bytes } }
 }
 
 function whole(key: string, value: number, least: number): void {
   if (!Number.isSafeInteger(value) || value < least)
-    throw refuse(key, `must be an integer of at least ${least}, not ${value}`)
-}
-
-function refuse(key: string, why: string): MeshError {
-  return new MeshError('ERR_CONFIG', `${key}: ${why}`, { details: { key } })
+    throw optionError(key, `must be an integer of at least ${least}, not ${value}`)
 }

@@ -1,7 +1,15 @@
-/** Retry delays for unacknowledged messages. */
+/** Exponential backoff, and the retry delays of unacknowledged messages. */
 
 import type { RetryStrategy } from '../../../protocols/envelope/message.ts'
 import type { Random } from './machine.ts'
+
+/** Keeps the factor finite, so that a base of 0 never gives NaN. */
+const MAX_DOUBLINGS = 30
+
+/** `base`, doubled for each earlier retry, up to `max`. Callers add their own jitter. */
+export function backoff(base: number, retries: number, max = Number.POSITIVE_INFINITY): number {
+  return Math.min(max, base * 2 ** Math.min(retries, MAX_DOUBLINGS))
+}
 
 /** How an unacknowledged message is retried. */
 export interface RetryPolicy {
@@ -24,7 +32,7 @@ export function retryDelay(strategy: RetryStrategy, attempts: number, random: Ra
     case 'linear':
       return Math.min(RETRY_MAX, RETRY_BASE * attempts)
     case 'exponential':
-      return Math.min(RETRY_MAX, RETRY_BASE * 2 ** (attempts - 1)) * random()
+      return backoff(RETRY_BASE, attempts - 1, RETRY_MAX) * random()
   }
 }
 

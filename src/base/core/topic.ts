@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { CHANNELS, MAX_TOPIC_LENGTH, MAX_TOPIC_TOKENS } from '../../../protocols/publish-subscribe/constants.ts'
+import { fnv1a } from './hash.ts'
 
 function tokens(text: string, what: 'topic' | 'pattern'): string[] {
   const refuse = (why: string) =>
@@ -40,13 +41,8 @@ export function validatePattern(pattern: string): void {
  * wildcard.
  */
 export function channelOf(topic: string): number {
-  let hash = 0x811c9dc5
-  for (let i = 0; i < topic.length; i++) {
-    const unit = topic.charCodeAt(i)
-    if (unit === 0x2e) break
-    hash = Math.imul(hash ^ unit, 0x01000193)
-  }
-  return (hash >>> 0) % CHANNELS
+  const dot = topic.indexOf('.')
+  return (fnv1a(topic, dot < 0 ? topic.length : dot) >>> 0) % CHANNELS
 }
 
 /** The channel of all topics that the pattern matches. Undefined if it starts with a wildcard. */

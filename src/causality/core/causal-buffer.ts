@@ -2,6 +2,7 @@
 
 import { DeliveryPath } from '../../../protocols/causality/constants.ts'
 import type { Dependency, IncomingStamp } from '../../../protocols/causality/messages.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Sink } from '../../base/core/machine.ts'
 import { CausalSource, type Need, type Waiting } from './causal-source.ts'
 import { TransitiveDependencies, type TransitiveDependenciesHost } from './transitive-dependencies.ts'
@@ -19,7 +20,7 @@ export class CausalBuffer<T> {
   /** Indexed by peer, then by delivery path. */
   readonly #sources = new Map<string, readonly CausalSource[]>()
   /** The highest epoch of each recently departed host. Its next process has a lower one if the clock was set back. */
-  readonly #ended = new Map<string, number>()
+  readonly #ended = new BoundedMap<string, number>(MAX_ENDED)
   readonly #stalled = new Set<CausalSource>()
   /** Sources that have advanced and may have unblocked waiters. */
   readonly #advanced: CausalSource[] = []
@@ -251,7 +252,6 @@ export class CausalBuffer<T> {
       if (source.waiting.size > 0) this.#advanced.push(source)
     }
     this.#sources.delete(peer)
-    if (this.#ended.size > MAX_ENDED) this.#ended.delete(this.#ended.keys().next().value!)
   }
 }
 

@@ -3,6 +3,7 @@
 import { DeliveryPath, DestinationKind } from '../../../protocols/causality/constants.ts'
 import type { Dependency, Fill, IncomingStamp, Missing, Statement } from '../../../protocols/causality/messages.ts'
 import type { Sink } from '../../base/core/machine.ts'
+import { backoff } from '../../base/core/retry.ts'
 import { CausalBuffer } from './causal-buffer.ts'
 import { CausalSender } from './causal-sender.ts'
 import type { CausalSource } from './causal-source.ts'
@@ -266,7 +267,8 @@ export class CausalOrder<T> {
       if (stalled >= gapTimeout * (vouched ? COMING_TIMEOUT_FACTOR : 1)) this.#force(source, 'timeout', now, sink)
       else if (
         !source.over &&
-        now - Math.max(source.stalled, source.askedAt) >= ASK_DELAY_MS * 2 ** Math.min(source.asked, MAX_ASK_DOUBLINGS)
+        now - Math.max(source.stalled, source.askedAt) >=
+          backoff(ASK_DELAY_MS, Math.min(source.asked, MAX_ASK_DOUBLINGS))
       ) {
         source.askedAt = now
         source.asked++

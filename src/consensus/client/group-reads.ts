@@ -4,9 +4,9 @@ import type { Done } from '../../../protocols/consensus/messages.ts'
 import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { type MeshError, meshErrorOf, toRemoteShape } from '../../../protocols/errors.ts'
+import { aborted } from '../../base/deadline.ts'
 import { type GroupCalls, type GroupCallsComponents, replicaTimeout } from './group-calls.ts'
 import type { PendingRequest } from './pending-request.ts'
-import { aborted } from './pending-wait.ts'
 import type { Consistency, LocalReplica, Wait } from './types.ts'
 
 /** How long a read waits for the local replica before it asks another. */

@@ -6,6 +6,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { MAX_SNAPSHOT_BYTES } from '../../../protocols/raft/constants.ts'
 import type { HasId } from '../../base/core/id-table.ts'
 import type { IntrusiveSetMember } from '../../base/core/intrusive-set.ts'
+import { backoff } from '../../base/core/retry.ts'
 
 /** Silence after which the request goes to another replica. Far longer than a commit takes. */
 const ATTEMPT_TIMEOUT_MS = 1_000
@@ -70,7 +71,7 @@ export class PendingRequest implements HasId, IntrusiveSetMember {
   get timeoutMs(): number {
     const { op } = this.call
     if (op !== 'propose' && op !== 'index' && op !== 'read') return POLL + ATTEMPT_TIMEOUT_MS
-    return ATTEMPT_TIMEOUT_MS * 2 ** Math.min(this.attempts - this.peers.length, 4)
+    return backoff(ATTEMPT_TIMEOUT_MS, Math.min(this.attempts - this.peers.length, 4))
   }
 
   /** Adds a response chunk and restarts the timeout. Returns the full response after the last chunk. */

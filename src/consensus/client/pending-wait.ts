@@ -1,7 +1,8 @@
 /** A promise with a timeout and abort signal, using a shared timer queue. */
 
-import { MeshError } from '../../../protocols/errors.ts'
+import type { MeshError } from '../../../protocols/errors.ts'
 import type { Due } from '../../base/core/deadline-heap.ts'
+import { aborted } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import type { Wait } from './types.ts'
@@ -77,8 +78,4 @@ export class PendingWait<T> implements Expiring {
     this.#signal?.removeEventListener('abort', this.#aborted)
     return true
   }
-}
-
-export function aborted(signal: AbortSignal): MeshError {
-  return new MeshError('ERR_ABORTED', 'the caller aborted', { cause: signal.reason })
 }

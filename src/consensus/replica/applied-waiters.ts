@@ -1,6 +1,7 @@
 /** Promises that wait for a log index to be applied. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { aborted } from '../../base/deadline.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 
 export interface WaitUntilApplied {
@@ -81,8 +82,4 @@ export class AppliedWaiters {
 function release({ timer, signal, abort }: Waiter): void {
   timer?.cancel()
   if (abort !== undefined) signal?.removeEventListener('abort', abort)
-}
-
-function aborted(signal: AbortSignal): MeshError {
-  return new MeshError('ERR_ABORTED', 'the caller aborted', { cause: signal.reason })
 }

@@ -1,6 +1,7 @@
 /** Tracks packets in flight and detects losses and probe timeouts (RFC 9002 §6). */
 
 import type { Acknowledgement } from '../../../protocols/datagram/messages.ts'
+import { backoff } from '../../base/core/retry.ts'
 import { RttEstimator } from './rtt-estimator.ts'
 
 /** Maximum span of packet numbers in flight. The ring is preallocated per peer. */
@@ -84,7 +85,7 @@ export class LossDetection<T> {
     if (this.#count === 0) return Number.POSITIVE_INFINITY
     // The loss timer takes precedence over the probe timeout (RFC 9002 §6.2.1).
     if (this.#lossAt < Number.POSITIVE_INFINITY) return this.#lossAt
-    return this.#lastAt + this.roundTrip.timeout * 2 ** this.timeouts
+    return this.#lastAt + backoff(this.roundTrip.timeout, this.timeouts)
   }
 
   /** Returns whether any packet was newly acknowledged. */

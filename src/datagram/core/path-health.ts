@@ -1,6 +1,7 @@
 /** Decides when to fall back from datagrams to the stream, and when to try datagrams again. */
 
 import type { Random } from '../../base/core/machine.ts'
+import { backoff } from '../../base/core/retry.ts'
 
 /** At 5% loss each way, this many consecutive timeouts occur about once in 100,000 calls. */
 const MAX_TIMEOUTS = 3
@@ -62,7 +63,7 @@ export class PathHealth {
 
   #fail(now: number): boolean {
     if (this.open && now - this.#openedAt > STABLE_MS) this.#failures = 0
-    const wait = Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures)
+    const wait = backoff(BACKOFF_BASE_MS, this.#failures, BACKOFF_MAX_MS)
     this.#failures++
     this.#retryAt = now + (wait * (1 + this.#random())) / 2
     this.open = false

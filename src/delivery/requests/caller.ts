@@ -2,8 +2,8 @@
 
 import type { WireMessage } from '../../../protocols/envelope/wire-message.ts'
 import { MeshError, wasThrown } from '../../../protocols/errors.ts'
-import { aborted, bounded } from '../../base/bounded-wait.ts'
 import { cancellableIterable } from '../../base/cancellable-iterable.ts'
+import { aborted, withDeadline } from '../../base/deadline.ts'
 import type { Requester } from '../../messaging/client-call.ts'
 import type { Serve } from '../../messaging/served-call.ts'
 import type { Template } from '../../messaging/templates.ts'
@@ -128,7 +128,7 @@ export class Caller {
     pools.add(job, { dispatch: (_, member) => resolve(member), fail: (_, error) => reject(error) })
     const timeout = deadline === undefined ? undefined : deadline - clock.monotonic()
     try {
-      return await bounded(promise, clock, { timeout, signal: options.signal })
+      return await withDeadline(promise, clock, { timeout, signal: options.signal })
     } finally {
       job.gone = true
     }

@@ -2,7 +2,7 @@
 
 import { copyFrom } from '../../../protocols/envelope/copy.ts'
 import type { MeshError } from '../../../protocols/errors.ts'
-import { bounded } from '../../base/bounded-wait.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { Draft } from '../../messaging/message-builder.ts'
 import type { Template } from '../../messaging/templates.ts'
@@ -83,7 +83,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     this.#open.add(pendingSend)
     this.#sender.enter(pendingSend)
     this.#outbox.handle({ kind: 'send', parcel: pendingSend }, links.turn.monotonic, this.#sink)
-    return bounded(pendingSend.receipt, clock, overrides)
+    return withDeadline(pendingSend.receipt, clock, overrides)
   }
 
   /** Withdraws an agent's unsettled messages with this id. Returns whether there were any. */

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { PROTOCOL } from '../../../protocols/point-to-point/constants.ts'
-import { bounded } from '../../base/bounded-wait.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import type { Deliver } from '../../messaging/inbound.ts'
 import { LocalInbound } from '../../messaging/local-inbound.ts'
 import { LocalWindow } from '../../messaging/local-window.ts'
@@ -154,7 +154,7 @@ export class AtMostOnce {
             'Timed out waiting for the receiver to accept more messages. The message was not sent.'
           )
     const timeout = Math.max(0, Math.min(until, expires) - this.#components.clock.monotonic())
-    return bounded(wait, this.#components.clock, { timeout, signal: overrides?.signal }, late)
+    return withDeadline(wait, this.#components.clock, { timeout, signal: overrides?.signal }, late)
   }
 }
 

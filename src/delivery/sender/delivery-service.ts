@@ -4,7 +4,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { bounded } from '../../base/bounded-wait.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import type { Limits } from '../../base/limits.ts'
 import type { OrderingGroups } from '../../consensus/total-order/types.ts'
 import { Draft } from '../../messaging/message-builder.ts'
@@ -166,7 +166,7 @@ export class DeliveryService {
     const receipt = named ? this.#names.send(trackedSend) : this.#dispatcher.ship(trackedSend)
     const { draft } = trackedSend
     const late = template.group === undefined ? undefined : () => unplaced(draft!)
-    return bounded(receipt, this.#components.clock, overrides, late)
+    return withDeadline(receipt, this.#components.clock, overrides, late)
   }
 
   /** Obtains the total-order number of a `to: 'all'` send, in call order. */

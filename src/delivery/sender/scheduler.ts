@@ -3,7 +3,7 @@
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
-import { bounded } from '../../base/bounded-wait.ts'
+import { withDeadline } from '../../base/deadline.ts'
 import { Wakeup } from '../../base/wakeup.ts'
 import { Draft, type MessageBuilder } from '../../messaging/message-builder.ts'
 import { type ReceiptLog, StoredReceipt } from '../../messaging/receipt.ts'
@@ -111,7 +111,7 @@ export class Scheduler implements HandoffOwner {
     const { written, outcome } = this.#findOriginal(created) ?? this.#accept(created, draft)
     const status = template.durable ? 'stored' : 'scheduled'
     const receipt = (): Receipt => new StoredReceipt(draft, 0, '', sent, outcome.promise, status)
-    return bounded(Promise.resolve(written).then(receipt), clock, overrides)
+    return withDeadline(Promise.resolve(written).then(receipt), clock, overrides)
   }
 
   /** Withdraws the pending sends with this source and id. After `ERR_STORAGE` they are still scheduled. */

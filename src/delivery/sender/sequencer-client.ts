@@ -1,6 +1,7 @@
 /** Obtains total-order sequence numbers from a consensus group. */
 
 import { MeshError } from '../../../protocols/errors.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import { numberIn } from '../../consensus/core/state/sequences.ts'
 import { messageSequence, queueKeyOf } from '../../consensus/total-order/sequences.ts'
 import type { OrderingGroups } from '../../consensus/total-order/types.ts'
@@ -25,9 +26,9 @@ export class SequencerClient {
   readonly #groups: OrderingGroups
   readonly #nonce: () => string
   /** The highest acknowledged number, by receiver-side sequence. */
-  readonly #settled = new Map<string, number>()
+  readonly #settled = new BoundedMap<string, number>(MAX_SEQUENCES)
   /** The starting points of sequences that their group had forgotten, by group and sequence. */
-  readonly #begun = new Map<string, number>()
+  readonly #begun = new BoundedMap<string, number>(MAX_SEQUENCES)
   /** The latest pending request of each `to: 'all'` sequence. */
   readonly #turns = new Map<string, Promise<unknown>>()
 
@@ -68,7 +69,7 @@ export class SequencerClient {
     if (client === undefined) throw new MeshError('ERR_NO_CONSENSUS', `the group ${group} is not open on this node`)
     const { value } = await client.propose('sequences', { next: sequence, id, data: undefined }, { timeout })
     const number = numberIn(value)
-    if (typeof value === 'object' && 'first' in value!) remember(this.#begun, `${group}\n${sequence}`, number - 1)
+    if (typeof value === 'object' && 'first' in value!) this.#begun.touch(`${group}\n${sequence}`, number - 1)
     return number
   }
 
@@ -92,15 +93,8 @@ export class SequencerClient {
   acknowledged({ attributes, extra }: Draft): void {
     if (extra?.sequence === undefined) return
     const line = queueKeyOf(attributes, extra)
-    remember(this.#settled, line, Math.max(this.#settled.get(line) ?? 0, extra.sequence))
+    this.#settled.touch(line, Math.max(this.#settled.get(line) ?? 0, extra.sequence))
   }
-}
-
-/** Evicts the least recently updated entry. */
-function remember(numbers: Map<string, number>, name: string, number: number): void {
-  numbers.delete(name)
-  if (numbers.size >= MAX_SEQUENCES) numbers.delete(numbers.keys().next().value!)
-  numbers.set(name, number)
 }
 
 function over(): void {}

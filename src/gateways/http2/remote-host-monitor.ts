@@ -2,6 +2,7 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
+import { backoff } from '../../base/core/retry.ts'
 import type { Timer } from '../../base/ports.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import { RemoteHost, type RemoteHostComponents } from './remote-host.ts'
@@ -63,7 +64,7 @@ export class RemoteHostMonitor {
         // A saturated peer keeps its agents, so that callers see backpressure and not a missing agent.
         if (!(error instanceof MeshError && error.code === 'ERR_BACKPRESSURE')) this.#announce([])
         this.#etag = undefined
-        await this.#pause(Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures++) * this.#components.random())
+        await this.#pause(backoff(BACKOFF_BASE_MS, this.#failures++, BACKOFF_MAX_MS) * this.#components.random())
       }
     }
   }

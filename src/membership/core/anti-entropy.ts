@@ -1,5 +1,6 @@
 /** Repairs lost membership messages by retransmission and by anti-entropy with a random contact. */
 
+import { backoff } from '../../base/core/retry.ts'
 import { askFor } from './dissemination.ts'
 import { hashOf } from './exchange.ts'
 import type { MembershipView } from './view.ts'
@@ -33,7 +34,7 @@ export class AntiEntropy {
     const wait = view.options.exchangeInterval
     for (const contact of view.contacts.values()) {
       if (contact.hungUp) continue
-      if (!contact.exchanged && view.steady - contact.askedAt >= wait * 2 ** contact.askedAgain) {
+      if (!contact.exchanged && view.steady - contact.askedAt >= backoff(wait, contact.askedAgain)) {
         // Back off: each digest lists every member, and would add load to a peer that is already slow.
         contact.askedAgain = Math.min(contact.askedAgain + 1, MAX_DOUBLINGS)
         askFor(view, contact, true)

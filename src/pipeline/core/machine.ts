@@ -1,6 +1,7 @@
 /** The pipeline state machine: item order, stage concurrency, retries and backpressure. */
 
 import type { Machine, Random, Sink } from '../../base/core/machine.ts'
+import { backoff } from '../../base/core/retry.ts'
 import { createStageChain, type Item, type Stage, type StageChain, statusOf } from './stage.ts'
 import type { Loss, PipelineEffect, PipelineInput, StagePlan, StageStatus } from './types.ts'
 
@@ -192,7 +193,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     counters.failed++
     const poison = crashed && ++item.crashes >= plan.maxCrashes
     if (attempts <= plan.retries && !poison) {
-      const longest = Math.min(plan.maxRetryDelay, plan.retryDelay * 2 ** Math.min(attempts - 1, 30))
+      const longest = backoff(plan.retryDelay, attempts - 1, plan.maxRetryDelay)
       endCall(stageOf(item))
       item.state = 'pausing'
       effects.push({ kind: 'set-timer', sequence, delay: longest * this.#random() })

@@ -1,10 +1,11 @@
+import { BoundedMap } from '../../base/core/bounded-map.ts'
+
 /** Bounded FIFO cache of per-topic results. An entry is valid only for the generation in which it was computed. */
 export class TopicCache<T> {
-  readonly #entries = new Map<string, { generation: number; value: T }>()
-  readonly #limit: number
+  readonly #entries: BoundedMap<string, { generation: number; value: T }>
 
   constructor(limit: number) {
-    this.#limit = limit
+    this.#entries = new BoundedMap(limit)
   }
 
   get size(): number {
@@ -26,14 +27,7 @@ export class TopicCache<T> {
   }
 
   set(topic: string, generation: number, value: T): T {
-    this.#entries.delete(topic)
-    if (this.#entries.size >= this.#limit) {
-      for (const oldest of this.#entries.keys()) {
-        this.#entries.delete(oldest)
-        break
-      }
-    }
-    this.#entries.set(topic, { generation, value })
+    this.#entries.touch(topic, { generation, value })
     return value
   }
 }

@@ -1,4 +1,5 @@
 import type { Machine, Sink } from '../../base/core/machine.ts'
+import { backoff } from '../../base/core/retry.ts'
 
 /**
  * Reorders and deduplicates one publisher's packets on one broadcast channel. Missing packets are requested from the
@@ -213,6 +214,6 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     }
     if (!this.#awaits) return
     this.#timing = true
-    sink.push({ kind: 'set-timer', ms: patience * 2 ** this.#repairAttempts })
+    sink.push({ kind: 'set-timer', ms: backoff(patience, this.#repairAttempts) })
   }
 }

@@ -1,6 +1,7 @@
 /** Reads one publisher's log for one subscription, falling back to peers' replicas. */
 
 import type { Entries, Fetch } from '../../../protocols/publish-subscribe/messages.ts'
+import { backoff } from '../../base/core/retry.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
 import type { FetchCapacity, FetchResult, LogPosition, LogReader } from '../core/log-reader.ts'
 import type { LogTailLimits } from '../core/log-tail.ts'
@@ -244,7 +245,7 @@ export class FollowedLog {
 
   #retry(): void {
     const source = this.#source!
-    const ms = RETRY_MS * 2 ** Math.min(this.#tries, MAX_BACKOFF_EXPONENT)
+    const ms = backoff(RETRY_MS, Math.min(this.#tries, MAX_BACKOFF_EXPONENT))
     this.#timer ??= this.#c.clock.after(ms, () => {
       this.#tries++
       this.#read(source)

@@ -1,6 +1,7 @@
 /** The circuit breaker for one agent name on one node. */
 
 import type { Random, Sink } from '../../base/core/machine.ts'
+import { backoff } from '../../base/core/retry.ts'
 import type { CircuitSettings } from './settings.ts'
 
 export type CircuitState = 'closed' | 'open' | 'half-open'
@@ -121,7 +122,7 @@ export class CircuitBreaker {
 
   #open(now: number): void {
     const { coolDown, maxCoolDown } = this.#settings
-    const longest = Math.min(maxCoolDown, coolDown * 2 ** Math.min(this.#openings++, 30))
+    const longest = backoff(coolDown, this.#openings++, maxCoolDown)
     const jittered = longest / 2 + (longest / 2) * this.#random()
     this.state = 'open'
     this.retryAt = now + jittered

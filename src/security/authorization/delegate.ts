@@ -4,7 +4,8 @@ import { readDelegation, writeDelegation } from '../../../protocols/delegation/c
 import { MAX_NAME_BYTES } from '../../../protocols/delegation/constants.ts'
 import type { Grant, Holder } from '../../../protocols/delegation/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { invalidOption, isDuration } from '../../messaging/options.ts'
+import { invalidOption } from '../../base/core/option-errors.ts'
+import { isDuration } from '../../messaging/options.ts'
 
 /** The agent that receives the permission. */
 export interface DelegateHolder {

@@ -2,7 +2,7 @@
 
 import type { MeshError } from '../../../protocols/errors.ts'
 import { ENTRY_PREFIX } from '../../../protocols/keys/constants.ts'
-import { abortable } from '../../base/abortable.ts'
+import { abortable } from '../../base/deadline.ts'
 import type { Clock } from '../../base/ports.ts'
 import type { Membership } from '../../membership/types.ts'
 import type { Coalescer } from '../../telemetry/coalesce.ts'

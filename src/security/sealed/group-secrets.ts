@@ -5,6 +5,7 @@ import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { GROUP_ID_BYTES, KEY_BYTES, MAX_SEALED, NONCE_BYTES } from '../../../protocols/sealed/constants.ts'
 import type { Group, KeyAsk, Leave } from '../../../protocols/sealed/messages.ts'
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Clock, RandomSource } from '../../base/ports.ts'
 import { PeerQuota } from '../../network/core/peer-quota.ts'
 import { type Agreement, agree, agreed, SEED_BYTES } from '../keys/agreement.ts'
@@ -60,7 +61,7 @@ interface HeldKeys extends Group {
 export class GroupSecrets {
   readonly #components: GroupSecretsComponents
   readonly #groups: GroupKeys<KeyCertificate>
-  readonly #derived = new Map<string, Uint8Array>()
+  readonly #derived = new BoundedMap<string, Uint8Array>(MAX_CACHED)
   /** By the reader's certificate. */
   readonly #agreements = new PromiseCache<Agreement>(MAX_CACHED)
   /** By HPKE encapsulation. */
@@ -70,7 +71,7 @@ export class GroupSecrets {
    * By publisher, group and reader. One entry per key would let a busy group evict others, whose publishers would then
    * never get a leave notice.
    */
-  readonly #taken = new Map<string, HeldKeys>()
+  readonly #taken = new BoundedMap<string, HeldKeys>(MAX_CACHED)
   readonly #quota: PeerQuota
   #reviewed = 0
 
@@ -149,7 +150,6 @@ export class GroupSecrets {
     if (key === undefined) {
       const info = pack([group.agent, group.topic])
       key = new Uint8Array(hkdfSync('sha256', this.#components.root, Buffer.from(id, 'latin1'), info, KEY_BYTES))
-      if (this.#derived.size >= MAX_CACHED) this.#derived.delete(this.#derived.keys().next().value!)
       this.#derived.set(name, key)
     }
     return key
@@ -180,9 +180,7 @@ export class GroupSecrets {
       names.delete(old)
     }
     names.add(name)
-    this.#taken.delete(from)
-    this.#taken.set(from, { ...group, peer, reader, names })
-    if (this.#taken.size > MAX_CACHED) this.#taken.delete(this.#taken.keys().next().value!)
+    this.#taken.touch(from, { ...group, peer, reader, names })
   }
 
   async #fetch(reader: string, peer: string, group: Group, id: Uint8Array): Promise<Uint8Array> {

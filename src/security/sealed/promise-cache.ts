@@ -1,10 +1,11 @@
+import { BoundedMap } from '../../base/core/bounded-map.ts'
+
 /** Bounded FIFO cache of promises. Rejected promises are evicted. */
 export class PromiseCache<V> {
-  readonly #capacity: number
-  readonly #values = new Map<string, Promise<V>>()
+  readonly #values: BoundedMap<string, Promise<V>>
 
   constructor(capacity: number) {
-    this.#capacity = capacity
+    this.#values = new BoundedMap(capacity)
   }
 
   get(name: string, find: () => Promise<V>): Promise<V> {
@@ -12,7 +13,6 @@ export class PromiseCache<V> {
     if (value === undefined) {
       value = find()
       value.catch(() => this.#values.delete(name))
-      if (this.#values.size >= this.#capacity) this.#values.delete(this.#values.keys().next().value!)
       this.#values.set(name, value)
     }
     return value

@@ -1,5 +1,6 @@
 /** A bounded log of transport changes and their reasons, so that `explain` can answer for earlier messages. */
 
+import { BoundedMap } from '../../base/core/bounded-map.ts'
 import type { Selection } from './selector.ts'
 
 /** A healthy path has fewer changes than this in an hour. */
@@ -18,7 +19,7 @@ interface Decision {
 /** Times are wall-clock ms. */
 export class DecisionLog {
   /** By peer, the oldest first. */
-  readonly #all = new Map<string, Decision[]>()
+  readonly #all = new BoundedMap<string, Decision[]>(MAX_PEERS)
 
   add(peer: string, traffic: string, at: number, selection: Selection): void {
     this.#add(peer, { at, traffic, selection })
@@ -48,8 +49,6 @@ export class DecisionLog {
     const all = this.#all.get(peer) ?? []
     all.push(decision)
     if (all.length > MAX_PER_PEER) all.shift()
-    this.#all.delete(peer)
-    this.#all.set(peer, all)
-    if (this.#all.size > MAX_PEERS) this.#all.delete(this.#all.keys().next().value!)
+    this.#all.touch(peer, all)
   }
 }

@@ -1,5 +1,6 @@
 /** Chooses the transport to one peer from the selection matrix and from measurements. */
 
+import { backoff } from '../../base/core/retry.ts'
 import { type Estimate, PathStats } from './path-stats.ts'
 import { type Path, SCENARIOS, type Scenario, scenarioOf, type Traffic, type Transport } from './scenario.ts'
 
@@ -130,7 +131,7 @@ export class TransportSelector {
     if (offer === undefined) return
     const { barred, mostBarred } = this.#settings
     offer.answers = 0
-    offer.barredUntil = now + Math.min(mostBarred, barred * 2 ** Math.min(offer.failures++, 16))
+    offer.barredUntil = now + backoff(barred, offer.failures++, mostBarred)
   }
 
   /** Whether the transport is in backoff after a failure. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { RETRY_BASE, RETRY_MAX, retryDelay } from '../../../src/base/core/retry.ts'
+import { backoff, RETRY_BASE, RETRY_MAX, retryDelay } from '../../../src/base/core/retry.ts'
 
 const delays = (strategy: 'fixed' | 'linear' | 'exponential', random: number): number[] =>
   [1, 2, 3, 4, 20, 2_000].map((attempts) => retryDelay(strategy, attempts, () => random))
@@ -14,5 +14,15 @@ describe('retry delays', () => {
   it('have full jitter when exponential', () => {
     assert.deepEqual(delays('exponential', 0), [0, 0, 0, 0, 0, 0])
     assert.deepEqual(delays('exponential', 0.25), [25, 50, 100, 200, 1_250, 1_250])
+  })
+})
+
+describe('backoff', () => {
+  it('doubles up to the maximum, and stays a number after many retries', () => {
+    assert.deepEqual(
+      [0, 1, 2, 2_000].map((retries) => backoff(10, retries, 30)),
+      [10, 20, 30, 30]
+    )
+    assert.equal(backoff(0, 2_000), 0)
   })
 })

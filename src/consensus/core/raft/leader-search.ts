@@ -1,6 +1,7 @@
 /** Chooses which replica a consensus client contacts next. */
 
 import type { Random } from '../../../base/core/machine.ts'
+import { backoff } from '../../../base/core/retry.ts'
 
 /** Exponential backoff between rounds, in ms, up to a tenth of an election timeout. Half of it is jitter. */
 const BACKOFF_MS = { first: 25, most: 100 } as const
@@ -113,7 +114,7 @@ export class LeaderSearch {
     this.#silent = new Set()
     if (!isAnybodyThere) this.#asked.clear()
     this.#target = claimant ?? this.#next() ?? this.#self
-    const pause = Math.min(BACKOFF_MS.most, BACKOFF_MS.first * 2 ** Math.min(this.#rounds++, 8))
+    const pause = backoff(BACKOFF_MS.first, this.#rounds++, BACKOFF_MS.most)
     return pause * (0.5 + this.#random() / 2)
   }
 

@@ -1,5 +1,7 @@
 /** Tracks a reader's position in a group's log and detects gaps in its sequences. */
 
+import { BoundedMap } from '../../../base/core/bounded-map.ts'
+
 /** The last number of a sequence and its log index. */
 export interface LastOf {
   readonly key: string
@@ -24,7 +26,7 @@ const MAX_TRACKED_SEQUENCES = 65_536
 export class SequenceCursor {
   /** The next log index to read. */
   next: number
-  #last = new Map<string, number>()
+  readonly #last = new BoundedMap<string, number>(MAX_TRACKED_SEQUENCES)
   /** False while a reader that starts at the oldest retained entry has read nothing. */
   #begun: boolean
 
@@ -43,7 +45,7 @@ export class SequenceCursor {
     const known = this.#last.get(sequence)
     if (known !== undefined && number <= known) return false
     this.#begun = true
-    this.#note(sequence, number)
+    this.#last.touch(sequence, number)
     const gap = !isFirst && known !== undefined && number > known + 1
     return { missing: gap ? { sequence, from: known + 1, to: number - 1 } : undefined }
   }
@@ -60,21 +62,15 @@ export class SequenceCursor {
     for (const { key: sequence, number, index: at } of last) {
       if (at < this.next) {
         // Nothing was missed, but the numbers jump when a group is recovered.
-        if (this.#last.has(sequence)) this.#note(sequence, number)
+        if (this.#last.has(sequence)) this.#last.touch(sequence, number)
         continue
       }
       const known = this.#last.get(sequence)
-      this.#note(sequence, number)
+      this.#last.touch(sequence, number)
       const from = known === undefined ? undefined : known + 1
       if (this.#begun && (from === undefined || from <= number)) missing.push({ sequence, from, to: number })
     }
     this.read(index + 1)
     return missing
-  }
-
-  #note(sequence: string, number: number): void {
-    this.#last.delete(sequence)
-    if (this.#last.size >= MAX_TRACKED_SEQUENCES) this.#last.delete(this.#last.keys().next().value!)
-    this.#last.set(sequence, number)
   }
 }

@@ -2,6 +2,7 @@
 
 import { type ClientHttp2Stream, constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2'
 import { MeshError } from '../../../../protocols/errors.ts'
+import { backoff } from '../../../base/core/retry.ts'
 import type { Clock, Gatekeeper, RandomSource } from '../../../base/ports.ts'
 import type { TlsCertificates } from '../../../system/tls/certificates.ts'
 import { PeerSession } from './peer-session.ts'
@@ -62,7 +63,7 @@ export class Http2Peer {
       this.#failures = 0
       return session
     } catch (error) {
-      const wait = Math.min(BACKOFF_MAX_MS, BACKOFF_BASE_MS * 2 ** this.#failures++) * this.#rng.random()
+      const wait = backoff(BACKOFF_BASE_MS, this.#failures++, BACKOFF_MAX_MS) * this.#rng.random()
       this.#until = this.#clock.monotonic() + wait
       this.#failure = error
       throw error

@@ -1,6 +1,8 @@
+/** Ends the wait for a promise at a timeout or an abort signal. */
+
 import { MeshError } from '../../protocols/errors.ts'
 import type { Cancellable } from './cancellation.ts'
-import type { Clock } from './ports.ts'
+import type { Clock, Timer } from './ports.ts'
 
 export interface WaitBounds {
   timeout?: number | undefined
@@ -11,7 +13,7 @@ export interface WaitBounds {
  * Waits for a promise, but rejects with `ERR_TIMEOUT` after `timeout` ms or with `ERR_ABORTED` when `signal` aborts.
  * The underlying work is not cancelled.
  */
-export function bounded<T>(
+export function withDeadline<T>(
   promise: Promise<T>,
   clock: Clock,
   bounds: WaitBounds | undefined,
@@ -20,14 +22,30 @@ export function bounded<T>(
   const timeout = bounds?.timeout
   const signal = bounds?.signal
   if (timeout === undefined && signal === undefined) return promise
-  const { promise: result, resolve, reject } = Promise.withResolvers<T>()
+  const outcome = Promise.withResolvers<T>()
   const timer =
     timeout === undefined
       ? undefined
       : clock.after(timeout, () =>
-          reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The operation timed out after ${timeout} ms.`))
+          outcome.reject(late?.() ?? new MeshError('ERR_TIMEOUT', `The operation timed out after ${timeout} ms.`))
         )
-  const abort = (): void => reject(aborted(signal!))
+  return race(promise, outcome, signal, aborted, timer)
+}
+
+/** Like `withDeadline`, for a wait that has only a signal. */
+export function abortable<T>(promise: Promise<T>, signal: Cancellable | undefined, error = aborted): Promise<T> {
+  return signal === undefined ? promise : race(promise, Promise.withResolvers<T>(), signal, error, undefined)
+}
+
+/** Settles the outcome from `promise` or `signal`, then removes the listener and the timer. */
+function race<T>(
+  promise: Promise<T>,
+  { promise: result, resolve, reject }: PromiseWithResolvers<T>,
+  signal: Cancellable | undefined,
+  error: typeof aborted,
+  timer: Timer | undefined
+): Promise<T> {
+  const abort = (): void => reject(error(signal!))
   if (signal?.aborted) abort()
   else signal?.addEventListener('abort', abort, { once: true })
   promise.then(resolve, reject)

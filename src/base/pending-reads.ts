@@ -1,15 +1,14 @@
-import type { Message } from '../../protocols/envelope/message.ts'
 import type { MeshError } from '../../protocols/errors.ts'
 
-interface Waiting<Loop> {
+interface Waiting<T, Loop> {
   readonly loop: Loop
-  readonly resolve: (result: IteratorResult<Message>) => void
+  readonly resolve: (result: IteratorResult<T>) => void
   readonly reject: (error: MeshError) => void
 }
 
-/** FIFO queue of unresolved `next()` calls on a subscription. A loop may have several. */
-export class PendingReads<Loop extends object> {
-  #waiting: Waiting<Loop>[] = []
+/** FIFO queue of unresolved `next()` calls of async iterators. A loop (one iterator) may have several. */
+export class PendingReads<T, Loop extends object> {
+  #waiting: Waiting<T, Loop>[] = []
 
   /** The loop that has waited longest. */
   get first(): Loop | undefined {
@@ -20,12 +19,12 @@ export class PendingReads<Loop extends object> {
     return this.#waiting.length
   }
 
-  wait(loop: Loop): Promise<IteratorResult<Message>> {
+  wait(loop: Loop): Promise<IteratorResult<T>> {
     return new Promise((resolve, reject) => this.#waiting.push({ loop, resolve, reject }))
   }
 
-  /** Settles the oldest call with a message or a gap error. */
-  answer(next: Message | MeshError): void {
+  /** Settles the oldest call with a value or an error. */
+  answer(next: T | MeshError): void {
     const { resolve, reject } = this.#waiting.shift()!
     if (next instanceof Error) reject(next)
     else resolve({ done: false, value: next })
