@@ -20,6 +20,7 @@ const LEAVE_TIMEOUT_MS = 500
 /** Drives the membership state machine: feeds it ticks and network events, and performs its effects. */
 export class SwimDriver implements MembershipDriver {
   onDisplaced: () => void = () => {}
+  onOutranked: () => void = () => {}
   readonly #init: MembershipInit
   readonly #machine: MembershipMachine
   readonly #links: OverlayLinks
@@ -199,6 +200,7 @@ export class SwimDriver implements MembershipDriver {
         this.#recheckWaiters()
         break
       case 'sign':
+        if (effect.incarnation > this.#machine.self.incarnation) this.onOutranked()
         this.#signing = this.#signer.sign(this.#machine.self, effect.incarnation).catch(() => {})
         break
       case 'duplicate':

@@ -67,6 +67,8 @@ export interface MembershipInit {
 export interface MembershipDriver extends Membership {
   /** Called when the node must stop because another copy keeps its identity. */
   onDisplaced: () => void
+  /** Called when this node must raise its incarnation, which is the first sign of another process with its identity. */
+  onOutranked: () => void
   /** Signs the local record and starts joining. The host must already be listening. */
   start(): Promise<void>
   /**

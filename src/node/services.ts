@@ -255,6 +255,7 @@ export class Services {
       this.overlay.disconnected(peer)
       keys.disconnected(peer)
     }
+    membership.onOutranked = () => this.delivery.cloned()
     host.roundTrip = (peer) => membership.rtt(peer)
     host.isMember = (peer) => membership.member(peer) !== undefined
     host.onDirect = (peer) => links.moved(peer)
@@ -284,6 +285,5 @@ export class Services {
       this.delivery.wake(event.name)
       this.registry.rebalance(event.name)
     }
-    if (event.kind === 'duplicate-identity') this.delivery.cloned()
   }
 }

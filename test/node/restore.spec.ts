@@ -260,3 +260,30 @@ describe('a receiver whose disk refuses writes', () => {
     }
   }
 })
+
+describe('a sender that is cloned twice within a minute', () => {
+  it('reports both copies, and loses no message if it then crashes', async () => {
+    await using mesh = await createMesh({ nodes: 2, disks: true, latency: [20, 20] })
+    const heard: string[] = []
+    await mesh.nodes[1]!.agent('worker', { receive: ({ data }) => void heard.push(data) })
+    const events = eventsOf(mesh.nodes[0]!)
+    const shop = await mesh.nodes[0]!.agent('shop')
+    await mesh.advance(100_000)
+    for (const round of [1, 2]) {
+      await (await shop.send('worker', `original ${round}`, ONCE)).settled
+      await mesh.advance(2_000)
+      const copy = await mesh.nodes[await mesh.clone(0)]!.agent('shop')
+      await copy.send('worker', `copy ${round}`, ONCE)
+      await mesh.advance(15_000)
+      assert.ok(heard.includes(`copy ${round}`))
+      assert.equal(events.filter((kind) => kind === 'duplicate-identity').length, round)
+    }
+    mesh.block(0, 1)
+    await shop.send('worker', 'last', { durable: true, delivery: 'at-least-once' })
+    mesh.crash(0)
+    mesh.heal()
+    await mesh.restart(0)
+    await mesh.advance(15_000)
+    assert.equal(heard.at(-1), 'last')
+  })
+})

@@ -15,8 +15,8 @@ export const dataFaults: readonly Mutant[] = [
     name: 'an earlier process is taken for a running clone',
     soon: true,
     file: 'src/membership/core/identity-conflict.ts',
-    find: '    if (!proven || now - this.#reportedAt',
-    replace: '    if (now - this.#reportedAt'
+    find: 'const isNews = proven &&',
+    replace: 'const isNews ='
   },
   {
     ...common,

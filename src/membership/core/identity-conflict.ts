@@ -69,9 +69,11 @@ export class IdentityConflict {
       return { incarnation: this.#reply(record, YIELDING), action: 'stopping' }
     }
     const incarnation = this.#reply(record, rank)
-    if (!proven || now - this.#reportedAt < WINDOW_MS) return { incarnation }
-    this.#reportedAt = now
-    return { incarnation, action: 'continuing' }
+    const isNews = proven && now - this.#reportedAt >= WINDOW_MS
+    // Once the other copy has stepped back, the next conflict is with a new one.
+    if (theirs === YIELDING) this.#reportedAt = Number.NEGATIVE_INFINITY
+    else if (isNews) this.#reportedAt = now
+    return isNews ? { incarnation, action: 'continuing' } : { incarnation }
   }
 
   #isOpen({ incarnation }: Version): boolean {

@@ -76,6 +76,7 @@ class Faults {
     const original = workload.nodes[role]
     const rollBack = this.#checkpoint(role)
     const earlier = workload.items.length
+    const earlierEvents = workload.events.length
     const copy = await mesh.clone(original)
     const both = [original, copy]
     for (const i of both) this.cloned.add(i)
@@ -83,7 +84,7 @@ class Faults {
     const attaching = this.#play.watch(mesh, 'start the copy', attached)
     const running = (): number[] => both.filter((i) => mesh.nodes[i]!.state !== 'stopped')
     const told = (i: number): boolean =>
-      workload.events.some(({ node, event }) => node === i && event.kind === 'duplicate-identity')
+      workload.events.slice(earlierEvents).some(({ node, event }) => node === i && event.kind === 'duplicate-identity')
     await this.#play.until(
       mesh,
       'one copy stops and both report it',
