@@ -4,6 +4,7 @@ import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { MeshError } from '../../protocols/errors.ts'
 import { ROOT_SCOPE } from '../base/async-scope.ts'
 import type { Clock, Timer } from '../base/ports.ts'
+import { keepMicrotasksRunning, nextTurn, pollWhile } from './event-loop.ts'
 import { EventQueue, type Scheduled } from './event-queue.ts'
 
 /** The wall-clock time at which every simulation starts. */
@@ -42,6 +43,10 @@ export class VirtualTime {
   #nextOrder = 0
   #advancing = false
   #flowing = false
+
+  constructor() {
+    keepMicrotasksRunning()
+  }
 
   /** ms since the simulation began. */
   get now(): number {
@@ -93,8 +98,8 @@ export class VirtualTime {
   advance(ms: number): Promise<void> {
     return this.#exclusively(async () => {
       const end = this.#now + ms
-      await settled()
-      while (this.#step(end)) await settled()
+      await nextTurn()
+      while (this.#step(end)) await nextTurn()
       this.#now = end
     })
   }
@@ -111,9 +116,9 @@ export class VirtualTime {
     promise.then(done, done)
     return this.#exclusively(async () => {
       const end = this.#now + limit
-      for (await settled(); pending; await settled()) {
+      for (await nextTurn(); pending; await nextTurn()) {
         if (this.#step(end)) continue
-        if (this.#queue.peek() === undefined) await settledOrGrace(promise)
+        if (this.#queue.peek() === undefined) await pollWhile(() => pending, GRACE_MS)
         if (pending)
           throw new MeshError(
             'ERR_TIMEOUT',
@@ -136,7 +141,7 @@ export class VirtualTime {
   /** Yields one turn first, so that a caller that has just advanced time can advance it again. */
   async #flow(audience: AutoAdvance): Promise<void> {
     try {
-      for (await settled(); !this.#advancing; await settled()) {
+      for (await nextTurn(); !this.#advancing; await nextTurn()) {
         const from = this.#now
         if (!this.#step(from + audience.remaining())) return
         audience.passed(this.#now - from)
@@ -171,18 +176,4 @@ export class VirtualTime {
       this.flow()
     }
   }
-}
-
-/** Waits one turn of the real event loop, so that all microtasks finish. */
-function settled(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve))
-}
-
-async function settledOrGrace(promise: Promise<unknown>): Promise<void> {
-  let timer: NodeJS.Timeout | undefined
-  const grace = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, GRACE_MS)
-  })
-  await Promise.race([promise.catch(() => undefined), grace])
-  clearTimeout(timer)
 }

@@ -5,6 +5,7 @@ import type { GossipMap } from '../gossip/types.ts'
 import type { Receipt } from '../messaging/types.ts'
 import type { Node } from '../node/node.ts'
 import type { Pipeline } from '../pipeline/pipeline.ts'
+import { keepMicrotasksRunning } from './event-loop.ts'
 import type { WaitKind, Waits } from './waits.ts'
 
 type Follow = <T>(kind: WaitKind, promise: Promise<T>) => Promise<T>
@@ -114,6 +115,7 @@ function watchIterator<T extends AsyncIterator<unknown>>(iterator: T, kind: Wait
 function watch<T extends object>(target: T, follow: Follow, own: Partial<T> = {}): T {
   const watched: T = new Proxy(target, {
     get(_, key) {
+      keepMicrotasksRunning()
       if (Object.hasOwn(own, key)) return own[key as keyof T]
       const value = Reflect.get(target, key)
       if (typeof value === 'function') return (...given: unknown[]) => result(Reflect.apply(value, target, given))
