@@ -44,6 +44,7 @@ export type {
 } from './agent/types.ts'
 export type { LimitOptions, Limits } from './base/limits.ts'
 export type { Reachability } from './base/ports.ts'
+export type { Duration, Size } from './base/units.ts'
 export { type KeyValueMachine, keyValue } from './consensus/core/state/key-value.ts'
 export type { ApplyContext, StateMachine } from './consensus/core/state/types.ts'
 export type { Placed } from './consensus/placement-record.ts'

@@ -1,6 +1,7 @@
 /** The `limits` option: types, defaults and validation. */
 
 import * as v from 'valibot'
+import type { Duration, Size } from './units.ts'
 
 /** Default limits on each handler's queue. Subscriptions set their own limits in `subscribe()`. */
 export interface MailboxLimits {
@@ -133,10 +134,18 @@ export interface Limits {
   retention: RetentionLimits
 }
 
-/** `Limits` with every field optional, including those of `mailbox` and `retention`. */
-export type LimitOptions = { [K in Exclude<keyof Limits, 'mailbox' | 'retention'>]?: Limits[K] | undefined } & {
-  mailbox?: { [K in keyof MailboxLimits]?: number | undefined } | undefined
-  retention?: { [K in keyof RetentionLimits]?: number | undefined } | undefined
+/** `Limits` with every field optional, including those of `mailbox` and `retention`. Values may have units. */
+export type LimitOptions = {
+  [K in Exclude<keyof Limits, 'mailbox' | 'retention'>]?:
+    | (K extends `${string}Bytes`
+        ? Size
+        : K extends `${string}${'Timeout' | 'Ttl' | 'Retention'}`
+          ? Duration
+          : Limits[K])
+    | undefined
+} & {
+  mailbox?: { [K in keyof MailboxLimits]?: (K extends 'bytes' ? Size : number) | undefined } | undefined
+  retention?: { messages?: number | undefined; bytes?: Size | undefined; age?: Duration | undefined } | undefined
 }
 
 const MAX_BYTES = 2 ** 31 - 1

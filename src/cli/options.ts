@@ -1,6 +1,7 @@
 /** Flags and argument parsers shared by several commands. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { parseDuration, parseNumber, parseSize } from '../base/units.ts'
 
 export function withJson(command: Command): Command {
   return command.option('--json', 'print JSON; streams print one value per line')
@@ -49,19 +50,15 @@ export function collect(value: string, previous: string[] = []): string[] {
   return [...previous, value]
 }
 
-export const milliseconds = whole('a whole number of milliseconds')
-export const count = whole('a whole number')
+const MAX_COUNT = 9_999_999_999
+const DURATION = 'whole milliseconds or have a unit (90s, 15m, 2h, 7d)'
 
-const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
-const MAX_DURATION_MS = 2 ** 40
-
-/** Parses `1500`, `90s` or `2h` into milliseconds. */
-export function duration(text: string): number {
-  const [, amount, unit = 'ms'] = /^(\d+)(ms|s|m|h|d)?$/.exec(text) ?? []
-  const ms = Number(amount) * UNIT_MS[unit]!
-  if (ms <= MAX_DURATION_MS) return ms
-  throw new InvalidArgumentError('It must be whole milliseconds or have a unit (90s, 15m, 2h, 7d), up to 34 years.')
-}
+export const count = whole('a whole number', MAX_COUNT)
+export const byteSize = whole('whole bytes or have a unit (64KiB, 1MB)', MAX_COUNT, parseSize)
+/** Parses a timeout. */
+export const milliseconds = whole(`${DURATION}, up to 115 days`, MAX_COUNT, parseDuration)
+/** Parses a delay or lifetime into milliseconds. */
+export const duration = whole(`${DURATION}, up to 34 years`, 2 ** 40, parseDuration)
 
 /** Parses an ISO 8601 date and time into UTC. A time without an offset is local. */
 export function dateTime(text: string): string {
@@ -74,9 +71,11 @@ export function dateTime(text: string): string {
   return date.toISOString()
 }
 
-function whole(what: string): (text: string) => number {
+function whole(what: string, max: number, withUnit?: (text: string) => number | undefined): (text: string) => number {
   return (text) => {
-    if (!/^\d{1,10}$/.test(text)) throw new InvalidArgumentError(`It must be ${what}.`)
-    return Number(text)
+    // `1.000` means a thousand in many countries.
+    const value = withUnit?.(text) ?? (text.includes('.') ? undefined : parseNumber(text))
+    if (value !== undefined && Number.isInteger(value) && value >= 0 && value <= max) return value
+    throw new InvalidArgumentError(`It must be ${what}.`)
   }
 }

@@ -30,8 +30,11 @@ export async function openSession(cli: Cli, flags: SessionFlags): Promise<Sessio
   const data = dataOf(cli, flags)
   const running = await connect(cli, data)
   if (running !== undefined) return running
-  const { PHOENIX_BOOTSTRAP: bootstrap } = cli.env
-  if (bootstrap !== undefined && flags.data === undefined) return join(cli, bootstrap.split(','), flags.joinTimeout)
+  const bootstrap = (cli.env.PHOENIX_BOOTSTRAP ?? '')
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '')
+  if (bootstrap.length > 0 && flags.data === undefined) return join(cli, bootstrap, flags.joinTimeout)
   const advice = 'start one with: phoenix start --data …, or join a mesh with --bootstrap'
   throw new MeshError('ERR_STOPPED', `no node is running on the data folder ${data}; ${advice}`, { details: { data } })
 }

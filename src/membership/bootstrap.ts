@@ -1,6 +1,6 @@
-import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../protocols/errors.ts'
 import { expandHostPort } from '../network/host-port.ts'
+import { readTextFile } from '../system/text-file.ts'
 
 /** Supplies the bootstrap addresses. Called for each join attempt. */
 export type BootstrapSource = () => Promise<readonly string[]>
@@ -16,7 +16,7 @@ const MAX_FILE_BYTES = 1 << 20
  */
 export function bootstrapFile(path: string): BootstrapSource {
   return async () => {
-    const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+    const text = await readTextFile(path).catch((cause: unknown) => {
       throw new MeshError('ERR_BOOTSTRAP', `The bootstrap file ${path} cannot be read`, { cause, details: { path } })
     })
     if (text.length > MAX_FILE_BYTES)
@@ -26,6 +26,6 @@ export function bootstrapFile(path: string): BootstrapSource {
 }
 
 export function parseAddresses(text: string): string[] {
-  const lines = text.split('\n').map((line) => line.trim())
+  const lines = text.split(/[\r\n]/).map((line) => line.replace(/\s#.*/, '').trim())
   return lines.filter((line) => line !== '' && !line.startsWith('#')).map(expandHostPort)
 }

@@ -38,7 +38,7 @@ export function withDefaultLogger({ logger, logLevel, debug }: LogConfig, node: 
 }
 
 function defaultLevel(): LogLevel {
-  const given = process.env.PHOENIX_LOG_LEVEL || 'warn'
+  const given = process.env.PHOENIX_LOG_LEVEL?.trim().toLowerCase() || 'warn'
   const level = LOG_LEVELS.find((known) => known === given)
   if (level !== undefined) return level
   const message = `PHOENIX_LOG_LEVEL must be one of ${LOG_LEVELS.join(', ')}, not ${JSON.stringify(given)}`

@@ -1,7 +1,7 @@
 /** Reads options that hold either a PEM string or the path of a PEM file. */
 
-import { readFile } from 'node:fs/promises'
 import { MeshError } from '../../protocols/errors.ts'
+import { readTextFile } from './text-file.ts'
 
 export function isPem(textOrFile: string): boolean {
   return textOrFile.includes('-----BEGIN ')
@@ -11,7 +11,7 @@ export function isPem(textOrFile: string): boolean {
 export async function readPem(textOrFile: string, key: string): Promise<string> {
   if (isPem(textOrFile)) return textOrFile
   try {
-    return await readFile(textOrFile, 'utf8')
+    return await readTextFile(textOrFile)
   } catch (cause) {
     const message = `${key} is neither a PEM string nor a readable file`
     throw new MeshError('ERR_CONFIG', message, { cause, details: { key } })

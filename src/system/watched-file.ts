@@ -1,7 +1,7 @@
 /** Reads a text file and polls it for changes. */
 
 import { unwatchFile, watchFile } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { readTextFile } from './text-file.ts'
 
 /** Polling also sees files that editors and orchestrators replace, which a watch on the old file would miss. */
 const POLL_MS = 1_000
@@ -15,7 +15,7 @@ export interface WatchedFile {
 
 /** Rejects as `readFile` does. */
 export async function openWatched(path: string): Promise<WatchedFile> {
-  const text = await readFile(path, 'utf8')
+  const text = await readTextFile(path)
   return { path, text, follow: (changed) => follow(path, text, changed) }
 }
 
@@ -23,7 +23,7 @@ function follow(path: string, known: string, changed: (text: string | Error) => 
   let last: string | undefined = known
   let stopped = false
   const reload = async (): Promise<void> => {
-    const text = await readFile(path, 'utf8').catch((error: Error) => error)
+    const text = await readTextFile(path).catch((error: Error) => error)
     if (stopped || text === last) return
     last = typeof text === 'string' ? text : undefined
     changed(text)

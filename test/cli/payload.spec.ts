@@ -19,7 +19,7 @@ describe('CLI payloads', () => {
   it('warn about text that looks like broken JSON', async () => {
     const { data, said } = await taken('{from:SEA}')
     assert.equal(data, '{from:SEA}')
-    assert.match(said, /^sent as text because it is not valid JSON: .*position 1/)
+    assert.match(said, /^sent as text because the text is not valid JSON at line 1, column 2/)
     assert.equal((await taken('{from:SEA}', true)).said, '')
   })
 })

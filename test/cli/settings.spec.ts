@@ -169,7 +169,7 @@ describe('CLI settings', () => {
 
   it('names the source of each invalid setting', async () => {
     const config = await file('debug: maybe\n', 'maybe.yaml')
-    const several = readSettings({ config, listen: ['x'] }, { PHOENIX_NAME: '' })
+    const several = readSettings({ config, listen: ['x'] }, { PHOENIX_NAME: 'two\nlines' })
     await assert.rejects(several, (error: MeshError) => {
       const sources = error.message.split('\n').map((line) => line.replace(/^([a-z]+).* \(from (.*)\)$/, '$1 $2'))
       assert.deepEqual(sources.sort(), [`debug ${config}`, 'listen --listen', 'name PHOENIX_NAME'])

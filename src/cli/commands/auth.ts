@@ -4,7 +4,7 @@ import { Argument, type Command, Option } from 'commander'
 import type { AuthorityExplanation } from '../../security/authorization/core/explain.ts'
 import { ACTIONS, type Rule } from '../../security/authorization/core/types.ts'
 import type { Cli, Register } from '../cli.ts'
-import { count, withSession } from '../options.ts'
+import { duration, withSession } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
@@ -55,7 +55,7 @@ export const auth: Register = (program, cli) => {
   withSession(delegate)
     .addOption(new Option('--action <action>').choices(['request', 'send', 'publish', 'pipeline']).default('request'))
     .option('--type <type>', 'the permitted message type (default: any)')
-    .option('--ttl <ms>', 'how long the delegation is valid (default: one hour)', count)
+    .option('--ttl <ms>', 'how long the delegation is valid (default: one hour)', duration)
     .option('--delegation <text>', 'a delegation that <agent> holds and is passing on')
     .addHelpText('after', '\nExample:\n  $ phoenix auth delegate planner helper 12D3Koo… ledger --type balance.read')
     .action(async (agent: string, name: string, peer: string, to: string, _: DelegateFlags, command: Command) => {

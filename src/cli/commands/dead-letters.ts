@@ -2,6 +2,7 @@
 
 import type { DeadLetter } from '../../delivery/sender/dead-letters.ts'
 import type { Receipt } from '../../messaging/types.ts'
+import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
 import { withSession } from '../options.ts'
 import { formatValue, Output, table } from '../output.ts'
@@ -74,5 +75,5 @@ function described(letter: PrintedLetter): string {
     ['given up', new Date(at).toISOString()],
     ...(pipeline ? [['pipeline', `${pipeline.id}, stage ${pipeline.stage}, item ${pipeline.sequence}`]] : [])
   ]
-  return `${lines.map(([name, value]) => `${name!.padEnd(10)}${value}`).join('\n')}\n\n${formatValue(data)}`
+  return `${lines.map(([name, value]) => `${name!.padEnd(10)}${escapeControls(String(value))}`).join('\n')}\n\n${formatValue(data)}`
 }

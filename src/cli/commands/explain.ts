@@ -5,7 +5,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Choice } from '../../base/core/choice.ts'
 import type { Explanation, PublicationExplanation } from '../../node/explain/types.ts'
 import type { Register } from '../cli.ts'
-import { count, guarantee, priorities, withSession, withTarget } from '../options.ts'
+import { byteSize, guarantee, priorities, withSession, withTarget } from '../options.ts'
 import { Output, table } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openSession, type SessionFlags } from '../session.ts'
@@ -33,7 +33,7 @@ export const explain: Register = (program, cli) => {
     .addOption(priorities())
     .addOption(new Option('--consistency <degree>').choices(['eventual', 'causal', 'strong']))
     .addOption(new Option('--latency <class>', 'the latency requirement').choices(['realtime', 'interactive', 'batch']))
-    .option('--size <bytes>', 'assume a text payload of this size', count)
+    .option('--size <bytes>', 'assume a text payload of this size', byteSize)
     .option('--topic <topic>', 'explain a publication to this topic')
     .option('--sent <id>', 'explain a message that the node recently sent or published')
     .addHelpText(

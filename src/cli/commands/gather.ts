@@ -4,7 +4,7 @@ import { meshErrorOf } from '../../../protocols/errors.ts'
 import { escapeControls } from '../../telemetry/escape.ts'
 import type { Register } from '../cli.ts'
 import { duration, withSession } from '../options.ts'
-import { Output } from '../output.ts'
+import { formatJson, Output } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
@@ -48,6 +48,6 @@ export const gather: Register = (program, cli) => {
 }
 
 function line({ peer, instance = '-', reply, error }: Answer): string {
-  const result = error === undefined ? JSON.stringify(reply?.data ?? null) : `${error.code}: ${error.message}`
+  const result = error === undefined ? formatJson(reply?.data) : `${error.code}: ${error.message}`
   return escapeControls(`${peer} ${instance} ${result}`)
 }

@@ -58,7 +58,7 @@ export const gossip: Register = (program, cli) => {
       const rumours = session.stream('gossipListen', { pattern, count: flags.count }) as AsyncIterable<Heard>
       await print(cli, flags, rumours, ({ message, hops, origin }) => {
         const way = hops === 0 ? 'here' : `${hops} ${hops === 1 ? 'hop' : 'hops'} from ${origin}`
-        return `${message.time} ${message.subject} ${oneLine(message.data)} ${way}`
+        return `${message.time} ${message.subject} ${formatValue(message.data, 0)} ${way}`
       })
     })
 
@@ -91,14 +91,14 @@ export const gossip: Register = (program, cli) => {
 function watch(cli: Cli, flags: Flags, session: Session, name: string): Promise<void> {
   const changes = session.stream('gossipWatch', { name }) as AsyncIterable<Entry>
   return print(cli, flags, changes, ({ key, value }) =>
-    value === undefined ? `${key} deleted` : `${key} ${oneLine(value)}`
+    value === undefined ? `${key} deleted` : `${key} ${formatValue(value, 0)}`
   )
 }
 
 async function print<T>(cli: Cli, flags: Flags, items: AsyncIterable<T>, text: (item: T) => string): Promise<void> {
   const output = new Output(cli, flags)
   try {
-    for await (const item of items) output.value(item, text(item))
+    for await (const item of items) output.line(item, text(item))
   } catch (error) {
     // Ctrl-C is the normal way to exit.
     if (!cli.signal.aborted) throw error
@@ -107,13 +107,9 @@ async function print<T>(cli: Cli, flags: Flags, items: AsyncIterable<T>, text: (
 
 function textOf(found: Entry[] | (Entry & { deleted?: boolean })): string {
   if (Array.isArray(found)) {
-    const rows = found.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ key, value }) => [key, oneLine(value)])
+    const rows = found.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ key, value }) => [key, formatValue(value, 0)])
     return rows.length === 0 ? 'the map is empty' : table(['KEY', 'VALUE'], rows)
   }
   if (found.deleted !== undefined) return found.deleted ? `deleted ${found.key}` : `there was no ${found.key}`
   return found.value === undefined ? `there is no ${found.key}` : formatValue(found.value)
-}
-
-function oneLine(data: unknown): string {
-  return typeof data === 'string' ? data : JSON.stringify(data ?? null)
 }

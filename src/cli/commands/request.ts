@@ -2,7 +2,7 @@
 
 import type { Register } from '../cli.ts'
 import { milliseconds, withSession, withTarget } from '../options.ts'
-import { formatValue, Output } from '../output.ts'
+import { Output } from '../output.ts'
 import { payload } from '../payload.ts'
 import { openSession, type SessionFlags } from '../session.ts'
 
@@ -30,7 +30,7 @@ export const request: Register = (program, cli) => {
       const params = { agent, peer, instance, data, options: { type, key, timeout } }
       await using session = await openSession(cli, flags)
       const replies = flags.stream ? session.stream('stream', params) : [await session.call('request', params)]
-      for await (const reply of replies) output.value(reply, formatValue((reply as { data: unknown }).data))
+      for await (const reply of replies) output.reply(reply as { data: unknown })
     })
 }
 

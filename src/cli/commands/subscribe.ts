@@ -5,7 +5,7 @@ import type { Message } from '../../../protocols/envelope/message.ts'
 import { OVERFLOW_RULES, OVERFLOW_STRATEGIES } from '../../base/core/overflow.ts'
 import type { Cli, Register } from '../cli.ts'
 import { count, withSession } from '../options.ts'
-import { Output } from '../output.ts'
+import { formatValue, Output } from '../output.ts'
 import { openSession, type Session, type SessionFlags } from '../session.ts'
 
 interface Flags extends SessionFlags {
@@ -69,7 +69,7 @@ async function follow(cli: Cli, session: Session, pattern: string, flags: Flags)
         continue
       }
       const { message } = item
-      output.value(message, `${message.time} ${message.subject ?? message.type} ${oneLine(message.data)}`)
+      output.line(message, `${message.time} ${message.subject ?? message.type} ${formatValue(message.data, 0)}`)
       if (--left === 0) return
     }
   } catch (error) {
@@ -86,8 +86,4 @@ function parseFrom(text: string): From {
   const time = /^\d{4}-/.test(text) ? Date.parse(text) : Number.NaN
   if (Number.isNaN(time)) throw new InvalidArgumentError('It must be now, start, a whole number from 1, or a time.')
   return { time }
-}
-
-function oneLine(data: unknown): string {
-  return typeof data === 'string' ? data : JSON.stringify(data ?? null)
 }

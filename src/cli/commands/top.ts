@@ -41,7 +41,8 @@ async function watch(cli: Cli, session: Session, flags: Flags): Promise<void> {
     await sleep(REFRESH_MS, undefined, { signal: cli.signal })
     const now = await sample()
     const activity = activityBetween(before.metrics, now.metrics, (now.at - before.at) / 1_000)
-    output.value(activity, `${isScreen ? CLEAR_SCREEN : ''}${textOf(activity)}${isScreen ? '' : '\n'}`)
+    if (isScreen && !output.json) cli.stdout.write(CLEAR_SCREEN)
+    output.value(activity, `${textOf(activity)}${isScreen ? '' : '\n'}`)
     before = now
   }
 }

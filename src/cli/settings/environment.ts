@@ -1,8 +1,10 @@
 /** Reads node settings from `PHOENIX_*` environment variables. */
 
+import { parseBoolean, parseNumber } from '../../base/units.ts'
+import { isSecret } from '../../node/config/config.ts'
 import { node } from '../../node/config/schema.ts'
 import { settingsIn } from '../../node/config/shape.ts'
-import type { Layer } from './layers.ts'
+import { isUnset, type Layer } from './layers.ts'
 
 /** Short names that replace the derived ones. */
 const SHORT: Record<string, string> = { dataDir: 'PHOENIX_DATA', 'security.passphrase': 'PHOENIX_PASSPHRASE' }
@@ -44,9 +46,11 @@ export function environmentLayer(env: NodeJS.ProcessEnv): Layer & { unknown: str
   const known = variables()
   const settings = new Map<string, unknown>()
   const unknown: string[] = []
-  for (const [variable, text] of Object.entries(env)) {
+  for (const [variable, text = ''] of Object.entries(env)) {
     const setting = known.get(variable)
-    if (setting !== undefined) settings.set(setting.key, settingOf(setting, text ?? ''))
+    // An empty PHOENIX_LISTEN is the way to run without a listener.
+    if (setting !== undefined && setting.key !== 'listen' && isUnset(setting.key, text.trim())) continue
+    if (setting !== undefined) settings.set(setting.key, settingOf(setting, text))
     else if (variable.startsWith('PHOENIX_') && !OTHERS.includes(variable)) unknown.push(variable)
   }
   return { settings, source: variableOf, unknown }
@@ -55,12 +59,13 @@ export function environmentLayer(env: NodeJS.ProcessEnv): Layer & { unknown: str
 /** A value that does not parse stays a string, so that validation rejects it and names the key. */
 function settingOf({ key, kind }: Setting, text: string): unknown {
   if (kind === 'array') return listOf(key, text)
-  if (kind === 'string') return text
-  if (text === 'true' || text === 'false') return text === 'true'
-  return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text
+  // An env file with Windows line endings leaves a carriage return. Secrets are used exactly as given.
+  if (kind === 'string') return isSecret(key, text) ? text : text.replace(/\r$/, '')
+  return parseNumber(text) ?? parseBoolean(text) ?? text.trim()
 }
 
 function listOf(key: string, text: string): unknown {
+  if (text.trim() === '[]') return []
   const values = text
     .split(',')
     .map((value) => value.trim())

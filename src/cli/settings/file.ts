@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises'
 import { parse } from 'yaml'
 import { MeshError } from '../../../protocols/errors.ts'
-import { type Layer, leaves } from './layers.ts'
+import { readTextFile } from '../../system/text-file.ts'
+import { isUnset, type Layer, leaves } from './layers.ts'
 
 const DEFAULT_FILE = './phoenix.yaml'
 const MAX_FILE = 2 ** 20
@@ -18,7 +18,7 @@ export async function fileLayer(asked: string | undefined): Promise<Layer> {
 
 async function read(path: string, optional: boolean): Promise<string | undefined> {
   try {
-    return await readFile(path, 'utf8')
+    return await readTextFile(path)
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     if (optional && code === 'ENOENT') return undefined
@@ -30,13 +30,20 @@ function settingsOf(path: string, text: string): Map<string, unknown> {
   if (text.length > MAX_FILE) throw refusal(path, `is longer than ${MAX_FILE} bytes`)
   let tree: unknown
   try {
-    tree = parse(text)
+    tree = parse(text, { merge: true })
   } catch (cause) {
     throw refusal(path, `is neither YAML nor JSON: ${(cause as Error).message.split('\n')[0]}`, cause)
   }
   if (tree === null || tree === undefined) return new Map()
   if (typeof tree !== 'object' || Array.isArray(tree)) throw refusal(path, 'must hold keys and values')
-  return leaves(tree)
+  const settings = leaves(tree)
+  for (const [key, value] of settings) {
+    if (isUnset(key, value)) settings.delete(key)
+    else if (typeof value === 'string' && value.includes('\ufffd')) {
+      throw refusal(path, `has an invalid character in ${key}. Save the file as UTF-8.`)
+    }
+  }
+  return settings
 }
 
 function refusal(path: string, what: string, cause?: unknown): MeshError {

@@ -2,6 +2,9 @@
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { configProblems, isSecret, type NodeConfig, type NodeOptions, resolveConfig } from '../../node/config/config.ts'
+import { node } from '../../node/config/schema.ts'
+import { mapValues } from '../../node/config/shape.ts'
+import { readSetting } from '../../node/config/values.ts'
 
 /** Settings from one source, keyed by option path: `{ 'limits.messageBytes': 1024 }`. */
 export interface Layer {
@@ -28,6 +31,15 @@ const shownKey = (key: string): string => key.replaceAll(DOT, '.')
 /** Keys that the CLI accepts in addition to `NodeOptions`. */
 const COMMAND_KEYS = ['agents']
 
+/** A blank value here is validated like any other, so that a secret that failed to expand cannot open the node. */
+const ACCESS_CONTROL =
+  /^(privateNetwork|authority|relay\.peers|security\.connections\.allow)|\b(tokens?|cookie|tls|mutual|ca|cert|key|crl)(File)?\b/
+
+/** Templates leave an empty variable, or a key without a value, for a setting that was not given. */
+export function isUnset(key: string, value: unknown): boolean {
+  return (value === null || value === '') && !ACCESS_CONTROL.test(key)
+}
+
 /** Earlier layers take precedence. Throws `ERR_CONFIG` with the key and its source in `details`. */
 export function resolveLayers(layers: readonly Layer[]): Settings {
   const given = new Map<string, { value: unknown; source: string }>()
@@ -40,10 +52,11 @@ export function resolveLayers(layers: readonly Layer[]): Settings {
     }
   }
   const agents = agentsPath(given.get('agents'))
-  const options: Record<string, unknown> = Object.create(null)
+  const tree: Record<string, unknown> = Object.create(null)
   for (const [key, { value }] of given) {
-    if (!COMMAND_KEYS.includes(key)) setPath(options, key, value)
+    if (!COMMAND_KEYS.includes(key)) setPath(tree, key, value)
   }
+  const options = mapValues(node, tree, readSetting) as NodeOptions
   const config = resolve(options, given)
   const origins = new Map<string, { value: unknown; source: string }>()
   // Show a bootstrap file under `bootstrap`, where the user set it.

@@ -9,6 +9,6 @@ export async function readSettings(
   env: NodeJS.ProcessEnv
 ): Promise<Settings & { unknown: string[] }> {
   const environment = environmentLayer(env)
-  const file = await fileLayer(flags.config ?? env.PHOENIX_CONFIG)
+  const file = await fileLayer(flags.config ?? (env.PHOENIX_CONFIG || undefined))
   return { ...resolveLayers([flagLayer(flags), environment, file, commandDefaults]), unknown: environment.unknown }
 }

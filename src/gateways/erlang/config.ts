@@ -1,4 +1,5 @@
 import * as v from 'valibot'
+import type { Duration } from '../../base/units.ts'
 
 /** Options under `transports.erlang`, which makes this node a member of an Erlang cluster. */
 export interface ErlangOptions {
@@ -24,7 +25,7 @@ export interface ErlangOptions {
    */
   tls?: ErlangTlsOptions | false | undefined
   /** Silence in ms after which a peer counts as down. Must match the cluster's `net_ticktime`. Default 60,000. */
-  tickTime?: number | undefined
+  tickTime?: Duration | undefined
   /** Nodes to stay connected to, by name. Other known nodes are connected on demand. */
   peers?: Readonly<Record<string, ErlangPeerOptions>> | undefined
 }

@@ -55,7 +55,7 @@ export class ErlangGateway implements Gateway {
 
   constructor(options: ErlangGatewayOptions) {
     this.#options = options
-    this.#mapper = new PortMapper(options.config.epmdPort ?? Number(process.env['ERL_EPMD_PORT'] ?? EPMD_PORT))
+    this.#mapper = new PortMapper(options.config.epmdPort ?? Number(process.env['ERL_EPMD_PORT'] || EPMD_PORT))
   }
 
   async start(components: GatewayComponents): Promise<void> {

@@ -1,4 +1,5 @@
 import * as v from 'valibot'
+import type { Duration } from '../../base/units.ts'
 import { hostAndPort, isLoopback, token } from '../listener-config.ts'
 
 /** Options under `transports.http2`: the HTTP/1.1 and HTTP/2 server, and the remote nodes to call over HTTP/2. */
@@ -27,7 +28,7 @@ export interface Http2Options {
   /** Maximum concurrent requests per connection. Default 100. */
   streams?: number | undefined
   /** Time in ms that a client may stay idle, or stall while sending or reading a body. Default 30,000. */
-  timeout?: number | undefined
+  timeout?: Duration | undefined
   /** Remote nodes, keyed by `https://host:port`. */
   peers?: Readonly<Record<string, Http2PeerOptions>> | undefined
 }

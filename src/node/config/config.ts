@@ -7,6 +7,7 @@ import type { Endpoint } from '../../../protocols/datagram/messages.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { keyOf, rejectedValueSuffix } from '../../base/config-issues.ts'
 import type { LimitOptions, Limits } from '../../base/limits.ts'
+import type { Duration, Size } from '../../base/units.ts'
 import type { ErlangConfig, ErlangOptions } from '../../gateways/erlang/config.ts'
 import type { Http2Config, Http2Options } from '../../gateways/http2/config.ts'
 import type { LinkFormat } from '../../messaging/data-formats.ts'
@@ -19,8 +20,9 @@ import type { Logger, LogLevel } from '../../telemetry/log.ts'
 import type { ObservabilityConfig, ObservabilityOptions } from './observability.ts'
 import { node } from './schema.ts'
 import type { SecurityConfig, SecurityOptions } from './security.ts'
-import { keysAt } from './shape.ts'
+import { keysAt, mapValues } from './shape.ts'
 import { refusedKey } from './unknown-keys.ts'
+import { readUnit, unitOf } from './values.ts'
 
 /** Options of `createNode()`. All are optional. */
 export interface NodeOptions {
@@ -86,9 +88,9 @@ export interface NodeOptions {
         /** The maximum number of reservations. Default 1,024. */
         reservations?: number | undefined
         /** Closes a relayed connection after this many bytes, counting both directions. Default: unlimited. */
-        connectionBytes?: number | undefined
+        connectionBytes?: Size | undefined
         /** Closes a relayed connection after this many ms. Default: unlimited. */
-        connectionTime?: number | undefined
+        connectionTime?: Duration | undefined
       }
     | undefined
   /**
@@ -212,7 +214,7 @@ export function resolveConfig(options: NodeOptions = {}): NodeConfig {
   if (Array.isArray(options)) {
     throw new MeshError('ERR_CONFIG', 'the configuration must be an object, not a list', { details: { key: '' } })
   }
-  const result = v.safeParse(node, options)
+  const result = v.safeParse(node, mapValues(node, options, readUnit))
   if (result.success) return result.output
   const problems = result.issues.map(describe)
   const [first] = problems
@@ -249,9 +251,11 @@ function describe(issue: v.BaseIssue<unknown>): ConfigProblem {
   if (issue.type === 'strict_object' && issue.expected === 'never') {
     return { key, message: refusedKey(key, keysAt(node, (issue.path ?? []).slice(0, -1))) }
   }
+  const unit = unitOf(issue)
+  const alternative = unit === undefined ? '' : `, or have a unit as in ${unit.example}`
   const subject = key === '' ? 'the configuration' : key
   return {
     key,
-    message: `${subject} ${issue.message}${isSecret(key, issue.input) ? '' : rejectedValueSuffix(issue.input)}`
+    message: `${subject} ${issue.message}${alternative}${isSecret(key, issue.input) ? '' : rejectedValueSuffix(issue.input)}`
   }
 }

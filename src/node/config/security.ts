@@ -2,6 +2,7 @@ import * as v from 'valibot'
 import type { SigningAlgorithm } from '../../../protocols/keys/messages.ts'
 import { protectionOf } from '../../base/core/protection.ts'
 import { validatePattern } from '../../base/core/topic.ts'
+import type { Duration } from '../../base/units.ts'
 import type { PolicyRule } from '../../security/core/policy.ts'
 import { type ConnectionConfig, type ConnectionOptions, connections } from './connections.ts'
 
@@ -15,14 +16,14 @@ export interface SecurityOptions {
   /** The agents' signature algorithm: Ed25519, or ECDSA with P-256 and SHA-256. Default `'ed25519'`. */
   algorithm?: SigningAlgorithm | undefined
   /** How often agent keys are rotated. Default 604,800,000 (7 days), as for signed prekeys in X3DH, §3.2. */
-  rotateAfter?: number | undefined
+  rotateAfter?: Duration | undefined
   /**
    * How long a key stays valid after rotation. Messages protected by it are lost if they remain in flight or stored for
    * longer. Default 86,400,000 (24 hours), the same as `limits.idRetention`.
    */
-  overlap?: number | undefined
+  overlap?: Duration | undefined
   /** The tolerated difference between node clocks. A larger one emits `clock-skew`. Default 60,000. */
-  clockSkew?: number | undefined
+  clockSkew?: Duration | undefined
   /**
    * Required message protection, such as `{ type: 'order.>', to: 'bank', sign: true, encrypt: true }`. `type` and `to`
    * (an agent name or topic) use subscription patterns and match everything if omitted. All matching rules apply. The

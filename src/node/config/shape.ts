@@ -1,8 +1,10 @@
-/** Walks the configuration schema to list its keys. */
+/** Walks the configuration schema to list its keys and convert values. */
 
 /** The properties under which Valibot nests the schemas of objects, arrays, records, optionals and lazy values. */
 export interface Shape {
   readonly type?: string
+  readonly message?: unknown
+  readonly options?: readonly unknown[]
   readonly entries?: Readonly<Record<string, Shape>>
   readonly item?: Shape
   readonly value?: Shape
@@ -32,6 +34,22 @@ export function* settingsIn(root: Shape, prefix = ''): Generator<[key: string, s
     if (shape.entries === undefined) yield [prefix + name, shape]
     else yield* settingsIn(shape, `${prefix}${name}.`)
   }
+}
+
+/** Applies `convert` to each primitive that the schema describes. Objects are copied only if a member changes. */
+export function mapValues(schema: Shape, value: unknown, convert: (value: unknown, shape: Shape) => unknown): unknown {
+  const shape = unwrap(schema)
+  if (shape.getter !== undefined) return mapValues(shape.getter(value), value, convert)
+  if (typeof value !== 'object' || value === null) return convert(value, shape)
+  const { entries, item, value: each } = shape
+  const changes = Object.entries(value).flatMap(([key, member]) => {
+    const inner = entries?.[key] ?? item ?? each
+    const converted = inner === undefined ? member : mapValues(inner, member, convert)
+    return Object.is(converted, member) ? [] : [[key, converted]]
+  })
+  if (changes.length === 0) return value
+  const changed = Object.fromEntries(changes)
+  return Array.isArray(value) ? Object.assign([...value], changed) : { ...value, ...changed }
 }
 
 function unwrap(schema: Shape | undefined): Shape {

@@ -30,7 +30,7 @@ function unreadable(path: string, cause: NodeJS.ErrnoException): MeshError {
 export function rulesIn(text: string, file: string): readonly Rule[] {
   // Loaded here, because most nodes have no rules file.
   const require = createRequire(import.meta.url)
-  const { LineCounter, parseDocument }: typeof Yaml = require('yaml')
+  const { LineCounter, parseDocument, visit }: typeof Yaml = require('yaml')
   const lines = new LineCounter()
   const refuse = (what: string, at?: number): MeshError => {
     const line = at === undefined ? '' : `, line ${lines.linePos(at).line}`
@@ -42,6 +42,12 @@ export function rulesIn(text: string, file: string): readonly Rule[] {
   if (error !== undefined) throw refuse(error.message.split('\n')[0]!.replace(/ at line \d+.*$/, ''), error.pos[0])
   const given: unknown = document.toJS()
   const prefix = typeof given === 'object' && given !== null && 'rules' in given ? ['rules'] : []
+  // A mangled name would silently match no agent.
+  visit(document, {
+    Scalar(_, { source, range }) {
+      if (source?.includes('\ufffd')) throw refuse('invalid character. Save the file as UTF-8.', range?.[0])
+    }
+  })
   const result = v.safeParse(rules, prefix.length === 0 ? given : (given as { rules: unknown }).rules)
   if (result.success) return result.output
   const [issue] = result.issues

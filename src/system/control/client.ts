@@ -3,6 +3,8 @@
 import { once } from 'node:events'
 import { createConnection, type Socket } from 'node:net'
 import { basename } from 'node:path'
+import { toJson } from '../../../protocols/envelope/json.ts'
+import { Kind, survey } from '../../../protocols/envelope/kinds.ts'
 import { MeshError, RemoteError } from '../../../protocols/errors.ts'
 import { LineReader } from './line-reader.ts'
 import { checkEntry, checkOwner } from './ownership.ts'
@@ -106,7 +108,7 @@ export class ControlClient implements AsyncDisposable {
   }
 
   #send(request: Request): void {
-    if (this.#socket.writable) this.#socket.write(`${JSON.stringify(request)}\n`)
+    if (this.#socket.writable) this.#socket.write(`${JSON.stringify(wireForm(request))}\n`)
   }
 
   #fail(error: Error): void {
@@ -148,4 +150,10 @@ function rebuilt(shape: ErrorShape): Error {
 
 function closed(cause?: unknown): MeshError {
   return new MeshError('ERR_LINK_CLOSED', 'the node closed the control socket', { cause })
+}
+
+/** Parameters with bigints or bytes use tagged forms under another key, so an older node cannot misread them. */
+function wireForm(request: Request): object {
+  if ('cancel' in request || (survey(request.params) & (Kind.bigint | Kind.bytes)) === 0) return request
+  return { id: request.id, call: request.call, taggedParams: toJson(request.params).value }
 }

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { lower } from '../../../protocols/envelope/tags.ts'
 import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
 import { LineReader } from './line-reader.ts'
 import { type ErrorShape, MAX_CALLS, MAX_LINE, type Operations, type Request, type Response } from './types.ts'
@@ -95,7 +96,7 @@ export class ControlConnection {
 
 function requestOf(value: unknown): Request {
   if (typeof value === 'object' && value !== null) {
-    const { id, call, params, cancel } = value as Record<string, unknown>
+    const { id, call, taggedParams, params = lower(taggedParams), cancel } = value as Record<string, unknown>
     if (Number.isSafeInteger(id)) {
       if (cancel === true) return { id: id as number, cancel }
       if (typeof call === 'string') return { id: id as number, call, params }

@@ -113,7 +113,7 @@ describe('configuration of a node', () => {
     [{ formats: [] }, 'formats', /at least one/],
     [{ formats: ['json', 'json'] }, 'formats', /twice/],
     [
-      { limits: { messageBytes: '16MB' } },
+      { limits: { messageBytes: '16M' } },
       'limits.messageBytes',
       /^limits\.messageBytes must be a whole number of bytes/
     ],
