@@ -69,7 +69,7 @@ export function gossipOf({ driver, messageBuilder, clock, peer, running, ...part
     const shared = driver.maps.open(`${kind}/${name}`, durable)
     const flushed = (): Promise<void> => driver.maps.flushed()
     const Collection = kind === 'observed-remove-set' ? ObservedRemoveSet : LastWriterWinsMap
-    return new Collection(name, shared, flushed)
+    return new Collection(name, shared, flushed, (value) => messageBuilder.checkForAll(value))
   }
   return {
     spread: async (topic, data, options = {}) => {

@@ -12,11 +12,13 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
   readonly name: string
   readonly #map: SharedMap
   readonly #flushed: () => Promise<void>
+  readonly #checkValue: (value: unknown) => void
 
-  constructor(name: string, map: SharedMap, flushed: () => Promise<void>) {
+  constructor(name: string, map: SharedMap, flushed: () => Promise<void>, checkValue: (value: unknown) => void) {
     this.name = name
     this.#map = map
     this.#flushed = flushed
+    this.#checkValue = checkValue
   }
 
   get ready(): Promise<void> {
@@ -44,6 +46,7 @@ export class LastWriterWinsMap<V> implements GossipMap<V> {
       const text = `The value has ${bytes.length} bytes; the limit is ${MAX_VALUE_BYTES}.`
       throw new MeshError('ERR_MESSAGE_TOO_LARGE', text, { details: { key } })
     }
+    this.#checkValue(value)
     this.#map.write(key, unpooled(bytes))
   }
 

@@ -11,11 +11,13 @@ export class ObservedRemoveSet<T> implements GossipSet<T> {
   readonly name: string
   readonly #map: SharedMap
   readonly #flushed: () => Promise<void>
+  readonly #checkValue: (value: unknown) => void
 
-  constructor(name: string, map: SharedMap, flushed: () => Promise<void>) {
+  constructor(name: string, map: SharedMap, flushed: () => Promise<void>, checkValue: (value: unknown) => void) {
     this.name = name
     this.#map = map
     this.#flushed = flushed
+    this.#checkValue = checkValue
   }
 
   get ready(): Promise<void> {
@@ -38,6 +40,7 @@ export class ObservedRemoveSet<T> implements GossipSet<T> {
         `The set element exceeds the limit of ${(MAX_KEY_BYTES * 3) / 4} bytes.`
       )
     }
+    this.#checkValue(value)
     this.#map.write(key, PRESENT)
   }
 

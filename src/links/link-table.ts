@@ -1,6 +1,8 @@
 /** Owns all links of a node: opens them on demand, accepts inbound ones, and enforces limits and timeouts. */
 
 import type { Compression, Format } from '../../protocols/envelope/message.ts'
+import { readsTypedArrays } from '../../protocols/envelope/reader-support.ts'
+import { TYPED_ARRAYS_FEATURE } from '../../protocols/envelope/typed-arrays.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
@@ -64,6 +66,7 @@ export class LinkTable implements Links, LinkOwner {
   readonly #opener: StreamOpener
   /** Each peer's latest hello, so that a new link respects its limits from the first frame. */
   readonly #hellos = new Map<string, Hello>()
+  readonly #outdated = new Set<string>()
   readonly #uncountedQuota: PeerQuota
   readonly #rounds: PeriodicCheck
   #stopped = false
@@ -84,7 +87,7 @@ export class LinkTable implements Links, LinkOwner {
       formats: [...options.formats],
       compressions: [...(options.compressions ?? [])],
       runtime: RUNTIME,
-      features: [JOBS_FEATURE]
+      features: [JOBS_FEATURE, TYPED_ARRAYS_FEATURE]
     }
     this.#rounds = new PeriodicCheck(options.clock, SWEEP_MS, (now) => this.#sweep(now))
     this.#rounds.start()
@@ -203,6 +206,14 @@ export class LinkTable implements Links, LinkOwner {
       for (const known of stale.slice(0, -MAX_STALE_HELLOS)) this.#hellos.delete(known)
     }
     this.#hellos.set(peer, hello)
+    for (const known of this.#outdated) if (!this.#hellos.has(known)) this.#outdated.delete(known)
+    if (hello.runtime === RUNTIME && !readsTypedArrays(hello)) this.#outdated.add(peer)
+    else this.#outdated.delete(peer)
+  }
+
+  outdatedPeer(): string | undefined {
+    if (this.#outdated.size === 0) return undefined
+    return this.#outdated.values().find((peer) => this.#options.host.transportTo(peer) !== undefined)
   }
 
   linkClosed(link: StreamLink, error: Error | undefined): void {

@@ -101,6 +101,8 @@ export interface LinkHandler {
 
 export interface Links {
   register(handler: LinkHandler): void
+  /** A connected node whose version cannot read typed arrays, if there is one. */
+  outdatedPeer?(): string | undefined
   /**
    * Returns the outbound link, opening it on first use. Frames queue until it is open. Each `transport` and each
    * `securitySpec` has a separate link with its own order.

@@ -11,6 +11,7 @@ import type { TraceContext } from '../../protocols/envelope/message.ts'
 import { nextSpan } from '../../protocols/envelope/message-trace.ts'
 import { DataCode, type Extra, type Outgoing } from '../../protocols/envelope/outgoing.ts'
 import { compressionOf, isCompressed, readData } from '../../protocols/envelope/read-data.ts'
+import { checkEncodedReadable, checkReadable } from '../../protocols/envelope/reader-support.ts'
 import { WireMessage } from '../../protocols/envelope/wire-message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
@@ -75,7 +76,7 @@ export class PublishedMessage extends WireMessage {
 
   constructor(draft: Draft) {
     const time = draft.time === undefined ? draft.ms : msOf(draft.time)
-    const extra = draft.trace === undefined ? draft.extra : { ...draft.extra, ...draft.trace }
+    const extra = localExtra(draft)
     super(draft.attributes, draft.id, draft.ms, draft.counter, time, extra, draft.data, -1, 0, draft.code)
     this.draft = draft
   }
@@ -87,6 +88,7 @@ export class MessageBuilder {
   readonly #formats: DataFormats
   readonly #compressor: Compressor
   readonly #messageBytes: number
+  readonly #outdatedPeer: () => string | undefined
   readonly #scratch = new Draft({ source: '-', type: '-' })
 
   /** `messageBytes` limits the encoded payload size. */
@@ -95,8 +97,10 @@ export class MessageBuilder {
     time: WallTime,
     formats: DataFormats,
     compressor: Compressor,
-    messageBytes = Number.POSITIVE_INFINITY
+    messageBytes = Number.POSITIVE_INFINITY,
+    outdatedPeer: () => string | undefined = () => undefined
   ) {
+    this.#outdatedPeer = outdatedPeer
     this.#formats = formats
     this.#compressor = compressor
     this.#messageBytes = messageBytes
@@ -115,6 +119,7 @@ export class MessageBuilder {
     this.stamp(draft, attributes, overrides)
     const writing = this.#formats.for(link.reader)
     this.encode(draft, data, formatOf(writing, attributes))
+    if (writing.outdated) checkEncodedReadable(draft, link.peer)
     if (draft.data.length >= MIN_COMPRESS_BYTES) this.#compressor.compress(draft, link.peer, writing)
     return draft
   }
@@ -165,8 +170,14 @@ export class MessageBuilder {
     }
   }
 
+  /** Throws `ERR_UNREPRESENTABLE` if a connected node is too old to read the data. */
+  checkForAll(data: unknown): void {
+    checkReadable(data, this.#outdatedPeer())
+  }
+
   /** Encodes for unknown readers, in a format that every node supports. */
   encodeForAll(draft: Draft, data: unknown): void {
+    this.checkForAll(data)
     const writing = this.#formats.published
     this.encode(draft, data, formatOf(writing, draft.attributes))
     if (draft.data.length >= MIN_COMPRESS_BYTES) this.#compressor.compress(draft, undefined, writing)
@@ -213,6 +224,7 @@ export class MessageBuilder {
   /** Adapts an encoded payload to the link's peer, and compresses it if worthwhile. */
   fit(draft: Draft, link: StreamLink): void {
     const writing = this.#formats.for(link.reader)
+    if (writing.outdated) checkEncodedReadable(draft, link.peer)
     const format = formatOf(writing, draft.attributes)
     if (draft.code !== DataCode[format] && !isReadable(draft.code, format, writing)) this.translate(draft, format)
     if (draft.data.length >= MIN_COMPRESS_BYTES) this.#compressor.compress(draft, link.peer, writing)
@@ -242,11 +254,16 @@ export class MessageBuilder {
   }
 
   #envelope(draft: Draft): WireMessage {
-    const { trace } = draft
     const time = draft.time === undefined ? draft.ms : msOf(draft.time)
-    const extra = trace === undefined ? draft.extra : { ...draft.extra, ...trace }
+    const extra = localExtra(draft)
     return new WireMessage(draft.attributes, draft.id, draft.ms, draft.counter, time, extra, EMPTY, -1, 0, 0)
   }
+}
+
+/** A local message has no header, so its trace and its time as written go in `extra`. */
+function localExtra({ extra, trace, time }: Draft): Extra | undefined {
+  if (time !== undefined && isoTime(msOf(time)) !== time) return { ...extra, ...trace, time }
+  return trace === undefined ? extra : { ...extra, ...trace }
 }
 
 function formatOf({ plain, evolving }: Writing, { dataschema }: AttributeSet): LinkFormat {

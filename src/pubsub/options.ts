@@ -1,5 +1,6 @@
 /** Validates the options of `publish()` and `subscribe()`. */
 
+import { isDate } from 'node:util/types'
 import { MAX_PEER_BYTES } from '../../protocols/publish-subscribe/constants.ts'
 import { optionError } from '../base/core/option-errors.ts'
 import { OVERFLOW_STRATEGIES } from '../base/core/overflow.ts'
@@ -119,8 +120,7 @@ function isOffset(place: unknown): boolean {
 
 /** Times outside the safe integer range cannot be encoded. */
 function isTime(time: unknown): boolean {
-  const isDate = time instanceof Date || typeof time === 'number'
-  return isDate && Math.abs(Number(time)) <= Number.MAX_SAFE_INTEGER
+  return (isDate(time) || typeof time === 'number') && Math.abs(Number(time)) <= Number.MAX_SAFE_INTEGER
 }
 
 function isPeer(publisher: unknown): boolean {

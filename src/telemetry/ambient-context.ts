@@ -1,6 +1,12 @@
-import { context, createContextKey, createTraceState, ROOT_CONTEXT, type SpanContext, trace } from '@opentelemetry/api'
+import { context, createContextKey, ROOT_CONTEXT, type SpanContext, type TraceState, trace } from '@opentelemetry/api'
 import type { TraceContext } from '../../protocols/envelope/message.ts'
-import { formatTraceparent, parseTraceparent } from '../../protocols/envelope/trace.ts'
+import {
+  formatTraceparent,
+  formatTracestate,
+  parseTraceparent,
+  parseTracestate,
+  type StateMember
+} from '../../protocols/envelope/trace.ts'
 import { spanOf } from './spans.ts'
 
 /** Reads and sets the process's active OpenTelemetry context. */
@@ -33,7 +39,18 @@ export function ambientContext(): AmbientContext | undefined {
 export function spanContextOf({ traceparent, tracestate }: TraceContext): SpanContext {
   const { traceId, spanId, flags } = parseTraceparent(traceparent)!
   const known = { traceId, spanId, traceFlags: flags, isRemote: true }
-  return tracestate === undefined ? known : { ...known, traceState: createTraceState(tracestate) }
+  return tracestate === undefined ? known : { ...known, traceState: traceStateOf(parseTracestate(tracestate) ?? []) }
+}
+
+/** OpenTelemetry's own implementation drops the keys that only Trace Context level 2 allows. */
+function traceStateOf(members: readonly StateMember[]): TraceState {
+  const without = (key: string): StateMember[] => members.filter(([name]) => name !== key)
+  return {
+    get: (key) => members.find(([name]) => name === key)?.[1],
+    set: (key, value) => traceStateOf([[key, value], ...without(key)]),
+    unset: (key) => traceStateOf(without(key)),
+    serialize: () => formatTracestate(members)
+  }
 }
 
 function textOf({ traceId, spanId, traceFlags, traceState }: SpanContext): TraceContext {

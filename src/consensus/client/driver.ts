@@ -70,6 +70,7 @@ export class ConsensusDriver implements LinkHandler {
       members,
       replica,
       isAlive: (peer) => membership.member(peer) !== undefined,
+      outdatedPeer: () => this.#components.links.outdatedPeer?.(),
       claimants: () => claimants(group),
       send: (peer, name, calls) => this.#send(peer, name, calls),
       cancel: (peer, call) => this.#cancel(peer, call),

@@ -2,6 +2,7 @@ import { FOLLOW_BYTES } from '../../../protocols/consensus/constants.ts'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
 import { cloneData } from '../../../protocols/envelope/clone.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
+import { checkReadable } from '../../../protocols/envelope/reader-support.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Timer } from '../../base/ports.ts'
 import { members as membersOf } from '../core/raft/configuration.ts'
@@ -13,6 +14,8 @@ import type { Asked, Consistency, LocalReplica, Wait } from './types.ts'
 
 export interface GroupClientComponents extends Omit<GroupCallsComponents, 'told' | 'ended' | 'recovery'> {
   readonly replica: LocalReplica
+  /** A connected node whose version cannot read typed arrays, if there is one. */
+  outdatedPeer(): string | undefined
 }
 
 /**
@@ -115,6 +118,7 @@ export class GroupClient {
     // A single voter can start a new epoch before it handles the proposal. A larger group can only report the loss.
     if (this.#lostLeader && this.#members.voters.length === 1) this.#reportSeen(wait)
     try {
+      checkReadable(body, this.#components.outdatedPeer())
       const proposal: Proposal = {
         part,
         body: cloneData(body),

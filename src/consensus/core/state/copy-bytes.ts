@@ -17,6 +17,11 @@ export function withOwnBytes(value: unknown, depth = MAX_DEPTH): unknown {
   if (depth === 0) throw malformed('the value is nested too deeply')
   if (value instanceof Uint8Array) return new Uint8Array(value)
   if (Array.isArray(value)) return ownItems(value, depth - 1)
+  // A decoded typed array has its own buffer. Its wire form takes two more levels.
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) {
+    if (depth <= 2) throw malformed('the value is nested too deeply')
+    return value
+  }
   if (value instanceof Map)
     return new Map(Array.from(value, ([k, v]) => [withOwnBytes(k, depth - 1), withOwnBytes(v, depth - 1)]))
   if (value instanceof Set) return new Set(Array.from(value, (item) => withOwnBytes(item, depth - 1)))

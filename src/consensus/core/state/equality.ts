@@ -6,9 +6,7 @@
 export function equal(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
-  if (a instanceof Uint8Array || b instanceof Uint8Array) {
-    return a instanceof Uint8Array && b instanceof Uint8Array && equalBytes(a, b)
-  }
+  if (isBinary(a) || isBinary(b)) return isBinary(a) && isBinary(b) && equalBinary(a, b)
   if (Array.isArray(a) || Array.isArray(b)) {
     return Array.isArray(a) && Array.isArray(b) && a.length === b.length && a.every((item, i) => equal(item, b[i]))
   }
@@ -25,6 +23,22 @@ interface Moment {
 /** Avoids the global `Date`, which core code may not use. */
 function isDate(value: object): value is Moment {
   return Object.prototype.toString.call(value) === '[object Date]'
+}
+
+type Binary = ArrayBufferView | ArrayBuffer
+
+function isBinary(value: object): value is Binary {
+  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer
+}
+
+function equalBinary(a: Binary, b: Binary): boolean {
+  return Reflect.get(a, Symbol.toStringTag) === Reflect.get(b, Symbol.toStringTag) && equalBytes(bytesOf(a), bytesOf(b))
+}
+
+function bytesOf(value: Binary): Uint8Array {
+  return ArrayBuffer.isView(value)
+    ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
+    : new Uint8Array(value)
 }
 
 function equalBytes(a: Uint8Array, b: Uint8Array): boolean {

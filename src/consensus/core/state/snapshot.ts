@@ -68,7 +68,8 @@ function someOf(items: unknown): readonly unknown[] {
 }
 
 function frame(content: unknown, root?: string): Uint8Array {
-  const packed = pack(content, root)
+  // `toJSON` is not applied: a replica restored from its result would differ from the others.
+  const packed = pack(content, root, false)
   const bytes = new Uint8Array(4 + packed.length)
   new DataView(bytes.buffer).setUint32(0, packed.length)
   bytes.set(packed, 4)
