@@ -113,11 +113,13 @@ export function parseText(given: string, bigints: Bigints = 'if-changed'): unkno
 function exactParser(bigints: Bigints): (text: string) => unknown {
   return (text) =>
     JSON.parse(text, (_key, value: unknown, { source = '' }: { source?: string } = {}) => {
-      if (typeof value !== 'number' || Number.isSafeInteger(value) || !/^-?\d+$/.test(source)) return value
-      if (source.length > MAX_DIGITS) {
+      if (typeof value !== 'number' || Number.isSafeInteger(value)) return value
+      const digits = /^(-?\d+)(?:\.0+)?$/.exec(source)?.[1]
+      if (digits === undefined) return value
+      if (digits.length > MAX_DIGITS) {
         throw new MeshError('ERR_MALFORMED', `the JSON has an integer of more than ${MAX_DIGITS} digits`)
       }
-      return bigints === 'if-changed' && String(value) === source ? value : BigInt(source)
+      return bigints === 'if-changed' && String(value) === digits ? value : BigInt(digits)
     })
 }
 

@@ -9,7 +9,7 @@ export function decodeText(bytes: Uint8Array, { fatal = false }: { fatal?: boole
   return new TextDecoder(encoding, { fatal }).decode(bytes)
 }
 
-/** Rejects as `readFile` does. */
+/** A lone CR becomes a line feed, or a leading comment would swallow the whole file. Rejects as `readFile` does. */
 export async function readTextFile(path: string): Promise<string> {
-  return decodeText(await readFile(path))
+  return decodeText(await readFile(path)).replace(/\r(?!\n)/g, '\n')
 }

@@ -57,7 +57,7 @@ describe('input as people write it', () => {
   })
 
   it('reads variables and a UTF-16 file with blank and quoted values', async () => {
-    const yaml = 'name: café\r\nrelay:\r\nnat: yes\r\nlimits:\r\n  maxRetries: "7"\r\n  readTimeout: 5s\r\n'
+    const yaml = '# settings\rname: café\r\nrelay:\r\nnat: yes\r\nlimits:\r\n  maxRetries: "7"\r\n  readTimeout: 5s\r\n'
     const blank = { PHOENIX_NAME: '', PHOENIX_NAT: ' ', PHOENIX_DATA: '' }
     const env = { ...blank, PHOENIX_DEBUG: 'TRUE', PHOENIX_COMPRESSION: '0', PHOENIX_LOG_LEVEL: 'INFO' }
     const { config } = await readSettings({ config: await file('phoenix.yaml', utf16(yaml)) }, env)

@@ -9,13 +9,23 @@ import { type DataFormat, decodeData, encodeData } from '../../../protocols/enve
 import { decodeTerm, encodeTerm } from '../../../protocols/envelope/erlang-term/codec.ts'
 import { HeaderDecoder } from '../../../protocols/envelope/header-decoder.ts'
 import { parseId } from '../../../protocols/envelope/id.ts'
+import { parseText } from '../../../protocols/envelope/json.ts'
 import type { Compression, Format, Message } from '../../../protocols/envelope/message.ts'
 import { DataCode, type Outgoing } from '../../../protocols/envelope/outgoing.ts'
 import { encodeStandalone, StandaloneDecoder } from '../../../protocols/envelope/standalone.ts'
 import { parseTraceparent, parseTracestate } from '../../../protocols/envelope/trace.ts'
+import { parseDuration, parseNumber, parseSize } from '../../../src/base/units.ts'
+import { decodeText } from '../../../src/system/text-file.ts'
 import { type Target, target } from './target.ts'
 
-const data = { at: new Date(7), total: 12n, list: [1, 2.5, 'text', null], set: new Set([1]), bytes: new Uint8Array(3) }
+const data = {
+  at: new Date(7),
+  total: 12n,
+  list: [1, 2.5, 'text', null],
+  set: new Set([1]),
+  bytes: new Uint8Array(3),
+  vector: Float32Array.of(1.5, -2)
+}
 const security = { principal: 'someone', signature: new Uint8Array(8) }
 const message: Message = createMessage({
   source: '/agents/a',
@@ -133,6 +143,14 @@ export const envelope: readonly Target[] = [
       codes: refusals
     })
   ),
+  target({
+    name: 'command-line values',
+    read(input) {
+      const text = decodeText(input)
+      return parseDuration(text) ?? parseSize(text) ?? parseNumber(text) ?? parseText(text, 'always')
+    },
+    inputs: ['1h 30m', '1.5MiB', '10_000', '{"id":[1234567890123456789]}'].map((text) => Buffer.from(text))
+  }),
   target({
     name: 'ids and traces',
     read(input) {

@@ -78,6 +78,7 @@ describe('envelope: JSON text', () => {
     assert.deepEqual(parseText(text), { 'a\n': items })
     assert.equal(toPlainText(parseText(text)), text)
     assert.equal(parseText('\ufeff9007199254740993'), 9007199254740993n)
+    assert.equal(parseText('9007199254740993.0'), 9007199254740993n)
     assert.equal(parseText(String(1e18)), 1e18)
     assert.equal(parseText(String(1e18), 'always'), 10n ** 18n)
     assert.throws(() => parseText('9'.repeat(5_000)), { code: 'ERR_MALFORMED' })
