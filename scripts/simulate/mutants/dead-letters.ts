@@ -44,8 +44,8 @@ export const deadLetters: readonly Mutant[] = [
     promise,
     scenario,
     file: 'src/delivery/sender/dead-letters.ts',
-    find: 'if (template.durable) trackedSend.replaces = deletionOf(entry)',
-    replace: 'if (template.durable) void store().write(deletionOf(entry))'
+    find: 'if (template.durable) {',
+    replace: 'if (template.durable === null) {'
   },
   {
     name: 'the number of a letter is given up',
