@@ -29,6 +29,7 @@ const CODES = {
   ERR_UNREPRESENTABLE: ['FormatError', false],
   ERR_MALFORMED: ['FormatError', false],
   ERR_INVALID_MESSAGE: ['FormatError', false],
+  ERR_VALIDATION: ['FormatError', false],
   ERR_INVALID_TOPIC: ['FormatError', false],
   ERR_UNSUPPORTED: ['ConfigError', false],
   ERR_PROTOCOL: ['ProtocolError', false],

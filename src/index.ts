@@ -29,6 +29,7 @@ export {
 } from '../protocols/envelope/index.ts'
 export { type ErrorCode, MeshError, RemoteError } from '../protocols/errors.ts'
 export type { Agent } from './agent/agent.ts'
+export type { ContractHandlers, OperationHandler } from './agent/contract-handlers.ts'
 export type { GatherOptions, GatherResult } from './agent/gather.ts'
 export type { AgentKey, AgentKeys, RevokedKey } from './agent/host/keys.ts'
 export type { Placement, PlacementChange, PlacementOptions, RecordedHost } from './agent/placement/types.ts'
@@ -67,6 +68,21 @@ export type {
   WatchOptions,
   WatchSnapshot
 } from './consensus/types.ts'
+export { defineAgent, defineTopic } from './contracts/define.ts'
+export type {
+  AgentClient,
+  AgentContract,
+  AgentDescription,
+  CallParameters,
+  ContractEvent,
+  DataOf,
+  DiscoveryQuery,
+  JsonSchema,
+  OperationContract,
+  OperationDescription,
+  TopicContract,
+  TypedSubscription
+} from './contracts/types.ts'
 export type { DeadLetter, DeadLetters } from './delivery/sender/dead-letters.ts'
 export type { Http2Options, Http2PeerOptions } from './gateways/http2/config.ts'
 export type { Gossip } from './gossip/api-types.ts'

@@ -1,4 +1,5 @@
 import type { Message } from '../../protocols/envelope/message.ts'
+import type { Discovery } from '../contracts/discovery.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import type { Schedule } from '../delivery/sender/scheduled-send.ts'
 import type { SendOverrides } from '../delivery/sender/send-policy.ts'
@@ -41,6 +42,9 @@ export interface AgentNode {
   /** Returns the given trace, or else that of the message being handled. Throws `ERR_INVALID_MESSAGE`. */
   parent(named: MessageOptions['trace']): Message['trace']
   wallClock(): number
+  readonly discovery: Pick<Discovery, 'discover' | 'onChange'>
+  /** Reports a message that a typed subscription skipped. */
+  invalidPublication(owner: string, pattern: string, error: Error): void
   readonly requestTimeout: number
   /** Withdraws the calling agent from the mesh, and resolves once that is announced. */
   closeAgent(): Promise<void>

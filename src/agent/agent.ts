@@ -2,11 +2,31 @@ import { cloneData } from '../../protocols/envelope/clone.ts'
 import type { Message, Payload } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
+import { createClient } from '../contracts/client.ts'
+import { isTopicContract } from '../contracts/define.ts'
+import { typedSubscription } from '../contracts/typed-subscription.ts'
+import type {
+  AgentClient,
+  AgentContract,
+  AgentDescription,
+  DiscoveryQuery,
+  TopicContract,
+  TypedSubscription
+} from '../contracts/types.ts'
+import { validationError } from '../contracts/validate.ts'
 import type { AgentCallOptions } from '../delivery/requests/outgoing-request.ts'
 import { checkMessage, checkProtection, checkRequestOptions, checkWait, checkWaitKeys } from '../messaging/options.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
-import { currentAgent } from '../messaging/trace-context.ts'
-import type { MessageOptions, PublishResult, Receipt, RequestOptions, SendOptions, Target } from '../messaging/types.ts'
+import { currentAgent, isThenable } from '../messaging/trace-context.ts'
+import type {
+  MessageOptions,
+  PublishResult,
+  Receipt,
+  RequestOptions,
+  SendOptions,
+  Target,
+  WaitOptions
+} from '../messaging/types.ts'
 import type { PublishOptions, SubscribeOptions, Subscription } from '../pubsub/types.ts'
 import type { DelegateHolder, DelegateOptions } from '../security/authorization/delegate.ts'
 import type { AgentNode } from './agent-port.ts'
@@ -187,11 +207,16 @@ export class Agent {
    * @example
    * const { data } = await planner.request('worker', { job: 7 }, { type: 'plan.make', timeout: 500 })
    */
-  request(target: Target, data: unknown, options: RequestOptions = NO_OPTIONS): Promise<Message<Payload>> {
+  request<T = Payload>(
+    target: Target,
+    data: unknown,
+    options: RequestOptions = NO_OPTIONS
+  ): Promise<Message<NoInfer<T>>> {
     try {
       checkRequestOptions(options)
       const template = this.#requests.for(target, options)
-      return this.#node.request(template, data, this.#callOptions(template, options, this.#node.requestTimeout))
+      const call = this.#callOptions(template, options, this.#node.requestTimeout)
+      return this.#node.request(template, data, call) as Promise<Message<T>>
     } catch (error) {
       return Promise.reject(error)
     }
@@ -205,6 +230,8 @@ export class Agent {
    * @example
    * for await (const part of planner.stream('worker', query, { type: 'plan.watch', signal })) use(part.data)
    */
+  stream<T = Payload>(target: Target, data: unknown, options?: RequestOptions): AsyncIterable<Message<T>>
+  stream(target: Target, data: unknown, options?: RequestOptions): AsyncIterable<Message<Payload>>
   stream(target: Target, data: unknown, options: RequestOptions = NO_OPTIONS): AsyncIterable<Message<Payload>> {
     checkRequestOptions(options)
     const template = this.#requests.for(target, options)
@@ -245,11 +272,26 @@ export class Agent {
    * @example
    * const evidence = await planner.publish('orders.eu.created', order, { waitFor: { subscribers: 2 }, timeout: 1_000 })
    */
-  async publish(topic: string, data: unknown, options: PublishOptions & MessageOptions = {}): Promise<PublishResult> {
+  publish<T>(
+    topic: TopicContract<T, unknown>,
+    data: NoInfer<T>,
+    options?: PublishOptions & MessageOptions
+  ): Promise<PublishResult>
+  publish(topic: string, data: unknown, options?: PublishOptions & MessageOptions): Promise<PublishResult>
+  async publish(
+    topic: string | TopicContract,
+    data: unknown,
+    options: PublishOptions & MessageOptions = {}
+  ): Promise<PublishResult> {
     this.#assertOpen()
     checkProtection(options)
     checkMessage(options)
-    return this.#node.publish(this.#sends.source, topic, data, options)
+    if (typeof topic === 'string' || !isTopicContract(topic))
+      return this.#node.publish(this.#sends.source, topic, data, options)
+    const result = topic.schema['~standard'].validate(data)
+    const { issues } = isThenable(result) ? await result : result
+    if (issues) throw validationError(topic.name, issues)
+    return this.#node.publish(this.#sends.source, topic.name, data, options)
   }
 
   /**
@@ -267,7 +309,19 @@ export class Agent {
    * await orders.ready
    * for await (const message of orders) …
    */
-  subscribe(pattern: string, options: SubscribeOptions & { signal?: AbortSignal | undefined } = {}): Subscription {
+  subscribe<T>(
+    topic: TopicContract<unknown, T>,
+    options?: SubscribeOptions & { signal?: AbortSignal | undefined }
+  ): TypedSubscription<T>
+  subscribe(pattern: string, options?: SubscribeOptions & { signal?: AbortSignal | undefined }): Subscription
+  subscribe(
+    pattern: string | TopicContract,
+    options: SubscribeOptions & { signal?: AbortSignal | undefined } = {}
+  ): Subscription {
+    if (isTopicContract(pattern)) {
+      const skipped = (error: MeshError): void => this.#node.invalidPublication(this.name, pattern.name, error)
+      return typedSubscription(this.subscribe(pattern.name, options), pattern, skipped)
+    }
     this.#assertOpen()
     const { signal, ...own } = options
     checkWait({ signal })
@@ -281,6 +335,40 @@ export class Agent {
     if (signal?.aborted) leave()
     else signal?.addEventListener('abort', leave, { once: true })
     return subscription
+  }
+
+  /**
+   * Returns a typed method for each operation of a contract. Requests and streams yield the data of their replies.
+   *
+   * @example
+   * const text = await planner.client(greeter).greet({ name: 'Ada' }, { timeout: 500 })
+   */
+  client<C extends AgentContract>(contract: C): AgentClient<C> {
+    return createClient(this, contract)
+  }
+
+  /**
+   * Describes the agents that match the query, with only the operations that this agent may call. Nodes that do not
+   * answer are left out. Rejects with `ERR_CONFIG`, `ERR_STOPPED`, `ERR_TIMEOUT` or `ERR_ABORTED`.
+   *
+   * @example
+   * const [translator] = await planner.discover({ type: 'translate' })
+   */
+  async discover(query: DiscoveryQuery = {}, options: WaitOptions = {}): Promise<AgentDescription[]> {
+    this.#assertOpen()
+    return this.#node.discovery.discover(this.#sends.source, query, options)
+  }
+
+  /**
+   * Calls `listener` when the result of `discover()` may have changed, until the returned function is called or the
+   * node stops. Bursts of changes are coalesced.
+   *
+   * @example
+   * const unsubscribe = planner.onDiscoveryChange(() => refreshTools())
+   */
+  onDiscoveryChange(listener: () => void): () => void {
+    this.#assertOpen()
+    return this.#node.discovery.onChange(listener)
   }
 
   /**

@@ -3,6 +3,8 @@
 import type { Limits } from '../base/limits.ts'
 import { TimerQueue } from '../base/timer-queue.ts'
 import type { ConsensusGroups } from '../consensus/groups.ts'
+import type { Discovery } from '../contracts/discovery.ts'
+import type { ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { Caller } from '../delivery/requests/caller.ts'
 import type { DeliveryService } from '../delivery/sender/delivery-service.ts'
@@ -41,7 +43,8 @@ import { SlotOffers } from './slot-offers.ts'
 import type { LocalStateBackend } from './state-backend.ts'
 import { tracedSends } from './tracing/traced-sends.ts'
 
-interface Components extends FeatureContext<AgentChange | AgentEvent | DeliveryEvent | ProtectionEvent> {
+interface Components
+  extends FeatureContext<AgentChange | AgentEvent | ContractEvent | DeliveryEvent | ProtectionEvent> {
   router: Router
   authority: Authorizer
   policy: ProtectionPolicy
@@ -94,6 +97,7 @@ interface AgentsComponents extends Components, RegistryServices, SealingServices
   identity: HostKey
   membership: MembershipDriver
   directory: Directory
+  discovery: Discovery
   routeSync: RouteSync
   resolver: Resolver
   messageBuilder: MessageBuilder
@@ -118,6 +122,11 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
   const { peer } = host
   const { groupFor } = consensus
   const node = agentNode({
+    discovery: components.discovery,
+    invalidPublication: (owner, pattern, { message }) =>
+      coalescer.note(`invalid ${owner} ${pattern}`, 0, (count) =>
+        emit({ kind: 'invalid-publication', owner, pattern, count, message })
+      ),
     clock,
     resolver,
     delivery,
@@ -149,6 +158,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     protectGuest: noProtection(policy),
     membership,
     directory,
+    catalog: components.discovery.catalog,
     registry,
     router,
     routeSync,

@@ -3,6 +3,8 @@
 import { MeshError } from '../../protocols/errors.ts'
 import { BoundedQueue } from '../base/core/bounded-queue.ts'
 import { invalidOption } from '../base/core/option-errors.ts'
+import type { CompiledContract } from '../contracts/define.ts'
+import type { AgentDescription, OperationDescription } from '../contracts/types.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { DEFAULT_TYPE } from '../messaging/templates.ts'
@@ -22,6 +24,9 @@ export interface InboxHost extends ReceiverHost, ResponderHost {
 const FINISH_POLL_MS = 20
 
 export class Inbox {
+  /** Called when a handler is added. */
+  onHandler: (() => void) | undefined
+  readonly contract: CompiledContract | undefined
   readonly #host: InboxHost
   readonly #defaults: MailboxOptions
   readonly #receivers = new Map<string, ReceiverQueue>()
@@ -39,7 +44,8 @@ export class Inbox {
   #held = false
 
   /** `defaults` applies to the mailbox of every `receive` handler. */
-  constructor(host: InboxHost, defaults: MailboxOptions = {}) {
+  constructor(host: InboxHost, defaults: MailboxOptions = {}, contract?: CompiledContract) {
+    this.contract = contract
     this.#host = host
     this.#defaults = defaults
     const { messages, bytes, highWatermark, lowWatermark } = host.limits
@@ -72,7 +78,7 @@ export class Inbox {
         "a strategy other than 'spill-to-disk' for a placed agent, because spilled messages cannot move with it"
       )
     }
-    const queue = new ReceiverQueue(handler, all, type, this.#host)
+    const queue = new ReceiverQueue(handler, all, type, this.#host, this.contract?.receive.get(type ?? '*'))
     if (this.#held) queue.hold()
     if (type === undefined) this.#receiver = queue
     else this.#receivers.set(type, queue)
@@ -81,11 +87,37 @@ export class Inbox {
 
   handle(type: string, handler: RequestHandler, options: HandlerOptions): void {
     if (this.#responders.has(type)) throw alreadyRegistered(type)
-    this.#responders.set(type, new ResponderQueue(handler, options, this.#host))
+    this.#responders.set(type, new ResponderQueue(handler, options, this.#host, this.contract?.handle.get(type)))
     this.#open()
   }
 
+  /** The contract, extended by the handlers that it does not declare. */
+  describe(): AgentDescription {
+    const declared = this.contract?.description ?? { name: this.#host.name, tags: [], operations: [], instances: 1 }
+    const messages = [...this.#receivers.keys(), ...(this.#receiver === undefined ? [] : ['*'])]
+    const handled: OperationDescription[] = [
+      ...Array.from(this.#responders, ([type, { kind }]) => ({ type, kind })),
+      ...messages.map((type) => ({ type, kind: 'message' as const }))
+    ]
+    const types = new Set(declared.operations.map(({ type }) => type))
+    return { ...declared, operations: [...declared.operations, ...handled.filter(({ type }) => !types.has(type))] }
+  }
+
+  /** Throws `ERR_CONFIG` if an operation has no handler. A catch-all handler does not count for a validated type. */
+  checkContract(): void {
+    const { contract } = this
+    if (contract === undefined) return
+    for (const { type, kind } of contract.description.operations) {
+      const section = kind === 'message' ? 'receive' : 'handle'
+      const queues = kind === 'message' ? this.#receivers : this.#responders
+      const catchAll = kind === 'message' ? this.#receiver : this.#responders.get('*')
+      if (queues.has(type) || (catchAll !== undefined && !contract[section].has(type))) continue
+      throw invalidOption(`${section}.${type}`, `a handler, because the contract of "${this.#host.name}" declares it`)
+    }
+  }
+
   #open(): void {
+    this.onHandler?.()
     if (this.#state !== 'waiting') return
     if (this.#early.length === 0 && this.#earlyCalls.length === 0) {
       this.#state = 'open'

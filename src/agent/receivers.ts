@@ -1,5 +1,6 @@
 /** Queues and runs the messages of one `receive` handler. */
 
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Message } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
@@ -7,6 +8,7 @@ import { RETRY_MAX } from '../base/core/retry.ts'
 import { UrgencyQueue } from '../base/core/urgency-queue.ts'
 import type { MailboxLimits } from '../base/limits.ts'
 import type { TimerQueue } from '../base/timer-queue.ts'
+import { isRejection, validating } from '../contracts/validate.ts'
 import { KeyedSerialQueue } from '../delivery/core/keyed-serial-queue.ts'
 import type { Inbound } from '../messaging/inbound.ts'
 import { enter, isAsynchronous, isThenable, leave, within } from '../messaging/trace-context.ts'
@@ -51,11 +53,18 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   #preparing = false
 
   /** `type` is undefined for the catch-all handler. */
-  constructor(handler: Receiver, options: HandlerOptions, type: string | undefined, host: ReceiverHost) {
+  constructor(
+    handler: Receiver,
+    options: HandlerOptions,
+    type: string | undefined,
+    host: ReceiverHost,
+    input?: StandardSchemaV1
+  ) {
     super(concurrencyOf(withoutMailbox(options), 1), host)
     this.#exactlyOnce = isExactlyOnce(options)
     const run = this.#exactlyOnce ? exactlyOnce(handler, host) : handler
-    this.#handler = host.recorder?.receiver(run) ?? run
+    const checked = validating<ReceiveContext>(run, input)
+    this.#handler = host.recorder?.receiver(checked) ?? checked
     this.#asynchronous = isAsynchronous(run)
     this.#maxDuration = maxDurationOf(options)
     this.#host = host
@@ -239,8 +248,9 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   }
 
   #threw(context: ReceiveContext, error: unknown): void {
-    this.reportFailure(context.message, context.attempt, error, context.signal)
-    context.refuse(error, undefined, true)
+    const thrown = !isRejection(error, context.message)
+    if (thrown) this.reportFailure(context.message, context.attempt, error, context.signal)
+    context.refuse(error, undefined, thrown)
   }
 
   /** Rejects an unstarted message, and reports its loss if it is at-most-once. */

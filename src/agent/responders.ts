@@ -1,5 +1,7 @@
 /** Queues and runs the requests of one `handle` handler, and writes their replies. */
 
+import { isGeneratorFunction } from 'node:util/types'
+import type { StandardSchemaV1 } from '@standard-schema/spec'
 import type { Priority } from '../../protocols/envelope/message.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { urgencyOf } from '../../protocols/point-to-point/messages.ts'
@@ -8,6 +10,7 @@ import { OVERLOAD, OverloadDetector } from '../base/core/overload.ts'
 import { UrgencyQueue } from '../base/core/urgency-queue.ts'
 import type { MailboxLimits } from '../base/limits.ts'
 import type { Timer } from '../base/ports.ts'
+import { isRejection, validating } from '../contracts/validate.ts'
 import type { ServedCall } from '../messaging/served-call.ts'
 import { enter, isAsynchronous, isThenable, leave, within } from '../messaging/trace-context.ts'
 import type { OperationStats } from '../telemetry/core/operation-stats.ts'
@@ -57,6 +60,8 @@ interface Waiting {
 
 /** A bounded queue of requests, of which at most `concurrency` run at once. */
 export class ResponderQueue extends HandlerQueue<ServedCall> {
+  /** What discovery reports if no contract declares the handler. */
+  readonly kind: 'request' | 'stream'
   readonly #handler: RequestHandler
   readonly #maxDuration: number | undefined
   readonly #defaultConcurrency: boolean
@@ -70,9 +75,11 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   /** Queued calls that were cancelled and are not removed yet. */
   #cancelled = 0
 
-  constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost) {
+  constructor(handler: RequestHandler, options: HandlerOptions, host: ResponderHost, input?: StandardSchemaV1) {
     super(concurrencyOf(options, DEFAULT_CONCURRENCY), host)
-    this.#handler = host.recorder?.responder(handler) ?? handler
+    this.kind = isGeneratorFunction(handler) ? 'stream' : 'request'
+    const checked = validating(handler, input)
+    this.#handler = host.recorder?.responder(checked) ?? checked
     this.#asynchronous = isAsynchronous(handler)
     this.#maxDuration = maxDurationOf(options)
     this.#defaultConcurrency = options.concurrency === undefined
@@ -242,8 +249,9 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
 
   #fail(call: ServedCall, error: unknown): void {
     this.#stats.failed++
-    this.reportFailure(call.message, new CallContext(call, this.#host).attempt, error, call.signal)
-    call.fail(error, true)
+    const thrown = !isRejection(error, call.message)
+    if (thrown) this.reportFailure(call.message, new CallContext(call, this.#host).attempt, error, call.signal)
+    call.fail(error, thrown)
   }
 
   protected startQueued(): void {

@@ -70,11 +70,13 @@ export type StateChange =
   | { readonly type: 'put'; readonly key: string; readonly value: unknown }
   | { readonly type: 'delete'; readonly key: string }
 
+// With an `unknown` result, a handler passed to the overloaded `node.agent()` could not refer to its own agent.
+
 /** Handles a message. Returning acknowledges it, and throwing requests redelivery. */
-export type Receiver = (message: Message<Payload>, ctx: Context) => unknown
+export type Receiver = (message: Message<Payload>, ctx: Context) => Payload
 
 /** Handles a request and returns the reply data or a promise of it. A sync or async generator replies with a stream. */
-export type RequestHandler = (message: Message<Payload>, ctx: Context) => unknown
+export type RequestHandler = (message: Message<Payload>, ctx: Context) => Payload
 
 /** Limits on the queue of messages waiting for a `receive` handler. */
 export interface MailboxOptions {

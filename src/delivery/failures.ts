@@ -7,6 +7,7 @@ import { describeThrown, MeshError, RemoteError, wasThrown } from '../../protoco
 const FINAL = new Set([
   'ERR_TERMINATED',
   'ERR_NO_HANDLER',
+  'ERR_VALIDATION',
   'ERR_MESSAGE_TOO_LARGE',
   'ERR_UNREPRESENTABLE',
   'ERR_INVALID_MESSAGE',

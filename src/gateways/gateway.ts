@@ -1,13 +1,16 @@
 /** The interface between a node and its gateways. */
 
 import type { Agent } from '../agent/agent.ts'
+import type { AgentHandlers } from '../agent/types.ts'
 import type { Clock, Gatekeeper } from '../base/ports.ts'
+import type { AgentContract } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { LinkEvent } from '../links/link-table.ts'
 import type { Origin } from '../messaging/source.ts'
 import type { AgentChange } from '../routing/events.ts'
 import type { ForeignHosts } from '../routing/foreign-types.ts'
 import type { AgentLocation } from '../routing/route-sync.ts'
+import type { Store } from '../storage/types.ts'
 import type { CertificateEvent } from '../system/tls/certificates.ts'
 import type { Metric } from '../telemetry/metric.ts'
 
@@ -17,12 +20,15 @@ export interface GatewayComponents {
   readonly peer: string
   readonly name: string
   readonly clock: Clock
+  readonly store: Store
   /** Connection admission. Undefined if the network has no external access. */
   readonly gate: Gatekeeper | undefined
   /** Registry of external hosts that local agents can send to. */
   readonly hosts: ForeignHosts
   /** Creates an unlisted proxy agent for an external caller, under the caller's authenticated name. */
   guest(name: string, origin?: Origin): Agent
+  /** Registers an agent on this node, like `node.agent()`. */
+  register(agent: string | AgentContract, handlers: AgentHandlers): Promise<Agent>
   /** The agents that external callers can reach. Excludes agents on external hosts. */
   agents(name?: string): Iterable<AgentLocation>
   /** Future changes to `agents()`. */

@@ -3,6 +3,7 @@ import type { Reachability } from '../base/ports.ts'
 import type { CausalEvent } from '../causality/driver.ts'
 import type { GroupEvent } from '../consensus/events.ts'
 import type { SequencerEvent } from '../consensus/total-order/sequencer.ts'
+import type { ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { WriteFailedEvent } from '../delivery/receiver/idempotent-receiver.ts'
 import type { GossipEvent } from '../gossip/types.ts'
@@ -31,6 +32,7 @@ export type NodeEventBody =
   | { kind: 'bootstrap-failed'; code: string; message: string }
   | AgentChange
   | AgentEvent
+  | ContractEvent
   | DeliveryEvent
   | ProtectionEvent
   | DuplicateIdentityEvent

@@ -50,6 +50,8 @@ export class Lifecycle {
       hosts: foreign,
       emit,
       gate: parts.world.network.gate,
+      store: parts.store,
+      register: (agent, handlers) => parts.agents.register(agent, handlers, {}),
       guest: (name, origin) => parts.agents.guest(name, origin),
       agents: (name) => routeSync.locations(name, registry),
       changes: (signal) => parts.events.read(signal, isAgentChange),
@@ -107,6 +109,7 @@ export class Lifecycle {
     await parts.pubsub.stop().catch(() => {})
     await parts.gossip.stop()
     parts.rates.stop()
+    parts.discovery.stop()
     parts.sealing.stop()
     parts.keys.stop()
     // Release locks and leadership so that peers need not wait for the leases to expire.

@@ -13,6 +13,7 @@ import type { AgentHandlers } from '../agent/types.ts'
 import { withDeadline } from '../base/deadline.ts'
 import type { Reachability } from '../base/ports.ts'
 import type { ConsensusGroup, OpenConsensus } from '../consensus/types.ts'
+import type { AgentContract, AgentDescription, DiscoveryQuery } from '../contracts/types.ts'
 import type { DeadLetters } from '../delivery/sender/dead-letters.ts'
 import { gossipOf } from '../gossip/api.ts'
 import type { Gossip } from '../gossip/api-types.ts'
@@ -179,9 +180,14 @@ export class MeshNode implements Node {
     }
   }
 
-  async agent(name: string, handlers: AgentHandlers = {}, options: WaitOptions = {}): Promise<Agent> {
+  async agent(name: string | AgentContract, handlers: object = {}, options: WaitOptions = {}): Promise<Agent> {
     this.#assertRunning()
-    return this.#services.agents.register(name, handlers, options)
+    return this.#services.agents.register(name, handlers as AgentHandlers, options)
+  }
+
+  async discover(query: DiscoveryQuery = {}, options: WaitOptions = {}): Promise<AgentDescription[]> {
+    this.#assertRunning()
+    return this.#services.discovery.discover(undefined, query, options)
   }
 
   peers(): Peer[] {

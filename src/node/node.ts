@@ -4,11 +4,13 @@ import type { Libp2p, PeerId } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import type { Message } from '../../protocols/envelope/message.ts'
 import type { Agent } from '../agent/agent.ts'
+import type { ContractHandlers } from '../agent/contract-handlers.ts'
 import type { AgentKeys } from '../agent/host/keys.ts'
 import type { Placement } from '../agent/placement/types.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import type { Reachability } from '../base/ports.ts'
 import type { ConsensusGroup, OpenConsensus } from '../consensus/types.ts'
+import type { AgentContract, AgentDescription, DiscoveryQuery } from '../contracts/types.ts'
 import type { DeadLetters } from '../delivery/sender/dead-letters.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import type { Receipt, Target, WaitOptions } from '../messaging/types.ts'
@@ -83,6 +85,17 @@ export interface Node extends AsyncDisposable {
    */
   ready(options?: WaitOptions & { peers?: number }): Promise<void>
   /**
+   * Registers an instance of the agent that a contract declares. Data is validated before a handler runs.
+   *
+   * @example
+   * await node.agent(greeter, { handle: { greet: ({ data }) => `hello ${data.name}` } })
+   */
+  agent<C extends AgentContract>(
+    contract: C,
+    handlers: NoInfer<ContractHandlers<C>>,
+    options?: WaitOptions
+  ): Promise<Agent>
+  /**
    * Registers an agent instance and resolves once the mesh can find it. Instances with the same name share its
    * messages.
    *
@@ -93,6 +106,14 @@ export interface Node extends AsyncDisposable {
    * const planner = await node.agent('planner', { receive: ({ data }) => plan(data), handle: { 'plan.make': ({ data }) => make(data) } })
    */
   agent(name: string, handlers?: AgentHandlers, options?: WaitOptions): Promise<Agent>
+  /**
+   * Describes the agents that match the query. Under access rules it shows what this node's PeerId may call. For the
+   * permissions of an agent, use `agent.discover()`.
+   *
+   * @example
+   * for (const { name, operations } of await node.discover({ tag: 'demo' })) console.log(name, operations)
+   */
+  discover(query?: DiscoveryQuery, options?: WaitOptions): Promise<AgentDescription[]>
   /**
    * Lists the other nodes in this node's membership view. The list is empty until the node has joined.
    *

@@ -12,6 +12,7 @@ import type { CausalDriver } from '../causality/driver.ts'
 import { createConsensus } from '../consensus/create.ts'
 import type { ConsensusGroups } from '../consensus/groups.ts'
 import type { Sequencer } from '../consensus/total-order/sequencer.ts'
+import { Discovery } from '../contracts/discovery.ts'
 import { createDatagrams } from '../datagram/create.ts'
 import type { DatagramDriver } from '../datagram/driver.ts'
 import { createReceiving, createSending } from '../delivery/create.ts'
@@ -79,6 +80,7 @@ export class Services {
   readonly membership: MembershipDriver
   readonly overlay: OverlayDriver
   readonly directory: Directory
+  readonly discovery: Discovery
   readonly router: Router
   readonly routeSync: RouteSync
   readonly foreign: ForeignTable
@@ -222,7 +224,8 @@ export class Services {
     this.gossip = createGossip(config, networkTier)
     const first = config.bootstrap.length === 0 && config.bootstrapFile === undefined
     this.rates = new RateLimitDriver({ clock, links, membership, first })
-    this.agents = createAgents(config, { ...deliveryTier, ...sealed, pubsub: this.pubsub })
+    this.discovery = new Discovery(routingTier)
+    this.agents = createAgents(config, { ...deliveryTier, ...sealed, pubsub: this.pubsub, discovery: this.discovery })
     this.load = world.busy && new LoadReporter(membership, clock, world.busy, () => rng.random())
     this.pipelines = createPipelines(config, { ...deliveryTier, agents: this.agents })
 

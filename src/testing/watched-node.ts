@@ -1,5 +1,6 @@
 import type { Agent } from '../agent/agent.ts'
 import type { Election, KeyValueGroup, OpenConsensus } from '../consensus/types.ts'
+import { createClient } from '../contracts/client.ts'
 import type { Gossip } from '../gossip/api-types.ts'
 import type { GossipMap } from '../gossip/types.ts'
 import type { Receipt } from '../messaging/types.ts'
@@ -14,7 +15,8 @@ type Follow = <T>(kind: WaitKind, promise: Promise<T>) => Promise<T>
 export function watchNode(node: Node, waits: Waits): Node {
   const follow: Follow = (kind, promise) => waits.follow(watched, kind, promise)
   const watched = watch(node, follow, {
-    agent: async (...given) => watchAgent(await follow('call', node.agent(...given)), follow),
+    agent: (async (...given: Parameters<Node['agent']>) =>
+      watchAgent(await follow('call', node.agent(...given)), follow)) as Node['agent'],
     pipeline: async (...given) => watchPipeline(await follow('call', node.pipeline(...given)), follow),
     deadLetters: watch(node.deadLetters, follow, {
       replay: async (...given) => {
@@ -53,15 +55,18 @@ function watchAgent(agent: Agent, follow: Follow): Agent {
     const receipts = await follow('call', agent.send(...given) as Promise<Receipt | Receipt[]>)
     return Array.isArray(receipts) ? receipts.map((one) => watchReceipt(one, follow)) : watchReceipt(receipts, follow)
   }
-  return watch(agent, follow, {
+  const watched: Agent = watch(agent, follow, {
+    client: (contract) => createClient(watched, contract),
     send: send as Agent['send'],
     state: watch(agent.state, follow, {
       entries: (...given) => watchIterable(agent.state.entries(...given), 'part', follow)
     }),
     gather: (...given) => watchIterator(agent.gather(...given), 'part', follow),
-    stream: (...given) => watchIterable(agent.stream(...given), 'part', follow),
-    subscribe: (...given) => watchIterable(agent.subscribe(...given), 'reading', follow)
+    stream: (...given: Parameters<Agent['stream']>) => watchIterable(agent.stream(...given), 'part', follow),
+    subscribe: ((...given: Parameters<Agent['subscribe']>) =>
+      watchIterable(agent.subscribe(...given), 'reading', follow)) as Agent['subscribe']
   })
+  return watched
 }
 
 function watchShared(map: GossipMap, follow: Follow): GossipMap {

@@ -2,6 +2,7 @@
 
 import type { AttributeSet } from '../../../protocols/envelope/attributes.ts'
 import { MeshError } from '../../../protocols/errors.ts'
+import { pipelineOf } from '../../../protocols/pipeline/constants.ts'
 import type { ActiveHandlers } from '../../agent/active-handlers.ts'
 import { Agent } from '../../agent/agent.ts'
 import type { AgentNode } from '../../agent/agent-port.ts'
@@ -18,6 +19,9 @@ import type { Clock, Coordinator, RandomSource } from '../../base/ports.ts'
 import type { TimerQueue } from '../../base/timer-queue.ts'
 import type { GroupComponents } from '../../consensus/group.ts'
 import { candidateKey } from '../../consensus/placement-record.ts'
+import type { Catalog } from '../../contracts/catalog.ts'
+import { compile } from '../../contracts/define.ts'
+import type { AgentContract } from '../../contracts/types.ts'
 import type { DeliveryEvent } from '../../delivery/events.ts'
 import type { Directory } from '../../directory/types.ts'
 import type { Membership } from '../../membership/types.ts'
@@ -47,6 +51,7 @@ export interface AgentManagerComponents {
   rng: RandomSource
   membership: Membership
   directory: Pick<Directory, 'provide' | 'provided' | 'withdraw'>
+  catalog: Catalog
   registry: AgentRegistry
   router: Pick<Router, 'group'>
   routeSync: RouteSync
@@ -89,7 +94,9 @@ export class AgentManager {
     this.#components = components
   }
 
-  async register(name: string, handlers: AgentHandlers, wait: WaitOptions): Promise<Agent> {
+  async register(given: string | AgentContract, handlers: AgentHandlers, wait: WaitOptions): Promise<Agent> {
+    const contract = typeof given === 'object' && given?.name !== undefined ? compile(given) : undefined
+    const name = contract?.description.name ?? (given as string)
     checkName(name)
     checkWaitKeys(wait)
     const { receive, handle, coordinated, placed, signal, timeout, ...mailbox } = checkHandlers(handlers)
@@ -104,10 +111,15 @@ export class AgentManager {
       name,
       shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.home()
     )
-    const inbox = new Inbox(this.#inboxHost(name, instance, state, shared?.coordinator, isAsked(placed)), mailbox)
+    const inbox = new Inbox(
+      this.#inboxHost(name, instance, state, shared?.coordinator, isAsked(placed)),
+      mailbox,
+      contract
+    )
     const agent = this.#agent(name, instance, state, inbox)
     const local: Hosted = { name, instance, inbox, coordinated: shared?.parts.name, placed: undefined }
     installHandlers(agent, receive, handle)
+    inbox.checkContract()
     if (isAsked(placed)) local.placed = this.#placed(local, shared!.parts)
     else registry.add(local)
     this.#local.set(agent, local)
@@ -142,11 +154,27 @@ export class AgentManager {
     const { routeSync, membership, directory, clock } = this.#components
     const { name, instance, coordinated } = local
     routeSync.localUp(name, instance, coordinated)
-    const version = membership.set(agentKey(name, instance), coordinated === undefined ? {} : { coordinated })
     directory.provide(name)
+    // The digest is set first, so that `version` covers it.
+    this.#list(local)
+    const version = membership.set(agentKey(name, instance), coordinated === undefined ? {} : { coordinated })
     await withDeadline(membership.announced(version), clock, options)
     // Nodes outside the membership view can find it only through the directory.
-    if (membership.crowded) await withDeadline(directory.provided(name), clock, options)
+    if (!membership.crowded) return
+    const capabilities = local.inbox.contract && this.#components.catalog.provided(instance)
+    await withDeadline(Promise.all([directory.provided(name), capabilities]), clock, options)
+  }
+
+  /** Makes an instance discoverable, unless it is the internal agent of a pipeline. */
+  #list({ name, instance, inbox }: LocalAgent): void {
+    if (pipelineOf(name) !== undefined) return
+    inbox.onHandler = () => this.#components.catalog.set(instance, inbox.describe())
+    inbox.onHandler()
+  }
+
+  #unlist(instance: string, inbox: Inbox): void {
+    inbox.onHandler = undefined
+    this.#components.catalog.delete(instance)
   }
 
   /** Whether the peer is known to have registered the agent with `placed`, and is authorized to host it. */
@@ -202,6 +230,7 @@ export class AgentManager {
     let version: number | undefined
     for (const { name, instance, inbox } of registry) {
       inbox.leave()
+      this.#unlist(instance, inbox)
       directory.withdraw(name)
       version = membership.delete(agentKey(name, instance))
     }
@@ -227,6 +256,7 @@ export class AgentManager {
     const { registry, routeSync, membership, directory } = this.#components
     const { name, instance } = local
     registry.remove(local)
+    this.#unlist(instance, local.inbox)
     routeSync.localDown(name, instance)
     if (!registry.has(name)) directory.withdraw(name)
     const version = membership.delete(agentKey(name, instance))

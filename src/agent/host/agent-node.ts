@@ -28,7 +28,7 @@ import type { Unsealer } from '../../security/sealed/unsealer.ts'
 import type { Tracer } from '../../telemetry/types.ts'
 import { TracedReader } from '../tracing/traced-reader.ts'
 
-interface AgentNodeComponents {
+interface AgentNodeComponents extends Pick<AgentNode, 'discovery' | 'invalidPublication'> {
   clock: Clock
   resolver: Resolver
   delivery: DeliveryService
@@ -118,6 +118,8 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
     },
     delegate: (agent, holder, options) => delegate({ peer: self, agent }, holder, options, clock.now(), identity.sign),
     parent: parentOf,
+    discovery: components.discovery,
+    invalidPublication: components.invalidPublication,
     wallClock: () => clock.now(),
     requestTimeout
   }

@@ -12,7 +12,14 @@ import type { SequencedItem } from './core/hold-back.ts'
 type Ended = (inbound: SequencedInbound, over: boolean) => void
 
 /** Error codes that the sender does not retry. */
-const FINAL = new Set(['ERR_TERMINATED', 'ERR_NO_HANDLER', 'ERR_TTL', 'ERR_FORBIDDEN', 'ERR_UNTRUSTED'])
+const FINAL = new Set([
+  'ERR_TERMINATED',
+  'ERR_NO_HANDLER',
+  'ERR_VALIDATION',
+  'ERR_TTL',
+  'ERR_FORBIDDEN',
+  'ERR_UNTRUSTED'
+])
 
 export class SequencedInbound implements Inbound, SequencedItem {
   readonly sequence: string

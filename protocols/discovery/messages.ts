@@ -1,0 +1,37 @@
+/** A JSON Schema document, by default of draft 2020-12. */
+export type JsonSchema = Readonly<Record<string, unknown>>
+
+/** One message type that an agent handles. */
+export interface OperationDescription {
+  /** The message type, or `'*'` for a catch-all handler. */
+  readonly type: string
+  /** Whether to call it with `request()`, `stream()` or `send()`. */
+  readonly kind: 'request' | 'stream' | 'message'
+  readonly description?: string
+  readonly input?: JsonSchema
+  /** The schema of the reply, or of each part of a stream. */
+  readonly output?: JsonSchema
+  /** Application-defined JSON from the contract. */
+  readonly metadata?: Readonly<Record<string, unknown>>
+}
+
+/** An agent as `discover()` reports it. Treat it as read-only, because results share cached objects. */
+export interface AgentDescription {
+  readonly name: string
+  readonly description?: string
+  readonly tags: readonly string[]
+  /** The operations that the caller may use. */
+  readonly operations: readonly OperationDescription[]
+  /** How many instances match the query. */
+  readonly instances: number
+}
+
+export interface Query {
+  /** The calling agent. Omitted if the node asks for itself. */
+  readonly caller?: string | undefined
+  /** The caller is a client of a gateway. */
+  readonly external?: boolean | undefined
+  readonly names?: readonly string[] | undefined
+  readonly tag?: string | undefined
+  readonly type?: string | undefined
+}

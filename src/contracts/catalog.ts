@@ -1,0 +1,88 @@
+import { DIGEST_KEY } from '../../protocols/discovery/constants.ts'
+import type { AgentDescription, Query } from '../../protocols/discovery/messages.ts'
+import { fingerprint } from '../base/core/fingerprint.ts'
+import type { Directory } from '../directory/types.ts'
+import type { Membership } from '../membership/types.ts'
+import type { Authorizer } from '../security/authorization/authorizer.ts'
+import { merge, providedKeys, satisfies } from './core/descriptions.ts'
+
+export interface CatalogComponents {
+  membership: Membership
+  directory: Directory
+  authority: Pick<Authorizer, 'open' | 'judge' | 'mayHost' | 'onChange'>
+}
+
+/** The descriptions of this node's agent instances. Keeps the membership digest and the directory in step with them. */
+export class Catalog {
+  readonly #components: CatalogComponents
+  readonly #changed: () => void
+  readonly #instances = new Map<string, AgentDescription>()
+  /** Reference counts of the provided directory keys. */
+  readonly #keys = new Map<string, number>()
+  /** A hash chain over all changes. It never returns to an earlier value, so it can validate cached answers. */
+  #digest = 0
+
+  constructor(components: CatalogComponents, changed: () => void) {
+    this.#components = components
+    this.#changed = changed
+    components.authority.onChange(() => (this.#instances.size > 0 ? this.#announce('rules') : changed()))
+  }
+
+  /** Adds or updates an instance. One without handlers cannot be called and is not listed. */
+  set(instance: string, description: AgentDescription): void {
+    if (description.operations.length === 0) return
+    this.#count(description, 1)
+    this.#count(this.#instances.get(instance), -1)
+    this.#instances.set(instance, description)
+    this.#announce(instance)
+  }
+
+  delete(instance: string): void {
+    this.#count(this.#instances.get(instance), -1)
+    if (this.#instances.delete(instance)) this.#announce(instance)
+  }
+
+  /** Resolves once the directory has the instance's tags and types. */
+  async provided(instance: string): Promise<void> {
+    const description = this.#instances.get(instance)
+    if (description === undefined) return
+    await Promise.all(providedKeys(description).map((key) => this.#components.directory.provided(key)))
+  }
+
+  /** The matching agents, reduced to the operations that the query's caller on `peer` may use. */
+  answer(query: Query, peer: string): AgentDescription[] {
+    const { authority } = this.#components
+    const matching = this.#instances.values().filter((agent) => satisfies(agent, query))
+    if (authority.open) return merge(matching)
+    const from = query.external ? { peer, certificate: query.caller ?? '' } : { peer, agent: query.caller }
+    const permitted = matching.map((agent) => ({
+      ...agent,
+      operations: agent.operations.filter(
+        ({ kind, type }) => !authority.judge(kind === 'message' ? 'send' : 'request', from, agent.name, type).refusal
+      )
+    }))
+    return merge(permitted.filter((agent) => satisfies(agent, query)))
+  }
+
+  #count(description: AgentDescription | undefined, delta: 1 | -1): void {
+    if (description === undefined) return
+    const { directory } = this.#components
+    for (const key of providedKeys(description)) {
+      const before = this.#keys.get(key) ?? 0
+      if (before === 0) directory.provide(key)
+      if (before + delta > 0) this.#keys.set(key, before + delta)
+      else {
+        this.#keys.delete(key)
+        directory.withdraw(key)
+      }
+    }
+  }
+
+  #announce(change: string): void {
+    const { membership } = this.#components
+    this.#digest = fingerprint(`${this.#digest} ${change}`)
+    if (this.#instances.size === 0) membership.delete(DIGEST_KEY)
+    else membership.set(DIGEST_KEY, this.#digest.toString(36))
+    this.#changed()
+  }
+}

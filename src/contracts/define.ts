@@ -1,0 +1,167 @@
+/** Checks contracts and derives their descriptions and validators. */
+
+import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/spec'
+import * as v from 'valibot'
+import { decodeAnswer, encodeDescription } from '../../protocols/discovery/codec.ts'
+import { MAX_CONTRACT_BYTES } from '../../protocols/discovery/constants.ts'
+import { MeshError } from '../../protocols/errors.ts'
+import { covers } from '../base/core/topic-pattern.ts'
+import type { AgentContract, AgentDescription, OperationContract, TopicContract } from './types.ts'
+
+export interface CompiledContract {
+  readonly description: AgentDescription
+  /** Input validators by message type, for `handle` and `receive` handlers. */
+  readonly handle: ReadonlyMap<string, StandardSchemaV1>
+  readonly receive: ReadonlyMap<string, StandardSchemaV1>
+}
+
+const SECTIONS = [
+  ['requests', 'request'],
+  ['streams', 'stream'],
+  ['messages', 'message']
+] as const
+
+const keyProblem = ({ expected }: v.StrictObjectIssue): string =>
+  expected === 'never' ? 'is not supported' : expected === 'Object' ? 'must be an object' : 'is required'
+const string = v.string('must be a string')
+const label = v.pipe(string, v.regex(/^[^\p{Cc}\p{Cs}]{1,255}$/u, 'must have 1 to 255 printable characters'))
+const schema = v.optional(
+  v.custom(
+    // An object of validators is a common mistake for `z.object()`, and would validate nothing.
+    (value) => isValidator(value) || (isPlainObject(value) && !Object.values(value).some(isValidator)),
+    'must be a Standard Schema validator, such as z.object({ ... }), or a JSON Schema'
+  )
+)
+const messageFields = {
+  description: v.optional(string),
+  input: schema,
+  metadata: v.optional(v.custom(isPlainObject, 'must be an object'))
+}
+const section = (fields: v.ObjectEntries): v.GenericSchema =>
+  v.optional(v.record(label, v.strictObject(fields, keyProblem), 'must be an object'))
+
+const AGENT = v.strictObject(
+  {
+    name: label,
+    description: v.optional(string),
+    tags: v.optional(v.array(label, 'must be a list of strings')),
+    requests: section({ ...messageFields, output: schema }),
+    streams: section({ ...messageFields, output: schema }),
+    messages: section(messageFields)
+  },
+  keyProblem
+)
+const TOPIC = v.strictObject(
+  {
+    name: label,
+    description: v.optional(string),
+    schema: v.custom(isValidator, 'must be a Standard Schema validator')
+  },
+  keyProblem
+)
+
+const compiled = new WeakMap<AgentContract, CompiledContract>()
+
+/**
+ * Declares what an agent does. Pass the result to `node.agent()` and `agent.client()`. Throws `ERR_CONFIG`.
+ *
+ * @example
+ * const greeter = defineAgent({ name: 'greeter', requests: { greet: { input: z.string(), output: z.string() } } })
+ */
+export function defineAgent<const C extends AgentContract>(contract: C): C {
+  compile(contract)
+  return contract
+}
+
+/**
+ * Declares the data of a topic or pattern. Pass the result to `publish()` and `subscribe()`. Throws `ERR_CONFIG`.
+ *
+ * @example
+ * const created = defineTopic({ name: 'orders.*.created', schema: z.object({ total: z.number() }) })
+ * await shop.publish(created.at('orders.eu.created'), { total: 12 })
+ */
+export function defineTopic<Input, Output>(
+  topic: Omit<TopicContract<Input, Output>, 'at'>
+): TopicContract<Input, Output> {
+  check(TOPIC, topic)
+  const at = (name: string): TopicContract<Input, Output> => {
+    if (typeof name === 'string' && covers(topic.name, name)) return defineTopic({ ...topic, name })
+    throw new MeshError('ERR_INVALID_TOPIC', `Topic "${name}" does not match the contract's pattern "${topic.name}".`)
+  }
+  return { ...topic, at }
+}
+
+export function isTopicContract(value: unknown): value is TopicContract {
+  return isValidator((value as TopicContract | undefined)?.schema)
+}
+
+/** Cached per contract object. Throws `ERR_CONFIG`. */
+export function compile(contract: AgentContract): CompiledContract {
+  const known = compiled.get(contract)
+  if (known !== undefined) return known
+  check(AGENT, contract)
+  const handle = new Map<string, StandardSchemaV1>()
+  const receive = new Map<string, StandardSchemaV1>()
+  const operations = new Map<string, object>()
+  for (const [key, kind] of SECTIONS) {
+    for (const [type, operation] of Object.entries<OperationContract>(contract[key] ?? {})) {
+      if (operations.has(type)) throw invalidContract(`${key}.${type}`, 'repeats a type from another section')
+      if (type === '*') throw invalidContract(`${key}.*`, 'must name one message type')
+      const { input, output } = operation
+      const validators = kind === 'message' ? receive : handle
+      if (isValidator(input)) validators.set(type, input)
+      operations.set(type, {
+        type,
+        kind,
+        ...operation,
+        input: exported(input, 'input'),
+        output: exported(output, 'output')
+      })
+    }
+  }
+  const result = { description: describe(contract, [...operations.values()]), handle, receive }
+  compiled.set(contract, result)
+  return result
+}
+
+/** Passes the description through the codec, so that peers are certain to accept it. */
+function describe({ name, description, tags = [] }: AgentContract, operations: object[]): AgentDescription {
+  try {
+    const bytes = encodeDescription({ name, description, tags, operations, instances: 1 } as AgentDescription)
+    if (bytes.length <= MAX_CONTRACT_BYTES) return decodeAnswer(bytes)[0]!
+  } catch (error) {
+    throw invalidContract('contract', `"${name}" cannot be described in JSON: ${(error as Error).message}`)
+  }
+  throw invalidContract('contract', `"${name}" exceeds ${MAX_CONTRACT_BYTES} bytes as JSON. Split the agent`)
+}
+
+/** Returns undefined if the validator cannot export a JSON Schema. It still validates. */
+function exported(schema: OperationContract['input'], side: 'input' | 'output'): object | undefined {
+  if (!isValidator(schema)) return schema
+  const { jsonSchema, vendor } = schema['~standard'] as Partial<StandardJSONSchemaV1.Props>
+  // Without these options, one Date or bigint field would cost the whole schema.
+  const libraryOptions =
+    vendor === 'zod' ? { unrepresentable: 'any' } : vendor === 'valibot' ? { errorMode: 'ignore' } : {}
+  try {
+    return jsonSchema?.[side]({ target: 'draft-2020-12', libraryOptions })
+  } catch {
+    return undefined
+  }
+}
+
+function isValidator(value: unknown): value is StandardSchemaV1 {
+  return typeof (value as StandardSchemaV1 | undefined)?.['~standard']?.validate === 'function'
+}
+
+function isPlainObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && [Object.prototype, null].includes(Object.getPrototypeOf(value))
+}
+
+function check(shape: v.GenericSchema, value: unknown): void {
+  const issue = v.safeParse(shape, value, { abortEarly: true }).issues?.[0]
+  if (issue !== undefined) throw invalidContract(v.getDotPath(issue) ?? 'contract', issue.message)
+}
+
+function invalidContract(key: string, problem: string): MeshError {
+  return new MeshError('ERR_CONFIG', `Invalid contract: ${key} ${problem}.`, { details: { key } })
+}

@@ -1,0 +1,188 @@
+import { decodeAnswer } from '../../protocols/discovery/codec.ts'
+import { DIGEST_KEY, MAX_ANSWER_BYTES, MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
+import type { Query } from '../../protocols/discovery/messages.ts'
+import { describeThrown, MeshError } from '../../protocols/errors.ts'
+import { GenerationalCache } from '../base/core/generational-cache.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
+import { withDeadline } from '../base/deadline.ts'
+import type { Clock, Host, Timer } from '../base/ports.ts'
+import type { Links } from '../links/types.ts'
+import { checkWait, checkWaitKeys } from '../messaging/options.ts'
+import { agentOf, isForeign } from '../messaging/source.ts'
+import type { WaitOptions } from '../messaging/types.ts'
+import type { Router } from '../routing/core/router.ts'
+import { isWide } from '../security/authorization/core/pattern.ts'
+import { Catalog, type CatalogComponents } from './catalog.ts'
+import { lookupKeys, merge, satisfies } from './core/descriptions.ts'
+import { DiscoveryLinks } from './discovery-links.ts'
+import type { AgentDescription, ContractEvent, DiscoveryQuery } from './types.ts'
+
+export interface DiscoveryComponents extends CatalogComponents {
+  host: Pick<Host, 'peer' | 'learn'>
+  clock: Clock
+  links: Links
+  router: Pick<Router, 'group'>
+  emit(event: ContractEvent): void
+}
+
+/** Nodes that one call asks at a time. */
+const CONCURRENCY = 16
+const CACHE_PERIOD_MS = 600_000
+/** How long to keep a failure, or an answer from outside the view, which no digest invalidates. */
+const UNVERIFIED_TTL_MS = 5_000
+const LOOKUP_TIMEOUT_MS = 5_000
+const COALESCE_MS = 50
+/** Changes outside a partial view are not announced, so listeners are prompted at this interval. */
+const POLL_MS = 30_000
+
+interface CachedAnswer {
+  readonly digest: string | undefined
+  readonly agents: Promise<AgentDescription[]>
+  /** Monotonic ms. */
+  expires: number
+}
+
+/** Finds agents by asking the nodes that host them. Answers are cached until the node's digest changes. */
+export class Discovery {
+  readonly catalog: Catalog
+  readonly #components: DiscoveryComponents
+  readonly #links: DiscoveryLinks
+  readonly #cache = new GenerationalCache<CachedAnswer>(CACHE_PERIOD_MS, 2 * MAX_ANSWER_BYTES)
+  readonly #listeners = new Set<() => void>()
+  #notice: { timer: Timer; at: number } | undefined
+  #stopped = false
+
+  constructor(components: DiscoveryComponents) {
+    this.#components = components
+    this.catalog = new Catalog(components, () => this.#notify(COALESCE_MS))
+    this.#links = new DiscoveryLinks(components.links, components.clock, this.catalog)
+    components.membership.subscribe((event) => {
+      if (event.kind !== 'entry' || event.entry.key === DIGEST_KEY) this.#notify(COALESCE_MS)
+    })
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.#notice?.timer.cancel()
+  }
+
+  /** `source` is that of the calling agent, or undefined for the node itself. */
+  async discover(source: string | undefined, given: DiscoveryQuery, options: WaitOptions): Promise<AgentDescription[]> {
+    checkWait(options)
+    checkWaitKeys(options)
+    return withDeadline(this.#collect(toQuery(source, given)), this.#components.clock, options)
+  }
+
+  onChange(listener: () => void): () => void {
+    if (typeof listener !== 'function') throw invalidOption('listener', 'a function')
+    const own = (): void => listener()
+    this.#listeners.add(own)
+    if (this.#components.membership.crowded) this.#notify(POLL_MS)
+    return () => void this.#listeners.delete(own)
+  }
+
+  #notify(delay: number): void {
+    if (this.#stopped || this.#listeners.size === 0) return
+    const { clock, membership } = this.#components
+    const at = clock.monotonic() + delay
+    if (this.#notice !== undefined && this.#notice.at <= at) return
+    this.#notice?.timer.cancel()
+    const timer = clock.after(delay, () => {
+      this.#notice = undefined
+      if (membership.crowded) this.#notify(POLL_MS)
+      for (const listener of this.#listeners) queueMicrotask(listener)
+    })
+    this.#notice = { timer, at }
+  }
+
+  async #collect(query: Query): Promise<AgentDescription[]> {
+    const { host, membership, authority } = this.#components
+    const outside = membership.crowded ? await Promise.all(lookupKeys(query).map((key) => this.#providers(key))) : []
+    const peers = [...new Set([...this.#hostsInView(query), ...outside.flat()])].sort()
+    const answers: AgentDescription[][] = []
+    const remaining = peers.entries()
+    const work = async (): Promise<void> => {
+      for (const [i, peer] of remaining) {
+        answers[i] = (await this.#answerOf(peer, query)).filter(({ name }) => authority.mayHost(name, peer))
+      }
+    }
+    await Promise.all(peers.slice(0, CONCURRENCY).map(work))
+    if (this.#stopped) throw new MeshError('ERR_STOPPED', 'The node is stopped.')
+    return merge([...this.catalog.answer(query, host.peer), ...answers.flat()])
+  }
+
+  #hostsInView({ names }: Query): string[] {
+    const { membership, router, host } = this.#components
+    const peers =
+      names === undefined || names.some(isWide)
+        ? Array.from(membership.members(), ({ record }) => record.peer)
+        : names.flatMap((name) => [...(router.group(name)?.targets.keys() ?? [])])
+    return peers.filter((peer) => peer !== host.peer && this.#digestOf(peer) !== undefined)
+  }
+
+  #digestOf(peer: string): string | undefined {
+    const value = this.#components.membership.member(peer)?.entries.get(DIGEST_KEY)?.value
+    return typeof value === 'string' ? value : undefined
+  }
+
+  /** The providers of a directory key that are outside the view. */
+  async #providers(key: string): Promise<string[]> {
+    const { clock, directory, host, membership } = this.#components
+    const deadline = new AbortController()
+    const timer = clock.after(LOOKUP_TIMEOUT_MS, () => deadline.abort())
+    const peers: string[] = []
+    try {
+      for await (const { peer, addresses } of directory.find(key, { signal: deadline.signal })) {
+        if (membership.member(peer) !== undefined) continue
+        host.learn(peer, addresses)
+        peers.push(peer)
+      }
+    } catch {
+      // A lookup that is cut short still contributes the providers found so far.
+    }
+    timer.cancel()
+    return peers
+  }
+
+  #answerOf(peer: string, query: Query): Promise<AgentDescription[]> {
+    const { clock, emit } = this.#components
+    const key = peer + JSON.stringify(query)
+    const digest = this.#digestOf(peer)
+    const known = this.#cache.get(key)
+    if (known !== undefined && known.digest === digest && known.expires > clock.monotonic()) return known.agents
+    const agents = this.#links
+      .ask(peer, query)
+      .then((bytes) => {
+        if (digest === undefined) entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
+        if (this.#cache.get(key) === entry) this.#cache.set(key, entry, bytes.length, clock.monotonic())
+        return decodeAnswer(bytes).filter((agent) => satisfies(agent, query))
+      })
+      .catch((error: unknown) => {
+        entry.expires = clock.monotonic() + UNVERIFIED_TTL_MS
+        // Provider records outlive their nodes, so a failure outside the view is routine.
+        if (this.#stopped || this.#digestOf(peer) === undefined) return []
+        emit({ kind: 'discovery-failed', peer, message: describeThrown(error) })
+        this.#notify(UNVERIFIED_TTL_MS)
+        return []
+      })
+    const entry: CachedAnswer = { digest, agents, expires: Number.POSITIVE_INFINITY }
+    // The weight includes an allowance for the entry itself.
+    this.#cache.set(key, entry, key.length + 1_024, clock.monotonic())
+    return agents
+  }
+}
+
+function toQuery(source: string | undefined, query: DiscoveryQuery): Query {
+  if (typeof query !== 'object' || query === null) throw invalidOption('query', 'an object, such as { tag: "demo" }')
+  const { name, tag, type, ...rest } = query
+  const [unknown] = Object.keys(rest)
+  if (unknown !== undefined) throw invalidOption(unknown, 'omitted: a query has only name, tag and type')
+  const isLabel = (value: unknown): boolean => typeof value === 'string' && value !== '' && value.length <= 255
+  const names = name === undefined ? undefined : [name].flat()
+  if (names !== undefined && (names.length > MAX_PATTERNS || !names.every(isLabel))) {
+    throw invalidOption('name', `a name or pattern, or a list of at most ${MAX_PATTERNS}`)
+  }
+  if (tag !== undefined && !isLabel(tag)) throw invalidOption('tag', 'a string of 1 to 255 characters')
+  if (type !== undefined && !isLabel(type)) throw invalidOption('type', 'a string of 1 to 255 characters')
+  return { caller: source && agentOf(source), external: source !== undefined && isForeign(source), names, tag, type }
+}
