@@ -175,8 +175,8 @@ export class CallContext implements Context {
   }
 
   get attempt(): number {
-    const said = this.#call.message.extensions?.['attempt']
-    return typeof said === 'number' && said >= 1 ? said : 1
+    const declared = this.#call.message.extensions?.['attempt']
+    return typeof declared === 'number' && declared >= 1 ? declared : 1
   }
 
   get sender(): { peer: string; agent: string } {

@@ -98,9 +98,9 @@ export class MailboxSpill {
 
   async #refill(): Promise<void> {
     const { highWatermark, maxQueue } = this.#limits
-    const room = Math.max(1, highWatermark - this.#queue.length)
+    const freeSlots = Math.max(1, highWatermark - this.#queue.length)
     const bytes = Math.max(1, Math.min(REFILL_BYTES, maxQueue.bytes - this.#queue.bytes))
-    const taken = await this.#spill.take(room, bytes)
+    const taken = await this.#spill.take(freeSlots, bytes)
     for (const { bytes, item } of taken) this.#restore(this.#read(bytes, item))
     this.#refilling = false
     this.#refilled()

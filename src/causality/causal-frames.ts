@@ -5,7 +5,7 @@ import type { Clock } from '../base/ports.ts'
 import type { Links } from '../links/types.ts'
 import type { CausalEffect } from './core/types.ts'
 
-type Said = Extract<CausalEffect<never>, { kind: 'ask' | 'passed' | 'missing' | 'fill' | 'coming' }>
+type ControlEffect = Extract<CausalEffect<never>, { kind: 'ask' | 'passed' | 'missing' | 'fill' | 'coming' }>
 
 interface Outgoing {
   ask: Statement[]
@@ -26,19 +26,19 @@ export class CausalFrames {
     this.#clock = clock
   }
 
-  say(said: Said): void {
-    switch (said.kind) {
+  sendControl(control: ControlEffect): void {
+    switch (control.kind) {
       case 'missing':
-        this.#send(said.peer, Kind.missing, encodeMissing(said.missing))
+        this.#send(control.peer, Kind.missing, encodeMissing(control.missing))
         break
       case 'fill':
-        this.#send(said.peer, Kind.fill, encodeFill(said.fill))
+        this.#send(control.peer, Kind.fill, encodeFill(control.fill))
         break
       case 'coming':
-        this.#send(said.peer, Kind.coming, encodeComing(said.epoch, said.way))
+        this.#send(control.peer, Kind.coming, encodeComing(control.epoch, control.way))
         break
       default:
-        this.#gather(said.peer, said.kind, said.statement)
+        this.#gather(control.peer, control.kind, control.statement)
     }
   }
 

@@ -60,7 +60,7 @@ export class CausalDriver implements LinkHandler {
   readonly #unsubscribe: () => void
   #timer: Timer | undefined
   #room: PromiseWithResolvers<void> | undefined
-  /** A sender has seen `full`, so `onRoom` must be called. */
+  /** A sender has seen `full`, so `onCapacity` must be called. */
   #senderBlocked = false
   #stopped = false
   /** Whether this node subscribes to a topic. Set by pubsub. */
@@ -70,7 +70,7 @@ export class CausalDriver implements LinkHandler {
   /** The first retained sequence number that the peer has not received, or Infinity. Set by pubsub. */
   unreceived: (peer: string) => number = () => Number.POSITIVE_INFINITY
   /** Called when sending can resume after `full` returned true. */
-  onRoom: () => void = () => {}
+  onCapacity: () => void = () => {}
 
   constructor(components: CausalDriverComponents) {
     this.#components = components
@@ -102,7 +102,7 @@ export class CausalDriver implements LinkHandler {
     return this.#order.arrivals.holds(peer, DeliveryPath.assured)
   }
 
-  /** True while the history is too large for one stamp. Reading true requests an `onRoom` call. */
+  /** True while the history is too large for one stamp. Reading true requests an `onCapacity` call. */
   get full(): boolean {
     const { full } = this.#order.sending
     if (full) this.#senderBlocked = true
@@ -228,8 +228,8 @@ export class CausalDriver implements LinkHandler {
 
   frame({ peer }: Link, kind: number, body: Uint8Array): void {
     if (kind === Kind.ask || kind === Kind.passed) {
-      const said = kind === Kind.ask ? 'ask' : 'passed'
-      for (const statement of decodeStatements(body)) this.#handle({ kind: said, peer, statement })
+      const control = kind === Kind.ask ? 'ask' : 'passed'
+      for (const statement of decodeStatements(body)) this.#handle({ kind: control, peer, statement })
     } else if (kind === Kind.missing) this.#missing(peer, body)
     else if (kind === Kind.fill) this.#handle({ kind: 'fill', peer, fill: decodeFill(body) })
     else if (kind === Kind.coming) this.#handle({ kind: 'coming', peer, ...decodeComing(body) })
@@ -282,7 +282,7 @@ export class CausalDriver implements LinkHandler {
         break
       }
       default:
-        this.#frames.say(effect)
+        this.#frames.sendControl(effect)
     }
   }
 
@@ -299,7 +299,7 @@ export class CausalDriver implements LinkHandler {
     this.#senderBlocked = false
     this.#room?.resolve()
     this.#room = undefined
-    this.onRoom()
+    this.onCapacity()
   }
 
   stop(): void {

@@ -20,7 +20,7 @@ export function callRefusal(authority: Authorizer, peer: string, group: string, 
   if (authority.open) return undefined
   const action = actionOf(call.op, part)
   // Taking a lock requires a session, so the `lock` permission also covers sessions.
-  if (part === 'sessions' && authority.judgeHost('lock', peer, group) === undefined) return undefined
+  if (part === 'sessions' && authority.checkHost('lock', peer, group) === undefined) return undefined
   return authority.refusalOfHost(action, peer, group)
 }
 

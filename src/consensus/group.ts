@@ -181,10 +181,10 @@ abstract class Group implements ConsensusGroup {
   }
 
   async transferLeadership(to?: Parameters<ConsensusGroup['transferLeadership']>[0], options: WaitOptions = {}) {
-    const heir = to === undefined ? undefined : peerOf('to', to)
+    const successor = to === undefined ? undefined : peerOf('to', to)
     this.parts.allow('admin')
     try {
-      await this.parts.client.transfer(heir, waitOf(options, 'transferLeadership'))
+      await this.parts.client.transfer(successor, waitOf(options, 'transferLeadership'))
     } catch (error) {
       if (!(error instanceof MeshError) || error.code !== 'ERR_CONFIG' || error.details !== undefined) throw error
       throw invalidOption('to', 'a voter other than the leader')

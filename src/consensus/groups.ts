@@ -195,13 +195,13 @@ export class ConsensusGroups implements OrderingGroups {
    */
   #announce(group: string, client: GroupClient, replica: GroupComponents['replica']): void {
     let told: boolean | undefined
-    const tell = (): void => {
+    const notify = (): void => {
       if (client.isMember === told) return
       told = client.isMember
       this.#components.membership.set(groupEntry(group), told ? { member: true } : {})
     }
-    replica.onChange(tell)
-    tell()
+    replica.onChange(notify)
+    notify()
   }
 
   #reportLeaders(group: string, replica: GroupComponents['replica']): void {

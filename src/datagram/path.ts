@@ -104,18 +104,18 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
 
   /** The oldest unacknowledged reliable content. */
   get oldest(): PacketContents | undefined {
-    this.#tidy()
+    this.#prune()
     return this.#awaited[0]
   }
 
-  #tidy(): void {
+  #prune(): void {
     while (this.#awaited[0]?.settled) this.#awaited.shift()
   }
 
   /** Requires that `takes` returned true. */
   send(packet: PacketContents): void {
     if (packet.reliable) {
-      this.#tidy()
+      this.#prune()
       this.#awaited.push(packet)
     }
     this.#now = this.#components.clock.monotonic()

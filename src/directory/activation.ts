@@ -8,13 +8,13 @@ import type { Membership } from '../membership/types.ts'
  */
 export function whenNeeded(membership: Membership, needed: () => void): void {
   let heard = false
-  let said = false
+  let advertised = false
   membership.subscribe((event) => {
-    if (event.kind === 'member-up' && membership.crowded && !said) {
-      said = true
+    if (event.kind === 'member-up' && membership.crowded && !advertised) {
+      advertised = true
       membership.set(NEED_KEY, {})
     }
-    if (heard || !(said || (event.kind === 'entry' && event.entry.key === NEED_KEY))) return
+    if (heard || !(advertised || (event.kind === 'entry' && event.entry.key === NEED_KEY))) return
     heard = true
     needed()
   })

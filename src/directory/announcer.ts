@@ -98,11 +98,11 @@ export class DirectoryAnnouncer {
       // No peer is connected yet, or all refused. The schedule retries.
     }
     this.#schedule.done(name, succeeded, this.#clock.monotonic())
-    if (succeeded) this.#tell(name)
+    if (succeeded) this.#notify(name)
     this.#pump()
   }
 
-  #tell(name: string): void {
+  #notify(name: string): void {
     const waiting = this.#known.get(name)
     if (waiting === undefined) return
     this.#known.set(name, 'announced')

@@ -12,8 +12,8 @@ const defaultDirectoryOptions: DirectoryOptions = {
   renewAfter: PROVIDER_LIFETIME / 2,
   retryAfter: 5_000,
   cacheEntries: 4_096,
-  believeFound: 30_000,
-  believeNobody: 2_000
+  positiveTtl: 30_000,
+  negativeTtl: 2_000
 }
 
 /**

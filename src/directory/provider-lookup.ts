@@ -55,8 +55,8 @@ export class ProviderLookup {
   }
 
   #remember(name: string, found: readonly Location[]): void {
-    const { believeFound, believeNobody } = this.#options
-    this.#names.set(name, found, this.#clock.monotonic() + (found.length > 0 ? believeFound : believeNobody))
+    const { positiveTtl, negativeTtl } = this.#options
+    this.#names.set(name, found, this.#clock.monotonic() + (found.length > 0 ? positiveTtl : negativeTtl))
   }
 
   /** Yields each location as soon as its host record arrives. */
@@ -104,7 +104,7 @@ export class ProviderLookup {
       const now = this.#clock.now()
       const record = await readHostRecord(key, blob, now, (...signed) => this.#host.verify(...signed))
       const location = { peer, addresses: record.addresses }
-      const believed = Math.min(this.#options.believeFound, record.expires - now)
+      const believed = Math.min(this.#options.positiveTtl, record.expires - now)
       this.#hosts.set(peer, location, this.#clock.monotonic() + believed)
       return location
     } catch (error) {

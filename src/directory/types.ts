@@ -48,9 +48,9 @@ export interface DirectoryOptions {
   /** Capacity of the name cache and of the host cache. Default 4,096 each. */
   cacheEntries: number
   /** How long found hosts are cached, in ms. Default 30,000. */
-  believeFound: number
+  positiveTtl: number
   /** How long an empty result is cached, in ms. This limits lookups for a wrong name. Default 2,000. */
-  believeNobody: number
+  negativeTtl: number
 }
 
 export interface DirectoryInit {

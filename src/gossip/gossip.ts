@@ -184,7 +184,7 @@ export class GossipDriver implements LinkHandler {
   #deliver(packet: SealedPacket, hops: number): void {
     if (this.#listeners.size === 0 && this.maps.size === 0) return
     for (const heard of this.#rumoursOf(packet, hops)) {
-      if (heard.topic.startsWith(MAP_TOPIC)) this.maps.hear(heard.topic.slice(MAP_TOPIC.length), heard)
+      if (heard.topic.startsWith(MAP_TOPIC)) this.maps.applyRumour(heard.topic.slice(MAP_TOPIC.length), heard)
       else this.#listeners.offer(heard)
     }
   }

@@ -97,7 +97,13 @@ export class RumourListener extends QueuedIterator<Rumour> {
     const { coalescer, emit, dropped } = this.#components
     dropped()
     const { pattern } = this
-    const told = { kind: 'overflow', owner: 'gossip', pattern, overflow: 'drop-oldest', reason: 'queue-full' } as const
-    coalescer.note(`overflow ${pattern}`, bytes, (messages, total) => emit({ ...told, messages, bytes: total }))
+    const overflow = {
+      kind: 'overflow',
+      owner: 'gossip',
+      pattern,
+      overflow: 'drop-oldest',
+      reason: 'queue-full'
+    } as const
+    coalescer.note(`overflow ${pattern}`, bytes, (messages, total) => emit({ ...overflow, messages, bytes: total }))
   }
 }

@@ -90,7 +90,7 @@ export class Maps {
   }
 
   /** Applies changes from a rumour. It may contain only its origin's own writes. */
-  hear(id: string, { origin, hops, bytes }: ReceivedRumour): void {
+  applyRumour(id: string, { origin, hops, bytes }: ReceivedRumour): void {
     const map = this.#open.get(id)
     if (map === undefined || hops === 0) return
     try {
@@ -141,21 +141,21 @@ export class Maps {
     this.#changed.clear()
     await Promise.all(
       maps.flatMap((map) => {
-        const told = [...this.#broadcast(map)]
-        return [...told, map.save(told.length > 0)]
+        const sent = [...this.#broadcast(map)]
+        return [...sent, map.save(sent.length > 0)]
       })
     )
   }
 
   *#broadcast(map: SharedMap): Generator<Promise<void>> {
-    const untold = map.takeUnsent()
-    for (let from = 0; from < untold.length; ) {
+    const unsent = map.takeUnsent()
+    for (let from = 0; from < unsent.length; ) {
       let to = from + 1
-      for (let bytes = sizeOf(untold[from]!); to < untold.length; to++) {
-        bytes += sizeOf(untold[to]!)
+      for (let bytes = sizeOf(unsent[from]!); to < unsent.length; to++) {
+        bytes += sizeOf(unsent[to]!)
         if (bytes > CHANGES_BYTES) break
       }
-      const changes = encodeChanges(untold.slice(from, to))
+      const changes = encodeChanges(unsent.slice(from, to))
       // Anti-entropy makes up for a failed broadcast.
       yield this.#c.spread(map.id, changes, CHANGES_TTL_MS, CHANGES_FANOUT).catch(() => {})
       from = to

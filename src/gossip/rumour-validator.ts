@@ -38,22 +38,22 @@ export class RumourValidator {
       this.#c.refused('', 'malformed')
       return 'forged'
     }
-    const judgement = await this.#judge(packet)
-    if (judgement === 'new') return packet
-    if (judgement !== 'forged') return 'unproven'
-    this.#c.refused(packet.origin, judgement)
-    return judgement
+    const classification = await this.#classify(packet)
+    if (classification === 'new') return packet
+    if (classification !== 'forged') return 'unproven'
+    this.#c.refused(packet.origin, classification)
+    return classification
   }
 
   /** Checks a packet from a repair. The peer must have verified it, so a forgery aborts the link. */
   async relayed(link: Link, packet: SealedPacket): Promise<boolean> {
-    const judgement = await this.#judge(packet)
-    if (judgement === 'forged') {
+    const classification = await this.#classify(packet)
+    if (classification === 'forged') {
       link.abort(
         new MeshError('ERR_PROTOCOL', `Peer ${link.peer} relayed a rumour that ${packet.origin} has not signed.`)
       )
     }
-    return judgement === 'new'
+    return classification === 'new'
   }
 
   /** A lower bound on the packet's age in ms, from its signed timestamp. It prevents replay of expired packets. */
@@ -61,7 +61,7 @@ export class RumourValidator {
     return this.#c.clock.now() - time - this.#c.skew
   }
 
-  async #judge(packet: SealedPacket): Promise<'new' | 'heard' | 'forged' | 'stale' | 'unverified'> {
+  async #classify(packet: SealedPacket): Promise<'new' | 'heard' | 'forged' | 'stale' | 'unverified'> {
     const { host, heard, refused } = this.#c
     if (heard(packet)) return 'heard'
     const age = this.ageOf(packet)

@@ -97,8 +97,8 @@ export class SharedMap {
     const { size, bytes } = this.state
     const before = this.state.get(key)
     const more = value.length - (before?.value.length ?? -key.length)
-    const hasRoom = (before !== undefined || size < MAX_KEYS) && bytes + more <= MAX_MAP_BYTES
-    if (hasRoom && this.state.hasRoomFor(this.#writer)) return
+    const hasCapacity = (before !== undefined || size < MAX_KEYS) && bytes + more <= MAX_MAP_BYTES
+    if (hasCapacity && this.state.hasCapacityFor(this.#writer)) return
     const text = `${size} of ${MAX_KEYS} keys, ${bytes} of ${MAX_MAP_BYTES} bytes, and a limit of ${MAX_WRITERS} writers`
     throw new MeshError('ERR_LIMIT', `Map "${this.id}" is full: it has ${text}.`)
   }

@@ -20,7 +20,7 @@ export class SendCredit {
   }
 
   /** Whether credit remains after the queued `frames` and `bytes`. */
-  roomBeyond(frames: number, bytes: number): boolean {
+  remainsAfter(frames: number, bytes: number): boolean {
     return this.#frames + frames < this.#limitFrames && this.#bytes + bytes < this.#limitBytes
   }
 

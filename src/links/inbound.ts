@@ -13,7 +13,7 @@ export class InboundLinks {
   }
 
   /** Whether the peer may open another. */
-  hasRoom(peer: string): boolean {
+  hasCapacity(peer: string): boolean {
     return (this.#links.get(peer)?.size ?? 0) < this.#maxPerPeer
   }
 

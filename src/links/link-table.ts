@@ -268,7 +268,7 @@ export class LinkTable implements Links, LinkOwner {
 
   #accept(handler: LinkHandler, lane: Lane, channel: Channel, security?: LinkSecurity): void {
     const { peer } = channel
-    if (this.#stopped || !this.#inbound.hasRoom(peer)) {
+    if (this.#stopped || !this.#inbound.hasCapacity(peer)) {
       const error = new MeshError('ERR_LIMIT', `more than ${this.limits.streamsPerPeer} streams`)
       channel.onBytes = channel.onClose = () => {}
       channel.abort(error)

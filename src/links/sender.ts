@@ -58,7 +58,7 @@ export class LinkSender implements Flushable {
     return (
       !closed &&
       queue.bytes + this.#writer.size < this.#highWater &&
-      credit.roomBeyond(queue.frames + this.#frames, queue.counted + this.#counted)
+      credit.remainsAfter(queue.frames + this.#frames, queue.counted + this.#counted)
     )
   }
 

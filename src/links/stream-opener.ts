@@ -50,8 +50,8 @@ export class StreamOpener {
     const until = clock.monotonic() + limits.handshakeTimeout
     for (let error = await this.#dial(link, target); error !== undefined; error = await this.#dial(link, target)) {
       const isUnreachable = (error as MeshError).code === 'ERR_PEER_UNREACHABLE'
-      const isPatient = link.handler.patient === true && !link.closed
-      if (!isUnreachable || !isPatient || clock.monotonic() >= until) return link.abort(error)
+      const retriesOpen = link.handler.retryOpen === true && !link.closed
+      if (!isUnreachable || !retriesOpen || clock.monotonic() >= until) return link.abort(error)
       await this.#backOff.wait(target)
     }
   }

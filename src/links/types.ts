@@ -94,7 +94,7 @@ export interface LinkHandler {
   /** Maintenance traffic, which does not keep a connection from being pruned. */
   readonly upkeep?: boolean
   /** Retries opening a link until the handshake timeout. For protocols that do not resend queued frames. */
-  readonly patient?: boolean
+  readonly retryOpen?: boolean
   /** Keeps an idle link open while a reply is outstanding. */
   busy?(link: Link): boolean
 }

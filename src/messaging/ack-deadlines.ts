@@ -19,7 +19,7 @@ const MIN_HOLD_MS = 50
 /**
  * Heartbeats distinguish a long queue from a dead receiver. See `protocols/point-to-point/README.md`.
  *
- * Invariants: a sweep is scheduled while any sent message is unsettled. A heartbeat is due within the shortest `rhythm`
+ * Invariants: a sweep is scheduled while any sent message is unsettled. A heartbeat is due within the shortest `intervalMs`
  * while any received message is unsettled. Every registered link has protocol state.
  */
 export class AckDeadlines {
@@ -117,7 +117,7 @@ export class AckDeadlines {
   /** Sends the heartbeats. Handler time limits are enforced by the handler queues. */
   #hold(): void {
     this.#holder = undefined
-    let rhythm = Number.POSITIVE_INFINITY
+    let intervalMs = Number.POSITIVE_INFINITY
     for (const link of this.#links) {
       const state = link.state as LinkState
       state.startReports = START_REPORTS
@@ -125,8 +125,8 @@ export class AckDeadlines {
       if (state.open === 0) state.holdIntervalMs = HOLD_INTERVAL_MS
       if (state.open === 0 || link.closed) continue
       link.send(Kind.hold, encodeNumber(state.received - 1), false)
-      rhythm = Math.min(rhythm, state.holdIntervalMs)
+      intervalMs = Math.min(intervalMs, state.holdIntervalMs)
     }
-    if (rhythm < Number.POSITIVE_INFINITY) this.#holdWithin(rhythm)
+    if (intervalMs < Number.POSITIVE_INFINITY) this.#holdWithin(intervalMs)
   }
 }

@@ -37,13 +37,13 @@ export class ClientCall implements Due, HasId, Answered {
   reader: PartReader | undefined
   /** The send window of a streamed request body. */
   window: PartWindow | undefined
-  readonly #keeper: CallOwner
+  readonly #owner: CallOwner
   readonly #asker: Requester
   readonly #draft: Draft
   #id: string | undefined
 
-  constructor(keeper: CallOwner, link: StreamLink, number: number, draft: Draft, at: number, asker: Requester) {
-    this.#keeper = keeper
+  constructor(owner: CallOwner, link: StreamLink, number: number, draft: Draft, at: number, asker: Requester) {
+    this.#owner = owner
     this.link = link
     this.number = number
     this.at = at
@@ -70,7 +70,7 @@ export class ClientCall implements Due, HasId, Answered {
   }
 
   cancel(reason: unknown): void {
-    this.#keeper.cancel(this, reason)
+    this.#owner.cancel(this, reason)
   }
 
   resolve(message: WireMessage): void {

@@ -55,19 +55,19 @@ export function guaranteeOf(options: SendOptions, implied: Delivery, defaults: G
 
 /** Rebuilds the guarantee of a stored message. */
 export function storedGuarantee(
-  said: DeliveryGuarantee | undefined,
+  requested: DeliveryGuarantee | undefined,
   durable: boolean,
   { deliveryTimeout, maxRetries }: GuaranteeDefaults
 ): Guarantee {
-  const delivery = said?.mode ?? 'at-least-once'
-  const acknowledged = said?.acknowledgmentRequired !== false
+  const delivery = requested?.mode ?? 'at-least-once'
+  const acknowledged = requested?.acknowledgmentRequired !== false
   return {
     delivery,
-    timeout: said?.timeout ?? deliveryTimeout,
-    lease: said?.lease === true,
-    policy: { strategy: said?.retryStrategy ?? 'exponential', maxRetries: said?.maxRetries ?? maxRetries },
+    timeout: requested?.timeout ?? deliveryTimeout,
+    lease: requested?.lease === true,
+    policy: { strategy: requested?.retryStrategy ?? 'exponential', maxRetries: requested?.maxRetries ?? maxRetries },
     acknowledged,
-    numbered: acknowledged && (delivery === 'exactly-once' || durable || said?.duplicateDetection === true),
+    numbered: acknowledged && (delivery === 'exactly-once' || durable || requested?.duplicateDetection === true),
     durable
   }
 }

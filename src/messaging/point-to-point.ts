@@ -82,7 +82,7 @@ export class PointToPoint implements LinkHandler {
   /** Sends with acknowledgement. Unless this throws, exactly one outcome callback of `entry` is called. */
   track(link: StreamLink, message: Outgoing, attempt: number, entry: Tracked): boolean {
     const state = this.#stateOf(link)
-    if (entry.suspect) this.#tell(link, Kind.suspect, state.sent.next)
+    if (entry.suspect) this.#sendJobFrame(link, Kind.suspect, state.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT
     let at = link.begin(Kind.tracked | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
@@ -94,7 +94,7 @@ export class PointToPoint implements LinkHandler {
   /** Like `track`, with a sequence number for duplicate detection. */
   trackNumbered(link: StreamLink, message: Outgoing, attempt: number, place: ProducerSequence, entry: Tracked): void {
     const state = this.#stateOf(link)
-    if (entry.suspect) this.#tell(link, Kind.suspect, state.sent.next)
+    if (entry.suspect) this.#sendJobFrame(link, Kind.suspect, state.sent.next)
     const bound = link.encoder.measure(message) + MAX_VARINT + MAX_PLACE_BYTES
     let at = link.begin(Kind.numbered | COUNTED, bound)
     at = writeVarint(link.buffer, at, attempt)
@@ -110,7 +110,7 @@ export class PointToPoint implements LinkHandler {
       for (const [sequence, sent] of (link.state as LinkState).sent) {
         if (sent.entry !== entry) continue
         this.ready(link).then(
-          () => this.#tell(link, Kind.cancel, sequence),
+          () => this.#sendJobFrame(link, Kind.cancel, sequence),
           () => {}
         )
         return
@@ -120,7 +120,7 @@ export class PointToPoint implements LinkHandler {
   }
 
   /** Sends a frame of the `jobs` feature if the peer implements it. */
-  #tell(link: StreamLink, kind: number, sequence: number): void {
+  #sendJobFrame(link: StreamLink, kind: number, sequence: number): void {
     if (supportsJobs(link.reader)) link.sendInOrder(kind, encodeNumber(sequence))
   }
 

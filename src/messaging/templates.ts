@@ -128,10 +128,10 @@ export class Templates {
     const implied = characteristicsOf(type)
     // Requests cannot be exactly-once, even if their type implies it. Callers retry them.
     const asked = this.#pattern !== 'point-to-point' && implied.delivery === 'exactly-once'
-    const said = guaranteeOf(options, asked ? 'at-least-once' : implied.delivery, this.#defaults)
-    const order = this.#orderingOf({ ...options, delivery: said.delivery }, implied)
+    const requested = guaranteeOf(options, asked ? 'at-least-once' : implied.delivery, this.#defaults)
+    const order = this.#orderingOf({ ...options, delivery: requested.delivery }, implied)
     const { ordering, group } = order
-    const guarantee = ordering === 'total' ? orderedGuarantee(said, options) : said
+    const guarantee = ordering === 'total' ? orderedGuarantee(requested, options) : requested
     const { delivery, timeout, policy, acknowledged } = guarantee
     const priority = options.priority ?? implied.priority
     const { subject, datacontenttype, dataschema } = options

@@ -20,15 +20,15 @@ export interface AmbientContext {
   within<T>(trace: TraceContext, run: () => T): T
 }
 
-let surroundings: AmbientContext | undefined
+let ambient: AmbientContext | undefined
 
 /** From now on, a span active in `given` takes precedence over the message being handled. */
 export function setAmbientContext(given: AmbientContext): void {
-  surroundings = given
+  ambient = given
 }
 
 export function hasAmbientContext(): boolean {
-  return surroundings !== undefined
+  return ambient !== undefined
 }
 
 /** Returns what `leave` restores. */
@@ -49,7 +49,7 @@ export function within<T>(message: Message, run: () => T): T {
 /** Makes `trace` the parent of everything that `run` sends, including after awaits. */
 export function following<T>(trace: TraceContext, run: () => T): T {
   const from = { trace, routing: (running ?? storage.getStore())?.routing }
-  if (surroundings !== undefined) return surroundings.within(trace, () => followed(from, run))
+  if (ambient !== undefined) return ambient.within(trace, () => followed(from, run))
   return followed(from, run)
 }
 
@@ -69,7 +69,7 @@ export function currentAgent(): string | undefined {
 
 /** The trace of the message being handled, or of a span that was opened since; undefined outside any handler. */
 export function currentTrace(): TraceContext | undefined {
-  return surroundings?.active() ?? (running ?? storage.getStore())?.trace
+  return ambient?.active() ?? (running ?? storage.getStore())?.trace
 }
 
 /**

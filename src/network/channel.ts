@@ -34,7 +34,7 @@ export class StreamChannel implements Channel {
   /** The stream was already closed at construction and will emit no close event. */
   readonly #closedAtStart: boolean
   #closing: Promise<void> | undefined
-  #ended: { error: Error | undefined; told: boolean } | undefined
+  #ended: { error: Error | undefined; notified: boolean } | undefined
 
   constructor(
     stream: Stream,
@@ -74,8 +74,8 @@ export class StreamChannel implements Channel {
     return this.#onClose ?? ignore
   }
 
-  set onClose(tell: (error?: Error) => void) {
-    this.#onClose = tell
+  set onClose(notify: (error?: Error) => void) {
+    this.#onClose = notify
     if (this.#ended !== undefined) queueMicrotask(() => this.#notifyClose())
   }
 
@@ -216,14 +216,14 @@ export class StreamChannel implements Channel {
 
   #finish(error: Error | undefined): void {
     if (this.#ended !== undefined) return
-    this.#ended = { error, told: false }
+    this.#ended = { error, notified: false }
     this.#held = []
     this.#notifyClose()
   }
 
   #notifyClose(): void {
-    if (this.#ended === undefined || this.#ended.told || this.#onClose === undefined) return
-    this.#ended.told = true
+    if (this.#ended === undefined || this.#ended.notified || this.#onClose === undefined) return
+    this.#ended.notified = true
     this.#onClose(this.#ended.error)
   }
 }

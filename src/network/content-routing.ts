@@ -21,13 +21,14 @@ export class KademliaRouting implements ContentRouting {
 
   async provide(key: string, options: WaitOptions = {}): Promise<void> {
     const cid = await cidOf(key)
-    let told = 0
+    let storedCount = 0
     await this.#query(`Providing ${key}`, options, async (signal) => {
       for await (const event of this.#dht.provide(cid, { signal })) {
-        if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') told++
+        if (event.name === 'PEER_RESPONSE' && event.messageName === 'ADD_PROVIDER') storedCount++
       }
     })
-    if (told === 0) throw new MeshError('ERR_PEER_UNREACHABLE', `No peer accepted the provider record for ${key}`)
+    if (storedCount === 0)
+      throw new MeshError('ERR_PEER_UNREACHABLE', `No peer accepted the provider record for ${key}`)
   }
 
   /** Stops republishing. Records on other peers remain until they expire. */

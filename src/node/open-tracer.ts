@@ -22,6 +22,6 @@ export async function openTracer(
     name: name ?? peer.slice(-8),
     peer
   })
-  if (tracer.surroundings !== undefined) setAmbientContext(tracer.surroundings)
+  if (tracer.ambient !== undefined) setAmbientContext(tracer.ambient)
   return tracer
 }

@@ -32,7 +32,7 @@ export class OverlayBroadcast implements Broadcast {
     this.#plumtree = plumtree
     this.#clock = clock
     for (const medium of [gossipsub, plumtree]) {
-      medium.onMessage = (channel, bytes, hops) => this.#judge(bytes, () => this.onMessage(channel, bytes, hops))
+      medium.onMessage = (channel, bytes, hops) => this.#validateOnce(bytes, () => this.onMessage(channel, bytes, hops))
     }
   }
 
@@ -61,7 +61,7 @@ export class OverlayBroadcast implements Broadcast {
 
   async publish(channel: string, bytes: Uint8Array): Promise<void> {
     // Mark our own payload as seen, because it can return over the other protocol.
-    this.#judge(bytes, () => 'genuine')
+    this.#validateOnce(bytes, () => 'genuine')
     await Promise.all(this.#used.map((medium) => medium.publish(channel, bytes)))
   }
 
@@ -82,13 +82,13 @@ export class OverlayBroadcast implements Broadcast {
     return this.#listening && this.#backends.plumtree
   }
 
-  /** Calls `judge` once per payload. */
-  #judge(bytes: Uint8Array, judge: () => Verdict | Promise<Verdict>): Verdict | Promise<Verdict> {
-    if (!this.#both) return judge()
+  /** Calls `validateOnce` once per payload. */
+  #validateOnce(bytes: Uint8Array, validateOnce: () => Verdict | Promise<Verdict>): Verdict | Promise<Verdict> {
+    if (!this.#both) return validateOnce()
     const id = idOf(bytes)
     const known = this.#heard.get(id)
     if (known !== undefined) return known
-    const verdict = judge()
+    const verdict = validateOnce()
     this.#heard.set(id, verdict, 1, this.#clock.monotonic())
     return verdict
   }

@@ -147,10 +147,10 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
         this.#announce(effect.to, effect.items)
         break
       case 'graft':
-        this.#say(effect.to, FRAME.graft, encodeGraft(effect.id))
+        this.#sendFrame(effect.to, FRAME.graft, encodeGraft(effect.id))
         break
       case 'prune':
-        this.#say(effect.to, FRAME.prune, NOTHING)
+        this.#sendFrame(effect.to, FRAME.prune, NOTHING)
         break
       case 'deliver':
         this.#deliver(effect.payload, effect.hops)
@@ -171,11 +171,11 @@ export class PlumtreeBroadcast implements Broadcast, LinkHandler {
   #announce(to: readonly string[], items: readonly Announcement[]): void {
     for (let from = 0; from < items.length; from += MAX_ANNOUNCEMENTS) {
       const body = encodeHave(items.slice(from, from + MAX_ANNOUNCEMENTS))
-      for (const peer of to) this.#say(peer, FRAME.have, body)
+      for (const peer of to) this.#sendFrame(peer, FRAME.have, body)
     }
   }
 
-  #say(peer: string, kind: number, body: Uint8Array): void {
+  #sendFrame(peer: string, kind: number, body: Uint8Array): void {
     this.#link(peer, 'control')?.send(kind, body, false)
   }
 

@@ -2,12 +2,12 @@ import type { MeshError } from '../../protocols/errors.ts'
 
 /** A FIFO queue of producers waiting for pipeline capacity. New producers never overtake waiting ones. */
 export class AdmissionQueue {
-  readonly #room: () => boolean
+  readonly #hasCapacity: () => boolean
   readonly #waiting = new Set<{ enter: () => void; refuse: (error: MeshError) => void }>()
   #closed: MeshError | undefined
 
-  constructor(room: () => boolean) {
-    this.#room = room
+  constructor(hasCapacity: () => boolean) {
+    this.#hasCapacity = hasCapacity
   }
 
   get waiting(): number {
@@ -20,7 +20,7 @@ export class AdmissionQueue {
 
   /** Whether `pass` would admit an item immediately. */
   get free(): boolean {
-    return this.#closed === undefined && this.#waiting.size === 0 && this.#room()
+    return this.#closed === undefined && this.#waiting.size === 0 && this.#hasCapacity()
   }
 
   /**
@@ -53,7 +53,7 @@ export class AdmissionQueue {
   /** Admits waiting producers while there is capacity. */
   open(): void {
     for (const waiter of this.#waiting) {
-      if (!this.#room()) return
+      if (!this.#hasCapacity()) return
       this.#waiting.delete(waiter)
       waiter.enter()
     }

@@ -69,7 +69,7 @@ export class PipelineDriver {
     this.#record = record
     this.#run = Buffer.from(rng.bytes(8)).toString('hex')
     this.#machine = new PipelineMachine({ stages, highWatermark, random: () => rng.random() })
-    this.admission = new AdmissionQueue(() => this.#machine.room > 0)
+    this.admission = new AdmissionQueue(() => this.#machine.capacity > 0)
   }
 
   /** Adds an item. There must be capacity, so call it through the admission queue. */

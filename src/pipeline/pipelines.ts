@@ -62,7 +62,7 @@ export class Pipelines {
       clock,
       rng,
       record,
-      events: (event) => this.#tell(event, letters)
+      events: (event) => this.#report(event, letters)
     })
     try {
       const agent = await port.host(pipelineAgent(id), pipelineHandlers(driver, plan.overflow), {
@@ -106,7 +106,7 @@ export class Pipelines {
     await Promise.all([...this.#local.values()].map((pipeline) => pipeline?.close(options)))
   }
 
-  #tell(event: PipelineEvent, letters: LostItem[]): void {
+  #report(event: PipelineEvent, letters: LostItem[]): void {
     if (event.kind === 'pipeline-dead-letter') {
       const { kind: _, ...letter } = event
       letters.push(letter)

@@ -141,10 +141,10 @@ class Run implements ItemOwner {
 
   async #pump(): Promise<void> {
     const { signal } = this.#over
-    const { admission: door } = this.#driver
+    const { admission } = this.#driver
     try {
       for (;;) {
-        if (!door.free) await door.pass(() => {}, signal)
+        if (!admission.free) await admission.pass(() => {}, signal)
         if (signal.aborted) return
         this.#pulling = true
         const step = await this.#source.next()
@@ -158,8 +158,8 @@ class Run implements ItemOwner {
         const enter = () => {
           this.#inFlight.add(this.#driver.enter(item, this))
         }
-        if (door.free) enter()
-        else await door.pass(enter, signal)
+        if (admission.free) enter()
+        else await admission.pass(enter, signal)
       }
     } catch (cause) {
       if (signal.aborted) return

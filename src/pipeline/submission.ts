@@ -40,8 +40,8 @@ export async function submit(
   signal: AbortSignal,
   trace: TraceContext | undefined
 ): Promise<Outcome> {
-  const { id, admission: door, highWatermark } = driver
-  if (!door.free && door.closed === undefined) {
+  const { id, admission, highWatermark } = driver
+  if (!admission.free && admission.closed === undefined) {
     const details = { pipeline: id, highWatermark }
     if (overflow === 'reject') {
       throw new MeshError(
@@ -50,10 +50,10 @@ export async function submit(
         { details }
       )
     }
-    if (door.waiting >= highWatermark) {
+    if (admission.waiting >= highWatermark) {
       throw new MeshError(
         'ERR_QUEUE_FULL',
-        `Pipeline '${id}' is full and ${door.waiting} more items are waiting. Retry later or raise highWatermark.`,
+        `Pipeline '${id}' is full and ${admission.waiting} more items are waiting. Retry later or raise highWatermark.`,
         { details }
       )
     }
@@ -72,7 +72,7 @@ export async function submit(
       else resolve({ status: 'lost', sequence, reason: 'stopped', loss })
     }
   }
-  const sequence = await door.pass(() => driver.enter(own, owner), signal)
+  const sequence = await admission.pass(() => driver.enter(own, owner), signal)
   const withdraw = () => {
     driver.withdraw(sequence)
     reject(signal.reason)

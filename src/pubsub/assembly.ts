@@ -76,7 +76,7 @@ export class PubSubAssembly {
     const coalescer = (this.#coalescer = new Coalescer(clock))
     const incidents = (this.#incidents = new IncidentReporter(components, stats, coalescer))
     const pressure = (this.#pressure = new Backpressure(clock, limits.stall, emit))
-    const patience = (this.#reliablePressure = new Backpressure(clock, limits.retention, emit))
+    const reliablePressure = (this.#reliablePressure = new Backpressure(clock, limits.retention, emit))
     const self = host.peer
     const dropped = incidents.queueDropped.bind(incidents)
     const queues = (this.queues = new QueueDispatcher({
@@ -123,7 +123,7 @@ export class PubSubAssembly {
       failed: (error) => incidents.undelivered('', (error as { code?: string }).code ?? 'broadcast')
     }))
     const announcer = new InterestAnnouncer(membership, clock, this.#stopped.signal)
-    const assuring = (this.#reliablePublisher = new ReliablePublisher({
+    const reliablePublisher = (this.#reliablePublisher = new ReliablePublisher({
       clock,
       view,
       outbound,
@@ -140,7 +140,7 @@ export class PubSubAssembly {
       clock,
       view,
       local: reliableLocal,
-      pressure: patience,
+      pressure: reliablePressure,
       stats,
       publishers: limits.publishers,
       lost: (publisher, batches) => lost(publisher, undefined, batches),
@@ -169,7 +169,7 @@ export class PubSubAssembly {
       routes,
       window,
       wide,
-      reliable: assuring,
+      reliable: reliablePublisher,
       logs
     }))
     this.ordered = ordering && new OrderedPublications({ ...shared, ordering, publisher, coalescer, emit, membership })
@@ -193,7 +193,7 @@ export class PubSubAssembly {
       pressure,
       wide,
       reliable,
-      assuring,
+      reliablePublisher,
       logs,
       freshness: this.freshness,
       incidents,
@@ -208,7 +208,7 @@ export class PubSubAssembly {
       reliableLocal,
       channels,
       pressure,
-      patience,
+      reliablePressure,
       reliable,
       logs,
       coalescer,
@@ -222,7 +222,7 @@ export class PubSubAssembly {
       publisher,
       ordered: this.ordered?.publisher,
       wide,
-      assuring,
+      reliablePublisher,
       logs,
       queueMembers,
       stopped: this.#stopped.signal
@@ -268,7 +268,7 @@ export class PubSubAssembly {
       (kind === DestinationKind.assured ? this.#reliableLocal : this.#local).matching(topic).length > 0
     order.retained = (peer) => this.#reliablePublisher.retains(peer)
     order.unreceived = (peer) => this.#reliablePublisher.unreceived(peer)
-    order.onRoom = () => this.publisher.pump()
+    order.onCapacity = () => this.publisher.pump()
   }
 
   get stopped(): boolean {

@@ -51,10 +51,10 @@ export class Backpressure {
     const pressing = this.#byPublisher.get(publisher)
     if (pressing === undefined) this.#byPublisher.set(publisher, new Set([subscription]))
     else pressing.add(subscription)
-    this.#tell(publisher, subscription, false)
+    this.#report(publisher, subscription, false)
   }
 
-  #tell(publisher: string, { owner, pattern }: PressureSource, released: boolean): void {
+  #report(publisher: string, { owner, pattern }: PressureSource, released: boolean): void {
     this.#emit({ kind: 'slow-consumer', owner, pattern, publisher, released })
   }
 
@@ -62,7 +62,7 @@ export class Backpressure {
     return this.#clock.after(this.#stall, () => {
       const press = this.#presses.get(subscription)
       if (subscription.overrun()) {
-        this.#tell(publisher, subscription, true)
+        this.#report(publisher, subscription, true)
         this.release(subscription)
       } else if (press !== undefined) press.timer = this.#timer(publisher, subscription)
     })

@@ -77,7 +77,7 @@ export class BroadcastChannels {
         this.#broadcast.join(channelName(channel))
       }
     }
-    for (const [channel, joined] of this.#joined) this.#judge(channel, joined, now)
+    for (const [channel, joined] of this.#joined) this.#evaluate(channel, joined, now)
     this.#announce()
     if (this.#joined.size === 0 || this.#timer !== undefined) return
     this.#timer = this.#clock.after(this.#limits.settle, () => {
@@ -86,7 +86,7 @@ export class BroadcastChannels {
     })
   }
 
-  #judge(channel: number, joined: Joined, now: number): void {
+  #evaluate(channel: number, joined: Joined, now: number): void {
     const { settle } = this.#limits
     if (this.#needed.has(channel)) {
       joined.idle = undefined

@@ -33,7 +33,7 @@ interface Draft {
   routes: Set<Route>
 }
 
-const NOBODY: readonly string[] = []
+const NO_PEERS: readonly string[] = []
 
 function union(routes: ReadonlySet<Route>, peers: (route: Route) => readonly string[]): readonly string[] {
   if (routes.size === 1) for (const route of routes) return peers(route)
@@ -53,7 +53,7 @@ interface ChannelState {
   chain: Promise<void>
   tail: Timer | undefined
   /** The number of empty packets sent since the last message. */
-  told: number
+  tailPackets: number
 }
 
 function concerns(routes: ReadonlySet<Route>, peer: string): boolean {
@@ -61,7 +61,7 @@ function concerns(routes: ReadonlySet<Route>, peer: string): boolean {
   return false
 }
 
-export interface WideComponents {
+export interface BroadcastPublisherComponents {
   host: Pick<Host, 'peer' | 'sign'>
   broadcast: Broadcast
   clock: Clock
@@ -78,14 +78,14 @@ export interface WideComponents {
  * answers repair requests.
  */
 export class BroadcastPublisher {
-  readonly #c: WideComponents
+  readonly #c: BroadcastPublisherComponents
   readonly #channels = new Map<number, ChannelState>()
   readonly #history: PacketHistory
   /** For each peer, the number of packets sent before its current incarnation joined. */
   readonly #before = new Map<string, number>()
   #packets = 0
 
-  constructor(components: WideComponents) {
+  constructor(components: BroadcastPublisherComponents) {
     this.#c = components
     this.#history = new PacketHistory(components.limits.history)
   }
@@ -93,7 +93,7 @@ export class BroadcastPublisher {
   #channel(channel: number): ChannelState {
     let state = this.#channels.get(channel)
     if (state === undefined) {
-      state = { number: 0, draft: undefined, chain: Promise.resolve(), tail: undefined, told: 0 }
+      state = { number: 0, draft: undefined, chain: Promise.resolve(), tail: undefined, tailPackets: 0 }
       this.#channels.set(channel, state)
     }
     return state
@@ -137,16 +137,16 @@ export class BroadcastPublisher {
       .then(async () => this.#send(channel, number, await sealing, draft))
       .catch((error: unknown) => this.#c.failed(error))
     state.tail?.cancel()
-    this.#scheduleProbe(channel, state, draft.batch.count > 0 ? 0 : state.told, draft.routes)
+    this.#scheduleProbe(channel, state, draft.batch.count > 0 ? 0 : state.tailPackets, draft.routes)
   }
 
   /** Sends empty packets at growing intervals, so that receivers notice the loss of the last one. */
-  #scheduleProbe(channel: number, state: ChannelState, told: number, routes: Set<Route>): void {
-    state.told = told
-    if (told >= TAIL_PROBES || ![...routes].some((route) => route.gossiped.length > 0)) return
-    state.tail = this.#c.clock.after(this.#c.limits.tail * 4 ** told, () => {
+  #scheduleProbe(channel: number, state: ChannelState, tailPackets: number, routes: Set<Route>): void {
+    state.tailPackets = tailPackets
+    if (tailPackets >= TAIL_PROBES || ![...routes].some((route) => route.gossiped.length > 0)) return
+    state.tail = this.#c.clock.after(this.#c.limits.tail * 4 ** tailPackets, () => {
       if (state.draft !== undefined) return
-      state.told++
+      state.tailPackets++
       state.draft = { batch: new BatchWriter(), routes }
       this.#flushChannel(channel, state)
     })
@@ -162,13 +162,13 @@ export class BroadcastPublisher {
   async #send(channel: number, number: number, sealed: Uint8Array, draft: Draft): Promise<void> {
     const { broadcast, outbound, stats } = this.#c
     const name = channelName(channel)
-    this.#history.keep({ channel, number, order: ++this.#packets, sealed, meant: draft.routes })
-    const audible = sealed.length <= MAX_GOSSIP_BYTES && broadcast.subscribers(name).length > 0
+    this.#history.keep({ channel, number, order: ++this.#packets, sealed, intended: draft.routes })
+    const fitsBroadcast = sealed.length <= MAX_GOSSIP_BYTES && broadcast.subscribers(name).length > 0
     const all = (route: Route) => route.interested.map(({ peer }) => peer)
-    const linked = audible ? (route: Route) => route.linked.peers : all
-    const peers = draft.batch.count > 0 ? union(draft.routes, linked) : NOBODY
+    const linked = fitsBroadcast ? (route: Route) => route.linked.peers : all
+    const peers = draft.batch.count > 0 ? union(draft.routes, linked) : NO_PEERS
     stats.bytes.direct += outbound.send(peers, FRAME.packet, sealed) * sealed.length
-    if (!audible) return
+    if (!fitsBroadcast) return
     stats.batches.gossip++
     stats.bytes.gossip += sealed.length
     await broadcast.publish(name, sealed)
@@ -179,8 +179,8 @@ export class BroadcastPublisher {
     await Promise.all(Array.from(this.#channels.values(), ({ chain }) => chain))
     const peers = new Set<string>()
     const tails = new Map<string, Tail>()
-    for (const { channel, number, meant } of this.#history.all()) {
-      for (const peer of union(meant, (route) => route.gossiped)) {
+    for (const { channel, number, intended } of this.#history.all()) {
+      for (const peer of union(intended, (route) => route.gossiped)) {
         if (peers.size < maxPeers && isLive(peer)) peers.add(peer)
         if (peers.has(peer)) tails.set(`${channel} ${peer}`, { peer, channel, number })
       }
@@ -208,7 +208,7 @@ export class BroadcastPublisher {
     for (let number = repair.from; number <= repair.to; number++) {
       const kept = this.#history.get(repair.channel, number)
       if (kept === undefined) lost++
-      else if (kept.order > before && concerns(kept.meant, peer)) {
+      else if (kept.order > before && concerns(kept.intended, peer)) {
         stats.repaired++
         outbound.send([peer], FRAME.packet, kept.sealed)
       }

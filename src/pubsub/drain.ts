@@ -24,7 +24,7 @@ export interface DrainComponents {
   readonly publisher: Publisher
   readonly ordered: OrderedPublisher | undefined
   readonly wide: BroadcastPublisher
-  readonly assuring: ReliablePublisher
+  readonly reliablePublisher: ReliablePublisher
   readonly logs: LogManager
   readonly queues: QueueDispatcher
   readonly queueMembers: QueueMembers
@@ -99,12 +99,13 @@ export class Drain {
 
   /** Waits until nothing is left to send, or until the remainder has not shrunk for `limits.stall` ms. */
   async #awaitSent(): Promise<void> {
-    const { clock, limits, publisher, ordered, assuring, logs, queues, stopped } = this.#c
+    const { clock, limits, publisher, ordered, reliablePublisher, logs, queues, stopped } = this.#c
     let least = Number.POSITIVE_INFINITY
     let deadline = 0
     while (!stopped.aborted && !this.#stalled) {
       publisher.flush()
-      const left = publisher.waiting + (ordered?.pending ?? 0) + assuring.unconfirmed + logs.unsent + queues.drain()
+      const left =
+        publisher.waiting + (ordered?.pending ?? 0) + reliablePublisher.unconfirmed + logs.unsent + queues.drain()
       if (left === 0) return
       if (left < least) [least, deadline] = [left, clock.monotonic() + limits.stall]
       this.#stalled = clock.monotonic() >= deadline

@@ -9,7 +9,7 @@ export interface RetainedPacket {
   /** The packet's position across all channels. */
   order: number
   /** The routes at the time of publishing, which identify the intended receivers. */
-  meant: ReadonlySet<Route>
+  intended: ReadonlySet<Route>
 }
 
 export class PacketHistory {

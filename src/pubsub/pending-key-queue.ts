@@ -36,7 +36,7 @@ interface Reader {
   readonly owner: string
   readonly pattern: string
   readonly signal: AbortSignal
-  readonly room: FetchCapacity
+  readonly capacity: FetchCapacity
   /** The feed of the messages that are not totally ordered. */
   readonly feed: unknown
 }
@@ -58,14 +58,14 @@ export class PendingKeyQueue<T extends Item> {
 
   constructor(reader: Reader, queue: LeaseQueue<T>, components: PendingKeyQueueComponents<T>) {
     this.#reader = reader
-    this.#postponed = new PostponedQueue(queue, reader.room)
+    this.#postponed = new PostponedQueue(queue, reader.capacity)
     this.#components = components
   }
 
   postpone(lease: Lease<T>): Postponement | undefined {
     const publisher = this.#publisherOf(lease)
     if (publisher === undefined) return undefined
-    if (!this.#postponed.has(publisher)) this.#tell(publisher, false)
+    if (!this.#postponed.has(publisher)) this.#notify(publisher, false)
     this.#postponed.begin(publisher)
     this.takes(lease)
     const { signal } = this.#reader
@@ -76,7 +76,7 @@ export class PendingKeyQueue<T extends Item> {
       end: () => {
         if (signal.aborted || !this.#postponed.has(publisher)) return
         this.#postponed.end(publisher)
-        this.#tell(publisher, true)
+        this.#notify(publisher, true)
         this.#components.back()
       }
     }
@@ -99,7 +99,7 @@ export class PendingKeyQueue<T extends Item> {
     return item.feed === this.#reader.feed ? item.publisher : undefined
   }
 
-  #tell(publisher: string, released: boolean): void {
+  #notify(publisher: string, released: boolean): void {
     const { owner, pattern } = this.#reader
     this.#components.emit({ kind: 'unopened', owner, pattern, publisher, released })
   }

@@ -34,13 +34,13 @@ export class PendingPublish implements IntrusiveSetMember {
     this.evidence.path = path
     this.#left = asked
     if (local > 0) this.#add(self, local)
-    this.#judge()
+    this.#evaluate()
   }
 
   heard(peer: string, subscribers: number, left: number): void {
     this.#left = left
     if (subscribers > 0) this.#add(peer, subscribers)
-    this.#judge()
+    this.#evaluate()
   }
 
   #add(peer: string, subscribers: number): void {
@@ -51,7 +51,7 @@ export class PendingPublish implements IntrusiveSetMember {
   }
 
   /** Once the target is met, a short grace period lets the remaining peers appear in the result. */
-  #judge(): void {
+  #evaluate(): void {
     if (this.#left === 0 && this.met) this.settled.resolve(this.evidence)
     else if (this.#left === 0) {
       this.fail(

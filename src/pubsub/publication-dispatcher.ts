@@ -15,7 +15,7 @@ export interface Audience {
   deliver(publisher: string, topic: string, bytes: Uint8Array, view: boolean): number
 }
 
-const NOBODY: Audience = { matching: () => [], deliver: () => 0 }
+const EMPTY_AUDIENCE: Audience = { matching: () => [], deliver: () => 0 }
 
 /** A causally ordered publication. */
 class OrderedPublication implements OrderedMessage {
@@ -98,7 +98,7 @@ export class PublicationDispatcher {
       // Messages for this node never wait for a broadcast topic that it does not subscribe to.
       if (length === 0 && way === DeliveryPath.wide) return
       const publication = new OrderedPublication(
-        heard ? audience : NOBODY,
+        heard ? audience : EMPTY_AUDIENCE,
         this.#stats,
         publisher,
         topic,

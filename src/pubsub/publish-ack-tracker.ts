@@ -16,7 +16,7 @@ import type { ReliableSubscription } from './reliable-subscription.ts'
 import type { LocalSubscription } from './subscription.ts'
 import type { PublishOptions } from './types.ts'
 
-export interface EvidenceComponents {
+export interface PublishAckTrackerComponents {
   self: string
   clock: Clock
   view: InterestView
@@ -34,11 +34,11 @@ export interface EvidenceComponents {
 const DEFAULT_TIMEOUT_MS = 5_000
 
 export class PublishAckTracker {
-  readonly #c: EvidenceComponents
+  readonly #c: PublishAckTrackerComponents
   readonly #waiting = new Set<() => void>()
   readonly #open = new IntrusiveSet<PendingPublish>()
 
-  constructor(components: EvidenceComponents) {
+  constructor(components: PublishAckTrackerComponents) {
     this.#c = components
   }
 

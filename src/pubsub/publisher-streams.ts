@@ -54,7 +54,7 @@ export class PublisherStreams {
    * Classifies a packet before signature verification: `stale` is from an earlier incarnation, and `seen` is a
    * duplicate.
    */
-  judge({ publisher, epoch, channel, number }: SignedPacket): 'new' | 'seen' | 'stale' {
+  classify({ publisher, epoch, channel, number }: SignedPacket): 'new' | 'seen' | 'stale' {
     const known = this.#publishers.get(publisher)
     if (known === undefined) return 'new'
     if (known.life.isStale(epoch, this.#actions.incarnation(publisher))) return 'stale'
@@ -72,7 +72,7 @@ export class PublisherStreams {
   }
 
   /** Requests a validly signed but possibly replayed packet from its publisher. */
-  told({ publisher, epoch, time, channel, number }: SignedPacket): void {
+  requestPacket({ publisher, epoch, time, channel, number }: SignedPacket): void {
     const slot = this.#slot(publisher, epoch, channel, time)
     if (slot !== undefined) this.#handle(publisher, epoch, channel, slot, { kind: 'told', number })
   }

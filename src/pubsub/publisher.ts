@@ -248,7 +248,7 @@ export class Publisher {
       reliable.add(kept, topic, bytes, stamp, outgoing?.number ?? 0, sequence, tokens?.reliable)
     }
     if (kind !== undefined) {
-      this.#c.order!.published(kind, topic, once ? route.linked.peers : NOBODY, keeps ? kept.peers : NOBODY)
+      this.#c.order!.published(kind, topic, once ? route.linked.peers : NO_PEERS, keeps ? kept.peers : NO_PEERS)
     }
     if (once || keeps) this.#schedule()
     let reached = local.deliver(self, topic, bytes, false)
@@ -307,7 +307,7 @@ export class Publisher {
   }
 }
 
-const NOBODY: readonly string[] = []
+const NO_PEERS: readonly string[] = []
 
 function pathOf(route: Route): PublishResult['path'] {
   if (route.wide) return 'gossip'

@@ -105,8 +105,8 @@ export class QueueMembers {
     const { session, member, round, messages } = assignment
     const subscription = this.#members.get(member)
     // Handovers ignore credit, so they need a bound of their own.
-    const hasRoom = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
-    if (subscription !== undefined && hasRoom) {
+    const hasCapacity = messages.length === 0 || (subscription?.bufferedBytes ?? 0) < 2 * this.#c.limits.queue.bytes
+    if (subscription !== undefined && hasCapacity) {
       subscription.assigned(peer, assignment)
       return
     }

@@ -40,13 +40,13 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   readonly owner: string
   readonly position = undefined
   readonly paced = true
-  readonly tellsGaps = false
+  readonly throwsOnGap = false
   ready: Promise<void> = Promise.resolve()
-  onRoom: (() => void) | undefined
+  onCapacity: (() => void) | undefined
   readonly #c: QueueSubscriptionComponents
   readonly #worker: QueueWorker
-  readonly #screen: MessageFilter
-  readonly #room: QueueLimits['maxQueue']
+  readonly #messageFilter: MessageFilter
+  readonly #capacity: QueueLimits['maxQueue']
   /** Whether a message that a loop leaves unfinished is delivered again. */
   readonly #redelivers: boolean
   readonly #idle = new PendingReads<Message, Loop>()
@@ -66,10 +66,10 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     this.pattern = pattern
     this.owner = owner
     this.#c = components
-    this.#room = limits.maxQueue
+    this.#capacity = limits.maxQueue
     this.#redelivers = delivery === 'at-least-once'
     this.#worker = new QueueWorker(member, components.self, limits.maxQueue.messages)
-    this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
+    this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
   }
 
   get signal(): AbortSignal {
@@ -77,7 +77,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   }
 
   get full(): boolean {
-    return this.#worker.unstarted.length >= this.#room.messages || this.#worker.bytes >= this.#room.bytes
+    return this.#worker.unstarted.length >= this.#capacity.messages || this.#worker.bytes >= this.#capacity.bytes
   }
 
   /** Whether a loop is working on a message. */
@@ -187,8 +187,10 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   #read(task: Task): Message | undefined {
     const { publisher, topic, bytes } = task
     const admitted =
-      matches(this.pattern, topic) && this.#c.admission.hears(publisher, topic, bytes) && this.#screen.admit(task)
-    const message = admitted === false ? undefined : this.#screen.read(task, admitted)
+      matches(this.pattern, topic) &&
+      this.#c.admission.hears(publisher, topic, bytes) &&
+      this.#messageFilter.admit(task)
+    const message = admitted === false ? undefined : this.#messageFilter.read(task, admitted)
     if (message === undefined) this.#worker.settle(task, admitted === false ? 'declined' : 'done')
     return message
   }
@@ -210,7 +212,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     if (this.signal.aborted) return
     const { due } = this.#worker
     if (Number.isFinite(due)) this.#timer = clock.after(Math.max(1, due - now), () => this.#flush())
-    if (!this.full) this.onRoom?.()
+    if (!this.full) this.onCapacity?.()
   }
 
   #drop(messages: number, reason: QueueDropReason): void {
@@ -240,6 +242,6 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
   stats(): SubscriptionStats {
     const queued = this.#worker.unstarted.length + this.#running.size
     const queuedBytes = this.#running.values().reduce((sum, { task }) => sum + task.bytes.length, this.#worker.bytes)
-    return { ...this.#stats, ...this.#screen.counts, queued, queuedBytes }
+    return { ...this.#stats, ...this.#messageFilter.counts, queued, queuedBytes }
   }
 }

@@ -51,7 +51,7 @@ export interface PubSubReceiverComponents {
   local: LocalSubscriptions<LocalSubscription>
   reliableLocal: LocalSubscriptions<ReliableSubscription>
   reliable: ReliableReceiver
-  assuring: ReliablePublisher
+  reliablePublisher: ReliablePublisher
   channels: BroadcastChannels
   pressure: Backpressure
   outbound: PublisherLinks
@@ -75,7 +75,7 @@ const MAX_PENDING_SYNCS = 4_096
 export class PubSubReceiver implements LinkHandler {
   readonly protocol = PUBLISH_SUBSCRIBE
   readonly lanes = ['normal'] as const
-  readonly patient = true
+  readonly retryOpen = true
   readonly counted = new Set<number>([
     FRAME.messages,
     FRAME.asked,
@@ -118,19 +118,19 @@ export class PubSubReceiver implements LinkHandler {
     if (link.direction !== 'outbound') return
     this.#c.order?.severed(link.peer)
     this.#c.outbound.forget(link.peer)
-    this.#c.assuring.unlinked(link.peer)
+    this.#c.reliablePublisher.unlinked(link.peer)
     this.#c.queues.unlinked(link.peer)
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
-    const { acknowledgements, wide, assuring } = this.#c
+    const { acknowledgements, wide, reliablePublisher } = this.#c
     if (kind === FRAME.acknowledgement) {
       const { token, subscribers } = decodeAcknowledgement(body)
       acknowledgements.answer(link.peer, token, subscribers)
     } else if (kind === FRAME.repair) {
       wide.repair(link.peer, decodeRepair(body))
     } else if (kind === FRAME.taken) {
-      assuring.acknowledged(link.peer, decodeStreamAck(body))
+      reliablePublisher.acknowledged(link.peer, decodeStreamAck(body))
     } else if (kind === FRAME.report) {
       this.#c.queues.report(link.peer, decodeReport(body))
     } else if (kind === FRAME.fetch) {
@@ -175,7 +175,7 @@ export class PubSubReceiver implements LinkHandler {
     const packet = openPacket(body.slice())
     if (packet.publisher !== peer)
       throw new MeshError('ERR_PROTOCOL', `Peer ${peer} sent a packet of another publisher, ${packet.publisher}.`)
-    if (this.#streams.judge(packet) === 'stale') this.#c.incidents.refused(peer, 'stale')
+    if (this.#streams.classify(packet) === 'stale') this.#c.incidents.refused(peer, 'stale')
     else {
       this.#c.channels.expect()
       this.#streams.packet(packet, this.#c.channels.has(packet.channel))
@@ -198,9 +198,9 @@ export class PubSubReceiver implements LinkHandler {
     const { publisher } = packet
     if (publisher === host.peer) return 'unproven'
     if (channelName(packet.channel) !== name) return refused(publisher, 'malformed')
-    const judgement = this.#streams.judge(packet)
-    if (judgement === 'stale') return refused(publisher, 'stale')
-    if (judgement === 'seen') {
+    const classification = this.#streams.classify(packet)
+    if (classification === 'stale') return refused(publisher, 'stale')
+    if (classification === 'seen') {
       stats.duplicates++
       return 'unproven'
     }
@@ -218,7 +218,7 @@ export class PubSubReceiver implements LinkHandler {
   #refetch(packet: SignedPacket): void {
     const { publisher } = packet
     this.#c.incidents.refused(publisher, 'stale')
-    if (this.#c.view.knows(publisher)) this.#streams.told(packet)
+    if (this.#c.view.knows(publisher)) this.#streams.requestPacket(packet)
   }
 
   async #verify(packet: SignedPacket, size: number): Promise<boolean> {

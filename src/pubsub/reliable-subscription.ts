@@ -50,8 +50,8 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   /** Wall-clock time in ms. */
   readonly created: number
   /** The queue's capacity. */
-  readonly room: QueueLimits['maxQueue']
-  readonly #screen: MessageFilter
+  readonly capacity: QueueLimits['maxQueue']
+  readonly #messageFilter: MessageFilter
   readonly #queue: LeaseQueue<Item>
   readonly #unopened: PendingKeyQueue<Item>
   readonly #components: ReliableSubscriptionComponents
@@ -69,8 +69,8 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
   /** Set if the subscription reads publishers' logs. */
   feed: Feed | undefined
   readonly paced = true
-  readonly tellsGaps = true
-  onRoom: (() => void) | undefined
+  readonly throwsOnGap = true
+  onCapacity: (() => void) | undefined
   position: LogOffset | undefined
 
   constructor(
@@ -83,9 +83,9 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     this.pattern = pattern
     this.owner = owner
     this.created = Math.floor(components.clock.now())
-    this.room = limits.maxQueue
+    this.capacity = limits.maxQueue
     this.#components = components
-    this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
+    this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
     this.#queue = new LeaseQueue(limits)
     this.#unopened = new PendingKeyQueue(this, this.#queue, {
       emit: components.emit,
@@ -121,7 +121,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     if (this.#closed) return false
     this.#stats.received++
     const publication = { publisher, topic, bytes }
-    if (this.#screen.admit(publication) === false) return false
+    if (this.#messageFilter.admit(publication) === false) return false
     if (place === undefined && this.#shedding.active) {
       this.#drop(publisher, this.#shedding.drop(publisher))
       return false
@@ -194,7 +194,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     for (let lease = this.#queue.lease(); lease !== undefined; lease = this.#queue.lease()) {
       const { item, attempts } = lease
       if (this.#unopened.takes(lease)) continue
-      const next = 'gap' in item ? item.gap() : this.#screen.read(item)
+      const next = 'gap' in item ? item.gap() : this.#messageFilter.read(item)
       if (next === undefined || next instanceof MeshError) this.#settle(lease)
       else {
         loop.held = lease
@@ -226,7 +226,7 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     if (this.#queue.pressed) return
     this.#shedding.end()
     this.#components.pressure.release(this)
-    this.onRoom?.()
+    this.onCapacity?.()
   }
 
   [Symbol.asyncIterator](): ReliableIterator {
@@ -303,6 +303,6 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   stats(): SubscriptionStats {
     const { length: queued, bytes: queuedBytes } = this.#queue
-    return { ...this.#stats, ...this.#screen.counts, queued, queuedBytes }
+    return { ...this.#stats, ...this.#messageFilter.counts, queued, queuedBytes }
   }
 }

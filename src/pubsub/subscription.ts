@@ -48,7 +48,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   readonly overflow: NonNullable<SubscribeOptions['overflow']>
   readonly #rules: OverflowRules
   readonly #id = ++serial
-  readonly #screen: MessageFilter
+  readonly #messageFilter: MessageFilter
   readonly #queue: BoundedQueue<Queued>
   readonly #parked: BoundedQueue<Queued>
   readonly #components: SubscriptionComponents
@@ -62,8 +62,8 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   #overrun = false
   #closed = false
   ready: Promise<void> = Promise.resolve()
-  onRoom: (() => void) | undefined
-  readonly tellsGaps = false
+  onCapacity: (() => void) | undefined
+  readonly throwsOnGap = false
   /** Only log-based subscriptions have a position. */
   readonly position = undefined
 
@@ -78,7 +78,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     this.owner = owner
     this.overflow = options.overflow ?? 'drop-oldest'
     this.#components = components
-    this.#screen = new MessageFilter(options.filter, { owner, pattern }, components)
+    this.#messageFilter = new MessageFilter(options.filter, { owner, pattern }, components)
     const parked = { ...limits, maxQueue: { messages: MAX_PARKED, bytes: limits.maxQueue.bytes } }
     this.#parked = new BoundedQueue(parked, 'reject', () => {})
     this.#rules = OVERFLOW_RULES[this.overflow]
@@ -123,7 +123,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     if (this.#closed) return
     this.#stats.received++
     const publication = { publisher, topic, bytes }
-    const message = this.#screen.admit(publication)
+    const message = this.#messageFilter.admit(publication)
     if (message === false) return
     const item = { ...publication, message }
     if (this.#waiting.first !== undefined && !this.#spill?.active) {
@@ -149,7 +149,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   #sendOn(item: Queued): boolean {
-    const message = item.message ?? this.#screen.decode(item)
+    const message = item.message ?? this.#messageFilter.decode(item)
     const { overflow } = this.#components
     return message !== undefined && overflow.redirect(this.owner, item.topic, message, this.#redirect!)
   }
@@ -205,7 +205,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   }
 
   #read(item: Queued): Message | undefined {
-    const message = this.#screen.read(item, item.message)
+    const message = this.#messageFilter.read(item, item.message)
     if (message !== undefined) this.#stats.delivered++
     return message
   }
@@ -231,7 +231,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
     if (this.#queue.pressed) return
     this.#overrun = false
     this.#components.pressure.release(this)
-    this.onRoom?.()
+    this.onCapacity?.()
   }
 
   [Symbol.asyncIterator](): AsyncIterator<Message> {
@@ -274,7 +274,7 @@ export class LocalSubscription implements Subscription, PressureSource, OrderedS
   stats(): SubscriptionStats {
     return {
       ...this.#stats,
-      ...this.#screen.counts,
+      ...this.#messageFilter.counts,
       queued: this.#queue.length + this.#parked.length + this.#restored.length + (this.#spill?.length ?? 0),
       queuedBytes: this.#queue.bytes + this.#parked.bytes
     }

@@ -36,7 +36,7 @@ export interface SubscriptionsComponents {
   readonly channels: BroadcastChannels
   readonly announcer: InterestAnnouncer
   readonly pressure: Backpressure
-  readonly patience: Backpressure
+  readonly reliablePressure: Backpressure
   readonly reliable: ReliableReceiver
   readonly logs: LogManager
   readonly queueMembers: QueueMembers
@@ -174,7 +174,7 @@ export class Subscriptions {
 
   /** The components shared by stream-based and log-based subscriptions. */
   #reliable() {
-    const { components, patience: pressure, coalescer, admission, ordered } = this.#components
+    const { components, reliablePressure: pressure, coalescer, admission, ordered } = this.#components
     const { codec, emit, clock } = components
     const left = async (subscription: ReliableSubscription): Promise<void> => ordered?.leave(subscription)
     return { codec, emit, clock, pressure, coalescer, admission, left }

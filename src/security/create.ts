@@ -129,7 +129,7 @@ export function createSealing(components: SealingComponents): SealingServices {
     clock,
     rng,
     root: identity.secret('phoenix group keys 1'),
-    refusal: (reader, topic) => authority.judgeReader(reader, topic),
+    refusal: (reader, topic) => authority.checkReader(reader, topic),
     refused: (refusal) => authority.report(refusal),
     reads: (reader, topic) => readers.reads(reader, topic)
   })

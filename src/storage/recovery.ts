@@ -81,7 +81,7 @@ class Recovery {
   }
 
   async end(): Promise<Recovered> {
-    const doubtful = await this.#judgeLastWrite()
+    const doubtful = await this.#checkLastWrite()
     const tail: Found[] = []
     for (const { record } of this.#held) {
       if (record.index !== this.#synced + tail.length + 1) break
@@ -91,7 +91,7 @@ class Recovery {
   }
 
   /** Treats a hole in the last write as damage if no crash can have made it. Returns what remains doubtful. */
-  async #judgeLastWrite(): Promise<Gap | undefined> {
+  async #checkLastWrite(): Promise<Gap | undefined> {
     while (this.#gaps.length > 0) {
       const { gap, segment, due } = this.#gaps[0]!
       const verdict = classifyTail(await segment.read(gap.offset, gap.bytes), gap.offset)

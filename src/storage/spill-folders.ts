@@ -8,7 +8,7 @@ import { type SpillHost, SpillQueue } from './spill-queue.ts'
 import type { StorageReport } from './types.ts'
 
 type Closable = Pick<ChainedSpillQueue<unknown>, 'close' | 'discard'>
-type AnyHeir = Closable & Pick<ChainedSpillQueue<unknown>, 'inherit'>
+type OpenQueue = Closable & Pick<ChainedSpillQueue<unknown>, 'inherit'>
 
 /** Time for owners to reopen their folders, as after a restart, before another owner of the name inherits them. */
 const REASSIGN_DELAY_MS = 10_000
@@ -28,7 +28,7 @@ export class SpillFolders {
   /** Folders that their previous owner is still closing. */
   readonly #closing = new Map<string, Promise<void>>()
   /** The open queues of each name, which can inherit folders. */
-  readonly #heirs = new Map<string, Set<AnyHeir>>()
+  readonly #openQueues = new Map<string, Set<OpenQueue>>()
   /** Pending scans for abandoned folders, by name. */
   readonly #timers = new Map<string, Timer>()
 
@@ -47,13 +47,13 @@ export class SpillFolders {
     let place = 0
     while (this.#open.has(`${name}-${place}`)) place++
     const folder = `${name}-${place}`
-    const heir = new ChainedSpillQueue(this.#queue(folder, host), host)
-    this.#open.set(folder, heir)
-    const heirs = this.#heirs.get(name)
-    if (heirs === undefined) this.#heirs.set(name, new Set([heir]))
-    else heirs.add(heir)
+    const chained = new ChainedSpillQueue(this.#queue(folder, host), host)
+    this.#open.set(folder, chained)
+    const openQueues = this.#openQueues.get(name)
+    if (openQueues === undefined) this.#openQueues.set(name, new Set([chained]))
+    else openQueues.add(chained)
     this.#scheduleReassign(name)
-    return heir
+    return chained
   }
 
   #queue<T>(folder: string, host: SpillHost<T>): SpillQueue<T> {
@@ -73,10 +73,10 @@ export class SpillFolders {
     if (folders.length === 0) return
     const closing = this.#close(queue, discard)
     for (const folder of folders) this.#release(folder, closing)
-    for (const [name, heirs] of this.#heirs) {
-      if (!heirs.delete(queue as AnyHeir)) continue
-      if (heirs.size > 0) this.#scheduleReassign(name)
-      else this.#heirs.delete(name)
+    for (const [name, openQueues] of this.#openQueues) {
+      if (!openQueues.delete(queue as OpenQueue)) continue
+      if (openQueues.size > 0) this.#scheduleReassign(name)
+      else this.#openQueues.delete(name)
     }
   }
 
@@ -95,11 +95,11 @@ export class SpillFolders {
 
   #scheduleReassign(name: string): void {
     this.#timers.get(name)?.cancel()
-    const look = (): void => {
+    const check = (): void => {
       this.#timers.delete(name)
       this.#reassign(name).catch(() => {})
     }
-    this.#timers.set(name, this.#clock.after(REASSIGN_DELAY_MS, look))
+    this.#timers.set(name, this.#clock.after(REASSIGN_DELAY_MS, check))
   }
 
   /**
@@ -110,10 +110,10 @@ export class SpillFolders {
       const folder = `${name}-${place}`
       if (this.#open.has(folder)) continue
       if ((await this.#disk.folder(folder).list()).length === 0) return
-      const [heir] = this.#heirs.get(name) ?? []
-      if (heir === undefined) return
+      const [chained] = this.#openQueues.get(name) ?? []
+      if (chained === undefined) return
       if (this.#open.has(folder)) continue
-      heir.inherit(
+      chained.inherit(
         (host) => this.#queue(folder, host),
         (queue) =>
           this.#release(
@@ -121,7 +121,7 @@ export class SpillFolders {
             queue.close().catch(() => {})
           )
       )
-      this.#open.set(folder, heir)
+      this.#open.set(folder, chained)
     }
   }
 

@@ -141,7 +141,7 @@ class LogStore implements Store {
     return this.#reserve?.low ?? false
   }
 
-  async makeRoom(bytes: number): Promise<void> {
+  async reclaimSpace(bytes: number): Promise<void> {
     // Deferred deletions free their space only once they are written.
     await this.sync().catch(() => {})
     await this.#compaction.finish()

@@ -13,12 +13,12 @@ export interface Store {
   /** False for the in-memory store. */
   readonly durable: boolean
   /**
-   * True while the disk is full. Call `makeRoom` before an `intake` write then: a write that fails takes the others of
+   * True while the disk is full. Call `reclaimSpace` before an `intake` write then: a write that fails takes the others of
    * its group with it.
    */
   readonly full?: boolean
   /** Reclaims space. Rejects with `ERR_STORAGE` unless so many more bytes fit. */
-  makeRoom?(bytes: number): Promise<void>
+  reclaimSpace?(bytes: number): Promise<void>
   /**
    * Also sees uncommitted writes. The value is shared and must not be modified. Rejects with `ERR_STORAGE`, or with
    * `ERR_CORRUPT` if its checksum fails.

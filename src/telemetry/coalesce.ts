@@ -8,7 +8,7 @@ const MAX_KEYS = 1_000
 interface Pending {
   count: number
   bytes: number
-  tell: (count: number, bytes: number) => void
+  report: (count: number, bytes: number) => void
   timer: Timer
 }
 
@@ -20,35 +20,35 @@ export class Coalescer {
     this.#clock = clock
   }
 
-  note(key: string, bytes: number, tell: (count: number, bytes: number) => void): void {
+  note(key: string, bytes: number, report: (count: number, bytes: number) => void): void {
     const pending = this.#pending.get(key)
     if (pending !== undefined) {
       pending.count++
       pending.bytes += bytes
-      pending.tell = tell
+      pending.report = report
       return
     }
     if (this.#pending.size >= MAX_KEYS) return
-    tell(1, bytes)
-    this.#wait(key, tell)
+    report(1, bytes)
+    this.#wait(key, report)
   }
 
-  #wait(key: string, tell: Pending['tell']): void {
+  #wait(key: string, report: Pending['report']): void {
     const timer = this.#clock.after(1_000, () => {
-      const { count, bytes, tell } = this.#pending.get(key)!
+      const { count, bytes, report } = this.#pending.get(key)!
       this.#pending.delete(key)
       if (count === 0) return
-      tell(count, bytes)
-      this.#wait(key, tell)
+      report(count, bytes)
+      this.#wait(key, report)
     })
-    this.#pending.set(key, { count: 0, bytes: 0, tell, timer })
+    this.#pending.set(key, { count: 0, bytes: 0, report, timer })
   }
 
   /** Reports pending totals and clears all state. */
   stop(): void {
-    for (const { count, bytes, tell, timer } of this.#pending.values()) {
+    for (const { count, bytes, report, timer } of this.#pending.values()) {
       timer.cancel()
-      if (count > 0) tell(count, bytes)
+      if (count > 0) report(count, bytes)
     }
     this.#pending.clear()
   }

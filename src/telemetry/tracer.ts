@@ -36,7 +36,7 @@ export interface TracerComponents extends OpenExporter {
  */
 export class OpenTelemetryTracer implements Tracer {
   /** Undefined unless the application runs OpenTelemetry itself. */
-  readonly surroundings: AmbientContext | undefined
+  readonly ambient: AmbientContext | undefined
   readonly #sampler: Sampler
   readonly #queue: SpanQueue
   readonly #tracer: ApiTracer
@@ -60,14 +60,14 @@ export class OpenTelemetryTracer implements Tracer {
       spanProcessors: [this.#queue]
     })
     this.#tracer = provider.getTracer('phoenix-mesh')
-    this.surroundings = ambientContext()
+    this.ambient = ambientContext()
   }
 
   get onDropped(): (spans: number) => void {
     return this.#queue.onDropped
   }
-  set onDropped(told: (spans: number) => void) {
-    this.#queue.onDropped = told
+  set onDropped(listener: (spans: number) => void) {
+    this.#queue.onDropped = listener
   }
 
   samples(parent: TraceContext | undefined): boolean {

@@ -25,7 +25,7 @@ export class SimulatedBroadcast implements Broadcast {
     this.#environment = environment
     this.#registry = registry
     host.onAttached = (peer) => {
-      for (const channel of this.#joined) this.#tell(peer, 'join', channel)
+      for (const channel of this.#joined) this.#notify(peer, 'join', channel)
     }
     host.onDetached = (peer) => {
       for (const peers of this.#known.values()) peers.delete(peer)
@@ -35,12 +35,12 @@ export class SimulatedBroadcast implements Broadcast {
   join(channel: string): void {
     if (this.#joined.has(channel)) return
     this.#joined.add(channel)
-    for (const peer of this.#host.connected()) this.#tell(peer, 'join', channel)
+    for (const peer of this.#host.connected()) this.#notify(peer, 'join', channel)
   }
 
   leave(channel: string): void {
     if (!this.#joined.delete(channel)) return
-    for (const peer of this.#host.connected()) this.#tell(peer, 'leave', channel)
+    for (const peer of this.#host.connected()) this.#notify(peer, 'leave', channel)
   }
 
   subscribers(channel: string): string[] {
@@ -88,14 +88,14 @@ export class SimulatedBroadcast implements Broadcast {
     void this.onMessage(channel, bytes, hops)
   }
 
-  #tell(peer: string, event: 'join' | 'leave', channel: string): void {
+  #notify(peer: string, event: 'join' | 'leave', channel: string): void {
     const receiver = this.#of(peer)
     if (receiver === undefined) return
-    const arrive = () => receiver.#told(this.#host.peer, event, channel)
+    const arrive = () => receiver.#onPeerEvent(this.#host.peer, event, channel)
     this.#host.connectionTo(peer)?.carry(this.#host, event, channel, arrive)
   }
 
-  #told(peer: string, event: 'join' | 'leave', channel: string): void {
+  #onPeerEvent(peer: string, event: 'join' | 'leave', channel: string): void {
     const peers = this.#known.get(channel) ?? new Set()
     if (event === 'leave') peers.delete(peer)
     else if (this.#host.isConnected(peer)) peers.add(peer)

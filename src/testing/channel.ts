@@ -74,8 +74,8 @@ export class SimulatedChannel implements Channel {
     return this.#onClose ?? ignore
   }
 
-  set onClose(tell: (error?: Error) => void) {
-    this.#onClose = tell
+  set onClose(notify: (error?: Error) => void) {
+    this.#onClose = notify
     if (this.#pendingClose !== undefined) queueMicrotask(() => this.#notifyClose())
   }
 

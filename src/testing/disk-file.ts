@@ -38,16 +38,16 @@ export class FileContents {
     return this.#settled + this.#unsynced.length
   }
 
-  sync(deeds: number): void {
-    for (const operation of this.#settle(deeds)) this.#durable.do(operation)
+  sync(operationCount: number): void {
+    for (const operation of this.#settle(operationCount)) this.#durable.do(operation)
   }
 
   /**
    * Simulates a failed fsync. Some writes become durable. The rest never will, because the kernel has marked their
    * pages clean. File systems differ in whether the lost writes stay readable, so that is random.
    */
-  failSync(deeds: number, random: Random): void {
-    for (const operation of this.#settle(deeds)) if (random() < 0.5) this.#durable.do(operation)
+  failSync(operationCount: number, random: Random): void {
+    for (const operation of this.#settle(operationCount)) if (random() < 0.5) this.#durable.do(operation)
     if (random() < 0.5) return
     this.#visible = this.#durable.copy()
     for (const operation of this.#unsynced) this.#visible.do(operation)
@@ -56,9 +56,9 @@ export class FileContents {
   /** Randomly loses, keeps or tears each unsynced operation. */
   crash(random: Random): void {
     for (const operation of this.#unsynced.splice(0)) {
-      const fate = random()
-      if (fate < 1 / 3) this.#durable.do(operation)
-      else if (fate < 2 / 3 && 'bytes' in operation) this.#tear(operation.at, operation.bytes, random)
+      const draw = random()
+      if (draw < 1 / 3) this.#durable.do(operation)
+      else if (draw < 2 / 3 && 'bytes' in operation) this.#tear(operation.at, operation.bytes, random)
     }
     this.#visible = this.#durable.copy()
   }
@@ -74,8 +74,8 @@ export class FileContents {
     this.#unsynced.push(operation)
   }
 
-  #settle(deeds: number): Operation[] {
-    const settled = this.#unsynced.splice(0, Math.max(0, deeds - this.#settled))
+  #settle(operationCount: number): Operation[] {
+    const settled = this.#unsynced.splice(0, Math.max(0, operationCount - this.#settled))
     this.#settled += settled.length
     return settled
   }

@@ -164,12 +164,12 @@ export class SimulatedDisk {
     contents.truncate(size)
   }
 
-  finishSync(contents: FileContents, deeds: number): void {
+  finishSync(contents: FileContents, operationCount: number): void {
     if (this.#chance(this.conditions.syncFailure)) {
-      contents.failSync(deeds, this.#random)
+      contents.failSync(operationCount, this.#random)
       throw failure('EIO')
     }
-    contents.sync(deeds)
+    contents.sync(operationCount)
   }
 
   syncTime(): number {
@@ -269,8 +269,8 @@ class Attached implements Disk {
       read: (at, length) => this.#after(disk.conditions.readLatency, () => contents.read(at, length)),
       truncate: (size) => this.#after(0, () => disk.truncate(contents, size)),
       sync: () => {
-        const { operations: deeds } = contents
-        return this.#after(disk.syncTime(), () => disk.finishSync(contents, deeds))
+        const { operations: operationCount } = contents
+        return this.#after(disk.syncTime(), () => disk.finishSync(contents, operationCount))
       },
       close: () => this.#after(0, () => {})
     }

@@ -49,9 +49,9 @@ export class World {
   readonly #broadcasts: Broadcasts = new Map()
   readonly #tables: Tables = new Map()
   readonly #sockets: Sockets = new Map()
-  readonly #residents = new Map<
+  readonly #hostsByLabel = new Map<
     string,
-    { identity: Identity; host?: SimulatedHost; clock?: StoppableClock; lives: number }
+    { identity: Identity; host?: SimulatedHost; clock?: StoppableClock; incarnations: number }
   >()
   /** How far each host's wall clock was moved, in ms. */
   readonly #shifts = new Map<string, number>()
@@ -67,9 +67,9 @@ export class World {
 
   /** Creates the platform services for a new node, or for the next incarnation of a crashed one. */
   async place(label: string): Promise<HostSlot> {
-    const former = this.#residents.get(label)
+    const former = this.#hostsByLabel.get(label)
     const identity = former?.identity ?? (await this.identity(label))
-    const lives = (former?.lives ?? 0) + 1
+    const incarnations = (former?.incarnations ?? 0) + 1
     const { clockSkew } = this.#environment.medium.conditions
     const clock = this.time.clock(clockSkew * (seededRng(`${this.#seed}/${label}/clock`).random() - 0.5))
     clock.shift(this.#shifts.get(label) ?? 0)
@@ -77,13 +77,13 @@ export class World {
     const broadcast = new SimulatedBroadcast(host, this.#environment, this.#broadcasts)
     const routing = new SimulatedRouting(host, this.#environment, this.#tables)
     const datagrams = new SimulatedDatagrams(host, this.#environment.medium, this.#sockets)
-    this.#residents.set(label, { identity, host, clock, lives })
+    this.#hostsByLabel.set(label, { identity, host, clock, incarnations })
     this.#environment.machines.set(label, host)
     this.#broadcasts.set(label, broadcast)
     this.#environment.hosts.set(identity.peer, host)
     this.#broadcasts.set(identity.peer, broadcast)
     this.#tables.set(identity.peer, routing)
-    const rng = seededRng(`${this.#seed}/${label}/${lives}`)
+    const rng = seededRng(`${this.#seed}/${label}/${incarnations}`)
     const disk = this.#diskOf(label)?.attach(clock)
     const marks = disk?.folder('groups')
     return {
@@ -105,13 +105,13 @@ export class World {
 
   /** Gives a new host the identity of an existing one and a copy of its disk. */
   clone(from: string, label: string): void {
-    this.#residents.set(label, { identity: { ...this.#residents.get(from)!.identity, label }, lives: 0 })
+    this.#hostsByLabel.set(label, { identity: { ...this.#hostsByLabel.get(from)!.identity, label }, incarnations: 0 })
     this.#diskOf(label)?.restore(this.disks.get(from)!.snapshot())
   }
 
   shiftClock(label: string, ms: number): void {
     this.#shifts.set(label, (this.#shifts.get(label) ?? 0) + ms)
-    this.#residents.get(label)?.clock?.shift(ms)
+    this.#hostsByLabel.get(label)?.clock?.shift(ms)
   }
 
   /** As `cut`, but traffic in the other direction still arrives until the connection is reset. */
@@ -127,7 +127,7 @@ export class World {
   /** Kills a host immediately. With `silent`, its peers receive no connection reset. */
   crash(label: string, options: { silent?: boolean } = {}): void {
     this.trace.add(this.time.now, label, label, 'crash')
-    this.#residents.get(label)?.host?.crash(options.silent ?? false)
+    this.#hostsByLabel.get(label)?.host?.crash(options.silent ?? false)
     this.disks.get(label)?.crash()
   }
 

@@ -43,7 +43,7 @@ export class LinkHost implements LinkHandler {
   /** If false, received frames keep their credit. */
   consuming = true
   keptOpen = false
-  patient = false
+  retryOpen = false
 
   constructor(place: HostLocation, limits: Partial<LinkTableOptions['limits']>) {
     this.place = place

@@ -55,7 +55,7 @@ describe('opening and closing links', () => {
 
   it('retries a patient link until the handshake timeout and sends its queue', async () => {
     const { world, time, a, b } = await linkHosts(2, {}, { timeout: 100 })
-    a.patient = true
+    a.retryOpen = true
     world.cut('a', 'b')
     a.to(b).send(WORD, text('patient'), true)
     await time.advance(4_000)

@@ -14,7 +14,7 @@ export const storage: readonly Target[] = [
     name: 'attempt record',
     read: decodeAttemptState,
     write: encodeAttemptState,
-    values: [{ attempts: 3, spared: 1, crashes: 2, number: 1_025, sequence: 7, peer: 'peer', coordinated: 'group' }],
+    values: [{ attempts: 3, uncounted: 1, crashes: 2, number: 1_025, sequence: 7, peer: 'peer', coordinated: 'group' }],
     codes: ['ERR_CORRUPT', 'ERR_MALFORMED']
   }),
   target({

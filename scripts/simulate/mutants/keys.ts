@@ -10,7 +10,7 @@ export const keys: readonly Mutant[] = [
     scenario,
     soon: true,
     file: 'src/security/keys/exchange.ts',
-    find: 'this.tell(peer, blobs)',
+    find: 'this.sendRevocations(peer, blobs)',
     replace: 'void blobs'
   },
   {

@@ -50,9 +50,9 @@ export const messageLoss: readonly Mutant[] = [
     promise,
     scenario: 'durable',
     file: 'src/delivery/sender/attempt-runner.ts',
-    find: 'trackedSend.transmitted = true\n      const freight',
+    find: 'trackedSend.transmitted = true\n      const sendable',
     replace:
-      'trackedSend.transmitted = true\n      void this.#components.store().write(this.#components.outboxStore.removal(trackedSend)).catch(() => {})\n      const freight'
+      'trackedSend.transmitted = true\n      void this.#components.store().write(this.#components.outboxStore.removal(trackedSend)).catch(() => {})\n      const sendable'
   },
   {
     name: 'what a former life left in the outbox is not taken up',

@@ -49,8 +49,8 @@ export class IdTable<T extends HasId> {
     for (let at = (hole + 1) & mask; ; at = (at + 1) & mask) {
       const entry = this.#entries[at]
       if (entry === undefined) break
-      const home = this.#home(entry.number)
-      if (((at - home) & mask) < ((at - hole) & mask)) continue
+      const homeSlot = this.#homeSlot(entry.number)
+      if (((at - homeSlot) & mask) < ((at - hole) & mask)) continue
       this.#entries[hole] = entry
       hole = at
     }
@@ -65,7 +65,7 @@ export class IdTable<T extends HasId> {
   /** The slot that holds the number, or the empty slot where it belongs. */
   #find(number: number): number {
     const mask = this.#entries.length - 1
-    let at = this.#home(number)
+    let at = this.#homeSlot(number)
     for (let entry = this.#entries[at]; entry !== undefined; entry = this.#entries[at]) {
       if (entry.number === number) break
       at = (at + 1) & mask
@@ -74,7 +74,7 @@ export class IdTable<T extends HasId> {
   }
 
   /** The MurmurHash3 finalizer, which spreads consecutive numbers evenly. */
-  #home(number: number): number {
+  #homeSlot(number: number): number {
     let hash = (number ^ this.#secret) | 0
     hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
     hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)

@@ -11,7 +11,7 @@ import type { CausalEffect, CausalLimits } from './types.ts'
 /** Maximum producers tracked. It exceeds any real mesh, so only forged names reach it. The oldest is evicted. */
 const MAX_SOURCES = 16_384
 const MAX_ENDED = 1_024
-const WAYS = [DeliveryPath.link, DeliveryPath.assured, DeliveryPath.wide]
+const DELIVERY_PATHS = [DeliveryPath.link, DeliveryPath.assured, DeliveryPath.wide]
 
 /** Delivers a message once all its causal predecessors addressed to this host have been delivered. */
 export class CausalBuffer<T> {
@@ -72,7 +72,7 @@ export class CausalBuffer<T> {
       this.gone(peer)
     }
     if (this.#sources.size >= MAX_SOURCES) this.gone(this.#sources.keys().next().value!)
-    const fresh = WAYS.map((way) => new CausalSource(peer, epoch, way))
+    const fresh = DELIVERY_PATHS.map((way) => new CausalSource(peer, epoch, way))
     this.#sources.set(peer, fresh)
     return fresh[way]
   }

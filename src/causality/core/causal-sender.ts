@@ -112,7 +112,7 @@ export class CausalSender {
   /** Commits the last stamp and returns its sequence number. */
   sent(target: Destination, now: number): number {
     const number = ++this.#last
-    if (target.inherited > 0) this.#replace(target, number, target, NOBODY)
+    if (target.inherited > 0) this.#replace(target, number, target, NO_DESTINATIONS)
     target.last = number
     this.past.hold(target.own, number, now)
     return number
@@ -244,7 +244,7 @@ export class CausalSender {
   }
 
   /** Forgets topics without history entries, once there are many. */
-  tidy(): void {
+  prune(): void {
     if (this.#topics.size < MANY_TOPICS) return
     for (const [key, { own, inherited }] of this.#topics) {
       if (own.place < 0 && inherited === 0) this.#topics.delete(key)
@@ -255,4 +255,4 @@ export class CausalSender {
 const MANY_TOPICS = 1_024
 
 const NOTHING: readonly Dependency[] = []
-const NOBODY: readonly Destination[] = []
+const NO_DESTINATIONS: readonly Destination[] = []

@@ -20,7 +20,7 @@ export class CausalSource {
   /** When the current stall began, in monotonic ms. */
   stalled = 0
   /** When the producer last reported that a message is still coming, in monotonic ms. */
-  vouched = Number.NEGATIVE_INFINITY
+  promisedAt = Number.NEGATIVE_INFINITY
   /** When missing messages were last requested, and how often since the last progress. */
   askedAt = Number.NEGATIVE_INFINITY
   asked = 0

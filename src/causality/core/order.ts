@@ -172,7 +172,7 @@ export class CausalOrder<T> {
         break
       case 'coming': {
         const source = this.arrivals.source(input.peer, input.epoch, input.way)
-        if (source !== undefined) source.vouched = now
+        if (source !== undefined) source.promisedAt = now
         break
       }
       case 'severed':
@@ -253,7 +253,7 @@ export class CausalOrder<T> {
 
   #tick(now: number, sink: Sink<CausalEffect<T>>): void {
     this.#confirmations.ask(now, sink)
-    this.sending.tidy()
+    this.sending.prune()
     if (this.#unheld !== undefined) {
       const { producer, number } = this.#unheld
       this.#unheld = undefined
@@ -263,8 +263,8 @@ export class CausalOrder<T> {
     for (const source of [...this.arrivals.stalled]) {
       if (source.waiting.size === 0) continue
       const stalled = now - source.stalled
-      const vouched = now - source.vouched < gapTimeout
-      if (stalled >= gapTimeout * (vouched ? COMING_TIMEOUT_FACTOR : 1)) this.#force(source, 'timeout', now, sink)
+      const promisedAt = now - source.promisedAt < gapTimeout
+      if (stalled >= gapTimeout * (promisedAt ? COMING_TIMEOUT_FACTOR : 1)) this.#force(source, 'timeout', now, sink)
       else if (
         !source.over &&
         now - Math.max(source.stalled, source.askedAt) >=

@@ -43,7 +43,7 @@ export function publicationStamp(
 }
 
 /** A received dependency with its cached role and source. */
-export type Told = Dependency & { role: number; source?: unknown }
+export type CachedDependency = Dependency & { role: number; source?: unknown }
 
 /** Callbacks into the owner of the causal history. */
 export interface TransitiveDependenciesHost {
@@ -93,7 +93,7 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** Whether all dependencies addressed to this host have been delivered. */
-  met(changes: readonly Told[], count: number): boolean {
+  met(changes: readonly CachedDependency[], count: number): boolean {
     for (let i = 0; i < count; i++) {
       const heard = changes[i]!
       const source = this.#needed(heard)
@@ -104,7 +104,7 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** For a dual-path publication, returns the reliable-stream source if this host has an at-least-once subscription. */
-  #neededToo({ destination, producer, epoch }: Told): CausalSource | undefined {
+  #neededToo({ destination, producer, epoch }: CachedDependency): CausalSource | undefined {
     if (!this.#host.wants(DestinationKind.assured, destination) || !this.#host.alive(producer)) return undefined
     return this.#source(producer, epoch, DeliveryPath.assured)
   }
@@ -115,7 +115,7 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** The source on which a dependency must wait, or undefined if it does not apply to this host. */
-  #needed(told: Told): CausalSource | undefined {
+  #needed(told: CachedDependency): CausalSource | undefined {
     if (told.role === Role.unknown) told.role = this.#roleOf(told)
     if (told.role === Role.others || told.role === Role.ours) return undefined
     if (told.role !== Role.host && !this.#host.wants(told.kind, told.destination)) return undefined
@@ -135,7 +135,7 @@ export class TransitiveDependencies implements Keeper {
   }
 
   /** Merges dependencies into the history. Returns true if none of them can apply to this host. */
-  inherit(told: readonly Told[], count: number, now: number): boolean {
+  inherit(told: readonly CachedDependency[], count: number, now: number): boolean {
     let elsewhere = true
     for (let i = 0; i < count; i++) {
       const dependency = told[i]!
@@ -150,7 +150,7 @@ export class TransitiveDependencies implements Keeper {
   /** Lists what a message waits for: its predecessor from the same source, and its dependencies that apply here. */
   needs(source: CausalSource, previous: number, told: readonly Dependency[]): Need[] {
     const needs: Need[] = [{ source, number: previous }]
-    for (const dependency of told as Told[]) {
+    for (const dependency of told as CachedDependency[]) {
       const needed = this.#needed(dependency)
       if (needed !== undefined) needs.push({ source: needed, number: dependency.number })
       const too = dependency.role === Role.twofold ? this.#neededToo(dependency) : undefined

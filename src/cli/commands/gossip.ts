@@ -42,8 +42,8 @@ export const gossip: Register = (program, cli) => {
       const data = await payload(argument, cli.stdin, output)
       await using session = await openSession(cli, flags)
       const { ttl, fanout } = flags
-      const told = (await session.call('gossipSpread', { topic, data, ttl, fanout })) as { id: string }
-      output.value(told, `spread ${told.id} to ${topic}`)
+      const result = (await session.call('gossipSpread', { topic, data, ttl, fanout })) as { id: string }
+      output.value(result, `spread ${result.id} to ${topic}`)
     })
 
   withSession(group.command('listen').description('Print current and new rumours until Ctrl-C'))

@@ -27,7 +27,7 @@ export interface GroupCallsComponents {
   send(peer: string, group: string, calls: readonly Call[]): void
   cancel(peer: string, call: Call): void
   /** Called when another member reports the current members. */
-  told(members: readonly string[]): void
+  membersReported(members: readonly string[]): void
   /** The error that stopped the local replica, if any. */
   ended(): MeshError | undefined
   recovery(): RecoveryStatus | undefined
@@ -49,13 +49,13 @@ export class GroupCalls {
 
   constructor(components: GroupCallsComponents) {
     this.#components = components
-    const { group, self, clock, rng, members, isAlive, claimants, send, cancel, told } = components
+    const { group, self, clock, rng, members, isAlive, claimants, send, cancel, membersReported } = components
     this.#alarm = new TimerQueue(clock, (pending) => pending.expire())
     const known = { self, isAlive, claimants, members: [...members.voters, ...members.learners] }
     const search = (): LeaderSearch => new LeaderSearch({ ...known, random: () => rng.random() })
     const changed = (now: readonly string[], by: string): void => {
       this.changed(now)
-      if (by !== self) told(now)
+      if (by !== self) membersReported(now)
     }
     const route = (): ReplicaRoute => new ReplicaRoute({ group, clock, send, cancel, changed, search: search() })
     this.leader = route()

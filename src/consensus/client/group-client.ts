@@ -12,7 +12,7 @@ import { GroupReads } from './group-reads.ts'
 import { ClientProposals, type Proposal } from './proposals.ts'
 import type { Asked, Consistency, LocalReplica, Wait } from './types.ts'
 
-export interface GroupClientComponents extends Omit<GroupCallsComponents, 'told' | 'ended' | 'recovery'> {
+export interface GroupClientComponents extends Omit<GroupCallsComponents, 'membersReported' | 'ended' | 'recovery'> {
   readonly replica: LocalReplica
   /** A connected node whose version cannot read typed arrays, if there is one. */
   outdatedPeer(): string | undefined
@@ -47,7 +47,7 @@ export class GroupClient {
     this.#members = members
     this.#calls = new GroupCalls({
       ...components,
-      told: (now) => replica.vouchFor(now),
+      membersReported: (now) => replica.allowPeers(now),
       ended: () => replica.ended,
       recovery: () => this.recovery
     })
@@ -56,7 +56,7 @@ export class GroupClient {
       nonce: () => Buffer.from(rng.bytes(16)).toString('base64url'),
       propose: (command, owner) => this.#calls.begin(this.#calls.leader, { op: 'propose', command }, owner)
     })
-    const leave = [replica.onChange(() => this.#changed()), replica.onStranger(() => this.#checkUnknownPeer())]
+    const leave = [replica.onChange(() => this.#changed()), replica.onUnknownPeer(() => this.#checkUnknownPeer())]
     this.#leave = () => {
       for (const one of leave) one()
     }
@@ -243,9 +243,9 @@ export class GroupClient {
     this.#outdated = this.#components.replica.status().last
     this.#member = false
     this.#members = members
-    const everybody = [...members.voters, ...members.learners]
-    this.#components.replica.vouchFor(everybody)
-    this.#calls.changed(everybody)
+    const allMembers = [...members.voters, ...members.learners]
+    this.#components.replica.allowPeers(allMembers)
+    this.#calls.changed(allMembers)
   }
 
   /** A member without a leader may have been removed, so it asks the others. */

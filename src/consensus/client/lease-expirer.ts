@@ -40,7 +40,7 @@ export class LeaseExpirer {
   constructor(replica: LocalReplica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
-    this.#alarm = this.#newAlarm()
+    this.#alarm = this.#newTimerQueue()
     this.#leave = replica.onChange(() => this.#changed())
     this.#changed()
   }
@@ -50,7 +50,7 @@ export class LeaseExpirer {
     this.#reset()
   }
 
-  #newAlarm(): TimerQueue<LeaseTimer> {
+  #newTimerQueue(): TimerQueue<LeaseTimer> {
     return new TimerQueue(this.#clock, (timer) => void this.#end(timer))
   }
 
@@ -71,7 +71,7 @@ export class LeaseExpirer {
     this.#unfollow?.()
     this.#unfollow = undefined
     this.#alarm.stop()
-    this.#alarm = this.#newAlarm()
+    this.#alarm = this.#newTimerQueue()
     this.#timers.clear()
     this.#known = 0
   }
@@ -88,9 +88,9 @@ export class LeaseExpirer {
   /** Removes the timers of released leases, which would otherwise accumulate until their TTL. */
   #prune(): void {
     const deadlines = this.#replica.query('locks', { deadlines: 0 }) as readonly Deadline[]
-    const standing = new Set(deadlines.map(([, expiry]) => leaseOf(expiry)))
+    const current = new Set(deadlines.map(([, expiry]) => leaseOf(expiry)))
     for (const [lease, timer] of this.#timers) {
-      if (standing.has(lease)) continue
+      if (current.has(lease)) continue
       this.#alarm.remove(timer)
       this.#timers.delete(lease)
     }

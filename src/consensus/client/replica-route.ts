@@ -208,8 +208,7 @@ export class ReplicaRoute implements RequestRoute {
       this.#checkTimer = undefined
       const now = this.#components.clock.monotonic()
       const silent = new Set<string>()
-      for (const { peer, sentAt, timeoutMs: patience } of this.#inFlight.values())
-        if (now - sentAt > patience) silent.add(peer!)
+      for (const { peer, sentAt, timeoutMs } of this.#inFlight.values()) if (now - sentAt > timeoutMs) silent.add(peer!)
       for (const peer of silent) this.lost(peer)
       if (this.#inFlight.size > 0) this.#watch()
     })

@@ -38,6 +38,6 @@ export type LocalReplica = Pick<
   | 'status'
   | 'follow'
   | 'onChange'
-  | 'vouchFor'
-  | 'onStranger'
+  | 'allowPeers'
+  | 'onUnknownPeer'
 >

@@ -80,7 +80,7 @@ export class CatchUp {
       if (match >= voter.goal) this.#round(voter, status.last)
       else if (voter.silence >= (hasAll ? SNAPSHOT_WRITE_TICKS : SILENCE_TICKS)) voter.state = 'silent'
     }
-    this.#judge()
+    this.#evaluate()
   }
 
   #round(voter: Voter, last: number): void {
@@ -90,7 +90,7 @@ export class CatchUp {
     voter.ticks = 0
   }
 
-  #judge(): void {
+  #evaluate(): void {
     const voters = [...this.#voters]
     const are = (...states: Voter['state'][]): number => voters.filter(([, { state }]) => states.includes(state)).length
     const failed = voters.find(([, { state }]) => state === 'silent' || state === 'slow')

@@ -9,7 +9,7 @@ import type { Followed } from './types.ts'
 interface Watcher {
   /** The next index to deliver. */
   next: number
-  readonly tell: (followed: Followed) => void
+  readonly notify: (followed: Followed) => void
   over: boolean
 }
 
@@ -30,8 +30,8 @@ export class LogWatchers {
     this.#components = components
   }
 
-  add(from: number, tell: (followed: Followed) => void): () => void {
-    const watcher = { next: Math.max(1, from), tell, over: false }
+  add(from: number, notify: (followed: Followed) => void): () => void {
+    const watcher = { next: Math.max(1, from), notify, over: false }
     this.#all.push(watcher)
     this.wake()
     return () => {
@@ -82,11 +82,11 @@ export class LogWatchers {
     if (this.#needsSnapshot(watcher)) {
       const { index, data } = snapshot()
       watcher.next = index + 1
-      watcher.tell({ snapshot: data, index })
+      watcher.notify({ snapshot: data, index })
       return
     }
     const { applied, index } = history.read(watcher.next)
     watcher.next = index + 1
-    if (applied.length > 0) watcher.tell({ applied, index })
+    if (applied.length > 0) watcher.notify({ applied, index })
   }
 }

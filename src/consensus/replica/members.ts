@@ -12,12 +12,12 @@ export function checkGroup(group: string): void {
 
 /** Throws `ERR_CONFIG`. */
 export function checkMembers({ voters, learners }: TargetConfiguration): void {
-  const everybody = [...voters, ...learners]
+  const allMembers = [...voters, ...learners]
   if (voters.length === 0 || voters.length > MAX_MEMBERS || learners.length > MAX_MEMBERS)
     throw configError('voters', `A group needs 1 to ${MAX_MEMBERS} voters and at most as many learners.`)
-  if (new Set(everybody).size !== everybody.length)
+  if (new Set(allMembers).size !== allMembers.length)
     throw configError('voters', 'A peer may appear only once among the voters and learners.')
-  if (everybody.some((id) => id === '' || !id.isWellFormed() || Buffer.byteLength(id) > MAX_PEER_BYTES))
+  if (allMembers.some((id) => id === '' || !id.isWellFormed() || Buffer.byteLength(id) > MAX_PEER_BYTES))
     throw configError('voters', 'Group members must be peer IDs.')
 }
 

@@ -8,7 +8,7 @@ export class PeerFilter {
   readonly #knows: (peer: string) => boolean
   readonly #self: string
   readonly #listeners = new Set<() => void>()
-  #vouched: ReadonlySet<string> = new Set()
+  #allowed: ReadonlySet<string> = new Set()
 
   /**
    * `knows` consults the local log. `founders` are also accepted while this node is not a member, so that they can add
@@ -21,18 +21,18 @@ export class PeerFilter {
   }
 
   has(peer: string): boolean {
-    if (this.#knows(peer) || this.#vouched.has(peer)) return true
+    if (this.#knows(peer) || this.#allowed.has(peer)) return true
     if (!this.#knows(this.#self) && this.#founders.has(peer)) return true
     for (const listener of this.#listeners) listener()
     return false
   }
 
   /** Replaces the previous list. */
-  vouchFor(peers: readonly string[]): void {
-    this.#vouched = new Set(peers)
+  allowPeers(peers: readonly string[]): void {
+    this.#allowed = new Set(peers)
   }
 
-  onStranger(listener: () => void): () => void {
+  onUnknownPeer(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }

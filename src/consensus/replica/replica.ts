@@ -205,13 +205,13 @@ export class Replica {
   }
 
   /** Accepts messages from peers that another member reports as members. */
-  vouchFor(peers: readonly string[]): void {
-    this.#peerFilter.vouchFor(peers)
+  allowPeers(peers: readonly string[]): void {
+    this.#peerFilter.allowPeers(peers)
   }
 
   /** Calls the listener when an unknown peer sends a Raft message. Returns a cancel function. */
-  onStranger(listener: () => void): () => void {
-    return this.#peerFilter.onStranger(listener)
+  onUnknownPeer(listener: () => void): () => void {
+    return this.#peerFilter.onUnknownPeer(listener)
   }
 
   tick(): void {

@@ -148,7 +148,7 @@ export class LossDetection<T> {
 
   /** Declares overdue packets below the largest acknowledged number lost. */
   #detect(now: number): void {
-    const { lossDelay: patience } = this.roundTrip
+    const { lossDelay } = this.roundTrip
     this.#lossAt = Number.POSITIVE_INFINITY
     for (let number = this.#oldest; number < this.#largest; number++) {
       const sent = this.#inFlight(number)
@@ -156,8 +156,8 @@ export class LossDetection<T> {
         if (number === this.#oldest) this.#oldest++
         continue
       }
-      if (sent.at + patience > now) {
-        this.#lossAt = sent.at + patience
+      if (sent.at + lossDelay > now) {
+        this.#lossAt = sent.at + lossDelay
         return
       }
       const { what } = sent

@@ -87,7 +87,7 @@ export class DedupWindow<T extends DedupEntry> {
   }
 
   /** The copy that is being handled, if any. */
-  underWay(number: number): T | undefined {
+  inFlight(number: number): T | undefined {
     return this.#inProgress.get(number)
   }
 

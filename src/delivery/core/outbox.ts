@@ -20,7 +20,7 @@ export interface OutboxEntry {
   expires: number
   attempts: number
   /** Attempts that do not count against `policy.maxRetries`. */
-  spared: number
+  uncounted: number
   state: 'new' | 'in-flight' | 'waiting' | 'settled'
   /** Owned by the outbox: the entry's next deadline and its heap index. */
   at: number
@@ -30,23 +30,23 @@ export interface OutboxEntry {
 }
 
 export type OutboxInput<P extends OutboxEntry> =
-  | { kind: 'send'; parcel: P }
+  | { kind: 'send'; outboxEntry: P }
   /** Nothing was sent. Undoes the attempt and returns the entry to its state after `keep`. */
-  | { kind: 'withdraw'; parcel: P }
-  | { kind: 'acknowledged'; parcel: P }
+  | { kind: 'withdraw'; outboxEntry: P }
+  | { kind: 'acknowledged'; outboxEntry: P }
   /**
-   * The attempt failed. `final` prevents retries, and `delay` (ms, at most a day) overrides the strategy. A `spared`
+   * The attempt failed. `final` prevents retries, and `delay` (ms, at most a day) overrides the strategy. A `uncounted`
    * attempt does not count towards the limit.
    */
-  | { kind: 'failed'; parcel: P; error: unknown; final?: boolean; delay?: number | undefined; spared?: boolean }
+  | { kind: 'failed'; outboxEntry: P; error: unknown; final?: boolean; delay?: number | undefined; uncounted?: boolean }
   | { kind: 'tick' }
   /** Stops retrying. Entries with a deadline fail with this error now, and the others when their attempt fails. */
   | { kind: 'close'; error: unknown }
 
 export type OutboxEffect<P extends OutboxEntry> =
-  | { kind: 'transmit'; parcel: P }
-  | { kind: 'done'; parcel: P }
-  | { kind: 'given-up'; parcel: P; code: ErrorCode | undefined; error: unknown }
+  | { kind: 'transmit'; outboxEntry: P }
+  | { kind: 'done'; outboxEntry: P }
+  | { kind: 'given-up'; outboxEntry: P; code: ErrorCode | undefined; error: unknown }
 
 export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, OutboxEffect<P>> {
   readonly #random: Random
@@ -69,15 +69,15 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
     switch (input.kind) {
       case 'send':
         this.size++
-        if (this.#closed === undefined) this.#transmit(input.parcel, sink)
-        else this.#giveUp(input.parcel, undefined, this.#closed.error, sink)
+        if (this.#closed === undefined) this.#transmit(input.outboxEntry, sink)
+        else this.#giveUp(input.outboxEntry, undefined, this.#closed.error, sink)
         break
       case 'withdraw':
-        input.parcel.attempts--
-        input.parcel.state = 'new'
+        input.outboxEntry.attempts--
+        input.outboxEntry.state = 'new'
         break
       case 'acknowledged':
-        this.acknowledge(input.parcel, sink)
+        this.acknowledge(input.outboxEntry, sink)
         break
       case 'failed':
         this.#failed(input, now, sink)
@@ -98,72 +98,73 @@ export class Outbox<P extends OutboxEntry> implements Machine<OutboxInput<P>, Ou
   }
 
   /** Adds an entry that is not sent until `begin`. It can expire meanwhile. */
-  keep(parcel: P): void {
+  keep(outboxEntry: P): void {
     this.size++
-    this.#expire(parcel)
+    this.#expire(outboxEntry)
   }
 
   /** Starts an attempt for an entry added by `keep`. */
-  begin(parcel: P, sink: Sink<OutboxEffect<P>>): void {
-    this.#transmit(parcel, sink)
+  begin(outboxEntry: P, sink: Sink<OutboxEffect<P>>): void {
+    this.#transmit(outboxEntry, sink)
   }
 
   /** Handles `acknowledged` without allocating an input. A late acknowledgement still counts. */
-  acknowledge(parcel: P, sink: Sink<OutboxEffect<P>>): void {
-    if (parcel.state === 'settled') return
-    this.#settle(parcel)
-    sink.push({ kind: 'done', parcel })
+  acknowledge(outboxEntry: P, sink: Sink<OutboxEffect<P>>): void {
+    if (outboxEntry.state === 'settled') return
+    this.#settle(outboxEntry)
+    sink.push({ kind: 'done', outboxEntry })
   }
 
   /** Settles an entry without producing an effect. */
-  discard(parcel: P): void {
-    if (parcel.state !== 'settled') this.#settle(parcel)
+  discard(outboxEntry: P): void {
+    if (outboxEntry.state !== 'settled') this.#settle(outboxEntry)
   }
 
   #failed(input: Extract<OutboxInput<P>, { kind: 'failed' }>, now: number, sink: Sink<OutboxEffect<P>>): void {
-    const { parcel, error } = input
-    if (parcel.state !== 'in-flight') return
-    parcel.failure = error
-    this.#due.remove(parcel)
-    if (input.spared === true) parcel.spared++
-    const delay = requestedDelay(input.delay) ?? retryDelay(parcel.policy.strategy, parcel.attempts, this.#random)
+    const { outboxEntry, error } = input
+    if (outboxEntry.state !== 'in-flight') return
+    outboxEntry.failure = error
+    this.#due.remove(outboxEntry)
+    if (input.uncounted === true) outboxEntry.uncounted++
+    const delay =
+      requestedDelay(input.delay) ?? retryDelay(outboxEntry.policy.strategy, outboxEntry.attempts, this.#random)
     if (this.#closed !== undefined) {
-      this.#giveUp(parcel, undefined, this.#closed.error, sink)
+      this.#giveUp(outboxEntry, undefined, this.#closed.error, sink)
     } else if (input.final === true) {
-      this.#giveUp(parcel, undefined, error, sink)
-    } else if (parcel.attempts - parcel.spared > parcel.policy.maxRetries) {
-      this.#giveUp(parcel, 'ERR_MAX_RETRIES', error, sink)
-    } else if (now + delay >= parcel.expires) {
-      this.#giveUp(parcel, 'ERR_TTL', error, sink)
+      this.#giveUp(outboxEntry, undefined, error, sink)
+    } else if (outboxEntry.attempts - outboxEntry.uncounted > outboxEntry.policy.maxRetries) {
+      this.#giveUp(outboxEntry, 'ERR_MAX_RETRIES', error, sink)
+    } else if (now + delay >= outboxEntry.expires) {
+      this.#giveUp(outboxEntry, 'ERR_TTL', error, sink)
     } else {
-      parcel.state = 'waiting'
-      parcel.at = now + delay
-      this.#due.add(parcel)
+      outboxEntry.state = 'waiting'
+      outboxEntry.at = now + delay
+      this.#due.add(outboxEntry)
     }
   }
 
-  #transmit(parcel: P, sink: Sink<OutboxEffect<P>>): void {
-    parcel.state = 'in-flight'
-    parcel.attempts++
-    this.#expire(parcel)
-    sink.push({ kind: 'transmit', parcel })
+  #transmit(outboxEntry: P, sink: Sink<OutboxEffect<P>>): void {
+    outboxEntry.state = 'in-flight'
+    outboxEntry.attempts++
+    this.#expire(outboxEntry)
+    sink.push({ kind: 'transmit', outboxEntry })
   }
 
   /** Schedules the expiry, unless `keep` already has. */
-  #expire(parcel: P): void {
-    if (parcel.expires === Number.POSITIVE_INFINITY || parcel.slot >= 0) return
-    parcel.at = parcel.expires
-    this.#due.add(parcel)
+  #expire(outboxEntry: P): void {
+    if (outboxEntry.expires === Number.POSITIVE_INFINITY || outboxEntry.slot >= 0) return
+    outboxEntry.at = outboxEntry.expires
+    this.#due.add(outboxEntry)
   }
 
-  #giveUp(parcel: P, code: ErrorCode | undefined, error: unknown, sink: Sink<OutboxEffect<P>>): void {
-    this.#settle(parcel)
-    sink.push({ kind: 'given-up', parcel, code, error })
+  #giveUp(outboxEntry: P, code: ErrorCode | undefined, error: unknown, sink: Sink<OutboxEffect<P>>): void {
+    this.#settle(outboxEntry)
+    sink.push({ kind: 'given-up', outboxEntry, code, error })
   }
 
-  #settle(parcel: P): void {
-    this.#due.remove(parcel)
-    parcel.state = 'settled'
+  #settle(outboxEntry: P): void {
+    this.#due.remove(outboxEntry)
+    outboxEntry.state = 'settled'
     this.size--
   }
 }

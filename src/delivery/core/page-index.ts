@@ -31,7 +31,7 @@ export class PageIndex {
   pagesOf(fingerprint: number): number[] {
     const found: number[] = []
     const mask = this.#pages.length - 1
-    for (let at = home(fingerprint + 1, mask); this.#fingerprints[at] !== FREE; at = (at + 1) & mask) {
+    for (let at = homeSlot(fingerprint + 1, mask); this.#fingerprints[at] !== FREE; at = (at + 1) & mask) {
       const page = this.#pages[at]!
       if (this.#fingerprints[at] === fingerprint + 1 && page >= this.#first && !found.includes(page)) found.push(page)
     }
@@ -44,7 +44,7 @@ export class PageIndex {
 
   #put(key: number, page: number): void {
     const mask = this.#pages.length - 1
-    let at = home(key, mask)
+    let at = homeSlot(key, mask)
     while (this.#fingerprints[at] !== FREE) at = (at + 1) & mask
     this.#fingerprints[at] = key
     this.#pages[at] = page
@@ -67,6 +67,6 @@ export class PageIndex {
   }
 }
 
-function home(key: number, mask: number): number {
+function homeSlot(key: number, mask: number): number {
   return (key % 0x100000000) & mask
 }

@@ -34,7 +34,7 @@ export interface IdempotentReceiverComponents {
   /** A secret integer that keys the hash tables. */
   entropy: number
   /** Default 1,024. */
-  mostProducers?: number | undefined
+  maxProducers?: number | undefined
 }
 
 /**
@@ -70,7 +70,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     turn,
     deliver,
     entropy,
-    mostProducers = MAX_PRODUCERS
+    maxProducers = MAX_PRODUCERS
   }: IdempotentReceiverComponents) {
     this.#store = store
     this.#clock = clock
@@ -78,7 +78,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     this.entropy = entropy
     this.deliver = deliver
     this.#turn = turn
-    this.#maxProducers = mostProducers
+    this.#maxProducers = maxProducers
   }
 
   get store(): Store {
@@ -175,7 +175,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
       if (failure === undefined) producer.acknowledge(deliveries)
       else producer.fail(deliveries, failure, committing)
     }
-    this.#tellQuiet()
+    this.#notifyIdle()
     if (failure !== undefined) throw failure
   }
 
@@ -201,7 +201,7 @@ export class IdempotentReceiver implements ProducerHost, Flushable {
     }
   }
 
-  #tellQuiet(): void {
+  #notifyIdle(): void {
     if (this.#quiet === undefined || this.#writes > 0 || this.#gathering.length > 0) return
     this.#quiet.resolve()
     this.#quiet = undefined

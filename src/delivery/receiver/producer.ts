@@ -64,17 +64,17 @@ export class Producer implements DeliveryRecorder {
     this.used = true
     const deliveries = this.#deliveries
     if (deliveries !== undefined && this.#waiting.length === 0 && !this.#host.failing) {
-      this.#judge(deliveries, inbound)
+      this.#classify(deliveries, inbound)
       return
     }
     inbound.detach()
-    if (this.#waiting.push(inbound) === 1 && deliveries !== undefined) void this.#judgeWaiting(deliveries)
+    if (this.#waiting.push(inbound) === 1 && deliveries !== undefined) void this.#admitWaiting(deliveries)
   }
 
   /** New messages are refused while the disk refuses writes, because their outcome could not be recorded. */
-  async #judgeWaiting(deliveries: DedupWindow<NumberedInbound>): Promise<void> {
+  async #admitWaiting(deliveries: DedupWindow<NumberedInbound>): Promise<void> {
     const failure = this.#host.failing ? await this.#host.checkDisk() : undefined
-    for (const inbound of this.#waiting.splice(0)) this.#judge(deliveries, inbound, failure)
+    for (const inbound of this.#waiting.splice(0)) this.#classify(deliveries, inbound, failure)
   }
 
   async #load(): Promise<void> {
@@ -90,10 +90,10 @@ export class Producer implements DeliveryRecorder {
     }
     this.#version = store.version(this.#record.key)
     this.#deliveries = deliveries
-    await this.#judgeWaiting(deliveries)
+    await this.#admitWaiting(deliveries)
   }
 
-  #judge(deliveries: DedupWindow<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
+  #classify(deliveries: DedupWindow<NumberedInbound>, inbound: Inbound, diskFailure?: MeshError): void {
     const place = inbound.place!
     switch (deliveries.begin(place)) {
       case 'new': {
@@ -108,7 +108,7 @@ export class Producer implements DeliveryRecorder {
         break
       }
       case 'under-way':
-        deliveries.underWay(place.number)!.join(inbound)
+        deliveries.inFlight(place.number)!.join(inbound)
         break
       case 'done':
         inbound.again()

@@ -40,10 +40,10 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
   #idle: PromiseWithResolvers<void> | undefined
   #stopped = false
 
-  constructor(components: SendingComponents, random: () => number, bury: DeadLetterSink) {
+  constructor(components: SendingComponents, random: () => number, deadLetter: DeadLetterSink) {
     this.#components = components
     this.#sender = new AttemptSender(components)
-    this.#deadLetter = bury
+    this.#deadLetter = deadLetter
     this.#outbox = new Outbox(random)
     const { clock } = components
     const tick = (now: number) => this.#outbox.handle({ kind: 'tick' }, now, this.#sink)
@@ -82,7 +82,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     const pendingSend = new PendingSend(this, template, draft, overrides?.constraints, expires)
     this.#open.add(pendingSend)
     this.#sender.enter(pendingSend)
-    this.#outbox.handle({ kind: 'send', parcel: pendingSend }, links.turn.monotonic, this.#sink)
+    this.#outbox.handle({ kind: 'send', outboxEntry: pendingSend }, links.turn.monotonic, this.#sink)
     return withDeadline(pendingSend.receipt, clock, overrides)
   }
 
@@ -92,25 +92,25 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     for (const pendingSend of found) {
       pendingSend.cancelled = true
       this.#outbox.discard(pendingSend)
-      this.#perform({ kind: 'given-up', parcel: pendingSend, code: undefined, error: cancelled(id) })
+      this.#perform({ kind: 'given-up', outboxEntry: pendingSend, code: undefined, error: cancelled(id) })
       if (pendingSend.peer !== '') this.#components.pointToPoint.cancel(pendingSend.peer, pendingSend)
     }
     return found.length > 0
   }
 
   #perform(effect: OutboxEffect<PendingSend>): void {
-    const { parcel } = effect
+    const { outboxEntry } = effect
     switch (effect.kind) {
       case 'transmit':
-        this.#transmit(parcel)
+        this.#transmit(outboxEntry)
         break
       case 'done':
-        this.#open.delete(parcel)
-        parcel.delivered(this.#components.sent)
+        this.#open.delete(outboxEntry)
+        outboxEntry.delivered(this.#components.sent)
         break
       case 'given-up':
-        this.#open.delete(parcel)
-        this.#sender.forget(parcel)
+        this.#open.delete(outboxEntry)
+        this.#sender.forget(outboxEntry)
         this.#giveUp(effect)
         break
     }
@@ -123,11 +123,11 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
 
   /** An accepted message becomes a dead letter, which is stored before the send rejects. */
   #giveUp(effect: Extract<OutboxEffect<PendingSend>, { kind: 'given-up' }>): void {
-    const { parcel, code, error } = effect
-    const why = deadLetterReason(parcel, code, error)
+    const { outboxEntry, code, error } = effect
+    const why = deadLetterReason(outboxEntry, code, error)
     const final = code ?? codeOf(error)
-    if (this.#stopped || parcel.cancelled || wasUnaccepted(final)) parcel.reject(why)
-    else void this.#deadLetter(parcel, final, why).then(() => parcel.reject(why))
+    if (this.#stopped || outboxEntry.cancelled || wasUnaccepted(final)) outboxEntry.reject(why)
+    else void this.#deadLetter(outboxEntry, final, why).then(() => outboxEntry.reject(why))
   }
 
   #transmit(pendingSend: PendingSend): void {
@@ -192,8 +192,8 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
       (error: unknown) => {
         if ((error as MeshError).code !== 'ERR_CIRCUIT_OPEN') this.#failed(pendingSend, error, undefined, first)
         else {
-          const { delay, spared } = afterCoolDown(this.#components, name, pendingSend.constraints)
-          this.#failed(pendingSend, error, delay, false, spared)
+          const { delay, uncounted } = afterCoolDown(this.#components, name, pendingSend.constraints)
+          this.#failed(pendingSend, error, delay, false, uncounted)
         }
       }
     )
@@ -216,9 +216,22 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
     else this.#failed(pendingSend, error, delay, isFinal(error))
   }
 
-  #failed(pendingSend: PendingSend, error: unknown, delay: number | undefined, final: boolean, spared = false): void {
+  #failed(
+    pendingSend: PendingSend,
+    error: unknown,
+    delay: number | undefined,
+    final: boolean,
+    uncounted = false
+  ): void {
     this.#outbox.handle(
-      { kind: 'failed', parcel: pendingSend, error, delay, final, spared: spared || onlyWaited(pendingSend, error) },
+      {
+        kind: 'failed',
+        outboxEntry: pendingSend,
+        error,
+        delay,
+        final,
+        uncounted: uncounted || onlyWaited(pendingSend, error)
+      },
       this.#components.clock.monotonic(),
       this.#sink
     )

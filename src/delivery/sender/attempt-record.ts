@@ -4,7 +4,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 /** The part of a stored message that changes between attempts. It overrides the same fields of the outbox record. */
 export interface AttemptState {
   attempts: number
-  spared: number
+  uncounted: number
   /** How many receivers died while they handled the message. */
   crashes: number
   /** The last receiver and the message's number there; undefined and 0 before the first attempt. */
@@ -18,13 +18,13 @@ export interface AttemptState {
 
 const VERSION = 1
 
-/** Layout: version byte; varints attempts, spared, crashes, number, sequence; length-prefixed peer and group. */
+/** Layout: version byte; varints attempts, uncounted, crashes, number, sequence; length-prefixed peer and group. */
 export function encodeAttemptState(state: AttemptState): Uint8Array {
-  const { attempts, spared, crashes, number, sequence, peer = '', coordinated } = state
+  const { attempts, uncounted, crashes, number, sequence, peer = '', coordinated } = state
   const bytes = Buffer.allocUnsafe(1 + 7 * MAX_VARINT + 3 * (peer.length + coordinated.length))
   bytes[0] = VERSION
   let at = 1
-  for (const value of [attempts, spared, crashes, number, sequence]) at = writeVarint(bytes, at, value)
+  for (const value of [attempts, uncounted, crashes, number, sequence]) at = writeVarint(bytes, at, value)
   at = writeText(bytes, at, peer)
   return bytes.subarray(0, writeText(bytes, at, coordinated))
 }
@@ -37,7 +37,7 @@ export function decodeAttemptState(bytes: Uint8Array): AttemptState {
   const text = (): string => Buffer.from(cursor.take(cursor.varint())).toString('utf8')
   return {
     attempts: cursor.varint(),
-    spared: cursor.varint(),
+    uncounted: cursor.varint(),
     crashes: cursor.varint(),
     number: cursor.varint(),
     sequence: cursor.varint(),

@@ -30,8 +30,8 @@ export interface AttemptRunnerOwner {
   /** No receiver is available for a durable message, which must wait for one. */
   missed(trackedSend: TrackedSend, error: unknown): void
   settle(trackedSend: TrackedSend, error: unknown, delay: number | undefined, outcome?: CallOutcome): void
-  /** The attempt failed before transmission. A `spared` attempt does not count towards the retry limit. */
-  failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, spared?: boolean): void
+  /** The attempt failed before transmission. A `uncounted` attempt does not count towards the retry limit. */
+  failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, uncounted?: boolean): void
   /** The message was not accepted, because it could not be stored or the node stopped. */
   refused(trackedSend: TrackedSend, error: unknown): void
 }
@@ -243,11 +243,11 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
   }
 
   unstored({ trackedSend, waits }: PendingWrite, error: unknown): void {
-    const told = trackedSend.stored && !trackedSend.gone
-    if (waits && !told) this.#sender.left(trackedSend)
+    const receiptGiven = trackedSend.stored && !trackedSend.gone
+    if (waits && !receiptGiven) this.#sender.left(trackedSend)
     // Another pending write will decide the outcome.
-    if (trackedSend.gone || (!told && trackedSend.writes > 0)) return
-    if (told) {
+    if (trackedSend.gone || (!receiptGiven && trackedSend.writes > 0)) return
+    if (receiptGiven) {
       this.#owner.settle(trackedSend, error, undefined, 'neutral')
       return
     }
@@ -272,18 +272,18 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
     try {
       if (claim !== undefined && !numbers.for(peer).maySend(claim)) throw reservationError()
       trackedSend.transmitted = true
-      const freight = trackedSend as TrackedSend & { draft: Draft }
-      if (template.group !== undefined) this.#components.places.tell(freight.draft)
+      const sendable = trackedSend as TrackedSend & { draft: Draft }
+      if (template.group !== undefined) this.#components.places.attachProgress(sendable.draft)
       if (!template.acknowledged) {
-        this.#sender.transmitUnacknowledged(freight, peer).then(
+        this.#sender.transmitUnacknowledged(sendable, peer).then(
           () => this.#owner.settle(trackedSend, undefined, undefined),
           (error: unknown) => this.#owner.settle(trackedSend, error, undefined)
         )
       } else if (claim === undefined) {
-        this.#sender.transmit(freight, peer)
+        this.#sender.transmit(sendable, peer)
       } else {
         const place = numbers.transmit(peer, claim)
-        this.#sender.transmit(freight, peer, place)
+        this.#sender.transmit(sendable, peer, place)
       }
     } catch (error) {
       const full = (error as MeshError).code === 'ERR_QUEUE_FULL'
@@ -311,8 +311,8 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
         const first = trackedSend.member === undefined && trackedSend.attempts === 1
         if ((error as MeshError).code !== 'ERR_CIRCUIT_OPEN') this.#owner.failed(trackedSend, error, undefined, first)
         else {
-          const { delay, spared } = afterCoolDown(this.#components, template.name, wanted)
-          this.#owner.failed(trackedSend, error, delay, false, spared)
+          const { delay, uncounted } = afterCoolDown(this.#components, template.name, wanted)
+          this.#owner.failed(trackedSend, error, delay, false, uncounted)
         }
       }
     )

@@ -90,9 +90,9 @@ export class Collisions {
     messageBuilder.encode(draft, null)
     const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), securitySpec)
     messageBuilder.fit(draft, link)
-    const numbering = numbers.for(peer)
+    const allocator = numbers.for(peer)
     // Holding the number keeps this node's own floor from passing it while the probe is in flight.
-    const held = unused === undefined ? numbering.take() : numbering.restore(unused)
+    const held = unused === undefined ? allocator.take() : allocator.restore(unused)
     const { promise, resolve } = Promise.withResolvers<MeshError | undefined>()
     const known = (): void => resolve(collision(peer))
     const failed = (error: unknown): void => {
@@ -104,7 +104,7 @@ export class Collisions {
       pointToPoint.trackNumbered(link, draft, 1, place, { timeout, acknowledged: known, recognised: known, failed })
       return await promise
     } finally {
-      numbering.settle(held)
+      allocator.settle(held)
     }
   }
 }

@@ -81,7 +81,7 @@ export interface Undelivered {
 }
 
 export interface DeadLettersComponents {
-  box: DeadLetterStore
+  letterStore: DeadLetterStore
   clock: Clock
   store: () => Store
   emit: (event: DeliveryEvent) => void
@@ -173,8 +173,8 @@ export class DeadLetterQueue implements DeadLetters {
     claim: Claim | undefined,
     others: readonly Change[]
   ): Promise<void> {
-    const { box, clock, emit } = this.#components
-    const { id, gone } = await box.add({ ...given, at: clock.now() }, draft, claim, others)
+    const { letterStore, clock, emit } = this.#components
+    const { id, gone } = await letterStore.add({ ...given, at: clock.now() }, draft, claim, others)
     const { agent, code, reason: message, attempts } = given
     for (const old of gone) emit({ kind: 'dead-letter-dropped', id: old.id, agent: old.agent, reason: 'full' })
     emit({ kind: 'dead-letter', id, agent, code, message, attempts, kept: true })
@@ -187,9 +187,9 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   async *list({ agent }: { agent?: string | undefined } = {}): AsyncGenerator<DeadLetter> {
-    const { box } = this.#components
-    for (const entry of box.list(agent)) {
-      const letter = await box.read(entry)
+    const { letterStore } = this.#components
+    for (const entry of letterStore.list(agent)) {
+      const letter = await letterStore.read(entry)
       if (letter === undefined) continue
       const { head, message } = letter
       const { id, code, reason, attempts, at } = head
@@ -201,10 +201,10 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   async replay(id: string): Promise<Receipt | undefined> {
-    const { box } = this.#components
-    const entry = box.take(id)
+    const { letterStore } = this.#components
+    const entry = letterStore.take(id)
     try {
-      const letter = await box.read(entry)
+      const letter = await letterStore.read(entry)
       if (letter === undefined) throw new Error('Internal error: an indexed dead letter has no record.')
       const { head, message } = letter
       if (head.pipeline !== undefined) return await this.#feed(entry, head.pipeline[0], message.data)
@@ -213,38 +213,38 @@ export class DeadLetterQueue implements DeadLetters {
       if (head.body !== undefined) restoreSequence(draft, { sequence: head.body[1] })
       return await this.#resend(entry, draft, head.attempts)
     } catch (error) {
-      if (this.#components.store().version(entry.record) !== 0) box.putBack(entry)
+      if (this.#components.store().version(entry.record) !== 0) letterStore.putBack(entry)
       throw error
     } finally {
-      box.release(entry)
+      letterStore.release(entry)
     }
   }
 
   /** Finds a dead letter by the digest of its caller-supplied id. */
   named(name: string): Promise<{ id: string; draft: Draft } | undefined> | undefined {
-    const entry = this.#components.box.named(name)
+    const entry = this.#components.letterStore.named(name)
     return entry && this.#draftOf(entry)
   }
 
   /** If that dead letter is being replayed or dropped, resolves when that is decided. */
   taken(name: string): Promise<void> | undefined {
-    return this.#components.box.taken(name)
+    return this.#components.letterStore.taken(name)
   }
 
   async #draftOf(entry: StoredDeadLetter): Promise<{ id: string; draft: Draft } | undefined> {
-    const letter = await this.#components.box.read(entry)
+    const letter = await this.#components.letterStore.read(entry)
     return letter && { id: entry.id, draft: Draft.of(letter.message.outgoing()) }
   }
 
   async drop(id: string): Promise<void> {
-    await this.#components.box.drop(id)
+    await this.#components.letterStore.drop(id)
   }
 
   async #resend(entry: StoredDeadLetter, draft: Draft, attempts: number): Promise<Receipt> {
-    const { box, clock, limits, store, restore, ship, protect } = this.#components
+    const { letterStore, clock, limits, store, restore, ship, protect } = this.#components
     const template = storedTemplate(draft.attributes, store().durable, limits, protect)
     const trackedSend = restore(template, draft, clock.now())
-    trackedSend.attempts = trackedSend.spared = attempts
+    trackedSend.attempts = trackedSend.uncounted = attempts
     trackedSend.resent = true
     trackedSend.claim = trackedSend.storedClaim = entry.claim
     trackedSend.claimedAt = trackedSend.storedAt = entry.peer
@@ -256,7 +256,7 @@ export class DeadLetterQueue implements DeadLetters {
     } else await store().write(deletionOf(entry))
     const receipt = ship(trackedSend)
     // The replay is in flight, so repeated sends can now join it.
-    box.release(entry)
+    letterStore.release(entry)
     return receipt
   }
 

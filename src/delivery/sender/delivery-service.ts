@@ -66,7 +66,7 @@ export class DeliveryService {
     this.#outboxStore = new OutboxStore(store)
     this.#deadLetterStore = new DeadLetterStore(store, this.#numbers, limits.deadLetters)
     this.letters = new DeadLetterQueue({
-      box: this.#deadLetterStore,
+      letterStore: this.#deadLetterStore,
       clock,
       store,
       emit,
@@ -125,7 +125,7 @@ export class DeliveryService {
     const { limits, protect } = this.#components
     const bodies = this.#deadLetterStore.bodies()
     for (const stored of await this.#outboxStore.recover(bodies, this.#unreadable)) {
-      const { record, draft, body, accepted, attempts, spared, peer, number, content, coordinated } = stored
+      const { record, draft, body, accepted, attempts, uncounted, peer, number, content, coordinated } = stored
       const { attributes } = draft
       let template = templates.get(attributes)
       if (template === undefined)
@@ -138,7 +138,7 @@ export class DeliveryService {
       trackedSend.attempts = attempts
       trackedSend.crashes = stored.crashes
       // The attempt that the restart interrupted does not count as a failure.
-      trackedSend.spared = Math.min(attempts, spared + 1)
+      trackedSend.uncounted = Math.min(attempts, uncounted + 1)
       if (peer !== undefined && number > 0) {
         trackedSend.claim = trackedSend.storedClaim = this.#numbers.for(peer).restore(number)
         trackedSend.claimedAt = trackedSend.storedAt = peer

@@ -197,18 +197,19 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
   }
 
   #perform(effect: OutboxEffect<TrackedSend>): void {
-    const { parcel } = effect
+    const { outboxEntry } = effect
     switch (effect.kind) {
       case 'transmit':
-        if (this.#stopped) this.#abandon(parcel, stoppedError())
-        else if (parcel.crashes >= this.#components.maxCrashes) this.failed(parcel, poisoned(parcel), undefined, true)
-        else this.#attempts.begin(parcel)
+        if (this.#stopped) this.#abandon(outboxEntry, stoppedError())
+        else if (outboxEntry.crashes >= this.#components.maxCrashes)
+          this.failed(outboxEntry, poisoned(outboxEntry), undefined, true)
+        else this.#attempts.begin(outboxEntry)
         break
       case 'done':
-        this.#done(parcel)
+        this.#done(outboxEntry)
         break
       case 'given-up':
-        this.#giveUp(parcel, effect.code, effect.error)
+        this.#giveUp(outboxEntry, effect.code, effect.error)
         break
     }
   }
@@ -275,7 +276,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
     const { agent, pin, constraints } = trackedSend
     trackedSend.failure = error
     this.#attempts.forget(trackedSend)
-    this.#outbox.handle({ kind: 'withdraw', parcel: trackedSend }, now, this.#sink)
+    this.#outbox.handle({ kind: 'withdraw', outboxEntry: trackedSend }, now, this.#sink)
     if (trackedSend.stored) trackedSend.draft = undefined
     this.#dispatch.park(trackedSend, destinationOf(agent, pin ?? constraints?.peer, constraints?.instance), now)
     this.#pump()
@@ -330,11 +331,11 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
   failed(trackedSend: TrackedSend, error: unknown, delay: number | undefined, final: boolean, none = false): void {
     if (trackedSend.state !== 'in-flight') return
     const timedOutHere = trackedSend.peer === this.#components.self && codeOf(error) === 'ERR_TIMEOUT'
-    const spared =
+    const uncounted =
       none || onlyWaited(trackedSend, error) || (trackedSend.template.durable && isUnavailable(error) && !timedOutHere)
-    const over = (final && !spared) || (trackedSend.overdue && codeOf(error) === 'ERR_TTL')
+    const over = (final && !uncounted) || (trackedSend.overdue && codeOf(error) === 'ERR_TTL')
     this.#outbox.handle(
-      { kind: 'failed', parcel: trackedSend, error, delay, final: over, spared },
+      { kind: 'failed', outboxEntry: trackedSend, error, delay, final: over, uncounted },
       this.#components.clock.monotonic(),
       this.#sink
     )

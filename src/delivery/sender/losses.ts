@@ -28,18 +28,18 @@ export function lost(
 
 /** Callbacks for messages lost in transit. */
 export function lossesOf(counters: Counters, emit: (event: DeliveryEvent) => void) {
-  const tell = (peer: string, count: number, code: string, message: string): void =>
+  const notify = (peer: string, count: number, code: string, message: string): void =>
     emit({ kind: 'dropped', agent: '', peer, code, message, count })
   return {
     /** The message arrived after causal order had skipped it. */
     late: (peer: string): void => {
       counters.dropped++
-      tell(peer, 1, 'ERR_GAP', 'the message arrived after its causal successors')
+      notify(peer, 1, 'ERR_GAP', 'the message arrived after its causal successors')
     },
     /** The messages were queued on a link that closed. */
     dropped: (peer: string, count: number, cause: Error | undefined): void => {
       counters.dropped += count
-      tell(peer, count, 'ERR_LINK_CLOSED', cause?.message ?? 'closed')
+      notify(peer, count, 'ERR_LINK_CLOSED', cause?.message ?? 'closed')
     }
   }
 }

@@ -11,7 +11,7 @@ export interface SendProgress {
   /** Wall-clock ms at which it was accepted. */
   accepted: number
   attempts: number
-  spared: number
+  uncounted: number
   /** The last receiver and the sequence number there. Undefined and 0 before the first attempt. */
   peer: string | undefined
   number: number
@@ -33,11 +33,11 @@ const COORDINATED = 2
 let head = Buffer.allocUnsafeSlow(1_024)
 
 /**
- * Layout: version byte; varints accepted, attempts, spared and number; length-prefixed peer, content and, in version 2,
+ * Layout: version byte; varints accepted, attempts, uncounted and number; length-prefixed peer, content and, in version 2,
  * group; then the message with its full header.
  */
 export function encodeRecord(
-  { accepted, attempts, spared, peer = '', number, content, coordinated }: SendProgress,
+  { accepted, attempts, uncounted, peer = '', number, content, coordinated }: SendProgress,
   draft: Draft
 ): Uint8Array {
   const bound = 1 + 7 * MAX_VARINT + (peer.length + coordinated.length) * 3 + content.length
@@ -45,7 +45,7 @@ export function encodeRecord(
   head[0] = coordinated === '' ? VERSION : COORDINATED
   let at = writeVarint(head, 1, accepted)
   at = writeVarint(head, at, attempts)
-  at = writeVarint(head, at, spared)
+  at = writeVarint(head, at, uncounted)
   at = writeVarint(head, at, number)
   at = writeText(head, at, peer)
   at = writeVarint(head, at, content.length)
@@ -63,11 +63,11 @@ export function decodeRecord(bytes: Uint8Array, decoder: StandaloneDecoder): Sto
   cursor.position = 1
   const accepted = cursor.varint()
   const attempts = cursor.varint()
-  const spared = cursor.varint()
+  const uncounted = cursor.varint()
   const number = cursor.varint()
   const peer = Buffer.from(cursor.take(cursor.varint())).toString('utf8') || undefined
   const content = Buffer.from(cursor.take(cursor.varint())).toString('latin1')
   const coordinated = version === VERSION ? '' : Buffer.from(cursor.take(cursor.varint())).toString('utf8')
   const message = decoder.decode(bytes.subarray(cursor.position))
-  return { accepted, attempts, spared, peer, number, content, coordinated, message }
+  return { accepted, attempts, uncounted, peer, number, content, coordinated, message }
 }

@@ -57,11 +57,12 @@ export class OutboxStore {
 
   /** The writes that store the message's current state. Its draft must be in memory. */
   changes(trackedSend: TrackedSend): Change[] {
-    const { record, draft, accepted, attempts, spared, crashes, content, coordinated, stored, replaces } = trackedSend
+    const { record, draft, accepted, attempts, uncounted, crashes, content, coordinated, stored, replaces } =
+      trackedSend
     const peer = trackedSend.claimedAt === '' ? undefined : trackedSend.claimedAt
     const number = trackedSend.claim?.at ?? 0
     const sequence = draft!.extra?.sequence ?? 0
-    const state = { accepted, attempts, spared, crashes, content, coordinated, peer, number, sequence }
+    const state = { accepted, attempts, uncounted, crashes, content, coordinated, peer, number, sequence }
     const { body } = trackedSend
     const changes: Change[] = stored
       ? []

@@ -25,7 +25,7 @@ export class PendingSend implements OutboxEntry, Tracked, JobState {
   readonly policy: RetryPolicy
   readonly expires: number
   attempts = 0
-  spared = 0
+  uncounted = 0
   state: OutboxEntry['state'] = 'new'
   at = 0
   slot = -1

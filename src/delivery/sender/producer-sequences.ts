@@ -25,7 +25,7 @@ export interface ProducerSequencesComponents {
 
 interface Sequence {
   readonly peer: string
-  readonly numbering: SequenceAllocator
+  readonly allocator: SequenceAllocator
   readonly history: SequenceHistory
 }
 
@@ -66,7 +66,7 @@ export class ProducerSequences {
   }
 
   for(peer: string): SequenceAllocator {
-    return this.#sequenceOf(peer).numbering
+    return this.#sequenceOf(peer).allocator
   }
 
   history(peer: string): SequenceHistory {
@@ -75,9 +75,9 @@ export class ProducerSequences {
 
   /** Counts a transmission under the number and returns the position to send with it. */
   transmit(peer: string, claim: Claim): ProducerSequence {
-    const { numbering, history } = this.#sequenceOf(peer)
+    const { allocator, history } = this.#sequenceOf(peer)
     claim.transmissions++
-    return { epoch: history.epochOf(claim.at), number: claim.at, floor: numbering.floor }
+    return { epoch: history.epochOf(claim.at), number: claim.at, floor: allocator.floor }
   }
 
   /** The receiver has acknowledged the message's number. */
@@ -89,19 +89,19 @@ export class ProducerSequences {
   /** Another copy of this store has been running, so any receiver may have seen its numbers. */
   distrust(): void {
     this.#age ??= 0
-    for (const { peer, numbering, history } of this.#byPeer.values()) {
-      history.distrust(numbering.skip())
+    for (const { peer, allocator, history } of this.#byPeer.values()) {
+      history.distrust(allocator.skip())
       this.#store().writeLater(this.#historyChanges(peer))
     }
   }
 
   /** Ensures that later numbers have a higher epoch than this collided one. Returns false if no epoch is left to try. */
   supersede(peer: string, claim: Claim): boolean {
-    const { numbering, history } = this.#sequenceOf(peer)
+    const { allocator, history } = this.#sequenceOf(peer)
     if (history.isSuperseded(claim.at)) return true
     if (!history.mayReset) return false
     const { clock, random, emit } = this.#components
-    history.reset(numbering.skip(), Math.floor(clock.now()), random)
+    history.reset(allocator.skip(), Math.floor(clock.now()), random)
     const message =
       'The peer has received messages from another copy of this data folder, which was restored or cloned. ' +
       'Sending continues with new sequence numbers.'
@@ -118,10 +118,10 @@ export class ProducerSequences {
     // The history can reach the disk without the reservation that follows it.
     const used = Math.max(bound, stored?.epochStart ?? 0)
     const first = this.#age === undefined ? used : firstNumber(used, this.#age, this.#components.random)
-    const numbering = new SequenceAllocator(bound, first)
+    const allocator = new SequenceAllocator(bound, first)
     // An in-memory store ends with the process, so it needs no reservations.
-    if (!this.#store().durable) numbering.confirm(Number.POSITIVE_INFINITY)
-    const sequence = { peer, numbering, history: new SequenceHistory(this.#epoch, first, stored) }
+    if (!this.#store().durable) allocator.confirm(Number.POSITIVE_INFINITY)
+    const sequence = { peer, allocator, history: new SequenceHistory(this.#epoch, first, stored) }
     this.#byPeer.set(peer, sequence)
     return sequence
   }
@@ -145,18 +145,18 @@ export class ProducerSequences {
 
   /** Appends a reservation to `changes` if one is needed. Report the write's result through `done` or `failed`. */
   reserve(peer: string, changes: Change[]): Reservation | undefined {
-    const numbering = this.for(peer)
-    const bound = numbering.reserve()
+    const allocator = this.for(peer)
+    const bound = allocator.reserve()
     if (bound === undefined) return undefined
     changes.push({ key: PREFIX + peer, value: numeral(bound) })
     changes.push(...this.#historyChanges(peer))
-    return { done: () => numbering.confirm(bound), failed: () => numbering.failed() }
+    return { done: () => allocator.confirm(bound), failed: () => allocator.failed() }
   }
 
   #historyChanges(peer: string): Change[] {
-    const { numbering, history } = this.#sequenceOf(peer)
+    const { allocator, history } = this.#sequenceOf(peer)
     const key = HISTORY_PREFIX + peer
-    const stored = history.toStored(numbering.floor, numbering.reserved)
+    const stored = history.toStored(allocator.floor, allocator.reserved)
     if (stored !== undefined) return [{ key, value: Buffer.from(JSON.stringify(stored)) }]
     return this.#store().version(key) === 0 ? [] : [{ key, value: undefined }]
   }

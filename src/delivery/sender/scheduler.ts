@@ -208,7 +208,7 @@ export class Scheduler implements HandoffOwner {
       const progress = {
         accepted: send.due,
         attempts: 0,
-        spared: 0,
+        uncounted: 0,
         peer: undefined,
         number: 0,
         content: send.content,

@@ -102,10 +102,10 @@ export function afterCoolDown(
   { router, links }: Pick<SendingComponents, 'router' | 'links'>,
   name: string,
   constraints: RouteConstraints | undefined
-): { delay?: number; spared?: boolean } {
+): { delay?: number; uncounted?: boolean } {
   const rest = router.coolDown(name, links.turn.monotonic, constraints)
   if (rest === undefined) return {}
-  return rest === 0 ? { spared: true } : { delay: Math.min(rest, RETRY_MAX) }
+  return rest === 0 ? { uncounted: true } : { delay: Math.min(rest, RETRY_MAX) }
 }
 
 /** Payloads larger than one batch use the bulk lane, so they cannot delay small messages. */

@@ -82,7 +82,7 @@ export class SequencerClient {
   }
 
   /** Adds the sequence's known progress to the message. Call it before each transmission. */
-  tell(draft: Draft): void {
+  attachProgress(draft: Draft): void {
     const { extra, attributes } = draft
     if (extra?.sequence === undefined) return
     const begun = this.#begun.get(`${attributes.guarantee?.group}\n${messageSequence(attributes, extra)}`)

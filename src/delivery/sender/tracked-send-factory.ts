@@ -50,8 +50,8 @@ export class TrackedSendFactory {
     minLifetime = 0
   ): TrackedSend {
     const { links, sent, limits } = this.#components
-    const said = draft.extra?.deadline
-    const deadline = said ?? (template.durable ? accepted + limits.durableTtl : Number.POSITIVE_INFINITY)
+    const declared = draft.extra?.deadline
+    const deadline = declared ?? (template.durable ? accepted + limits.durableTtl : Number.POSITIVE_INFINITY)
     const left = deadline - links.turn.wall
     const expires = links.turn.monotonic + Math.max(minLifetime, left)
     const trackedSend = new TrackedSend(this.#owner, sent, template, draft, accepted, expires, constraints)

@@ -26,7 +26,7 @@ export interface TrackedSendOwner {
 }
 
 /**
- * Also used for `acknowledgmentRequired: false`. `Outbox` owns `state`, `attempts`, `spared`, `at` and `slot`.
+ * Also used for `acknowledgmentRequired: false`. `Outbox` owns `state`, `attempts`, `uncounted`, `at` and `slot`.
  * `SendScheduler` owns `admitted` and `destination`. `AttemptRunner` owns the number and the member.
  *
  * States:
@@ -63,7 +63,7 @@ export class TrackedSend implements OutboxEntry, Tracked, ScheduledSend, Intrusi
   destination: string
   admitted = false
   attempts = 0
-  spared = 0
+  uncounted = 0
   /** How many receivers died while they handled it. Stored with the attempt state. */
   crashes = 0
   /** `crashes` includes the current run on this node, in case that run ends the process. */

@@ -47,11 +47,11 @@ class Group {
   readonly writings: PendingWrite[] = []
   readonly reservations: Reservation[] = []
 
-  constructor(written: Promise<void>, tell: (group: Group, error?: unknown) => void) {
+  constructor(written: Promise<void>, notify: (group: Group, error?: unknown) => void) {
     this.written = written
     this.ended = written.then(
-      () => tell(this),
-      (error: unknown) => tell(this, error)
+      () => notify(this),
+      (error: unknown) => notify(this, error)
     )
   }
 }
@@ -112,7 +112,7 @@ export class WriteAhead {
   }
 
   #hold({ bytes }: TrackedSend): Group {
-    this.#held ??= new Group(this.#components.store().makeRoom!(bytes), (group, error) => {
+    this.#held ??= new Group(this.#components.store().reclaimSpace!(bytes), (group, error) => {
       this.#held = undefined
       if (error === undefined) {
         for (const writing of group.writings.splice(0)) {
@@ -136,7 +136,7 @@ export class WriteAhead {
     )
     let group = this.#groups.at(-1)
     // Writes in one fdatasync share a promise, so no promise is allocated per message.
-    if (group?.written !== written) this.#groups.push((group = new Group(written, this.#tell)))
+    if (group?.written !== written) this.#groups.push((group = new Group(written, this.#notify)))
     if (reservation !== undefined) group.reservations.push(reservation)
     return group
   }
@@ -150,7 +150,7 @@ export class WriteAhead {
     return early && claim !== undefined && this.#components.numbers.for(claimedAt).maySend(claim)
   }
 
-  readonly #tell = (group: Group, error?: unknown): void => {
+  readonly #notify = (group: Group, error?: unknown): void => {
     this.#groups.splice(this.#groups.indexOf(group), 1)
     this.#report(group, error)
   }

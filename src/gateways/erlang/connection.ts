@@ -59,7 +59,7 @@ export class ErlangConnection implements Flushable {
   #tick: Timer | undefined
   #paused = false
   /** Too much output is unsent. Reading is paused until the peer catches up. */
-  #clogged = false
+  #backlogged = false
   /** Unsent bytes at the last tick, and the monotonic time at which they last decreased. */
   #unsent = 0
   #lastProgressAt: number
@@ -129,8 +129,8 @@ export class ErlangConnection implements Flushable {
     if (socket.write(batch)) return
     this.#drained ??= Promise.withResolvers()
     // Replies have no local sender to slow down, so stop reading the requests that cause them.
-    if (this.#clogged || socket.writableLength <= MAX_BATCH_BYTES + 2 * messageBytes) return
-    this.#clogged = true
+    if (this.#backlogged || socket.writableLength <= MAX_BATCH_BYTES + 2 * messageBytes) return
+    this.#backlogged = true
     this.#unsent = socket.writableLength
     this.#lastProgressAt = this.#options.clock.monotonic()
     socket.pause()
@@ -144,8 +144,8 @@ export class ErlangConnection implements Flushable {
   #drain(): void {
     this.#drained?.resolve()
     this.#drained = undefined
-    if (!this.#clogged) return
-    this.#clogged = false
+    if (!this.#backlogged) return
+    this.#backlogged = false
     this.#listen()
   }
 
@@ -163,7 +163,7 @@ export class ErlangConnection implements Flushable {
   }
 
   #listen(): void {
-    if (this.#paused || this.#clogged || this.#closed) return
+    if (this.#paused || this.#backlogged || this.#closed) return
     this.#lastReadAt = this.#options.clock.monotonic()
     this.#options.socket.resume()
   }
@@ -194,11 +194,11 @@ export class ErlangConnection implements Flushable {
     this.#tick = clock.after(tickTime / 4, () => {
       const now = clock.monotonic()
       // Silence proves nothing while reading is paused.
-      if (!this.#paused && !this.#clogged && now - this.#lastReadAt > tickTime) {
+      if (!this.#paused && !this.#backlogged && now - this.#lastReadAt > tickTime) {
         this.close(new MeshError('ERR_PEER_UNREACHABLE', `${this.peer.node} was silent for ${tickTime} ms`))
         return
       }
-      if (this.#clogged && socket.writableLength >= this.#unsent && now - this.#lastProgressAt > tickTime) {
+      if (this.#backlogged && socket.writableLength >= this.#unsent && now - this.#lastProgressAt > tickTime) {
         this.close(new MeshError('ERR_PEER_UNREACHABLE', `${this.peer.node} read nothing for ${tickTime} ms`))
         return
       }

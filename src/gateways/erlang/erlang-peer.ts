@@ -98,7 +98,7 @@ export class ErlangPeer implements ForeignHost {
 
   /** Takes ownership of an authenticated socket. */
   adopt(socket: Socket, peer: Identity, rest: Buffer): void {
-    const { clock, processes, agents: residents, measured, up } = this.#options
+    const { clock, processes, agents: localAgents, measured, up } = this.#options
     this.#contact?.connection.close(new MeshError('ERR_LINK_CLOSED', `${this.peer} reconnected`))
     const connection: ErlangConnection = new ErlangConnection({
       ...this.#options,
@@ -111,7 +111,7 @@ export class ErlangPeer implements ForeignHost {
     const contact: Contact = {
       connection,
       outbound: correspondence,
-      inbound: new InboundSignals({ connection, correspondence, residents, processes })
+      inbound: new InboundSignals({ connection, correspondence, localAgents, processes })
     }
     this.#contact = contact
     up()

@@ -39,7 +39,7 @@ export class ErlangProxy implements LocalAgents {
     return this.#presence.has(agent)
   }
 
-  async tell(agent: string, { type, data }: TypedPayload): Promise<void> {
+  async cast(agent: string, { type, data }: TypedPayload): Promise<void> {
     try {
       if (data instanceof MeshError) throw data
       await this.#agent.send(agent, data, type === undefined ? ONCE : { ...ONCE, type })

@@ -34,7 +34,7 @@ export interface ErlangGatewayOptions {
 
 interface PeerEntry {
   readonly neighbour: ErlangPeer
-  readonly guest: ErlangProxy
+  readonly proxy: ErlangProxy
 }
 
 export class ErlangGateway implements Gateway {
@@ -116,7 +116,7 @@ export class ErlangGateway implements Gateway {
     const { config, messageBytes } = this.#options
     const { clock, hosts } = this.#components
     const { agents = [], region, zone } = config.peers[peer] ?? {}
-    const guest = new ErlangProxy(this.#components, peer, this.#presence, this.#losses, this.#calls)
+    const proxy = new ErlangProxy(this.#components, peer, this.#presence, this.#losses, this.#calls)
     const neighbour = new ErlangPeer({
       peer,
       region,
@@ -127,7 +127,7 @@ export class ErlangGateway implements Gateway {
       tickTime: config.tickTime,
       processes: this.#processes,
       flags: this.#distribution.identity.flags,
-      agents: guest,
+      agents: proxy,
       dial: () => this.#distribution.dial(peer),
       measured: (rtt) => hosts.measured(peer, rtt),
       up: () => {
@@ -138,13 +138,13 @@ export class ErlangGateway implements Gateway {
         if (error instanceof MeshError && VIOLATION_CODES.has(error.code)) this.#refusals.note(peer, error)
       }
     })
-    this.#known.set(peer, { neighbour, guest })
+    this.#known.set(peer, { neighbour, proxy })
     hosts.up(neighbour)
-    return { neighbour, guest }
+    return { neighbour, proxy }
   }
 
   #forget(peer: string): void {
-    this.#known.get(peer)?.guest.close()
+    this.#known.get(peer)?.proxy.close()
     this.#known.delete(peer)
     this.#components.hosts.down(peer)
   }
@@ -167,9 +167,9 @@ export class ErlangGateway implements Gateway {
     this.#refusals?.stop()
     this.#certificates?.stop()
     this.#distribution?.stop()
-    for (const { neighbour, guest } of this.#known.values()) {
+    for (const { neighbour, proxy } of this.#known.values()) {
       neighbour.close()
-      guest.close()
+      proxy.close()
     }
   }
 }

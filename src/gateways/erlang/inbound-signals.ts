@@ -24,9 +24,9 @@ import type { PidTable } from './processes.ts'
 export interface LocalAgents {
   has(agent: string): boolean
   /** Resolves when there is capacity for more. Reports lost and undecodable messages itself. */
-  tell(agent: string, said: TypedPayload): Promise<unknown>
+  cast(agent: string, payload: TypedPayload): Promise<unknown>
   /** Resolves with the agent's reply. */
-  ask(agent: string, said: TypedPayload, signal: AbortSignal): Promise<unknown>
+  ask(agent: string, payload: TypedPayload, signal: AbortSignal): Promise<unknown>
 }
 
 /** Reading pauses when this many of a node's messages are in flight. */
@@ -36,7 +36,7 @@ const KERNEL = 'net_kernel'
 
 interface InboundSignalsComponents {
   connection: ErlangConnection
-  residents: LocalAgents
+  localAgents: LocalAgents
   processes: PidTable
   correspondence: OutboundSignals
 }
@@ -91,7 +91,7 @@ export class InboundSignals {
     if (typeof to !== 'string') return
     if (to === KERNEL) this.#kernel(mail)
     else if (mail.kind === 'call') void this.#called(to, mail.client, mail)
-    else this.#told(to, mail.kind === 'cast' ? mail : { type: undefined, data: mail.data })
+    else this.#onCast(to, mail.kind === 'cast' ? mail : { type: undefined, data: mail.data })
   }
 
   /** `{is_auth, Node}` asks whether the cookies match, which the handshake has already proved. */
@@ -99,18 +99,18 @@ export class InboundSignals {
     if (mail.kind === 'call') this.#answer(mail.client, mail.type === 'is_auth' ? { $atom: 'yes' } : { $atom: 'error' })
   }
 
-  #told(agent: string, said: TypedPayload): void {
+  #onCast(agent: string, payload: TypedPayload): void {
     this.#enter()
-    void this.#components.residents.tell(agent, said).finally(() => this.#leave())
+    void this.#components.localAgents.cast(agent, payload).finally(() => this.#leave())
   }
 
-  async #called(agent: string, client: Client, said: TypedPayload): Promise<void> {
+  async #called(agent: string, client: Client, payload: TypedPayload): Promise<void> {
     const gone = new AbortController()
     const reference = referenceOf(client)
     if (reference !== undefined) this.#monitors.called(reference, () => gone.abort())
     this.#enter()
     try {
-      this.#answer(client, await this.#components.residents.ask(agent, said, gone.signal))
+      this.#answer(client, await this.#components.localAgents.ask(agent, payload, gone.signal))
     } catch (error) {
       if (gone.signal.aborted) return
       this.#answer(client, failure(error))
@@ -159,7 +159,7 @@ export class InboundSignals {
 
   #agentName(process: Pid | string): string | undefined {
     const name = process instanceof Pid ? this.#components.processes.name(process) : process
-    return name !== undefined && (name === KERNEL || this.#components.residents.has(name)) ? name : undefined
+    return name !== undefined && (name === KERNEL || this.#components.localAgents.has(name)) ? name : undefined
   }
 
   /** Called when the last instance of an agent has left the mesh. */

@@ -73,15 +73,15 @@ export class OutboundSignals {
       inbound.refuse(absent(inbound.target))
       return
     }
-    const said = saidBy(inbound.message)
+    const payload = typedPayloadOf(inbound.message)
     const { out } = this.#connection
     const start = this.#connection.begin(process.head)
     try {
-      if (said.type === undefined) writeData(out, said.data)
-      else writeCast(out, said)
+      if (payload.type === undefined) writeData(out, payload.data)
+      else writeCast(out, payload)
     } catch {
       this.#connection.cut(start)
-      inbound.refuse(unwritable(said.data))
+      inbound.refuse(unwritable(payload.data))
       return
     }
     this.#connection.end(start)
@@ -131,8 +131,8 @@ export class OutboundSignals {
     // The call may have been cancelled while the connection was being set up.
     if (call.over) return
     const { message, target } = call
-    const said = saidBy(message)
-    if (isStream(said.data)) {
+    const payload = typedPayloadOf(message)
+    if (isStream(payload.data)) {
       call.fail(new MeshError('ERR_UNSUPPORTED', 'A stream cannot be sent to an Erlang process'))
       return
     }
@@ -144,7 +144,7 @@ export class OutboundSignals {
     const source = sourceOf(this.#connection.peer.node, target)
     const attributes = { source, type: `${message.type}.reply` }
     try {
-      const number = this.#call(process, this.#processes.sender(message.source), said, {
+      const number = this.#call(process, this.#processes.sender(message.source), payload, {
         answered: (data) => {
           if (call.stream) {
             call.part(attributes, data)
@@ -155,15 +155,15 @@ export class OutboundSignals {
       })
       call.onCancel = () => this.#awaited.delete(number)
     } catch {
-      call.fail(unwritable(said.data))
+      call.fail(unwritable(payload.data))
     }
   }
 
-  #call(process: RemoteProcess, pid: Pid, said: TypedPayload, end: Omit<PendingCall, 'number' | 'process'>): number {
+  #call(process: RemoteProcess, pid: Pid, payload: TypedPayload, end: Omit<PendingCall, 'number' | 'process'>): number {
     const number = ++this.#numbers
     const start = this.#connection.begin(process.head)
     try {
-      writeCall(this.#connection.out, { pid, tag: this.#reference(number) }, said)
+      writeCall(this.#connection.out, { pid, tag: this.#reference(number) }, payload)
     } catch (error) {
       this.#connection.cut(start)
       throw error
@@ -249,7 +249,7 @@ function numberOf(words: readonly number[]): number {
 }
 
 /** The default message type is not sent to Erlang. */
-function saidBy({ type, data }: Message): TypedPayload {
+function typedPayloadOf({ type, data }: Message): TypedPayload {
   return { type: type === DEFAULT_TYPE ? undefined : type, data }
 }
 

@@ -107,8 +107,8 @@ export class GossipMachine implements Machine<GossipInput, GossipEffect> {
     // A relay could overstate the age, so an expired packet is not recorded as seen.
     if (until <= this.#now) return
     const restsUntil = audience === 'all' ? this.#now + interval / 2 : this.#now
-    const told = audience !== 'none'
-    const forgotten = this.#rumours.add({ packet, hops, until, repairAfter: restsUntil, sent: told }, this.#now)
+    const sent = audience !== 'none'
+    const forgotten = this.#rumours.add({ packet, hops, until, repairAfter: restsUntil, sent }, this.#now)
     if (forgotten > 0) this.#sink.push({ kind: 'forgotten', packets: forgotten })
     this.#sink.push({ kind: 'deliver', packet, hops })
     this.#fanout = Math.max(this.#fanout, packet.fanout)

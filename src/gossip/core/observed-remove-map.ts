@@ -10,7 +10,7 @@ import { SeenWrites } from './seen-writes.ts'
 /** The writes seen from one writer, and how many of them are still live. */
 interface Writer {
   readonly seen: SeenWrites
-  standing: number
+  liveCount: number
 }
 
 /** Called when the live writes of a key change. The key's value may be the same as before. */
@@ -49,9 +49,9 @@ export class ObservedRemoveMap {
   bytes = 0
 
   /** The default capacity is twice the limit for local writes, to allow for concurrent remote writes. */
-  constructor(changed: Changed = () => {}, room = { writes: 2 * MAX_KEYS, bytes: 2 * MAX_MAP_BYTES }) {
+  constructor(changed: Changed = () => {}, capacity = { writes: 2 * MAX_KEYS, bytes: 2 * MAX_MAP_BYTES }) {
     this.#changed = changed
-    this.#capacity = room
+    this.#capacity = capacity
   }
 
   get(key: string): Cell | undefined {
@@ -84,7 +84,7 @@ export class ObservedRemoveMap {
     return this.#writers.get(writer)?.seen.last ?? 0
   }
 
-  hasRoomFor(writer: string): boolean {
+  hasCapacityFor(writer: string): boolean {
     if (this.#liveWrites >= this.#capacity.writes || this.bytes >= this.#capacity.bytes) return false
     return this.#writers.has(writer) || this.#writers.size < MAX_WRITERS || this.#idleWriter() !== undefined
   }
@@ -98,10 +98,10 @@ export class ObservedRemoveMap {
       isChanged = this.#drop(key, dot) || isChanged
     }
     if (cell !== undefined && !this.#writers.get(cell.writer)?.seen.has(cell.number)) {
-      const hasRoom = this.hasRoomFor(cell.writer)
-      if (hasRoom) this.#put(cell)
+      const hasCapacity = this.hasCapacityFor(cell.writer)
+      if (hasCapacity) this.#put(cell)
       else this.#isPartial = true
-      isChanged ||= hasRoom
+      isChanged ||= hasCapacity
     }
     if (isChanged) this.#changed(key, this.get(key), before)
   }
@@ -182,7 +182,7 @@ export class ObservedRemoveMap {
         if (idle === undefined) return undefined
         this.#writers.delete(idle)
       }
-      known = { seen: new SeenWrites(), standing: 0 }
+      known = { seen: new SeenWrites(), liveCount: 0 }
       this.#writers.set(writer, known)
     }
     return known
@@ -190,13 +190,13 @@ export class ObservedRemoveMap {
 
   /** The oldest writer without live writes. Once it is evicted, a long-absent replica could revive its writes. */
   #idleWriter(): string | undefined {
-    return this.#writers.entries().find(([, { standing }]) => standing === 0)?.[0]
+    return this.#writers.entries().find(([, { liveCount }]) => liveCount === 0)?.[0]
   }
 
   #put(cell: Cell): void {
     const writer = this.#writer(cell.writer)!
     writer.seen.add(cell.number)
-    writer.standing++
+    writer.liveCount++
     this.#liveWrites++
     const bucket = bucketOf(cell.key)
     let cells = this.#buckets.get(bucket)
@@ -228,7 +228,7 @@ export class ObservedRemoveMap {
     const bucket = bucketOf(key)
     const cell = this.#take(key, dot, this.#buckets.get(bucket))
     if (cell === undefined) return false
-    this.#writers.get(dot.writer)!.standing--
+    this.#writers.get(dot.writer)!.liveCount--
     this.#liveWrites--
     this.#sums[bucket] = withoutMember(this.#sums[bucket]!, fingerprintOf(dot))
     this.bytes -= sizeOf(cell)

@@ -98,9 +98,7 @@ export class RumourStore {
 
   /** Whether a stored local packet has not yet been sent to any peer. */
   get hasUnsent(): boolean {
-    return this.#origins
-      .values()
-      .some(({ living }) => living.values().some(({ hops, sent: told }) => hops === 0 && !told))
+    return this.#origins.values().some(({ living }) => living.values().some(({ hops, sent }) => hops === 0 && !sent))
   }
 
   /** The number of the first packet still stored for the incarnation. */

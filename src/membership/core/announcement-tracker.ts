@@ -24,8 +24,8 @@ export class AnnouncementTracker {
   checkJoined(): void {
     const { contacts, sink, now, ready } = this.#view
     if (this.#joined || !ready) return
-    const told = [...contacts.values()].every((contact) => contact.exchanged || contact.declined || contact.hungUp)
-    if (now < this.#joinBy && (this.#dialer.joining || !told)) return
+    const allSynced = [...contacts.values()].every((contact) => contact.exchanged || contact.declined || contact.hungUp)
+    if (now < this.#joinBy && (this.#dialer.joining || !allSynced)) return
     this.#joined = true
     sink.push({ kind: 'progress' })
   }

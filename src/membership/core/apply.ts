@@ -66,7 +66,7 @@ function applyToOurselves(view: MembershipView, item: DeltaItem): void {
     return
   }
   own.refutation = item.refutation + 1
-  view.queueUpdate(own.peer, { everybody: true })
+  view.queueUpdate(own.peer, { toAllContacts: true })
 }
 
 function applyEntries(view: MembershipView, member: MemberEntry, item: DeltaItem, from: string): void {

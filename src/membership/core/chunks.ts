@@ -20,31 +20,31 @@ const ITEM_BYTES = 300
 export function toDeltas(parts: Iterable<Part>, answer: boolean): Delta[] {
   const deltas: Delta[] = []
   let items: DeltaItem[] = []
-  let room = CHUNK_BYTES
+  let freeBytes = CHUNK_BYTES
   const close = () => {
     deltas.push({ kind: 'delta', last: false, items })
     items = []
-    room = CHUNK_BYTES
+    freeBytes = CHUNK_BYTES
   }
   for (const part of parts) {
     let item = begin(part, part.after ?? 0)
     let size = ITEM_BYTES + (item.record?.blob.byteLength ?? 0)
-    if (room < size || items.length >= MAX_DELTA_ITEMS) close()
+    if (freeBytes < size || items.length >= MAX_DELTA_ITEMS) close()
     items.push(item)
-    room -= size
+    freeBytes -= size
     for (const entry of part.after === undefined ? [] : part.member.log.since(item.full ? 0 : part.after)) {
       size = sizeOf(entry)
-      if (room < size || item.entries.length >= MAX_DELTA_ENTRIES) {
+      if (freeBytes < size || item.entries.length >= MAX_DELTA_ENTRIES) {
         item.done = false
         item.to = item.entries.at(-1)?.version ?? item.from
         const { to } = item
         close()
         item = { ...begin({ ...part, record: false }, to), full: item.full }
         items.push(item)
-        room -= ITEM_BYTES
+        freeBytes -= ITEM_BYTES
       }
       item.entries.push(toWire(entry))
-      room -= size
+      freeBytes -= size
     }
   }
   if (items.length > 0 || (answer && deltas.length === 0)) close()

@@ -18,9 +18,9 @@ export function disseminate(view: MembershipView): void {
     const member = peer === view.own.peer ? view.own : view.known.get(peer)
     if (member === undefined) continue
     const part: Part = { member, record: news.record, after: news.after, accuser: news.accuser }
-    ;(news.everybody ? all : some).push(part)
-    if (!news.everybody) sources.add(news.from)
-    if (member.state === 'suspect') tellAccused(view, part, news)
+    ;(news.toAllContacts ? all : some).push(part)
+    if (!news.toAllContacts) sources.add(news.from)
+    if (member.state === 'suspect') notifySuspect(view, part, news)
   }
   view.updates.clear()
   const synced = (contact: Contact) => contact.synced
@@ -33,9 +33,9 @@ export function disseminate(view: MembershipView): void {
 }
 
 /** Notifies a suspected member, so that it can refute the suspicion. */
-function tellAccused(view: MembershipView, part: Part, news: PendingUpdate): void {
+function notifySuspect(view: MembershipView, part: Part, news: PendingUpdate): void {
   const contact = view.contacts.get(part.member.peer)
-  if (contact !== undefined && !news.everybody)
+  if (contact !== undefined && !news.toAllContacts)
     sendAll(view, [contact], toDeltas([{ ...part, after: undefined }], false))
 }
 

@@ -1,7 +1,7 @@
 /** SWIM failure detector (Das, Gupta and Motivala, 2002): direct pings and indirect probes. */
 
 import type { Contact } from './contact.ts'
-import { allContactsSilent, pingInterval, STAGE, silence, vouched, watch } from './liveness.ts'
+import { allContactsSilent, indirectProbeSucceeded, pingInterval, STAGE, silence, watch } from './liveness.ts'
 import type { MemberEntry } from './member-entry.ts'
 import { accuse, expireSuspicion } from './status.ts'
 import type { MembershipView } from './view.ts'
@@ -103,7 +103,7 @@ export class FailureDetector {
 
   response(seq: number, target: string): void {
     const member = this.#view.known.get(target)
-    if (member !== undefined) vouched(this.#view, member, seq)
+    if (member !== undefined) indirectProbeSucceeded(this.#view, member, seq)
   }
 
   #checkContact(contact: Contact): void {

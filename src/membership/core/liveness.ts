@@ -29,14 +29,14 @@ export function allContactsSilent(view: MembershipView): boolean {
 }
 
 /** True while the member's own frames arrive. They outweigh any report of its death. */
-export function hearsDirectly(view: MembershipView, member: MemberEntry): boolean {
+export function hasDirectContact(view: MembershipView, member: MemberEntry): boolean {
   const contact = view.contacts.get(member.peer)
   return contact !== undefined && view.steady - contact.heardAt < STAGE.probe * view.options.failureTimeout
 }
 
 /** True while the member sends us its changes directly: views were exchanged and its frames still arrive. */
 export function syncsDirectly(view: MembershipView, member: MemberEntry): boolean {
-  return view.contacts.get(member.peer)?.received === true && hearsDirectly(view, member)
+  return view.contacts.get(member.peer)?.received === true && hasDirectContact(view, member)
 }
 
 /**
@@ -62,7 +62,7 @@ export function met(view: MembershipView, member: MemberEntry): void {
 }
 
 /** Records a successful indirect probe. `probe` is the request's sequence number. */
-export function vouched(view: MembershipView, member: MemberEntry, probe: number): void {
+export function indirectProbeSucceeded(view: MembershipView, member: MemberEntry, probe: number): void {
   member.evidenceAt = view.steady
   if (member.probe === probe) member.watched = false
 }

@@ -2,7 +2,7 @@
 
 import type { Claim } from '../../../protocols/overlay/messages.ts'
 import { isLive, outranks } from './claim.ts'
-import { answered, hearsDirectly, STAGE } from './liveness.ts'
+import { answered, hasDirectContact, STAGE } from './liveness.ts'
 import type { MemberEntry } from './member-entry.ts'
 import { suspicionTimeout } from './suspicion.ts'
 import type { MembershipView } from './view.ts'
@@ -42,10 +42,10 @@ export function applyClaim(
   if (!outranks(claim, member)) return
   // A reported death of a member that we still hear becomes a suspicion, which it can refute. The member's own leave
   // notice is accepted as it is.
-  const doubted = !isLive(claim.state) && from !== member.peer && hearsDirectly(view, member)
-  const believed: Claim = doubted ? { ...claim, state: 'suspect' } : claim
-  if (!outranks(believed, member)) return
-  adoptClaim(view, member, believed, accuser ?? from)
+  const doubted = !isLive(claim.state) && from !== member.peer && hasDirectContact(view, member)
+  const accepted: Claim = doubted ? { ...claim, state: 'suspect' } : claim
+  if (!outranks(accepted, member)) return
+  adoptClaim(view, member, accepted, accuser ?? from)
   view.queueUpdate(member.peer, { from, accuser })
 }
 
@@ -67,7 +67,7 @@ export function accuse(view: MembershipView, member: MemberEntry): void {
   } else {
     adoptClaim(view, member, { incarnation: member.incarnation, refutation: member.refutation, state: 'suspect' }, own)
   }
-  view.queueUpdate(member.peer, { from: own, accuser: own, everybody: true })
+  view.queueUpdate(member.peer, { from: own, accuser: own, toAllContacts: true })
 }
 
 /** Declares a member dead when its suspicion expires. If its frames still arrive, the suspicion restarts instead. */
@@ -78,7 +78,7 @@ export function expireSuspicion(view: MembershipView, member: MemberEntry): void
   const expected = Math.min(CONFIRMATIONS, view.live - 1)
   const wait = suspicionTimeout(suspicion.accusers.size - 1, expected, STAGE.shortest * unit, STAGE.longest * unit)
   if (view.steady - suspicion.since < wait) return
-  if (hearsDirectly(view, member)) suspicion.since = view.steady
+  if (hasDirectContact(view, member)) suspicion.since = view.steady
   else {
     const { incarnation, refutation } = member
     adoptClaim(view, member, { incarnation, refutation, state: 'dead' }, view.own.peer)

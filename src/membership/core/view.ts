@@ -24,7 +24,7 @@ export interface PendingUpdate {
   after: number | undefined
   accuser: string | undefined
   /** Send to every contact instead of a few. Used for our own suspicions and refutations. */
-  everybody: boolean
+  toAllContacts: boolean
 }
 
 /**
@@ -98,7 +98,7 @@ export class MembershipView {
       record: (before?.record ?? false) || (news.record ?? false),
       after: least(before?.after, news.after),
       accuser: news.accuser ?? before?.accuser,
-      everybody: (before?.everybody ?? false) || (news.everybody ?? false)
+      toAllContacts: (before?.toAllContacts ?? false) || (news.toAllContacts ?? false)
     })
     this.flush()
   }

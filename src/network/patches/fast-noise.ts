@@ -22,13 +22,13 @@ export function fastNoise(): (components: NoiseComponents) => ConnectionEncrypte
     const encrypter = create(components)
     const secureInbound = encrypter.secureInbound.bind(encrypter)
     const secureOutbound = encrypter.secureOutbound.bind(encrypter)
-    encrypter.secureInbound = (connection, options) => secureInbound(connection, options).then(readSwiftly)
-    encrypter.secureOutbound = (connection, options) => secureOutbound(connection, options).then(readSwiftly)
+    encrypter.secureInbound = (connection, options) => secureInbound(connection, options).then(withFastReads)
+    encrypter.secureOutbound = (connection, options) => secureOutbound(connection, options).then(withFastReads)
     return encrypter
   }
 }
 
-function readSwiftly(secured: SecuredConnection<NoiseExtensions>): SecuredConnection<NoiseExtensions> {
+function withFastReads(secured: SecuredConnection<NoiseExtensions>): SecuredConnection<NoiseExtensions> {
   fastReader(secured.connection)
   return secured
 }

@@ -37,17 +37,17 @@ export class QuicStream extends AbstractStream {
   /** Copies `data`, because quinn reads on another thread and the caller may reuse the buffer. */
   override sendData(data: Uint8ArrayList): { sentBytes: number; canSendMore: boolean } {
     this.#slab ??= this.#slabs.take()
-    const room = this.#slab.length - this.#gathered
+    const freeBytes = this.#slab.length - this.#gathered
     let sentBytes = 0
     for (const piece of data) {
-      const part = piece.length > room - sentBytes ? piece.subarray(0, room - sentBytes) : piece
+      const part = piece.length > freeBytes - sentBytes ? piece.subarray(0, freeBytes - sentBytes) : piece
       this.#slab.set(part, this.#gathered + sentBytes)
       sentBytes += part.length
-      if (sentBytes === room) break
+      if (sentBytes === freeBytes) break
     }
     this.#gathered += sentBytes
     if (!this.#writing) void this.#write()
-    return { sentBytes, canSendMore: this.#slab === undefined || sentBytes < room }
+    return { sentBytes, canSendMore: this.#slab === undefined || sentBytes < freeBytes }
   }
 
   async #write(): Promise<void> {

@@ -21,9 +21,9 @@ export function authorityOf(
   self: string,
   at: string | undefined
 ): Choice<'allowed' | 'refused' | 'unknown'> {
-  const strangers = routeSync.unauthorizedHosts(name)
-  if (at === undefined && strangers > 0) {
-    const hosts = strangers === 1 ? 'a host' : `${strangers} hosts`
+  const unauthorized = routeSync.unauthorizedHosts(name)
+  if (at === undefined && unauthorized > 0) {
+    const hosts = unauthorized === 1 ? 'a host' : `${unauthorized} hosts`
     return {
       chosen: 'refused',
       reason: `${hosts} announced ${name}, but this node's rules do not allow hosting it there`
@@ -36,9 +36,9 @@ export function authorityOf(
   if (source === undefined) return NO_SOURCE
   const action = routing?.pattern === 'request-response' ? 'request' : 'send'
   const { refusal } = authority.judge(action, principalOf({ source }, self), name, type, security?.delegation)
-  const said = refusal === undefined ? `a rule lets it ${action}` : refusal.message
-  if (at !== self) return { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${said}` }
-  return { chosen: refusal === undefined ? 'allowed' : 'refused', reason: said }
+  const explanation = refusal === undefined ? `a rule lets it ${action}` : refusal.message
+  if (at !== self) return { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${explanation}` }
+  return { chosen: refusal === undefined ? 'allowed' : 'refused', reason: explanation }
 }
 
 /** Publications are also checked by their sender. `isHeard` is true if other nodes would receive it. */
@@ -56,8 +56,8 @@ export function authorityToPublish(
   if (source === undefined) return NO_SOURCE
   const { refusal } = authority.judge('publish', principalOf({ source }, self), topic, type, security?.delegation)
   if (refusal !== undefined) return { chosen: 'refused', reason: refusal.message }
-  const said = 'a rule lets it publish'
+  const explanation = 'a rule lets it publish'
   return isHeard
-    ? { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${said}` }
-    : { chosen: 'allowed', reason: said }
+    ? { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${explanation}` }
+    : { chosen: 'allowed', reason: explanation }
 }

@@ -41,8 +41,8 @@ export function explain(
   const ordering = orderingChoice(components, message, name, type)
   const detected = characteristics.delivery === 'exactly-once' || guarantee?.duplicateDetection === true
   const numbered = detected || ordering.chosen === 'total'
-  const safeguarded = (declaredProtection(security) | policy.demands(type, name)) !== 0
-  const carried = { traffic, lane: lane.chosen, numbered, safeguarded, sent }
+  const isProtected = (declaredProtection(security) | policy.demands(type, name)) !== 0
+  const carried = { traffic, lane: lane.chosen, numbered, isProtected, sent }
   const transport = transportOf(components, sent === undefined ? chosen?.peer : sent.peer || undefined, carried)
   return {
     sent: undefined,
@@ -107,7 +107,7 @@ export function orderingChoice(
   }
   const weaker = topic === undefined ? delivery : undefined
   const latency = qos?.latency
-  const hurried = latency === 'realtime' && weaker === 'at-most-once'
+  const wantsDatagram = latency === 'realtime' && weaker === 'at-most-once'
   const { ordering } = orderingOf({ ordering: asked, priority, delivery: weaker, latency }, implied, () => group)
   if (ordering === 'causal')
     return { chosen: ordering, reason: `${why}: it is delivered after its causal dependencies` }
@@ -116,7 +116,7 @@ export function orderingChoice(
     const what = topic === undefined ? `sent to ${name}${under}` : key ? `published${under}` : `published to ${topic}`
     return { chosen: ordering, reason: `${why}: the group ${group} numbers everything ${what}` }
   }
-  return { chosen: 'none', reason: whyNone(implied.ordering, asked, priority, implied.priority, hurried, type) }
+  return { chosen: 'none', reason: whyNone(implied.ordering, asked, priority, implied.priority, wantsDatagram, type) }
 }
 
 function whyNone(
@@ -124,13 +124,14 @@ function whyNone(
   asked: Ordering | undefined,
   priority: Priority | undefined,
   usual: Priority,
-  hurried: boolean,
+  wantsDatagram: boolean,
   type: string
 ): string {
   if (asked === undefined && implied !== 'none') {
     if (priority !== undefined && priority !== usual)
       return `priority ${priority} overrides the order implied by ${type}`
-    if (hurried) return `real-time at-most-once messages skip the order implied by ${type}, which would drop late ones`
+    if (wantsDatagram)
+      return `real-time at-most-once messages skip the order implied by ${type}, which would drop late ones`
     return `the total order implied by ${type} needs a group and acknowledgements; messages on one lane of a link stay in order`
   }
   return 'no ordering was requested; messages on one lane of a link stay in order'

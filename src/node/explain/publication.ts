@@ -36,7 +36,7 @@ export function explainPublication(
     format: formatFor(message.data, size, format),
     compression,
     lane: { chosen: 'normal', reason: 'all publications share one lane, regardless of priority' },
-    transport: carrierOf(components, path.chosen, readers),
+    transport: publicationTransport(components, path.chosen, readers),
     route: path,
     authority: authorityToPublish(components, { ...message, type }, topic, host.peer, isHeard),
     overlay: overlay.explain(),
@@ -78,7 +78,7 @@ function guaranteeOf(readers: readonly Reader[]): Choice<string> {
 }
 
 /** The transport that a publication uses on `path`. */
-export function carrierOf(
+export function publicationTransport(
   { host, overlay }: ExplainComponents,
   path: PublishPath,
   readers: readonly Reader[]

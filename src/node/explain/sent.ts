@@ -7,7 +7,7 @@ import type { Choice } from '../../base/core/choice.ts'
 import type { SentFacts, SettledReceipt } from '../../messaging/receipt.ts'
 import type { SentPublication } from '../../messaging/sent-log.ts'
 import { BYTES, explain, NO_DATA, orderingChoice } from './explain.ts'
-import { carrierOf, explainPublication } from './publication.ts'
+import { explainPublication, publicationTransport } from './publication.ts'
 import type { ExplainComponents, Explanation } from './types.ts'
 
 /**
@@ -22,12 +22,12 @@ export function explainSent(components: ExplainComponents, receipt: SettledRecei
   // Local and gateway messages do not use a link format.
   const outside = components.foreign.at(peer) !== undefined
   const written = peer !== components.host.peer && !outside
-  const said = explicitOptions(attributes, extra?.key)
-  const usual = explain(components, said, constraints, written ? size : 0, { at, peer, transport })
+  const explicit = explicitOptions(attributes, extra?.key)
+  const usual = explain(components, explicit, constraints, written ? size : 0, { at, peer, transport })
   return {
     ...usual,
     sent: { id, status, attempts, at },
-    ordering: outside ? usual.ordering : orderingThen(components, usual.ordering, said, attributes),
+    ordering: outside ? usual.ordering : orderingThen(components, usual.ordering, explicit, attributes),
     ...(written && {
       format: formatThen(usual.format, formatOf(code)),
       compression: compressionThen(usual.compression, facts)
@@ -45,17 +45,17 @@ export function explainPublished(components: ExplainComponents, sent: SentPublic
   const { id, evidence, attributes, extra, size, at } = sent
   const code = codeBeforeSealing(sent)
   const { topic, path, subscribers, acknowledged } = evidence
-  const said = explicitOptions(attributes, extra?.key)
-  const usual = explainPublication(components, said, topic, size)
+  const explicit = explicitOptions(attributes, extra?.key)
+  const usual = explainPublication(components, explicit, topic, size)
   const many = `${subscribers} ${subscribers === 1 ? 'subscription' : 'subscriptions'}`
   const then = acknowledged ? `${many} acknowledged it` : `${many} known then`
   return {
     ...usual,
     sent: { id, status: acknowledged ? 'delivered' : 'sent', attempts: 1, at },
-    ordering: orderingThen(components, usual.ordering, said, attributes),
+    ordering: orderingThen(components, usual.ordering, explicit, attributes),
     format: formatThen(usual.format, formatOf(code)),
     compression: compressionThen(usual.compression, { ...sent, code }),
-    transport: carrierOf(components, path, usual.publication!.readers),
+    transport: publicationTransport(components, path, usual.publication!.readers),
     route: { chosen: path, reason: `${then}; now ${usual.route.chosen}: ${usual.route.reason}` }
   }
 }
@@ -96,11 +96,11 @@ function pastChoice(usual: Choice<string>, chosen: string, otherwise: string): C
 function orderingThen(
   components: ExplainComponents,
   usual: Choice<string>,
-  said: Partial<Message>,
+  explicit: Partial<Message>,
   { type, guarantee, routing }: AttributeSet
 ): Choice<string> {
   if (guarantee?.ordering === undefined || guarantee.ordering === usual.chosen) return usual
-  return orderingChoice(components, { ...said, guarantee }, routing?.target ?? '', type)
+  return orderingChoice(components, { ...explicit, guarantee }, routing?.target ?? '', type)
 }
 
 function formatThen(usual: Choice<string>, format: string): Choice<string> {

@@ -29,7 +29,7 @@ export interface Carried {
   /** The receiver deduplicates it. */
   readonly numbered: boolean
   /** It has end-to-end protection. */
-  readonly safeguarded: boolean
+  readonly isProtected: boolean
   /** Undefined for a dry run. */
   readonly sent: Sent | undefined
 }
@@ -101,11 +101,11 @@ function streamThen(
 function whyNoDatagram(
   { paths, datagrams }: TransportComponents,
   peer: string,
-  { traffic, numbered, safeguarded, sent }: Carried
+  { traffic, numbered, isProtected, sent }: Carried
 ): string | undefined {
   if (sent?.transport === 'datagram') return undefined
   if (numbered) return 'duplicate detection requires a stream'
-  if (safeguarded) return 'end-to-end protection requires a secure link'
+  if (isProtected) return 'end-to-end protection requires a secure link'
   if (!paths.isRealTime(peer, traffic)) {
     return traffic.size > SMALL
       ? `${traffic.size} bytes exceed the safe datagram size of ${SMALL}`

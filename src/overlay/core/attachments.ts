@@ -78,7 +78,7 @@ export class Attachments implements Topology {
         break
       case 'neighbour-reply':
         if (message.accepted && this.#asked.delete(from)) this.#add(from, true)
-        this.#tidy()
+        this.#prune()
         break
       case 'disconnect':
         this.#drop(from)
@@ -95,10 +95,10 @@ export class Attachments implements Topology {
       this.#asked.set(peer, this.#now)
       this.#sink.push({ kind: 'send', to: peer, message: { kind: 'neighbour', room: 1, inherited: true } })
     }
-    this.#tidy()
+    this.#prune()
   }
 
-  #tidy(): void {
+  #prune(): void {
     if (this.#wanted.some((peer) => !this.#links.has(peer))) return
     for (const [peer, ours] of this.#links) if (ours && !this.#wanted.includes(peer)) this.#part(peer, true)
     for (const peer of this.#asked.keys()) if (!this.#wanted.includes(peer)) this.#asked.delete(peer)

@@ -17,7 +17,7 @@ export function attachToServers(self: string, options: Partial<ClientServerOptio
     const servers = members.filter(({ server }) => server).map(({ peer }) => peer)
     if (servers.includes(self)) return servers.filter((peer) => peer !== self)
     const own = hashText(self)
-    const liking = (server: string): number => affinity(own, hashText(server))
-    return servers.sort((a, b) => liking(b) - liking(a)).slice(0, pool)
+    const preference = (server: string): number => affinity(own, hashText(server))
+    return servers.sort((a, b) => preference(b) - preference(a)).slice(0, pool)
   }
 }

@@ -44,7 +44,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
     return this.#next
   }
 
-  get room(): number {
+  get capacity(): number {
     return this.#highWatermark - this.#held
   }
 
@@ -68,7 +68,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   }
 
   handle(input: PipelineInput, _now: number, effects: Effects): void {
-    const full = this.room === 0
+    const full = this.capacity === 0
     const idle = this.idle
     switch (input.kind) {
       case 'enter':
@@ -96,7 +96,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
       case 'abort':
         this.#clear(effects)
     }
-    if (full && this.room > 0) effects.push({ kind: 'room' })
+    if (full && this.capacity > 0) effects.push({ kind: 'room' })
     if (!idle && this.idle) effects.push({ kind: 'idle' })
   }
 
@@ -107,7 +107,7 @@ export class PipelineMachine implements Machine<PipelineInput, PipelineEffect> {
   }
 
   #enter(value: unknown, effects: Effects): void {
-    if (this.room <= 0) throw new RangeError('An item entered a full pipeline.')
+    if (this.capacity <= 0) throw new RangeError('An item entered a full pipeline.')
     const line = this.#lines.at(-1)!
     const sequence = this.#next++
     const item: Item = { sequence, line, original: value, value, stage: 0, state: 'waiting', attempts: 0, crashes: 0 }

@@ -31,7 +31,7 @@ export function explainRoute(
   partial: boolean,
   limits: RouteLimits
 ): RouteExplanation {
-  const hearing = servedByChannel(route.interested, route.channel).length
+  const served = servedByChannel(route.interested, route.channel).length
   const readers = [
     ...route.interested.map((interest) => readerOf(route, interest)),
     ...reliable.map(({ peer, subscribers }): Reader => {
@@ -42,9 +42,9 @@ export function explainRoute(
   if (route.wide) {
     const why = partial
       ? 'would miss subscribers that this node does not know'
-      : `would send a copy to each of ${hostsOf(hearing)}`
+      : `would send a copy to each of ${hostsOf(served)}`
     return {
-      path: { chosen: 'gossip', reason: whyWide(route, hearing, partial, limits) },
+      path: { chosen: 'gossip', reason: broadcastReason(route, served, partial, limits) },
       runnersUp: [{ chosen: 'direct', reason: why }],
       readers
     }
@@ -53,7 +53,7 @@ export function explainRoute(
     return { path: { chosen: 'local', reason: 'no other host is known to subscribe' }, runnersUp: [], readers }
   }
   const hosts = new Set(readers.map(({ peer }) => peer)).size
-  const above = `needs more than ${hostsOf(limits.directFanout)} on channel ${route.channel}, which has ${hearing}`
+  const above = `needs more than ${hostsOf(limits.directFanout)} on channel ${route.channel}, which has ${served}`
   return {
     path: {
       chosen: 'direct',
@@ -65,10 +65,15 @@ export function explainRoute(
   }
 }
 
-function whyWide({ channel }: Route, hearing: number, partial: boolean, { directFanout, calm }: RouteLimits): string {
+function broadcastReason(
+  { channel }: Route,
+  served: number,
+  partial: boolean,
+  { directFanout, calm }: RouteLimits
+): string {
   if (partial) return `on channel ${channel}: the membership view is partial, so there may be unknown subscribers`
-  const many = `on channel ${channel}, which serves ${hostsOf(hearing)}`
-  if (hearing > directFanout) return `${many}: more than ${directFanout}`
+  const many = `on channel ${channel}, which serves ${hostsOf(served)}`
+  if (served > directFanout) return `${many}: more than ${directFanout}`
   return `${many}: the count was above ${directFanout}, and must fall to ${Math.floor(directFanout * calm)} to return to links`
 }
 

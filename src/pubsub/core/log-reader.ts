@@ -151,27 +151,27 @@ export class LogReader {
   }
 
   /** Opens or reopens the reader. Responses still in flight will be ignored. */
-  open(room: FetchCapacity): Fetch {
+  open(capacity: FetchCapacity): Fetch {
     this.#turn++
     this.#taken = { messages: 0, bytes: 0 }
     this.#granted = { messages: 0, bytes: 0 }
-    this.#granted = this.#grant(room)
+    this.#granted = this.#grant(capacity)
     return this.#fetch(this.#received === undefined ? this.#begin.beginning : 'position')
   }
 
   /** Reports progress and grants more credit. Reopens the reader if no response has arrived yet. */
-  renew(room: FetchCapacity): Fetch {
-    if (this.#received === undefined) return this.open(room)
-    this.#granted = this.#grant(room)
+  renew(capacity: FetchCapacity): Fetch {
+    if (this.#received === undefined) return this.open(capacity)
+    this.#granted = this.#grant(capacity)
     return this.#fetch('more')
   }
 
   /** Whether enough capacity is free to justify `renew`. */
-  due(room: FetchCapacity): boolean {
-    const { messages, bytes } = this.#grant(room)
+  due(capacity: FetchCapacity): boolean {
+    const { messages, bytes } = this.#grant(capacity)
     return (
-      messages - this.#granted.messages >= room.messages * CREDIT_THRESHOLD ||
-      bytes - this.#granted.bytes >= room.bytes * CREDIT_THRESHOLD
+      messages - this.#granted.messages >= capacity.messages * CREDIT_THRESHOLD ||
+      bytes - this.#granted.bytes >= capacity.bytes * CREDIT_THRESHOLD
     )
   }
 
@@ -186,8 +186,8 @@ export class LogReader {
   }
 
   #grant({ messages, bytes }: FetchCapacity): FetchCapacity {
-    const most = (room: number, taken: number, held: number, granted: number) =>
-      Math.max(granted, taken + Math.max(0, room - held))
+    const most = (capacity: number, taken: number, held: number, granted: number) =>
+      Math.max(granted, taken + Math.max(0, capacity - held))
     return {
       messages: most(messages, this.#taken.messages, this.#held.messages, this.#granted.messages),
       bytes: most(bytes, this.#taken.bytes, this.#held.bytes, this.#granted.bytes)
@@ -255,9 +255,9 @@ export class LogReader {
   }
 
   /** Settles a message or a gap notice. A gap notice uses no capacity. */
-  settle(epoch: number, sequence: number, room: FetchCapacity, run?: number): void {
-    this.#held.messages -= room.messages
-    this.#held.bytes -= room.bytes
+  settle(epoch: number, sequence: number, capacity: FetchCapacity, run?: number): void {
+    this.#held.messages -= capacity.messages
+    this.#held.bytes -= capacity.bytes
     if (epoch === this.#received?.epoch) this.#cursor.settled(sequence, run)
   }
 }

@@ -8,16 +8,16 @@ import { ShedCounts } from './shedding.ts'
  */
 export class PostponedQueue<T> {
   readonly #queue: LeaseQueue<T>
-  readonly #room: FetchCapacity
+  readonly #capacity: FetchCapacity
   readonly #leases = new Map<string, Lease<T>[]>()
   /** Counts the messages that did not fit. */
   readonly shed = new ShedCounts()
   #messages = 0
   #bytes = 0
 
-  constructor(queue: LeaseQueue<T>, room: FetchCapacity) {
+  constructor(queue: LeaseQueue<T>, capacity: FetchCapacity) {
     this.#queue = queue
-    this.#room = room
+    this.#capacity = capacity
   }
 
   /** Starts postponing the publisher's messages. */
@@ -36,7 +36,7 @@ export class PostponedQueue<T> {
 
   /** Applies the main queue's limits. Needed for sources without flow control. */
   fits({ bytes }: Lease<T>): boolean {
-    return this.#messages < this.#room.messages && this.#bytes + bytes <= this.#room.bytes
+    return this.#messages < this.#capacity.messages && this.#bytes + bytes <= this.#capacity.bytes
   }
 
   add(publisher: string, lease: Lease<T>): void {

@@ -63,7 +63,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   /** The next expected number, or 0 before the first packet. */
   #next = 0
   /** The highest number from a `told` input. */
-  #told = 0
+  #announced = 0
   /** True until the initial gap closes. That gap is not counted as loss, since it may predate the subscription. */
   #opening = false
   #repairAttempts = 0
@@ -77,7 +77,7 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     if (input.kind === 'packet') this.#packet(input, sink)
     else if (input.kind === 'skip') this.#skip(input, sink)
     else if (input.kind === 'sync') this.#sync(input, sink)
-    else if (input.kind === 'told') this.#hear(input.number, sink)
+    else if (input.kind === 'told') this.#observe(input.number, sink)
     else this.#timer(sink)
   }
 
@@ -108,10 +108,10 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
     this.#next = whole ? Math.max(1, number - this.#limits.repair) : number
   }
 
-  #hear(number: number, sink: Sink<StreamEffect<P>>): void {
+  #observe(number: number, sink: Sink<StreamEffect<P>>): void {
     if (this.seen(number)) return
     if (this.#next === 0) this.#begin(number, true)
-    this.#told = Math.max(this.#told, number)
+    this.#announced = Math.max(this.#announced, number)
     this.#await(sink)
   }
 
@@ -189,12 +189,12 @@ export class ChannelStream<P> implements Machine<StreamInput<P>, StreamEffect<P>
   }
 
   get #awaits(): boolean {
-    return this.#held.size > 0 || this.#syncs.length > 0 || this.#told >= this.#next
+    return this.#held.size > 0 || this.#syncs.length > 0 || this.#announced >= this.#next
   }
 
   /** The exclusive end of the range in which packets may be missing. */
   #horizon(): number {
-    let highest = this.#told < this.#next ? 0 : this.#told + 1
+    let highest = this.#announced < this.#next ? 0 : this.#announced + 1
     for (const number of this.#held.keys()) if (number > highest) highest = number
     for (const { number } of this.#syncs) if (number >= highest) highest = number + 1
     return highest

@@ -15,10 +15,10 @@ export interface FollowedLogComponents {
   ask(peer: string, fetch: Fetch): void
   /** The live peers. */
   others(publisher: string): Iterable<string>
-  room(): FetchCapacity
-  brought(log: FollowedLog, brought: FetchResult): void
+  capacity(): FetchCapacity
+  fetched(log: FollowedLog, fetched: FetchResult): void
   /** Called when no peer has further entries. */
-  nobody?(): void
+  exhausted?(): void
   /** The publisher is gone and no peer holds these entries. */
   unavailable(from: number, to: number, publisher: string): void
   /** True for a subscription that reads logs, false for a gap repair. Only the former passes over unavailable entries. */
@@ -96,7 +96,7 @@ export class FollowedLog {
     this.#source = source
     // A gap repair may read stream replicas, which have no history.
     if (this.#c.isFeed) this.#c.ask(source, this.reader.presentHistory())
-    this.#c.ask(source, this.#addressed(this.reader.open(this.#c.room())))
+    this.#c.ask(source, this.#addressed(this.reader.open(this.#c.capacity())))
   }
 
   /** An empty `publisher` field requests the peer's own log. */
@@ -129,7 +129,7 @@ export class FollowedLog {
     this.#timer?.cancel()
     this.#timer = undefined
     if (this.reader.received === undefined) {
-      this.#c.nobody?.()
+      this.#c.exhausted?.()
       return
     }
     this.#digests = []
@@ -148,12 +148,12 @@ export class FollowedLog {
     const best = gapEnd < next || this.#passGap(next, gapEnd, nearest !== undefined) ? nearest : undefined
     this.aim = best?.last ?? this.aim
     if (best !== undefined) this.#read(best.peer)
-    else this.#c.nobody?.()
+    else this.#c.exhausted?.()
   }
 
   /** Reports entries that no peer holds. Returns whether the reader has moved past them. */
   #passGap(from: number, to: number, hasLater: boolean): boolean {
-    const { clock, isFeed, unavailable, brought } = this.#c
+    const { clock, isFeed, unavailable, fetched } = this.#c
     const grace = this.#absentSince + RESTART_GRACE_MS - clock.monotonic()
     if (isFeed && grace > 0) {
       this.#timer = clock.after(grace, () => this.#seek())
@@ -167,7 +167,7 @@ export class FollowedLog {
       this.#timer = clock.after(RESTART_GRACE_MS, () => this.#seek())
       return false
     }
-    brought(this, this.reader.skip(to))
+    fetched(this, this.reader.skip(to))
     return true
   }
 
@@ -198,8 +198,8 @@ export class FollowedLog {
   }
 
   #take(frame: Entries): void {
-    const brought = this.reader.take(frame)
-    if (brought === undefined) return
+    const fetched = this.reader.take(frame)
+    if (fetched === undefined) return
     if (this.origin?.epoch !== frame.epoch) this.origin = { epoch: frame.epoch, sequence: frame.after }
     this.hasEntries ||= frame.entries.length > 0
     this.#heard = true
@@ -207,13 +207,13 @@ export class FollowedLog {
     this.replica?.extend(frame.epoch, frame.after, frame.to, frame.entries)
     if (this.replica !== undefined && this.reader.history.length > 0) this.replica.history = this.reader.history
     this.#answer()
-    this.#c.brought(this, brought)
+    this.#c.fetched(this, fetched)
   }
 
-  settled(epoch: number, sequence: number, room: FetchCapacity, run?: number): void {
-    this.reader.settle(epoch, sequence, room, run)
-    if (this.#source === undefined || !this.reader.due(this.#c.room())) return
-    this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.room())))
+  settled(epoch: number, sequence: number, capacity: FetchCapacity, run?: number): void {
+    this.reader.settle(epoch, sequence, capacity, run)
+    if (this.#source === undefined || !this.reader.due(this.#c.capacity())) return
+    this.#c.ask(this.#source, this.#addressed(this.reader.renew(this.#c.capacity())))
   }
 
   /** Repeats the request or search if nothing has arrived since the last poll. */
@@ -235,7 +235,7 @@ export class FollowedLog {
       // This replica is exhausted, and more is known to exist.
       this.#c.ask(source, this.reader.leave())
       this.#restartSearch()
-    } else this.#c.ask(source, this.#addressed(this.reader.renew(this.#c.room())))
+    } else this.#c.ask(source, this.#addressed(this.reader.renew(this.#c.capacity())))
   }
 
   /** Handles a closed link, whose frames may have been lost. */

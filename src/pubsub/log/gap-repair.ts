@@ -66,16 +66,16 @@ export class GapRepair {
         ask,
         others,
         replica: undefined,
-        room: () => this.#room(),
-        brought: (_log, brought) => this.#deliver(brought),
+        capacity: () => this.#capacity(),
+        fetched: (_log, fetched) => this.#deliver(fetched),
         unavailable: components.unavailable,
         isFeed: false,
-        nobody: () => this.#nobody()
+        exhausted: () => this.#exhausted()
       })
     })
   }
 
-  #nobody(): void {
+  #exhausted(): void {
     if (this.#c.gap.to === undefined) this.#end()
   }
 
@@ -84,8 +84,8 @@ export class GapRepair {
     return []
   }
 
-  #room(): FetchCapacity {
-    return this.#c.subscription.room
+  #capacity(): FetchCapacity {
+    return this.#c.subscription.capacity
   }
 
   start(): void {
@@ -157,8 +157,8 @@ export class GapRepair {
   settled({ epoch, sequence }: LogOffset, bytes: number | undefined): void {
     if (this.#stopped) return
     this.#idlePolls = 0
-    const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
-    this.log.settled(epoch, sequence, room)
+    const capacity = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
+    this.log.settled(epoch, sequence, capacity)
   }
 
   #end(): void {

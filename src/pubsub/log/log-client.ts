@@ -86,7 +86,7 @@ export class LogClient {
       cursors,
       subscription,
       from: logStartOf(options.from),
-      room: limits.maxQueue,
+      capacity: limits.maxQueue,
       members: () => [membership.self.peer, ...this.#others()],
       register: (make) => this.#register(make),
       unregister: ({ reader, replica }) => {

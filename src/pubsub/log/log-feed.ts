@@ -22,7 +22,7 @@ export interface LogFeedComponents {
   pattern: string
   from: LogStart
   /** The subscription's capacity, shared by all publishers. */
-  room: FetchCapacity
+  capacity: FetchCapacity
   /** Undefined unless the subscription is durable. */
   cursors: CursorStore | undefined
   subscription: ReliableSubscription
@@ -72,13 +72,13 @@ export class LogFeed {
       ask,
       replica: cursors && limits.replica,
       others: (publisher) => members().filter((peer) => peer !== publisher),
-      room: () => this.#creditShare(),
+      capacity: () => this.#creditShare(),
       isFeed: true,
       unavailable: (from, to, publisher) => {
         const { owner, pattern } = this.#c.subscription
         this.#c.emit({ kind: 'publications-unavailable', owner, pattern, publisher, from, to })
       },
-      brought: (log, brought) => this.#deliver(log, brought)
+      fetched: (log, fetched) => this.#deliver(log, fetched)
     }
     const write = cursors && ((publishers: readonly string[]) => this.#write(cursors, publishers))
     this.#cursorWriter = write && new WriteBehind({ clock, linger: limits.cursor, retry: RETRY_MS, write })
@@ -164,7 +164,7 @@ export class LogFeed {
 
   /** Divides the capacity among live publishers. Departed ones supply too little to need a share. */
   #creditShare(): FetchCapacity {
-    const { messages, bytes } = this.#c.room
+    const { messages, bytes } = this.#c.capacity
     const share = (whole: number) => Math.max(1, Math.floor(whole / Math.max(1, this.#live.size)))
     return { messages: share(messages), bytes: share(bytes) }
   }
@@ -261,8 +261,8 @@ export class LogFeed {
   /** Advances the cursor and returns credit. `bytes` is undefined for a gap notice. */
   settled({ publisher, epoch, sequence, run }: LogOffset, bytes: number | undefined): void {
     if (this.#closed) return
-    const room = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
-    this.#logs.get(publisher)?.settled(epoch, sequence, room, run)
+    const capacity = bytes === undefined ? { messages: 0, bytes: 0 } : { messages: 1, bytes }
+    this.#logs.get(publisher)?.settled(epoch, sequence, capacity, run)
     this.#cursorWriter?.changed(publisher)
   }
 

@@ -81,9 +81,9 @@ export class LogManager {
         coalescer.note('unreadable', 0, () => emit({ kind: 'publication-log-unreadable', peer, error })),
       readers: limits.readers,
       reads: (peer, pattern) => peer === this.#self || components.admission.reads(peer, pattern),
-      read: (somebody) => {
-        this.log.eager = somebody
-        if (somebody) components.read()
+      read: (anyReader) => {
+        this.log.eager = anyReader
+        if (anyReader) components.read()
       }
     })
   }

@@ -20,7 +20,7 @@ export interface LogServerComponents {
   /** Maximum readers per peer. */
   readers: number
   /** Called with true when a reader opens, and with false when the last one closes. */
-  read(somebody: boolean): void
+  read(anyReader: boolean): void
 }
 
 /** Server-side state of one reader. */
@@ -38,7 +38,7 @@ interface Reader {
   /** The last sequence number scanned. */
   at: number
   /** The last sequence number covered by an encoded frame. */
-  told: number
+  sentThrough: number
   /** The last sequence number passed to the link. */
   handed: number
   granted: { messages: number; bytes: number }
@@ -92,7 +92,7 @@ export class LogServer {
     reader.granted.messages = Math.max(reader.granted.messages, messages)
     reader.granted.bytes = Math.max(reader.granted.bytes, bytes)
     // Nothing is in flight, so respond to confirm that the reader is still open.
-    if (value >= reader.told) reader.owed = true
+    if (value >= reader.sentThrough) reader.owed = true
     this.#serve(reader)
   }
 
@@ -118,7 +118,7 @@ export class LogServer {
       fetch,
       log,
       at,
-      told: at,
+      sentThrough: at,
       handed: at,
       scan: log.scan(at),
       granted: { messages, bytes },
@@ -149,7 +149,7 @@ export class LogServer {
       if (reader.gone) return
       reader.scan.close()
       reader.scan = reader.log.scan(at)
-      reader.at = reader.told = reader.handed = at
+      reader.at = reader.sentThrough = reader.handed = at
       this.#serve(reader)
     })
   }
@@ -167,12 +167,12 @@ export class LogServer {
   /** Sends entries until the log, the credit or the link's capacity runs out. */
   #serve(reader: Reader): void {
     while (!reader.busy && !reader.gone && this.#flush(reader)) {
-      const room = reader.sent.messages < reader.granted.messages && reader.sent.bytes < reader.granted.bytes
-      if (reader.ahead !== undefined && room) {
+      const capacity = reader.sent.messages < reader.granted.messages && reader.sent.bytes < reader.granted.bytes
+      if (reader.ahead !== undefined && capacity) {
         this.#frame(reader, reader.ahead.entries, reader.ahead.to)
         continue
       }
-      if (reader.ahead === undefined && room && reader.at < reader.log.last) {
+      if (reader.ahead === undefined && capacity && reader.at < reader.log.last) {
         const chunk = reader.scan.next(FRAME_BYTES)
         if (chunk instanceof Promise) {
           reader.busy = true
@@ -192,15 +192,15 @@ export class LogServer {
         continue
       }
       if (!reader.owed) return
-      this.#queueFrame(reader, new EntriesWriter(reader.told), reader.at)
+      this.#queueFrame(reader, new EntriesWriter(reader.sentThrough), reader.at)
     }
   }
 
   #found(reader: Reader, { after, to, entries }: { after: number; to: number; entries: readonly LogEntry[] }): void {
     if (after > reader.at) {
       // Entries are missing. Report the progress before them first, so that the next frame shows the exact gap.
-      if (reader.told < reader.at) this.#queueFrame(reader, new EntriesWriter(reader.told), reader.at)
-      reader.told = reader.at = after
+      if (reader.sentThrough < reader.at) this.#queueFrame(reader, new EntriesWriter(reader.sentThrough), reader.at)
+      reader.sentThrough = reader.at = after
       reader.owed = true
     }
     reader.ahead = { to, entries }
@@ -209,7 +209,7 @@ export class LogServer {
   /** Encodes the matching entries that fit the frame and the credit. The rest stay in `ahead`. */
   #frame(reader: Reader, entries: readonly LogEntry[], to: number): void {
     const { granted, sent, fetch } = reader
-    const writer = new EntriesWriter(reader.told)
+    const writer = new EntriesWriter(reader.sentThrough)
     const isAllowed = this.#c.reads(reader.peer, fetch.pattern)
     const since = fetch.beginning === 'time' ? fetch.value : 0
     let count = 0
@@ -224,7 +224,7 @@ export class LogServer {
     const whole = count === entries.length
     reader.ahead = whole ? undefined : { to, entries: entries.slice(count) }
     reader.at = whole ? to : entries[count]!.sequence - 1
-    if (writer.length > 0 || reader.owed || reader.at - reader.told >= MAX_SKIPPED_ENTRIES)
+    if (writer.length > 0 || reader.owed || reader.at - reader.sentThrough >= MAX_SKIPPED_ENTRIES)
       this.#queueFrame(reader, writer, reader.at)
   }
 
@@ -234,7 +234,7 @@ export class LogServer {
     reader.frame = { body: marked ? markEntries(log.history!.slice(-runs), diverged, body) : body, to }
     reader.runs = 1
     reader.diverged = false
-    reader.told = to
+    reader.sentThrough = to
     reader.owed = false
   }
 

@@ -35,7 +35,7 @@ export function beginningWith(
   created: number,
   late: boolean
 ): { beginning: StartPosition; value: number } {
-  const meant = only === undefined || only === publisher ? kind : 'now'
-  if (meant !== 'now') return { beginning: meant, value }
+  const intended = only === undefined || only === publisher ? kind : 'now'
+  if (intended !== 'now') return { beginning: intended, value }
   return late ? { beginning: 'time', value: created } : { beginning: 'now', value: 0 }
 }

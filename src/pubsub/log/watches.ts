@@ -19,16 +19,16 @@ export class Watches<Reader extends Watched> {
   begin(readers: readonly Reader[], sequence: number, reached: (peer: string) => void): () => void {
     const watch = { sequence, left: new Set(readers), reached }
     this.#watches.add(watch)
-    for (const reader of readers) this.#look(watch, reader)
+    for (const reader of readers) this.#check(watch, reader)
     return () => void this.#watches.delete(watch)
   }
 
   /** Called after the reader was sent more entries. */
   handed(reader: Reader): void {
-    for (const watch of this.#watches) this.#look(watch, reader)
+    for (const watch of this.#watches) this.#check(watch, reader)
   }
 
-  #look(watch: Watch<Reader>, reader: Reader): void {
+  #check(watch: Watch<Reader>, reader: Reader): void {
     if (reader.handed >= watch.sequence && watch.left.delete(reader)) watch.reached(reader.peer)
   }
 }

@@ -48,7 +48,7 @@ export class OrderedFeed implements Settling {
     const at = (group: string) => [group, this.#progress.get(group)!.position, this.#marks.get(group)] as const
     const write = cursors && ((groups: readonly string[]) => cursors.write(groups.map(at)))
     this.#cursorWriter = write && new WriteBehind({ clock, linger, write })
-    components.subscription.onRoom = () => {
+    components.subscription.onCapacity = () => {
       for (const reader of this.#readers.values()) reader?.pump()
     }
   }
@@ -112,7 +112,7 @@ export class OrderedFeed implements Settling {
     const topic = topicOf(missing.sequence)
     if (topic !== undefined && !matches(pattern, topic)) return
     emit(gapEvent(group, missing, owner, pattern))
-    if (!subscription.tellsGaps) return
+    if (!subscription.throwsOnGap) return
     // The gap holds the cursor back until the application has seen it.
     this.#progress.get(group)!.handed(index)
     subscription.gapOrdered(() => gapError(group, missing), placeOf(group, index), this)
@@ -127,7 +127,7 @@ export class OrderedFeed implements Settling {
   async close(): Promise<void> {
     if (this.#closed) return
     this.#closed = true
-    this.#c.subscription.onRoom = undefined
+    this.#c.subscription.onCapacity = undefined
     for (const reader of this.#readers.values()) reader?.stop()
     await this.#cursorWriter?.close()
   }

@@ -53,7 +53,7 @@ export class OrderedPublications {
   constructor(components: OrderedPublicationsComponents) {
     this.#components = components
     const { self, clock, ordering, local, reliableLocal, stats, limits, emit } = components
-    this.publisher = new OrderedPublisher(self, ordering, (topic, group) => this.#tellUnread(topic, group))
+    this.publisher = new OrderedPublisher(self, ordering, (topic, group) => this.#reportMissed(topic, group))
     this.#subscriptions = new OrderedSubscriptions({
       clock,
       ordering,
@@ -115,7 +115,7 @@ export class OrderedPublications {
   }
 
   /** Reports subscribers that will miss the publication because they have not opened the group. */
-  #tellUnread(topic: string, group: string): void {
+  #reportMissed(topic: string, group: string): void {
     const { view, membership, coalescer, emit } = this.#components
     const entry = groupEntry(group)
     for (const { peer } of [...view.table.match(topic), ...view.reliableOf(topic)]) {

@@ -10,11 +10,11 @@ export interface OrderedSubscription {
   readonly paced: boolean
   readonly full: boolean
   /** Called when the subscription is no longer full. */
-  onRoom: (() => void) | undefined
+  onCapacity: (() => void) | undefined
   /** Returns true if the subscription will report the message to `feed` once it is settled. */
   offerOrdered(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed: Settling): boolean
   /** Whether a gap fails its loops in addition to emitting an event. */
-  readonly tellsGaps: boolean
+  readonly throwsOnGap: boolean
 
   gapOrdered(gap: () => MeshError, place: LogOffset, feed: Settling): void
 }

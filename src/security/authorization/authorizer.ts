@@ -143,13 +143,13 @@ export class Authorizer implements Authority {
 
   /** Checks and reports a peer's host-level action; see `Policy.decideForHost`. The local node always passes. */
   refusalOfHost(action: Action, peer: string, to: string): MeshError | undefined {
-    const refusal = this.judgeHost(action, peer, to)
+    const refusal = this.checkHost(action, peer, to)
     if (refusal !== undefined) this.report(refusal)
     return refusal
   }
 
   /** Like `refusalOfHost`, without reporting. */
-  judgeHost(action: Action, peer: string, to: string): MeshError | undefined {
+  checkHost(action: Action, peer: string, to: string): MeshError | undefined {
     if (this.open || peer === this.#components.self) return undefined
     const from = { peer, zone: this.zoneOf(peer) }
     const { allowed, rule } = this.#policy.decideForHost(action, from, to)
@@ -161,9 +161,9 @@ export class Authorizer implements Authority {
    * Checks whether a reader may have a topic's group keys. For rumours the reader is a host, which uses an agent named
    * after its PeerId.
    */
-  judgeReader({ peer, agent, id }: Reader, topic: string): MeshError | undefined {
+  checkReader({ peer, agent, id }: Reader, topic: string): MeshError | undefined {
     if (this.open) return undefined
-    if (agent === peer) return this.judgeHost('gossip', peer, topic)
+    if (agent === peer) return this.checkHost('gossip', peer, topic)
     return this.judge('subscribe', { peer, agent, key: id }, topic).refusal
   }
 

@@ -253,7 +253,7 @@ export class KeysDriver implements Keys {
 
   #spread(blobs: readonly Uint8Array[], from?: string): void {
     if (blobs.length === 0) return
-    for (const peer of this.#neighbours()) if (peer !== from) this.#exchange.tell(peer, blobs)
+    for (const peer of this.#neighbours()) if (peer !== from) this.#exchange.sendRevocations(peer, blobs)
   }
 
   #neighbours(): string[] {

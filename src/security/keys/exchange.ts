@@ -92,7 +92,7 @@ export class KeysExchange implements LinkHandler {
     this.#send(peer, { kind: 'compare', time: asked, fingerprint: revocations().fingerprint })
   }
 
-  tell(peer: string, blobs: readonly Uint8Array[]): void {
+  sendRevocations(peer: string, blobs: readonly Uint8Array[]): void {
     for (let i = 0; i < blobs.length; i += MAX_REVOCATIONS) {
       this.#send(peer, { kind: 'revocations', blobs: blobs.slice(i, i + MAX_REVOCATIONS) })
     }
@@ -168,7 +168,7 @@ export class KeysExchange implements LinkHandler {
     const now = this.#components.clock.monotonic()
     if (theirs === fingerprint || now - (this.#listed.get(peer) ?? Number.NEGATIVE_INFINITY) < MIN_INTERVAL_MS) return
     this.#listed.set(peer, now)
-    this.tell(peer, blobs)
+    this.sendRevocations(peer, blobs)
   }
 
   #measure(peer: string, { asked, time: theirs }: { asked: number; time: number }): void {

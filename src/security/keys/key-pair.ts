@@ -28,7 +28,7 @@ export function createPair(host: HostKey, holder: Holder, secret: Uint8Array, te
   const { from, renewal, until } = term
   const signing = privateKeyOf(holder.algorithm, secret.subarray(0, SECRET_BYTES))
   const agreement = privateKeyOf('x25519', secret.subarray(SECRET_BYTES))
-  const said = {
+  const statement = {
     ...holder,
     from,
     renewal,
@@ -36,7 +36,7 @@ export function createPair(host: HostKey, holder: Holder, secret: Uint8Array, te
     verification: createPublicKey(signing).export({ type: 'spki', format: 'der' }),
     agreement: new Uint8Array(Buffer.from(createPublicKey(agreement).export({ format: 'jwk' }).x!, 'base64url'))
   }
-  const certificate = certificateOf(said, signCertificate(said, host.sign))
+  const certificate = certificateOf(statement, signCertificate(statement, host.sign))
   const signer = { key: signing, dsaEncoding: 'ieee-p1363' } as const
   const algorithm = holder.algorithm === 'p256' ? 'sha256' : null
   return { ...term, certificate, secret, agreement, sign: (bytes) => sign(algorithm, bytes, signer) }

@@ -59,13 +59,13 @@ export class SealedExchange implements LinkHandler {
   }
 
   /**
-   * Rejects with `ERR_FORBIDDEN` if the peer refuses, or `ERR_PEER_UNREACHABLE` after `patience` ms without an answer.
+   * Rejects with `ERR_FORBIDDEN` if the peer refuses, or `ERR_PEER_UNREACHABLE` after `timeoutMs` ms without an answer.
    */
-  ask(peer: string, question: SealedRequest, patience: number): Promise<SealedResponse> {
+  ask(peer: string, question: SealedRequest, timeoutMs: number): Promise<SealedResponse> {
     const call = ++this.#last
     const answered = Promise.withResolvers<SealedResponse>()
     this.#asked.set(call, { peer, question, answered })
-    this.#handle({ kind: 'call', call, peer, patience })
+    this.#handle({ kind: 'call', call, peer, timeoutMs })
     return answered.promise
   }
 

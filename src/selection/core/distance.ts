@@ -15,7 +15,7 @@ const ORDER: readonly Distance[] = ['near', 'region', 'far']
  * without a region, only the round trip counts.
  */
 export function distanceOf(tier: Tier, labelled: boolean, rtt: number | undefined): Distance {
-  const said = labelled ? BY_TIER[tier] : 'near'
+  const byLabel = labelled ? BY_TIER[tier] : 'near'
   const seen = rtt === undefined || rtt < REGION_RTT_MS ? 'near' : rtt < FAR_RTT_MS ? 'region' : 'far'
-  return ORDER.indexOf(said) > ORDER.indexOf(seen) ? said : seen
+  return ORDER.indexOf(byLabel) > ORDER.indexOf(seen) ? byLabel : seen
 }

@@ -14,7 +14,7 @@ export interface SelectorSettings {
   dwell: number
   /** How long a failed transport is avoided, in ms. It doubles with each consecutive failure, up to the maximum. */
   barred: number
-  mostBarred: number
+  maxBarred: number
   /** Bytes of real traffic required per byte of bandwidth probing. Default 16. */
   share: number
 }
@@ -23,7 +23,7 @@ const SELECTOR_DEFAULTS: SelectorSettings = {
   gain: 0.2,
   dwell: 5_000,
   barred: 2_000,
-  mostBarred: 120_000,
+  maxBarred: 120_000,
   share: 16
 }
 
@@ -44,7 +44,7 @@ export interface Selection {
 }
 
 interface Offer {
-  readonly experience: PathStats
+  readonly pathStats: PathStats
   /** Recent failures. A long enough run of answered probes resets the count. */
   failures: number
   /** Probes answered since the last failure. */
@@ -84,8 +84,8 @@ export class TransportSelector {
   /** Makes a transport available for this peer. */
   offer(transport: Transport): void {
     if (!this.#offers.has(transport)) {
-      const experience = new PathStats()
-      this.#offers.set(transport, { experience, failures: 0, answers: 0, barredUntil: Number.NEGATIVE_INFINITY })
+      const pathStats = new PathStats()
+      this.#offers.set(transport, { pathStats, failures: 0, answers: 0, barredUntil: Number.NEGATIVE_INFINITY })
     }
   }
 
@@ -97,18 +97,18 @@ export class TransportSelector {
     const offer = this.#offers.get(transport)
     if (offer === undefined) return
     if (++offer.answers === ANSWERS_TO_RESET) offer.failures = 0
-    offer.experience.recordRoundTrip(ms)
+    offer.pathStats.recordRoundTrip(ms)
   }
 
   /** Records that the saturated transport carried `bytes` during the last `ms`. */
   carried(transport: Transport, bytes: number, ms: number, now: number): void {
-    this.#offers.get(transport)?.experience.carried(bytes, ms, now)
+    this.#offers.get(transport)?.pathStats.carried(bytes, ms, now)
     this.#carried += bytes
   }
 
   /** Records a bandwidth probe. */
   recordProbe(transport: Transport, bytes: number, ms: number, now: number): void {
-    this.#offers.get(transport)?.experience.recordProbe(bytes, ms, now)
+    this.#offers.get(transport)?.pathStats.recordProbe(bytes, ms, now)
   }
 
   /**
@@ -129,9 +129,9 @@ export class TransportSelector {
   failed(transport: Transport, now: number): void {
     const offer = this.#offers.get(transport)
     if (offer === undefined) return
-    const { barred, mostBarred } = this.#settings
+    const { barred, maxBarred } = this.#settings
     offer.answers = 0
-    offer.barredUntil = now + backoff(barred, offer.failures++, mostBarred)
+    offer.barredUntil = now + backoff(barred, offer.failures++, maxBarred)
   }
 
   /** Whether the transport is in backoff after a failure. */
@@ -141,13 +141,13 @@ export class TransportSelector {
 
   /** The mean round-trip time in ms, or undefined until there are enough samples. */
   roundTrip(transport: string | undefined): number | undefined {
-    return this.#offers.get(transport as Transport)?.experience.expected?.mean
+    return this.#offers.get(transport as Transport)?.pathStats.expected?.mean
   }
 
   /** Whether at least one in 32 round trips on any stream transport waited for a retransmission. */
   get lossy(): boolean {
-    for (const [transport, { experience }] of this.#offers) {
-      if (transport !== 'datagram' && experience.delayed >= 1 / 32) return true
+    for (const [transport, { pathStats }] of this.#offers) {
+      if (transport !== 'datagram' && pathStats.delayed >= 1 / 32) return true
     }
     return false
   }
@@ -229,16 +229,16 @@ export class TransportSelector {
   }
 
   #cost(transport: Transport, { name }: Scenario, now: number): Estimate | undefined {
-    const experience = this.#offers.get(transport)?.experience
-    if (name !== 'bulk') return experience?.expected
-    const throughput = experience?.throughput(now)
+    const pathStats = this.#offers.get(transport)?.pathStats
+    if (name !== 'bulk') return pathStats?.expected
+    const throughput = pathStats?.throughput(now)
     return throughput === undefined ? undefined : { mean: MEBIBYTE / throughput, error: 0 }
   }
 
   #isOpen(transport: Transport, now: number): boolean {
     const offer = this.#offers.get(transport)
     if (offer === undefined || now < offer.barredUntil) return false
-    return offer.experience.proven && (offer.failures === 0 || offer.answers > 0)
+    return offer.pathStats.proven && (offer.failures === 0 || offer.answers > 0)
   }
 
   #against(transport: Transport, scenario: Scenario, now: number): Candidate {
@@ -250,7 +250,7 @@ export class TransportSelector {
     }
     if (offer.failures > 0 && offer.answers === 0)
       return { transport, cost, reason: 'failed, and has not answered since' }
-    if (!offer.experience.proven || cost === undefined) return { transport, cost, reason: 'not measured yet' }
+    if (!offer.pathStats.proven || cost === undefined) return { transport, cost, reason: 'not measured yet' }
     return { transport, cost, reason: `${shown(cost, scenario)}: not enough gain to switch` }
   }
 }

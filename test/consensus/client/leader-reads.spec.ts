@@ -11,7 +11,7 @@ class Leader {
   queries = 0
   round = Promise.withResolvers<number>()
   readonly reads = new LeaderReads(this as unknown as LocalReplica, systemClock)
-  readonly told: unknown[] = []
+  readonly membersReported: unknown[] = []
 
   readIndex(): Promise<number> {
     return this.round.promise
@@ -32,8 +32,8 @@ class Leader {
       { op: 'read', least: undefined, part: 'machine', question: pack({ get: 'x' }) },
       {
         full: false,
-        done: (index, value) => void this.told.push([index, unpack(value)]),
-        failed: (error) => void this.told.push(error)
+        done: (index, value) => void this.membersReported.push([index, unpack(value)]),
+        failed: (error) => void this.membersReported.push(error)
       }
     )
   }
@@ -50,10 +50,10 @@ describe('LeaderReads', () => {
     leader.read()
     await turn()
     assert.equal(leader.queries, 2)
-    assert.deepEqual(leader.told, [])
+    assert.deepEqual(leader.membersReported, [])
     leader.round.resolve(10)
     await turn()
-    assert.deepEqual(leader.told, [
+    assert.deepEqual(leader.membersReported, [
       [10, 'before'],
       [10, 'before']
     ])
@@ -68,7 +68,7 @@ describe('LeaderReads', () => {
     leader.value = 'after'
     leader.round.resolve(11)
     await turn()
-    assert.deepEqual(leader.told, [[11, 'after']])
+    assert.deepEqual(leader.membersReported, [[11, 'after']])
   })
 
   it('answers each read with its own round', async () => {
@@ -80,10 +80,10 @@ describe('LeaderReads', () => {
     await turn()
     first.resolve(10)
     await turn()
-    assert.equal(leader.told.length, 1)
+    assert.equal(leader.membersReported.length, 1)
     leader.round.resolve(10)
     await turn()
-    assert.equal(leader.told.length, 2)
+    assert.equal(leader.membersReported.length, 2)
   })
 
   it('reports failed rounds and query errors', async () => {
@@ -97,7 +97,7 @@ describe('LeaderReads', () => {
     leader.round.reject(new Error('leads no more'))
     await turn()
     assert.deepEqual(
-      leader.told.map((error) => (error as Error).message),
+      leader.membersReported.map((error) => (error as Error).message),
       ['no such key', 'leads no more']
     )
   })

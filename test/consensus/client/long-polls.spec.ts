@@ -12,7 +12,7 @@ function ground() {
   const locks = new Locks()
   const parts = { locks, deliveries: new DeliveryLog(locks) }
   const cost = { questions: 0 }
-  const told: string[] = []
+  const membersReported: string[] = []
   let index = 0
   let follower: ((followed: Followed) => void) | undefined
   const replica = {
@@ -38,16 +38,21 @@ function ground() {
   }
   const wait = (name: string, question: object, known: unknown): void => {
     const done = (_index: number, value: Uint8Array): void =>
-      void told.push(`${name}: ${JSON.stringify(unpack(value))}`)
-    const waiter = { full: false, opened: () => {}, done, failed: (error: unknown) => void told.push(String(error)) }
+      void membersReported.push(`${name}: ${JSON.stringify(unpack(value))}`)
+    const waiter = {
+      full: false,
+      opened: () => {},
+      done,
+      failed: (error: unknown) => void membersReported.push(String(error))
+    }
     polls.await({ op: 'await', part: 'locks', question: pack(question), known: pack(known) }, waiter)
   }
-  return { apply, wait, told, cost, polls }
+  return { apply, wait, membersReported, cost, polls }
 }
 
 describe('LongPolls', () => {
   it('re-evaluates lock polls on holder changes, but not on waiter renewals', () => {
-    const { apply, wait, told, cost, polls } = ground()
+    const { apply, wait, membersReported, cost, polls } = ground()
     const token = apply('locks', { acquire: 'x', waiter: 'holder', ttl: 1_000 })
     const delivery = apply('locks', { acquire: lockOf('a 1'), waiter: 'host', ttl: 1_000 })
     const waiters = Array.from({ length: 500 }, (_, i) => `waiter ${i}`)
@@ -62,11 +67,11 @@ describe('LongPolls', () => {
     apply('locks', { acquire: 'y', waiter: 'another', ttl: 1_000 })
     assert.equal(cost.questions, 0)
     apply('deliveries', { step: { delivery: 'a 1', token: delivery, reads: [], changes: [] } })
-    assert.deepEqual([told.splice(0), cost.questions], [['host 2: undefined'], 1])
+    assert.deepEqual([membersReported.splice(0), cost.questions], [['host 2: undefined'], 1])
     const next = apply('locks', { release: 'x', token })
     assert.equal(next, true)
-    assert.equal(told.length, 1)
-    assert.match(told[0]!, /^waiter 0: \d+$/)
+    assert.equal(membersReported.length, 1)
+    assert.match(membersReported[0]!, /^waiter 0: \d+$/)
     polls.stop()
   })
 })

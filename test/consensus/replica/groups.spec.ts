@@ -126,7 +126,7 @@ describe('an incoming message', () => {
     }
     await said('stranger')
     assert.deepEqual(sent, [])
-    replica.vouchFor(['b'])
+    replica.allowPeers(['b'])
     await said('b')
     assert.deepEqual(sent, [{ to: 'b', kind: Kind.voteReply }])
   })

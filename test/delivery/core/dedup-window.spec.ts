@@ -34,23 +34,23 @@ describe('DedupWindow', () => {
         let next = 1
         let settled = new Set<number>()
         let done = new Set<number>()
-        let underWay = new Map<number, DedupEntry>()
+        let inFlight = new Map<number, DedupEntry>()
         const floor = (): number => {
           let lowest = 1
           while (settled.has(lowest)) lowest++
           return lowest
         }
         for (const { deed, pick } of list) {
-          const some = [...underWay.values()][pick % Math.max(1, underWay.size)]
+          const some = [...inFlight.values()][pick % Math.max(1, inFlight.size)]
           if (deed === 'come') {
             const unsettled = Array.from({ length: next - 1 }, (_, i) => i + 1).filter((one) => !settled.has(one))
             const number = unsettled[pick % (unsettled.length + 1)] ?? next++
             const verdict = deliveries.begin({ epoch, number, floor: Math.min(number, floor()) })
-            assert.equal(verdict, underWay.has(number) ? 'under-way' : done.has(number) ? 'done' : 'new')
+            assert.equal(verdict, inFlight.has(number) ? 'under-way' : done.has(number) ? 'done' : 'new')
             if (verdict === 'new') {
               const delivery = { epoch, number }
               deliveries.start(delivery)
-              underWay.set(number, delivery)
+              inFlight.set(number, delivery)
             }
           } else if (deed === 'settle') {
             const number = 1 + (pick % next)
@@ -60,15 +60,15 @@ describe('DedupWindow', () => {
             next = 1
             settled = new Set()
             done = new Set()
-            underWay = new Map()
+            inFlight = new Map()
           } else if (some !== undefined) {
             if (deed === 'record' || deed === 'fail') deliveries.done(some)
             if (deed === 'fail') deliveries.undone(some)
             deliveries.end(some)
-            underWay.delete(some.number)
+            inFlight.delete(some.number)
             if (deed === 'record') done.add(some.number)
           }
-          if (deliveries.epoch === epoch) assert.equal(deliveries.open, underWay.size)
+          if (deliveries.epoch === epoch) assert.equal(deliveries.open, inFlight.size)
         }
       }),
       { numRuns: 500 }
@@ -82,7 +82,7 @@ describe('DedupWindow', () => {
     deliveries.start(delivery)
     deliveries.done(delivery)
     assert.equal(deliveries.begin({ ...delivery, floor: 1 }), 'under-way')
-    assert.equal(deliveries.underWay(1), delivery)
+    assert.equal(deliveries.inFlight(1), delivery)
     deliveries.undone(delivery)
     deliveries.end(delivery)
     assert.equal(deliveries.begin({ ...delivery, floor: 1 }), 'new')

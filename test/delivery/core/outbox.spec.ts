@@ -12,7 +12,7 @@ function letter(name: number, over: Partial<OutboxEntry> = {}): Letter {
     policy: { strategy: 'fixed', maxRetries: 3 },
     expires: Number.POSITIVE_INFINITY,
     attempts: 0,
-    spared: 0,
+    uncounted: 0,
     state: 'new',
     at: 0,
     slot: -1,
@@ -33,14 +33,14 @@ function bench(random = () => 0.5) {
 describe('the outbox', () => {
   it('tries again until acknowledged', () => {
     const { outbox, effects, take } = bench()
-    const parcel = letter(1)
-    outbox.handle({ kind: 'send', parcel }, 0, effects)
-    outbox.handle({ kind: 'failed', parcel, error: 'lost' }, 10, effects)
+    const outboxEntry = letter(1)
+    outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
+    outbox.handle({ kind: 'failed', outboxEntry, error: 'lost' }, 10, effects)
     assert.equal(outbox.wakeAt, 110)
     outbox.handle({ kind: 'tick' }, 109, effects)
     assert.deepEqual(take(), ['transmit'])
     outbox.handle({ kind: 'tick' }, 110, effects)
-    outbox.handle({ kind: 'acknowledged', parcel }, 120, effects)
+    outbox.handle({ kind: 'acknowledged', outboxEntry }, 120, effects)
     assert.deepEqual(take(), ['transmit', 'done'])
     assert.equal(outbox.size, 0)
     assert.equal(outbox.wakeAt, Number.POSITIVE_INFINITY)
@@ -48,12 +48,12 @@ describe('the outbox', () => {
 
   it('accepts a late acknowledgement during backoff, once', () => {
     const { outbox, effects, take } = bench()
-    const parcel = letter(1)
-    outbox.handle({ kind: 'send', parcel }, 0, effects)
-    outbox.handle({ kind: 'failed', parcel, error: 'slow' }, 10, effects)
-    outbox.handle({ kind: 'acknowledged', parcel }, 20, effects)
-    outbox.handle({ kind: 'acknowledged', parcel }, 21, effects)
-    outbox.handle({ kind: 'failed', parcel, error: 'later' }, 22, effects)
+    const outboxEntry = letter(1)
+    outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
+    outbox.handle({ kind: 'failed', outboxEntry, error: 'slow' }, 10, effects)
+    outbox.handle({ kind: 'acknowledged', outboxEntry }, 20, effects)
+    outbox.handle({ kind: 'acknowledged', outboxEntry }, 21, effects)
+    outbox.handle({ kind: 'failed', outboxEntry, error: 'later' }, 22, effects)
     outbox.handle({ kind: 'tick' }, 1_000, effects)
     assert.deepEqual(take(), ['transmit', 'done'])
     assert.equal(outbox.size, 0)
@@ -61,13 +61,13 @@ describe('the outbox', () => {
 
   it('expires entries at their ttl, in flight or waiting', () => {
     const { outbox, effects, take } = bench()
-    outbox.handle({ kind: 'send', parcel: letter(1, { expires: 500 }) }, 0, effects)
+    outbox.handle({ kind: 'send', outboxEntry: letter(1, { expires: 500 }) }, 0, effects)
     assert.equal(outbox.wakeAt, 500)
     outbox.handle({ kind: 'tick' }, 500, effects)
     assert.deepEqual(take(), ['transmit', 'given-up ERR_TTL'])
     const waiting = letter(2, { expires: 1_050 })
-    outbox.handle({ kind: 'send', parcel: waiting }, 1_000, effects)
-    outbox.handle({ kind: 'failed', parcel: waiting, error: 'lost' }, 1_001, effects)
+    outbox.handle({ kind: 'send', outboxEntry: waiting }, 1_000, effects)
+    outbox.handle({ kind: 'failed', outboxEntry: waiting, error: 'lost' }, 1_001, effects)
     assert.deepEqual(take(), ['transmit', 'given-up ERR_TTL'], 'the next attempt would come too late')
     assert.equal(outbox.size, 0)
   })
@@ -81,9 +81,9 @@ describe('the outbox', () => {
       [Number.POSITIVE_INFINITY, 86_400_000]
     ] as const) {
       const { outbox, effects } = bench()
-      const parcel = letter(1)
-      outbox.handle({ kind: 'send', parcel }, 0, effects)
-      outbox.handle({ kind: 'failed', parcel, error: 'no', delay }, 0, effects)
+      const outboxEntry = letter(1)
+      outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
+      outbox.handle({ kind: 'failed', outboxEntry, error: 'no', delay }, 0, effects)
       assert.equal(outbox.wakeAt, wakeAt, `delay ${delay}`)
     }
   })
@@ -91,28 +91,28 @@ describe('the outbox', () => {
   it('gives up at once on a final error, and on close for waiting entries', () => {
     const { outbox, effects, take } = bench()
     const [final, waiting, flying] = [letter(1), letter(2), letter(3)]
-    for (const parcel of [final, waiting, flying]) outbox.handle({ kind: 'send', parcel }, 0, effects)
-    outbox.handle({ kind: 'failed', parcel: final, error: 'never', final: true }, 1, effects)
-    outbox.handle({ kind: 'failed', parcel: waiting, error: 'later' }, 1, effects)
+    for (const outboxEntry of [final, waiting, flying]) outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
+    outbox.handle({ kind: 'failed', outboxEntry: final, error: 'never', final: true }, 1, effects)
+    outbox.handle({ kind: 'failed', outboxEntry: waiting, error: 'later' }, 1, effects)
     take()
     outbox.handle({ kind: 'close', error: 'stopped' }, 2, effects)
-    assert.deepEqual(effects, [{ kind: 'given-up', parcel: waiting, code: undefined, error: 'stopped' }])
+    assert.deepEqual(effects, [{ kind: 'given-up', outboxEntry: waiting, code: undefined, error: 'stopped' }])
     assert.equal(outbox.size, 1)
   })
 
   it('retries nothing after close and rejects new entries', () => {
     const { outbox, effects, take } = bench()
     const [lost, heard, late] = [letter(1), letter(2), letter(3)]
-    for (const parcel of [lost, heard]) outbox.handle({ kind: 'send', parcel }, 0, effects)
+    for (const outboxEntry of [lost, heard]) outbox.handle({ kind: 'send', outboxEntry }, 0, effects)
     outbox.handle({ kind: 'close', error: 'stopped' }, 1, effects)
     assert.deepEqual(take(), ['transmit', 'transmit'])
-    outbox.handle({ kind: 'failed', parcel: lost, error: 'lost' }, 2, effects)
-    outbox.handle({ kind: 'acknowledged', parcel: heard }, 2, effects)
-    outbox.handle({ kind: 'send', parcel: late }, 3, effects)
+    outbox.handle({ kind: 'failed', outboxEntry: lost, error: 'lost' }, 2, effects)
+    outbox.handle({ kind: 'acknowledged', outboxEntry: heard }, 2, effects)
+    outbox.handle({ kind: 'send', outboxEntry: late }, 3, effects)
     assert.deepEqual(effects, [
-      { kind: 'given-up', parcel: lost, code: undefined, error: 'stopped' },
-      { kind: 'done', parcel: heard },
-      { kind: 'given-up', parcel: late, code: undefined, error: 'stopped' }
+      { kind: 'given-up', outboxEntry: lost, code: undefined, error: 'stopped' },
+      { kind: 'done', outboxEntry: heard },
+      { kind: 'given-up', outboxEntry: late, code: undefined, error: 'stopped' }
     ])
     assert.deepEqual([outbox.size, outbox.wakeAt], [0, Number.POSITIVE_INFINITY])
   })
@@ -141,21 +141,22 @@ function simulate(seed: string): void {
   const later = (ms: number, run: () => void): unknown => agenda.push({ at: now + ms, run })
   const sink = {
     push(effect: OutboxEffect<Letter>): void {
-      const { parcel } = effect
+      const { outboxEntry } = effect
       if (effect.kind !== 'transmit') {
-        assert.equal(ends.has(parcel.name), false, `${parcel.name} ended twice`)
-        assert.equal(parcel.state, 'settled')
-        ends.set(parcel.name, effect.kind === 'done' ? 'done' : `${effect.code}`)
+        assert.equal(ends.has(outboxEntry.name), false, `${outboxEntry.name} ended twice`)
+        assert.equal(outboxEntry.state, 'settled')
+        ends.set(outboxEntry.name, effect.kind === 'done' ? 'done' : `${effect.code}`)
         if (effect.kind === 'given-up' && effect.code === 'ERR_MAX_RETRIES') {
-          assert.equal(parcel.attempts, parcel.policy.maxRetries + 1)
+          assert.equal(outboxEntry.attempts, outboxEntry.policy.maxRetries + 1)
         }
         return
       }
-      assert.equal(ends.has(parcel.name), false, `${parcel.name} transmitted after its end`)
-      assert.ok(parcel.attempts <= parcel.policy.maxRetries + 1)
-      assert.ok(now < parcel.expires || parcel.attempts === 1)
-      const fail = (): void => outbox.handle({ kind: 'failed', parcel, error: 'no', final: chance(0.05) }, now, sink)
-      const acknowledge = (): void => outbox.handle({ kind: 'acknowledged', parcel }, now, sink)
+      assert.equal(ends.has(outboxEntry.name), false, `${outboxEntry.name} transmitted after its end`)
+      assert.ok(outboxEntry.attempts <= outboxEntry.policy.maxRetries + 1)
+      assert.ok(now < outboxEntry.expires || outboxEntry.attempts === 1)
+      const fail = (): void =>
+        outbox.handle({ kind: 'failed', outboxEntry, error: 'no', final: chance(0.05) }, now, sink)
+      const acknowledge = (): void => outbox.handle({ kind: 'acknowledged', outboxEntry }, now, sink)
       if (chance(0.3)) later(random() * 100, acknowledge)
       else if (chance(0.2)) fail()
       else {
@@ -170,7 +171,8 @@ function simulate(seed: string): void {
       expires: chance(0.4) ? random() * 3_000 : Number.POSITIVE_INFINITY
     })
   )
-  for (const parcel of parcels) later(random() * 2_000, () => outbox.handle({ kind: 'send', parcel }, now, sink))
+  for (const outboxEntry of parcels)
+    later(random() * 2_000, () => outbox.handle({ kind: 'send', outboxEntry }, now, sink))
   for (let steps = 0; agenda.length > 0 || outbox.wakeAt < Number.POSITIVE_INFINITY; steps++) {
     assert.ok(steps < 10_000, 'it never comes to rest')
     agenda.sort((a, b) => a.at - b.at)

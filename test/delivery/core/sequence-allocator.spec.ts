@@ -21,7 +21,7 @@ describe('SequenceAllocator', () => {
     )
     fc.assert(
       fc.property(steps, (given) => {
-        let numbering = new SequenceAllocator()
+        let allocator = new SequenceAllocator()
         /** The bound on disk, and one that is on its way there. */
         let written = 1
         let writing: number | undefined
@@ -31,35 +31,35 @@ describe('SequenceAllocator', () => {
         for (const [step, pick] of given) {
           if (step === 'take') {
             for (let i = 0; i <= pick % 700; i++) {
-              open.push(numbering.take())
-              writing ??= numbering.reserve()
+              open.push(allocator.take())
+              writing ??= allocator.reserve()
             }
             for (const claim of open.slice(-700)) {
-              if (!numbering.maySend(claim)) continue
+              if (!allocator.maySend(claim)) continue
               assert(claim.at < written, `${claim.at} left although only what is below ${written} is reserved`)
               left.add(claim.at)
             }
           } else if (step === 'settle') {
             const [claim] = open.splice(pick % (open.length + 1), 1)
-            if (claim !== undefined) numbering.settle(claim)
+            if (claim !== undefined) allocator.settle(claim)
           } else if (step === 'write' && writing !== undefined) {
             written = writing
-            numbering.confirm(writing)
+            allocator.confirm(writing)
             writing = undefined
           } else if (step === 'fail' && writing !== undefined) {
-            numbering.failed()
+            allocator.failed()
             writing = undefined
           } else if (step === 'crash') {
-            const kept = open.filter((claim) => numbering.maySend(claim))
+            const kept = open.filter((claim) => allocator.maySend(claim))
             for (const { at } of kept) left.add(at)
-            numbering = new SequenceAllocator(written)
+            allocator = new SequenceAllocator(written)
             writing = undefined
-            open = kept.map(({ at }) => numbering.restore(at))
-            const next = numbering.take()
+            open = kept.map(({ at }) => allocator.restore(at))
+            const next = allocator.take()
             assert(!left.has(next.at), `${next.at} was used before the crash`)
             open.push(next)
           }
-          const now = numbering.floor
+          const now = allocator.floor
           assert(
             open.every(({ at }) => at >= now),
             'a number below the floor is open'
@@ -72,16 +72,16 @@ describe('SequenceAllocator', () => {
   })
 
   it('reserves the next block at half capacity, and again after a failed write', () => {
-    const numbering = new SequenceAllocator()
-    numbering.take()
-    assert.equal(numbering.reserve(), 2 + BLOCK)
-    assert.equal(numbering.reserve(), undefined, 'it is on its way')
-    numbering.failed()
-    assert.equal(numbering.reserve(), 2 + BLOCK)
-    numbering.confirm(2 + BLOCK)
-    for (let i = 0; i < BLOCK / 2; i++) numbering.take()
-    assert.equal(numbering.reserve(), undefined)
-    numbering.take()
-    assert.equal(numbering.reserve(), 2 + 2 * BLOCK)
+    const allocator = new SequenceAllocator()
+    allocator.take()
+    assert.equal(allocator.reserve(), 2 + BLOCK)
+    assert.equal(allocator.reserve(), undefined, 'it is on its way')
+    allocator.failed()
+    assert.equal(allocator.reserve(), 2 + BLOCK)
+    allocator.confirm(2 + BLOCK)
+    for (let i = 0; i < BLOCK / 2; i++) allocator.take()
+    assert.equal(allocator.reserve(), undefined)
+    allocator.take()
+    assert.equal(allocator.reserve(), 2 + 2 * BLOCK)
   })
 })

@@ -96,7 +96,7 @@ class SlowStore implements Store {
   async close(): Promise<void> {}
 }
 
-function receiver(store: Store, mostProducers?: number) {
+function receiver(store: Store, maxProducers?: number) {
   const begun: Inbound[] = []
   const due: Flushable[] = []
   const turn = { number: 0, schedule: (one: Flushable) => void due.push(one) }
@@ -105,7 +105,7 @@ function receiver(store: Store, mostProducers?: number) {
     due.push({ flush })
     return { cancel: () => {} }
   }
-  const parts = { store: () => store, clock: { after }, emit: () => {}, turn, deliver, entropy: 5, mostProducers }
+  const parts = { store: () => store, clock: { after }, emit: () => {}, turn, deliver, entropy: 5, maxProducers }
   const idempotent = new IdempotentReceiver(parts)
   const arrive = async (...copies: Copy[]): Promise<void> => {
     for (const copy of copies) idempotent.receive(copy)

@@ -14,7 +14,7 @@ describe('a total-order number', () => {
     const drafts = ['a', 'b'].map((idText) => ({ idText, attributes, extra: { key: 'k' } }) as unknown as Draft)
     for (const draft of drafts) {
       await places.take({ template, draft, voids: 0 } as never)
-      places.tell(draft)
+      places.attachProgress(draft)
     }
     assert.deepEqual(
       drafts.map(({ extra }) => [extra!.sequence, extra!.settled]),
@@ -25,7 +25,7 @@ describe('a total-order number', () => {
     )
     const number = await places.forAll(template as never, 'c', 'k', 1_000)
     const copy = { attributes, extra: { key: 'k', series: 'all', sequence: number } } as unknown as Draft
-    places.tell(copy)
+    places.attachProgress(copy)
     assert.deepEqual([copy.extra!.sequence, copy.extra!.settled], [20, 19])
   })
 })

@@ -23,7 +23,7 @@ const TAG = new Reference(SHOP.node, 1, [1, 2, 3])
 /** An ErlangPeer whose output is recorded. */
 function met(ask: (said: TypedPayload) => unknown = () => 'ok') {
   const ends: (Error | undefined)[] = []
-  const told: TypedPayload[] = []
+  const onCast: TypedPayload[] = []
   const neighbour = new ErlangPeer({
     peer: SHOP.node,
     region: undefined,
@@ -39,14 +39,14 @@ function met(ask: (said: TypedPayload) => unknown = () => 'ok') {
     processes: new PidTable('phoenix@127.0.0.1', 1, (source) => source),
     agents: {
       has: () => true,
-      tell: async (_, said) => void told.push(said),
+      cast: async (_, said) => void onCast.push(said),
       ask: async (_, said) => ask(said)
     },
     down: (error) => void ends.push(error)
   })
   const [near, far] = duplexPair()
   neighbour.adopt(near as never, SHOP, Buffer.alloc(0))
-  return { neighbour, far, ends, told, answers: answersAt(far) }
+  return { neighbour, far, ends, onCast, answers: answersAt(far) }
 }
 
 /** The data of all answers to `TAG`. */

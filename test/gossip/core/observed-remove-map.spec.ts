@@ -156,10 +156,10 @@ describe('an observed-remove map', () => {
   it('limits writers without evicting any that has live writes', () => {
     const map = new ObservedRemoveMap()
     for (let i = 0; i < MAX_WRITERS; i++) map.write(`writer-${i}`, `key-${i}`, value(i), 1)
-    assert.deepEqual([map.hasRoomFor('writer-0'), map.hasRoomFor('another')], [true, false])
+    assert.deepEqual([map.hasCapacityFor('writer-0'), map.hasCapacityFor('another')], [true, false])
     map.join({ key: 'x', cell: { key: 'x', writer: 'another', number: 1, time: 1, value: value(1) }, over: [] })
     assert.deepEqual([map.size, map.seen().length], [MAX_WRITERS, MAX_WRITERS])
     map.write('writer-0', 'key-9', undefined, 1)
-    assert.equal(map.hasRoomFor('another'), true)
+    assert.equal(map.hasCapacityFor('another'), true)
   })
 })

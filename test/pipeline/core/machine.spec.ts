@@ -105,12 +105,12 @@ describe('core/pipeline: machine', () => {
   it('is full at the high watermark until results are released', () => {
     const { machine, enter, succeed, handle } = setUp([plan('a', { concurrency: 9 })], 2)
     enter(1, 2)
-    assert.equal(machine.room, 0)
+    assert.equal(machine.capacity, 0)
     assert.throws(() => enter(3), RangeError)
     succeed(0, 1)
-    assert.equal(machine.room, 0, 'a result that nobody took still counts')
+    assert.equal(machine.capacity, 0, 'a result that nobody took still counts')
     assert.deepEqual(kinds(handle({ kind: 'release' })), ['room'])
-    assert.equal(machine.room, 1)
+    assert.equal(machine.capacity, 1)
   })
 
   it('finishes what is in flight on the old stages, then works on the new ones', () => {
@@ -149,6 +149,6 @@ describe('core/pipeline: machine', () => {
     assert.deepEqual(kinds(handle({ kind: 'withdraw', sequence: 1 })), ['cancel-timer'])
     assert.deepEqual(kinds(handle({ kind: 'withdraw', sequence: 0 })), ['cancel'])
     assert.deepEqual(kinds(handle({ kind: 'withdraw', sequence: 3 })), ['cancel', 'idle'])
-    assert.equal(machine.room, 10)
+    assert.equal(machine.capacity, 10)
   })
 })

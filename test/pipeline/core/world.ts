@@ -57,7 +57,7 @@ export class World {
     while (entered < count || !this.machine.idle || this.#untaken > 0) {
       const rng = this.#random()
       if (entered < count && rng < 0.4) {
-        if (this.machine.room > 0) this.#enter(entered++)
+        if (this.machine.capacity > 0) this.#enter(entered++)
       } else if (rng < 0.6) this.#take()
       else if (rng < 0.61) this.#withdraw()
       else if (rng < 0.63 && entered < count) this.#reconfigure()
@@ -66,7 +66,7 @@ export class World {
       this.#check()
     }
     assert.equal(this.fates.size, count, 'every item has one fate')
-    assert.equal(this.machine.room, this.#highWatermark, 'an empty pipeline has all its room')
+    assert.equal(this.machine.capacity, this.#highWatermark, 'an empty pipeline has all its room')
     assert.equal(this.machine.changing, false)
     for (const { queued, running } of this.machine.status) assert.equal(queued + running, 0)
   }
@@ -185,7 +185,7 @@ export class World {
   }
 
   #check(): void {
-    assert.ok(this.machine.room >= 0, 'never more than the high watermark')
+    assert.ok(this.machine.capacity >= 0, 'never more than the high watermark')
     assert.ok(this.machine.unfinished().length + this.#untaken <= this.#highWatermark)
   }
 

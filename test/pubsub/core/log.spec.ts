@@ -117,7 +117,7 @@ describe('a cursor', () => {
 })
 
 describe('a reader of a log', () => {
-  const room = { messages: 4, bytes: 1_000 }
+  const capacity = { messages: 4, bytes: 1_000 }
   const answer = (after: number, to: number, entries: LogEntry[], turn = 1, epoch = 7): Entries => ({
     reader: 1,
     turn,
@@ -133,7 +133,7 @@ describe('a reader of a log', () => {
 
   it('grants credit for its capacity, and more as entries settle', () => {
     const one = reader()
-    assert.deepEqual([one.open(room).messages, one.open(room).turn], [4, 2])
+    assert.deepEqual([one.open(capacity).messages, one.open(capacity).turn], [4, 2])
     assert.equal(one.take(answer(0, 2, [entry(1)], 1)), undefined)
     assert.ok(
       one.take(
@@ -145,18 +145,18 @@ describe('a reader of a log', () => {
         )
       )
     )
-    assert.equal(one.due(room), false)
+    assert.equal(one.due(capacity), false)
     one.settle(7, 1, { messages: 1, bytes: 10 })
-    assert.equal(one.due(room), true)
-    const { messages, beginning, value } = one.renew(room)
+    assert.equal(one.due(capacity), true)
+    const { messages, beginning, value } = one.renew(capacity)
     assert.deepEqual({ messages, beginning, value }, { messages: 5, beginning: 'more', value: 4 })
     assert.deepEqual(one.position, { epoch: 7, sequence: 1 })
-    assert.equal(one.open(room).messages, 1)
+    assert.equal(one.open(capacity).messages, 1)
   })
 
   it('reports gaps and a replaced log', () => {
     const one = reader()
-    one.open(room)
+    one.open(capacity)
     one.take(answer(0, 2, [entry(1), entry(2)]))
     assert.equal(one.take(answer(5, 6, [entry(6)]))!.missing, 3)
     for (const sequence of [1, 2]) one.settle(7, sequence, { messages: 1, bytes: 10 })
@@ -172,7 +172,7 @@ describe('a reader of a log', () => {
 
   it('reports a gap if its start number has been trimmed', () => {
     const one = reader('sequence', 3)
-    one.open(room)
+    one.open(capacity)
     assert.equal(one.take(answer(9, 10, [entry(10)]))!.missing, 7)
   })
 })

@@ -16,7 +16,7 @@ function feedOf(time: VirtualTime, from: LogStart): { feed: LogFeed; asked: [str
     limits: DEFAULT_LIMITS.log,
     pattern: 'a',
     from,
-    room: { messages: 120, bytes: 1_200 },
+    capacity: { messages: 120, bytes: 1_200 },
     cursors: undefined,
     subscription: {} as ReliableSubscription,
     register: (make) => make(++id),

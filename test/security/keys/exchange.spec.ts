@@ -19,7 +19,7 @@ describe('KeysExchange', () => {
       })
     })
     const blobs = Array.from({ length: 16_384 }, () => new Uint8Array(300))
-    told!.tell(b.peer, blobs)
+    told!.sendRevocations(b.peer, blobs)
     await time.advance(5_000)
     assert.deepEqual(a.refusals(), {})
     assert.equal(

@@ -95,7 +95,7 @@ export class Reader {
   #call(what: { id: string } | 'leave'): void {
     const call = ++this.#last
     this.#asked.set(call, what)
-    this.handle({ kind: 'call', call, peer: 'publisher', patience: PATIENCE })
+    this.handle({ kind: 'call', call, peer: 'publisher', timeoutMs: PATIENCE })
   }
 
   #done(call: number): void {

@@ -34,8 +34,8 @@ export function enterJoint(
   current: Configuration,
   { voters, learners }: TargetConfiguration
 ): Configuration | undefined {
-  const everybody = [...voters, ...learners]
-  if (voters.length === 0 || new Set(everybody).size !== everybody.length) return undefined
+  const allMembers = [...voters, ...learners]
+  if (voters.length === 0 || new Set(allMembers).size !== allMembers.length) return undefined
   const same = voters.length === current.voters.length && voters.every((id) => current.voters.includes(id))
   return { voters, outgoing: same ? [] : current.voters, learners }
 }

@@ -107,12 +107,12 @@ export class LeaderSearch {
       this.#target = next
       return 0
     }
-    const isAnybodyThere = this.#members.some((member) => !this.#silent.has(member))
-    const mayKnow = isAnybodyThere && this.#rounds < MAX_FAILED_ROUNDS
+    const anyReachable = this.#members.some((member) => !this.#silent.has(member))
+    const mayKnow = anyReachable && this.#rounds < MAX_FAILED_ROUNDS
     const claimant = mayKnow ? undefined : this.#pick(this.#claimants())
     this.#asked = this.#silent
     this.#silent = new Set()
-    if (!isAnybodyThere) this.#asked.clear()
+    if (!anyReachable) this.#asked.clear()
     this.#target = claimant ?? this.#next() ?? this.#self
     const pause = backoff(BACKOFF_MS.first, this.#rounds++, BACKOFF_MS.most)
     return pause * (0.5 + this.#random() / 2)

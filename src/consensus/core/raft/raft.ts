@@ -87,11 +87,11 @@ export type RaftEffect =
  */
 export class Raft implements Machine<RaftInput, RaftEffect> {
   readonly #state: RaftState
-  readonly #outlet: ReadyBuilder
+  readonly #readyBuilder: ReadyBuilder
 
   constructor(start: Start, options: Partial<RaftOptions>, random: Random) {
     this.#state = new RaftState(start, options, random)
-    this.#outlet = new ReadyBuilder(this.#state)
+    this.#readyBuilder = new ReadyBuilder(this.#state)
   }
 
   handle(input: RaftInput, now: number, sink: Sink<RaftEffect>): void {
@@ -156,7 +156,7 @@ export class Raft implements Machine<RaftInput, RaftEffect> {
 
   /** Returns and clears the pending output, or undefined if there is none. */
   take(): Ready | undefined {
-    return this.#outlet.take(this.#state)
+    return this.#readyBuilder.take(this.#state)
   }
 
   /**

@@ -32,7 +32,7 @@ export class HyParView implements Topology {
   readonly #announced = new Set<string>()
   #shuffleAt: number | undefined
   /** When a link across a healed partition was last requested, in monotonic ms. */
-  #reunitedAt = Number.NEGATIVE_INFINITY
+  #healRequestedAt = Number.NEGATIVE_INFINITY
   #leaving = false
   /** Set at the start of `handle`. */
   #now = 0
@@ -196,8 +196,8 @@ export class HyParView implements Topology {
   #reunite(peer: string): void {
     if (this.#active.has(peer) || this.#requests.isAsked(peer)) return
     this.#passive.remember([peer])
-    if (this.#now - this.#reunitedAt < this.#options.shuffleInterval / 2) return
-    this.#reunitedAt = this.#now
+    if (this.#now - this.#healRequestedAt < this.#options.shuffleInterval / 2) return
+    this.#healRequestedAt = this.#now
     if (this.#requests.room < 2 && this.#active.size > 2) this.#views.pair()
     this.#requests.ask(peer, false, this.#now)
   }

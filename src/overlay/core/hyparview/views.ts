@@ -14,14 +14,14 @@ export class Views {
   readonly passive: PassiveView
   readonly #self: string
   readonly #options: HyParViewOptions
-  readonly #tell: (effect: TopologyEffect) => void
+  readonly #emitEffect: (effect: TopologyEffect) => void
 
-  constructor(self: string, options: HyParViewOptions, random: Random, tell: (effect: TopologyEffect) => void) {
+  constructor(self: string, options: HyParViewOptions, random: Random, emitEffect: (effect: TopologyEffect) => void) {
     this.#self = self
     this.#options = options
-    this.#tell = tell
+    this.#emitEffect = emitEffect
     this.active = new Sample(random)
-    const send = (to: string, message: HyParViewMessage): void => tell({ kind: 'send', to, message })
+    const send = (to: string, message: HyParViewMessage): void => emitEffect({ kind: 'send', to, message })
     this.passive = new PassiveView(self, options, random, this.active, send)
   }
 
@@ -30,7 +30,7 @@ export class Views {
     if (peer === this.#self || this.active.has(peer)) return
     this.active.add(peer)
     this.passive.delete(peer)
-    this.#tell({ kind: 'neighbour-up', peer })
+    this.#emitEffect({ kind: 'neighbour-up', peer })
     if (!spare && this.active.size > this.#options.activeView) this.part(this.active.pick(peer)!, peer)
   }
 
@@ -42,7 +42,7 @@ export class Views {
   }
 
   drop(peer: string): void {
-    if (this.active.delete(peer)) this.#tell({ kind: 'neighbour-down', peer })
+    if (this.active.delete(peer)) this.#emitEffect({ kind: 'neighbour-down', peer })
   }
 
   /** Checks that the sender is a neighbour, and sends it a disconnect if it is not. */
@@ -79,6 +79,6 @@ export class Views {
   }
 
   #disconnect(to: string, alive: boolean, heir: string | undefined): void {
-    this.#tell({ kind: 'send', to, message: { kind: 'disconnect', alive, heir } })
+    this.#emitEffect({ kind: 'send', to, message: { kind: 'disconnect', alive, heir } })
   }
 }

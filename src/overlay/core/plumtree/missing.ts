@@ -51,7 +51,7 @@ export class MissingPayloads {
   /** Records a payload's arrival and returns its announcers. */
   received(id: string): readonly Announcer[] {
     const missing = this.#missing.get(id)
-    if (missing === undefined) return NOBODY
+    if (missing === undefined) return NO_ANNOUNCERS
     this.#forget(id, missing)
     return missing.announcers
   }
@@ -81,4 +81,4 @@ export class MissingPayloads {
   }
 }
 
-const NOBODY: readonly Announcer[] = []
+const NO_ANNOUNCERS: readonly Announcer[] = []

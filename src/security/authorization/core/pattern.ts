@@ -10,7 +10,7 @@ export function matches(pattern: string, name: string): boolean {
 /** Whether some name matches both arguments. For a literal name this equals `matches`. */
 export function overlaps(pattern: string, name: string): boolean {
   if (matches(pattern, name)) return true
-  if (!isWide(name)) return false
+  if (!hasWildcard(name)) return false
   const [one, other] = [pattern.split('.'), name.split('.')]
   for (let i = 0; i < one.length && i < other.length; i++) {
     if (one[i] === '>' || other[i] === '>') return true
@@ -19,6 +19,6 @@ export function overlaps(pattern: string, name: string): boolean {
   return one.length === other.length
 }
 
-export function isWide(pattern: string): boolean {
+export function hasWildcard(pattern: string): boolean {
   return pattern.includes('*') || pattern.includes('>')
 }

@@ -2,7 +2,7 @@
 
 import { hashText } from '../../../base/core/hash.ts'
 import { PatternTrie } from '../../../base/core/pattern-trie.ts'
-import { isWide, matches, overlaps } from './pattern.ts'
+import { hasWildcard, matches, overlaps } from './pattern.ts'
 
 /** Cache limits: names, and 32-bit words (1 MiB). */
 const MAX_NAMES = 8_192
@@ -47,7 +47,7 @@ export class RuleIndex {
       if (pattern === undefined || pattern === '*' || pattern === '>') this.#include(ALL, rule)
       else {
         this.#matchesAll = false
-        const alike = isWide(pattern) ? this.#wildcards : this.#literals
+        const alike = hasWildcard(pattern) ? this.#wildcards : this.#literals
         const rules = alike.get(pattern)
         if (rules === undefined) alike.set(pattern, [rule])
         else rules.push(rule)
@@ -63,7 +63,7 @@ export class RuleIndex {
     if (this.#matchesAll) return ALL
     const known = this.#known.get(name)
     if (known !== undefined) return known
-    if (isWide(name)) {
+    if (hasWildcard(name)) {
       const at = this.#allocate(name)
       for (const [rule, pattern] of this.#patterns.entries()) {
         if (pattern !== undefined && (isAny(rule) ? overlaps : matches)(pattern, name)) this.#include(at, rule)

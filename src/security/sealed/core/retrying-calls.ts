@@ -3,8 +3,8 @@
 import type { Machine, Sink } from '../../../base/core/machine.ts'
 
 export type CallInput =
-  /** `patience` is the overall timeout in ms. */
-  | { kind: 'call'; call: number; peer: string; patience: number }
+  /** `timeoutMs` is the overall timeout in ms. */
+  | { kind: 'call'; call: number; peer: string; timeoutMs: number }
   | { kind: 'answered'; call: number }
   /** The peer has become reachable. */
   | { kind: 'reachable'; peer: string }
@@ -35,7 +35,12 @@ export class RetryingCalls implements Machine<CallInput, CallEffect> {
   handle(input: CallInput, now: number, sink: Sink<CallEffect>): void {
     if (input.kind === 'answered') this.#calls.delete(input.call)
     else if (input.kind === 'call') {
-      const call = { peer: input.peer, until: now + input.patience, pause: BACKOFF_BASE_MS, due: now + BACKOFF_BASE_MS }
+      const call = {
+        peer: input.peer,
+        until: now + input.timeoutMs,
+        pause: BACKOFF_BASE_MS,
+        due: now + BACKOFF_BASE_MS
+      }
       this.#calls.set(input.call, call)
       sink.push({ kind: 'say', call: input.call })
     } else if (input.kind === 'reachable') {
