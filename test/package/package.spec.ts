@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
@@ -19,14 +19,37 @@ const caller = await node.agent('caller')
 console.log((await caller.request('greeter', 'world', { type: 'greet' })).data)
 `
 
-const agents = `
-export const greeter = { handle: { greet: (message) => 'hello ' + message.data } }
+/** The oldest supported release. */
+const OLDEST_NODE = '22.15.0'
+
+/** Uses each lazily loaded library, and prints those that were loaded too early. Node.js 22 has no `using`. */
+const features = `
+import { registerHooks } from 'node:module'
+const loaded = []
+registerHooks({ resolve: (name, context, next) => (loaded.push(name), next(name, context)) })
+const { createNode } = await import('phoenix-mesh')
+const first = await createNode({ dataDir: './features' })
+const optional = /^(@hpke|@peculiar|@opentelemetry|prom-client|tar|yaml|pino|hdr-)|(erlang|http2).gateway/
+console.log(loaded.includes('libp2p'), loaded.filter((name) => optional.test(name)))
+await first.agent('echo', { handle: { echo: ({ data }) => data } })
+const exporter = { export: (spans, done) => done({ code: 0 }) }
+const observability = { listen: '127.0.0.1:0', tracing: { sample: 1, exporter } }
+const second = await createNode({ bootstrap: first.multiaddrs, observability })
+await second.ready()
+const caller = await second.agent('caller')
+console.log((await caller.request('echo', 'secret', { type: 'echo', encrypt: true })).data)
+const pipeline = await second.pipeline('p', { stages: [{ name: 'echo', agent: 'echo' }] })
+for await (const item of pipeline.process(['item'])) console.log(item)
+console.log((await fetch(second.endpoints[0])).status, (await first.backup('backup.tar.gz')).files > 0)
+await second.stop()
+await first.stop()
 `
 
 const simulation = `
 import { createMesh } from 'phoenix-mesh/testing'
-await using mesh = await createMesh({ nodes: 2 })
+const mesh = await createMesh({ nodes: 2 })
 console.log(mesh.nodes.map((node) => node.peers().length).join())
+await mesh[Symbol.asyncDispose]()
 `
 
 /** Prints every subpath that brings nothing. */
@@ -48,24 +71,52 @@ await createNode({ nonsense: 1 })
 console.log(node.peerId.toString(), code, mesh.trace.digest())
 `
 
+/** Commits the working tree to a new repository, without the development tools that the build does not use. */
+async function commitCopy(repository: string): Promise<void> {
+  for (const name of [
+    'src',
+    'protocols',
+    'scripts/prepare.js',
+    'tsconfig.json',
+    'tsconfig.build.json',
+    'package-lock.json',
+    '.gitignore'
+  ]) {
+    await cp(join(root, name), join(repository, name), { recursive: true })
+  }
+  const manifest = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
+  const { typescript, '@types/node': types } = manifest.devDependencies
+  manifest.devDependencies = { typescript, '@types/node': types }
+  await writeFile(join(repository, 'package.json'), JSON.stringify(manifest))
+  const git = (...args: string[]) => run('git', args, { cwd: repository })
+  await git('init')
+  await git('add', '.')
+  await git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '-qm', 'test', '--no-gpg-sign')
+}
+
 describe('the packed package in an empty project', function () {
-  this.timeout(300_000)
+  this.timeout(600_000)
   let project: string
 
   async function inProject(file: string, ...args: string[]): Promise<string> {
-    const { stdout } = await run(file, args, { cwd: project, env, timeout: 120_000 })
+    const { stdout } = await run(file, args, { cwd: project, env, timeout: 300_000 })
     return stdout.trim()
   }
+  const oldestNode = () => join(project, 'oldest', 'node_modules', '.bin', 'node')
   const node = (script: string) => inProject(process.execPath, script)
 
   before(async () => {
     project = await mkdtemp(join(tmpdir(), 'phoenix-mesh-package-'))
-    await run('npm', ['pack', '--pack-destination', project], { cwd: root, env, timeout: 120_000 })
+    // npm installs a git URL by packing it, so one tarball covers both ways to install.
+    await commitCopy(join(project, 'repository'))
+    await inProject('npm', 'pack', '--prefer-offline', '--loglevel=error', `git+file://${project}/repository`)
     const tarball = (await readdir(project)).find((name) => name.endsWith('.tgz'))
     const files = { 'package.json': '{ "private": true, "type": "module" }', 'five-lines.js': fiveLines }
-    const more = { 'agents.js': agents, 'simulation.js': simulation, 'subpaths.js': subpaths, 'typed.ts': typed }
+    const more = { 'features.js': features, 'simulation.js': simulation, 'subpaths.js': subpaths, 'typed.ts': typed }
     for (const [name, text] of Object.entries({ ...files, ...more })) await writeFile(join(project, name), text)
     await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', `./${tarball}`)
+    await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--prefix', 'oldest', `node@${OLDEST_NODE}`)
+    assert.equal(await inProject(oldestNode(), '--version'), `v${OLDEST_NODE}`)
   })
 
   after(() => rm(project, { recursive: true, force: true }))
@@ -76,13 +127,17 @@ describe('the packed package in an empty project', function () {
 
   it('brings the command: one starts a node, another asks its agent', async () => {
     const phoenix = join(project, 'node_modules', '.bin', 'phoenix')
-    const started = ['start', '--data', './command', '--listen', '/ip4/127.0.0.1/tcp/0', '--agents', './agents.js']
-    const host = spawn(phoenix, started, { cwd: project, env, stdio: ['ignore', 'pipe', 'ignore'] })
+    await inProject(phoenix, 'init')
+    const host = spawn(oldestNode(), [phoenix, 'start', '--json'], {
+      cwd: project,
+      env,
+      stdio: ['ignore', 'pipe', 'ignore']
+    })
     const ended = once(host, 'exit')
     try {
       await Promise.race([once(host.stdout, 'data'), ended])
-      const asked = ['request', 'greeter', '"world"', '--type', 'greet', '--data', './command']
-      assert.equal(await inProject(phoenix, ...asked), 'hello world')
+      const asked = ['request', 'greeter', '{"name":"Ada"}', '--type', 'greet']
+      assert.equal(await inProject(oldestNode(), phoenix, ...asked), 'hello Ada')
     } finally {
       host.kill()
     }
@@ -90,7 +145,18 @@ describe('the packed package in an empty project', function () {
   })
 
   it('brings the test kit', async () => {
-    assert.equal(await node('simulation.js'), '1,1')
+    assert.equal(await inProject(oldestNode(), 'simulation.js'), '1,1')
+  })
+
+  it('loads optional features on first use, on the oldest Node.js', async () => {
+    assert.equal(await inProject(oldestNode(), 'features.js'), 'true []\nsecret\nitem\n200 true')
+  })
+
+  it('tells an older Node.js which version it needs', async () => {
+    const older = 'data:text/javascript,Object.defineProperty(process.versions, "node", { value: "20.19.0" })'
+    for (const entry of ['five-lines.js', 'simulation.js', 'node_modules/.bin/phoenix']) {
+      await assert.rejects(inProject(process.execPath, '--import', older, entry), /needs Node\.js 22.*this is 20\.19/)
+    }
   })
 
   it('brings each protocol under its name', async () => {

@@ -63,7 +63,9 @@ export function resolveLayers(layers: readonly Layer[]): Settings {
   const { bootstrapFile, ...shown } = config
   for (const [key, value] of leaves({ ...shown, bootstrap: bootstrapFile ?? shown.bootstrap, agents })) {
     const hidden = typeof value === 'string' && isSecret(key, value)
-    origins.set(shownKey(key), { value: hidden ? '(secret)' : value, source: given.get(key)?.source ?? 'default' })
+    // One setting may become several values: `observability.listen` has a host and a port.
+    const origin = given.get(key) ?? (/\.(host|port)$/.test(key) ? given.get(key.replace(/\.\w+$/, '')) : undefined)
+    origins.set(shownKey(key), { value: hidden ? '(secret)' : value, source: origin?.source ?? 'default' })
   }
   return { options, config, agents, origins }
 }

@@ -33,7 +33,7 @@ export interface PageServerEvents {
   /** `accept` is the request's Accept header. */
   page(accept: string): Promise<Page>
   /** Answers a health probe, which needs no token. Returns undefined for any other path. */
-  probe?(path: string): ProbeResult | undefined
+  probe?(path: string): Promise<ProbeResult | undefined>
   /** Called for a missing or wrong token. */
   refused(address: string, error: MeshError): void
 }
@@ -94,7 +94,7 @@ export class PageServer {
     const timer = setTimeout(() => socket.destroy(), this.#timeout).unref()
     response.on('close', () => clearTimeout(timer))
     const path = url.split('?', 1)[0]!
-    const probe = this.#events.probe?.(path)
+    const probe = await this.#events.probe?.(path)
     if (probe === undefined && path !== this.#options.path) return end(response, 404)
     if (method !== 'GET' && method !== 'HEAD') return end(response, 405, { allow: 'GET, HEAD' })
     if (probe !== undefined) return end(response, probe.ok ? 200 : 503, PROBE_HEADERS, `${probe.text}\n`)

@@ -1,0 +1,96 @@
+# Needs the Secret "mesh" with swarm.key and metrics-token. See docs/deployment.md.
+apiVersion: v1
+kind: Service
+metadata:
+  name: mesh
+spec:
+  clusterIP: None
+  # A pod becomes ready by joining its peers, so it must find them before they are ready.
+  publishNotReadyAddresses: true
+  selector: { app: mesh }
+  ports:
+    - { name: mesh, port: 4001 }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: mesh
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: mesh }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: mesh
+spec:
+  serviceName: mesh
+  replicas: 3
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: { app: mesh }
+  template:
+    metadata:
+      labels: { app: mesh }
+    spec:
+      # Longer than --drain-timeout.
+      terminationGracePeriodSeconds: 310
+      # A Service named phoenix would otherwise add PHOENIX_* variables.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: node
+          image: registry.example/agents:1.0.0
+          args: [start, --json, --drain-timeout, 300s]
+          env:
+            - name: PHOENIX_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - { name: PHOENIX_BOOTSTRAP, value: /dns4/mesh/tcp/4001 }
+            - { name: PHOENIX_OBSERVABILITY_LISTEN, value: "0.0.0.0:9464" }
+            - { name: PHOENIX_OBSERVABILITY_TOKEN_FILE, value: /run/secrets/phoenix/metrics-token }
+          ports:
+            - { name: mesh, containerPort: 4001 }
+            - { name: observability, containerPort: 9464 }
+          # The listener opens once the stored data is loaded.
+          startupProbe:
+            httpGet: { path: /healthz, port: observability }
+            periodSeconds: 2
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: { path: /healthz, port: observability }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: observability }
+            periodSeconds: 5
+            timeoutSeconds: 3
+          resources:
+            requests: { cpu: 250m, memory: 512Mi }
+          securityContext:
+            readOnlyRootFilesystem: true
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: secrets, mountPath: /run/secrets/phoenix, readOnly: true }
+      volumes:
+        - name: secrets
+          secret:
+            secretName: mesh
+            defaultMode: 288 # 0440
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: { storage: 10Gi }
