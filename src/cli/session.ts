@@ -84,7 +84,9 @@ async function join(cli: Cli, bootstrap: string[], timeout = JOIN_TIMEOUT_MS): P
   } catch (cause) {
     await node.stop({ drain: false })
     if (cli.signal.aborted) throw cause
-    const message = `No peer answered within ${timeout} ms at ${bootstrap.join(', ')}. Run phoenix doctor --bootstrap … to find the cause.`
+    const attempts = (cause as MeshError).details?.attempts
+    const advice = Array.isArray(attempts) ? attempts.join(' ') : 'Run phoenix doctor --bootstrap … to find the cause.'
+    const message = `No peer answered within ${timeout} ms at ${bootstrap.join(', ')}. ${advice}`
     throw new MeshError('ERR_BOOTSTRAP', message, { cause, details: { bootstrap } })
   }
   return localSession(node, cli.signal)

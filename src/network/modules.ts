@@ -15,6 +15,21 @@ export interface Libp2pModules {
   services?: Readonly<Record<string, (components: never) => unknown>> | undefined
 }
 
+/** Wraps factories to check that each result has `method`. A common mistake is `webSockets` for `webSockets()`. */
+export function checkedFactories<Module>(
+  option: keyof Libp2pModules,
+  method: keyof Module,
+  factories: readonly ((components: never) => Module)[] = []
+): ((components: unknown) => Module)[] {
+  return factories.map((create, index) => (components) => {
+    const module = create(components as never)
+    if (typeof module?.[method] === 'function') return module
+    const key = `libp2p.${option}[${index}]`
+    const message = `${key} is not a module of that kind. Pass the result of calling the package's function.`
+    throw new MeshError('ERR_CONFIG', message, { details: { key } })
+  })
+}
+
 /** Refuses the connections of a transport that skips libp2p's pre-shared key handshake, as QUIC and WebRTC do. */
 export function requireProtection(transport: Transport): Transport {
   return beforeUpgrades(transport, (connection, { skipProtection }) => {

@@ -21,7 +21,7 @@ import { Libp2pHost } from './host.ts'
 import type { Identity } from './identity.ts'
 import { kademlia } from './kademlia.ts'
 import { defaultHostLimits, type HostLimits } from './limits.ts'
-import { type Libp2pModules, requireProtection, withServices } from './modules.ts'
+import { checkedFactories, type Libp2pModules, requireProtection, withServices } from './modules.ts'
 import { NameResolver } from './name-resolver.ts'
 import { Nat } from './nat/nat.ts'
 import { withNullLogger } from './null-logger.ts'
@@ -79,7 +79,7 @@ export interface Libp2pNetwork extends Network {
 export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp2pNetwork> {
   const limits: HostLimits = { ...defaultHostLimits, ...options.limits }
   const { announce = [], modules = {} } = options
-  // Only an added transport knows which addresses it supports. libp2p asks it at the start.
+  // Only an added transport knows which addresses it supports. `listenCheck` asks it.
   if (!modules.transports?.length) for (const address of options.listen) checkListen(address, options.quic === true)
   const own = new OwnAddresses(announce)
   const relay = options.relay ?? defaultRelay
@@ -99,6 +99,7 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
     gossip: gossip(limits, (peer) => gate.refusals(peer)),
     dht: kademlia((peer, error) => gate.refuse(peer, KAD_PROTOCOL, error)),
     dhtLimiterCheck,
+    listenCheck: listenCheck(modules.transports?.length ? options.listen : []),
     detours: (components: DetourComponents) => new DetourConnector(components)
   }
   const libp2p = await createLibp2p({
@@ -111,8 +112,8 @@ export async function createLibp2pNetwork(options: NetworkOptions): Promise<Libp
       announceFilter: own.filter
     },
     transports: transports.map((create) => (components) => names.attach(create(components as never))),
-    peerDiscovery: (modules.peerDiscovery ?? []).map(
-      (create) => (components) => discovery.watch(create(components as never))
+    peerDiscovery: checkedFactories('peerDiscovery', 'addEventListener', modules.peerDiscovery).map(
+      (create) => (components) => discovery.watch(create(components))
     ),
     connectionEncrypters: [fastNoise()],
     streamMuxers: [multiplexer(limits)],
@@ -180,7 +181,7 @@ async function transportsOf(
   if (tcp) transports.push(coalescingTcp({ shared: nat, attend: (server) => gate.attend(server) }))
   if (quic) transports.push(await loadQuic(limits))
   transports.push(relayTransport(limits, listen.length === 0 || nat))
-  for (const create of modules?.transports ?? []) {
+  for (const create of checkedFactories('transports', 'dial', modules?.transports)) {
     transports.push(privateNetwork === undefined ? create : (components) => requireProtection(create(components)))
   }
   return transports.map(withAddressTimeout(limits.addressDialTimeout))
@@ -204,6 +205,19 @@ function directFirst(a: Address, b: Address): -1 | 0 | 1 {
     publicAddressesFirst(a.multiaddr, b.multiaddr) ||
     (Math.sign(rankOf(transportOf(`${a.multiaddr}`)) - rankOf(transportOf(`${b.multiaddr}`))) as -1 | 0 | 1)
   )
+}
+
+/** A libp2p service that rejects a listen address without a transport, which libp2p would ignore. */
+function listenCheck(listen: readonly string[]) {
+  return ({ transportManager }: { transportManager: { getTransports(): Transport[] } }): object => {
+    for (const address of listen) {
+      if (transportManager.getTransports().some((each) => each.listenFilter([multiaddr(address)]).length > 0)) continue
+      throw new MeshError('ERR_LISTEN', `Cannot listen on ${address}: no enabled transport supports it`, {
+        details: { address }
+      })
+    }
+    return {}
+  }
 }
 
 function checkListen(address: string, quic: boolean): void {

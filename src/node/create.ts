@@ -60,6 +60,8 @@ export async function createNodeOn(
   const network = await createLibp2pNetwork({
     identity,
     listen: config.listen,
+    announce: config.announce,
+    modules: config.libp2p,
     relay: config.relay,
     nat: config.nat,
     privateNetwork: config.privateNetwork,

@@ -16,6 +16,7 @@ import type { NodeEvent } from './events.ts'
 import { fieldsOf, levelOf, messageOf } from './log-entries.ts'
 
 const WINDOW_MS = 10_000
+const MAX_BOOTSTRAP_FAILURES = 256
 const MAX_PER_SOURCE = 5
 const MAX_PER_KIND = 50
 /** Events of one kind share a source when these fields are equal, as well as the name and code of their error. */
@@ -57,7 +58,7 @@ export class EventLog {
   readonly #clock: Clock
   readonly #usage = new Map<NodeEvent['kind'], Usage>()
   #timer: Timer | undefined
-  #bootstrapFailure: string | undefined
+  readonly #bootstrapFailures = new Set<string>()
 
   constructor({ logger, logLevel = 'debug', debug }: LogConfig, node: string, clock: Clock) {
     this.#logger = logger || undefined
@@ -68,7 +69,7 @@ export class EventLog {
   }
 
   write(event: NodeEvent): void {
-    if (event.kind === 'peer-joined') this.#bootstrapFailure = undefined
+    if (event.kind === 'peer-joined') this.#bootstrapFailures.clear()
     const level = levelOf(event.kind)
     if (LOG_LEVELS.indexOf(level) < this.#threshold) return
     if (this.#rateLimited && !this.#admit(event)) return
@@ -96,8 +97,9 @@ export class EventLog {
   #admit(event: NodeEvent): boolean {
     // Bootstrap is retried indefinitely, so an unchanged failure is logged only once.
     if (event.kind === 'bootstrap-failed') {
-      if (event.message === this.#bootstrapFailure) return false
-      this.#bootstrapFailure = event.message
+      if (this.#bootstrapFailures.has(event.message)) return false
+      if (this.#bootstrapFailures.size >= MAX_BOOTSTRAP_FAILURES) this.#bootstrapFailures.clear()
+      this.#bootstrapFailures.add(event.message)
     }
     this.#timer ??= this.#clock.after(WINDOW_MS, () => this.flush())
     const usage: Usage = this.#usage.get(event.kind) ?? { bySource: new Map(), logged: 0, suppressed: 0 }

@@ -174,7 +174,12 @@ export class MeshNode implements Node {
       }
       const waiting = new AbortController()
       const joined = this.#services.membership.joined(peers, { signal: waiting.signal })
-      return withDeadline(joined, this.#services.clock, options).finally(() => waiting.abort())
+      const timedOut = (): MeshError => {
+        const status = this.#services.membership.joinStatus()
+        const summary = `ready() timed out after ${options.timeout} ms with ${status.peers} of ${peers} peers.`
+        return new MeshError('ERR_TIMEOUT', [summary, ...status.attempts].join(' '), { details: status })
+      }
+      return withDeadline(joined, this.#services.clock, options, timedOut).finally(() => waiting.abort())
     } catch (error) {
       return Promise.reject(error)
     }

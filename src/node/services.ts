@@ -222,7 +222,8 @@ export class Services {
     this.unsealing = sealed.unsealing
     this.readers = sealed.readers
     this.gossip = createGossip(config, networkTier)
-    const first = config.bootstrap.length === 0 && config.bootstrapFile === undefined
+    const first =
+      config.bootstrap.length === 0 && config.bootstrapFile === undefined && !config.libp2p?.peerDiscovery?.length
     this.rates = new RateLimitDriver({ clock, links, membership, first })
     this.discovery = new Discovery(routingTier)
     this.agents = createAgents(config, { ...deliveryTier, ...sealed, pubsub: this.pubsub, discovery: this.discovery })

@@ -26,8 +26,10 @@ interface Running {
 }
 
 /** Checks that each port is free or used by this data folder's node. */
-export const ports: Check = async ({ listen, dataDir }) => {
-  const held = (await runningNode(dataDir))?.multiaddrs ?? []
+export const ports: Check = async ({ listen, announce = [], dataDir }) => {
+  const running = await runningNode(dataDir)
+  // A node with `announce` does not report its listen addresses.
+  const held = running !== undefined && announce.length > 0 ? listen : (running?.multiaddrs ?? [])
   return Promise.all(listen.map((address) => port(address, held)))
 }
 
@@ -35,7 +37,7 @@ async function port(address: string, held: readonly string[]): Promise<Finding> 
   const endpoint = endpointOf(address)
   const { transport, port } = endpoint
   const check = `port ${port}`
-  if (port !== 0 && held.some((other) => other.includes(`/${transport}/${port}/`)))
+  if (port !== 0 && held.some((other) => `${other}/`.includes(`/${transport}/${port}/`)))
     return ok(check, "in use by this data folder's node")
   const code = await bind(endpoint)
   if (code === undefined) return ok(check, port === 0 ? 'the system chooses one' : `${address} is free`)
@@ -103,7 +105,13 @@ export const bootstrap: Check = async (config, signal) => {
   if (addresses.length === 0) return [ok('bootstrap', 'none: this node is the first of its mesh')]
   const { createNode } = await import('../../node/create.ts')
   const { tcp, quic } = config.transports
-  await using node = await createNode({ name: 'phoenix-doctor', logger: false, listen: [], transports: { tcp, quic } })
+  await using node = await createNode({
+    name: 'phoenix-doctor',
+    logger: false,
+    listen: [],
+    transports: { tcp, quic },
+    privateNetwork: config.privateNetwork
+  })
   const dial = async (address: string): Promise<Finding> => {
     const bound = AbortSignal.any([signal, AbortSignal.timeout(DIAL_TIMEOUT_MS)])
     try {

@@ -47,7 +47,8 @@ export const start: Register = (program, cli) => {
 /** Adds the node configuration flags that `start` and `doctor` share. */
 export function withNodeFlags(command: Command): Command {
   return withJson(command)
-    .option('--listen <multiaddr>', 'where to listen, for example /ip4/0.0.0.0/tcp/4001; repeatable', collect)
+    .option('--listen <address>', 'where to listen, as host:port or a multiaddr; repeatable', collect)
+    .option('--announce <address>', 'where peers can dial this node, if not at --listen; repeatable', collect)
     .option('--bootstrap <address>', 'a peer to join through, or a file of addresses; repeatable', collect)
     .option('--data <folder>', 'the folder for the identity, stored data and control socket (./data)')
     .option('--name <name>', 'a display name for the node')

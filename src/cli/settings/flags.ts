@@ -4,6 +4,7 @@ import type { Layer } from './layers.ts'
 /** The flags of a command that starts a node. */
 export interface NodeFlags {
   listen?: string[]
+  announce?: string[]
   bootstrap?: string[]
   data?: string
   name?: string
@@ -19,8 +20,19 @@ export interface NodeFlags {
 const NAMES: Record<string, string> = { dataDir: '--data', logLevel: '--log-level', 'controlPlane.voters': '--voter' }
 
 export function flagLayer(flags: NodeFlags): Layer {
-  const { listen, bootstrap, data, name, region, zone, agents, voter, debug, logLevel } = flags
-  const given = { listen, dataDir: data, name, region, zone, agents, debug, logLevel, 'controlPlane.voters': voter }
+  const { listen, announce, bootstrap, data, name, region, zone, agents, voter, debug, logLevel } = flags
+  const given = {
+    listen,
+    announce,
+    dataDir: data,
+    name,
+    region,
+    zone,
+    agents,
+    debug,
+    logLevel,
+    'controlPlane.voters': voter
+  }
   const settings = new Map<string, unknown>(Object.entries(given).filter(([, value]) => value !== undefined))
   if (bootstrap !== undefined) settings.set('bootstrap', addressesOrFile(bootstrap))
   return { settings, source: (key) => NAMES[key] ?? `--${key}` }

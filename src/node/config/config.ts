@@ -11,6 +11,7 @@ import type { Duration, Size } from '../../base/units.ts'
 import type { ErlangConfig, ErlangOptions } from '../../gateways/erlang/config.ts'
 import type { Http2Config, Http2Options } from '../../gateways/http2/config.ts'
 import type { LinkFormat } from '../../messaging/data-formats.ts'
+import type { Libp2pModules } from '../../network/modules.ts'
 import type { RelayConfig } from '../../network/relay.ts'
 import type { OverlayOptions } from '../../overlay/core/options.ts'
 import type { Rule } from '../../security/authorization/core/types.ts'
@@ -37,7 +38,7 @@ export interface NodeOptions {
    */
   dataDir?: string | undefined
   /**
-   * Multiaddrs to listen on, such as `'/ip4/0.0.0.0/tcp/4001'` or `'/ip4/0.0.0.0/udp/4001/quic-v1'`. With an empty
+   * Addresses to listen on, such as `'0.0.0.0:4001'` (TCP) or `'/ip4/0.0.0.0/udp/4001/quic-v1'`. With an empty
    * list, the node only dials.
    *
    * Default `['/ip4/127.0.0.1/tcp/0']`, a free port on loopback, because a node without `authority` rules serves every
@@ -45,9 +46,14 @@ export interface NodeOptions {
    */
   listen?: readonly (string | Multiaddr)[] | undefined
   /**
-   * The nodes to join through: multiaddrs, or the path of a file with one per line. The file may have `#` comments and
-   * is reread on each attempt. End each address in `/p2p/<PeerId>`, or any node at that address is trusted. Omit this
-   * option on the first node.
+   * The addresses at which peers can dial this node, as `host:port` or multiaddrs. Set this behind a port mapping.
+   * Default: the listen addresses.
+   */
+  announce?: readonly (string | Multiaddr)[] | undefined
+  /**
+   * The nodes to join through, as `host:port` or multiaddrs, or the path of a file with one per line. The file may have
+   * `#` comments and is reread on each attempt. End each address in `/p2p/<PeerId>`, or any node at that address is
+   * trusted. Omit this option on the first node.
    */
   bootstrap?: string | readonly (string | Multiaddr)[] | undefined
   /** The node's region, 1 to 128 characters. Routing prefers nearby instances. */
@@ -78,6 +84,8 @@ export interface NodeOptions {
         erlang?: ErlangOptions | undefined
       }
     | undefined
+  /** Additional libp2p modules. `security.connections` and `privateNetwork` apply to their connections too. */
+  libp2p?: Libp2pModules | undefined
   /** Relaying for peers that cannot connect to each other directly (circuit relay v2). */
   relay?:
     | {
@@ -173,6 +181,8 @@ export interface NodeConfig {
   readonly name: string | undefined
   readonly dataDir: string | undefined
   readonly listen: readonly string[]
+  readonly announce?: readonly string[] | undefined
+  readonly libp2p?: Libp2pModules | undefined
   readonly bootstrap: readonly string[]
   /** A file of bootstrap addresses, reread on each attempt to join. */
   readonly bootstrapFile: string | undefined

@@ -1,20 +1,18 @@
 /** The validation schema of `NodeOptions`. */
 
-import { isMultiaddr, multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { MAX_MEMBERS } from '../../../protocols/raft/constants.ts'
 import { limits } from '../../base/limits.ts'
 import { authority } from '../../security/authorization/config.ts'
 import { LOG_LEVELS, type Logger } from '../../telemetry/log.ts'
+import { announce, bootstrap, listen, supportedListen } from './addresses.ts'
 import { observability } from './observability.ts'
 import { overlay } from './overlay.ts'
 import { peer } from './peer.ts'
 import { security } from './security.ts'
-import { defaultListen, listenable, relay, speaksQuic, transports } from './transports.ts'
+import { defaultListen, libp2p, listenable, relay, speaksQuic, transports } from './transports.ts'
 
-const ADDRESS = 'must be a multiaddr such as /ip4/127.0.0.1/tcp/4001'
-const BOOTSTRAP = 'must be a list of multiaddrs or the path of a file of them'
 const FORMATS = ['messagepack', 'protobuf', 'json', 'erlang-term'] as const
 
 const flag = v.boolean('must be true or false')
@@ -26,39 +24,6 @@ const label = v.optional(
 
 const PATH = 'must be the path of a folder'
 const path = v.optional(v.pipe(v.string(PATH), v.minLength(1, PATH), v.regex(/^[^\0]*$/, PATH)))
-
-/** Accepts a multiaddr as a string or object and returns the string. */
-const address = v.pipe(
-  v.custom<string | { toString(): string }>((input) => typeof input === 'string' || isMultiaddr(input), ADDRESS),
-  v.transform(String),
-  v.check(parses, ADDRESS)
-)
-
-const listenAddress = v.pipe(
-  address,
-  v.check(
-    (text) => !parses(text) || listenable(text) !== undefined,
-    'must be a TCP or QUIC address, such as /ip4/0.0.0.0/tcp/4001 or /ip4/0.0.0.0/udp/4001/quic-v1'
-  )
-)
-
-/** Recognises a mistyped multiaddr, so that it is not treated as a file path. */
-const ADDRESS_LIKE = /^\/(ip4|ip6|dns|dns4|dns6|dnsaddr)\//
-
-/** A single string is an address if it looks like one, and otherwise the path of an address file. */
-const bootstrap = v.lazy((given) => {
-  if (typeof given !== 'string') return v.array(address, BOOTSTRAP)
-  if (parses(given) || ADDRESS_LIKE.test(given))
-    return v.pipe(
-      address,
-      v.transform((one) => [one])
-    )
-  return v.pipe(
-    v.string(BOOTSTRAP),
-    v.minLength(1, BOOTSTRAP),
-    v.transform((file) => ({ file }))
-  )
-})
 
 const format = v.picklist(FORMATS, 'must be messagepack, protobuf, json or erlang-term')
 
@@ -106,12 +71,14 @@ const options = v.strictObject(
   {
     name: label,
     dataDir: path,
-    listen: v.optional(v.array(listenAddress, 'must be a list of multiaddrs')),
+    listen: v.optional(listen),
+    announce: v.optional(announce, []),
     bootstrap: v.optional(bootstrap, []),
     region: label,
     zone: label,
     start: v.optional(flag, true),
     transports: v.optional(transports, {}),
+    libp2p: v.optional(libp2p),
     relay: v.optional(relay, {}),
     nat: v.optional(flag, false),
     overlay: v.optional(overlay, 'auto'),
@@ -134,6 +101,7 @@ const options = v.strictObject(
 /** The root schema. Adds the checks that span several keys and produces a `NodeConfig`. */
 export const node = v.pipe(
   options,
+  supportedListen(),
   v.forward(
     v.check(
       ({ listen, transports }) => transports.tcp || !listen?.some((address) => listenable(address) === 'tcp'),
@@ -172,11 +140,3 @@ export const node = v.pipe(
     bootstrapFile: Array.isArray(bootstrap) ? undefined : bootstrap.file
   }))
 )
-
-function parses(text: string): boolean {
-  try {
-    return text.startsWith('/') && multiaddr(text).getComponents().length > 0
-  } catch {
-    return false
-  }
-}

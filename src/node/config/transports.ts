@@ -1,5 +1,6 @@
-/** Validation and defaults of the `transports`, `relay` and `listen` options. */
+/** Validation and defaults of the `transports`, `libp2p`, `relay` and `listen` options. */
 
+import type { PeerDiscovery, Transport } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import * as v from 'valibot'
 import { erlang } from '../../gateways/erlang/config.ts'
@@ -45,6 +46,21 @@ export const transports = v.strictObject(
   OBJECT
 )
 
+const factory = <Module>(example: string) =>
+  v.custom<(components: never) => Module>(
+    (given) => typeof given === 'function',
+    `must be a libp2p module such as ${example}`
+  )
+
+export const libp2p = v.strictObject(
+  {
+    transports: v.optional(v.array(factory<Transport>('webSockets()'), 'must be a list')),
+    peerDiscovery: v.optional(v.array(factory<PeerDiscovery>('mdns()'), 'must be a list')),
+    services: v.optional(v.record(v.string(), factory<unknown>('identifyPush()'), OBJECT))
+  },
+  OBJECT
+)
+
 export const relay = v.strictObject(
   {
     server: v.optional(flag, true),
@@ -58,6 +74,7 @@ export const relay = v.strictObject(
 
 /** The transport that can listen on the address, if any. */
 export function listenable(address: string): 'tcp' | 'quic' | undefined {
+  if (!parses(address)) return undefined
   const names = multiaddr(address)
     .getComponents()
     .map(({ name }) => name)
@@ -74,4 +91,13 @@ export function speaksQuic(asked: boolean | undefined, listen: readonly string[]
 /** One loopback address for each enabled transport. */
 export function defaultListen({ tcp, quic }: { tcp: boolean; quic: boolean }): string[] {
   return [...(tcp ? [TCP] : []), ...(quic ? [QUIC] : [])]
+}
+
+/** Whether the text is a non-empty multiaddr. */
+export function parses(text: string): boolean {
+  try {
+    return text.startsWith('/') && multiaddr(text).getComponents().length > 0
+  } catch {
+    return false
+  }
 }
