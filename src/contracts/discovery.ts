@@ -11,7 +11,7 @@ import { checkWait, checkWaitKeys } from '../messaging/options.ts'
 import { agentOf, isForeign } from '../messaging/source.ts'
 import type { WaitOptions } from '../messaging/types.ts'
 import type { Router } from '../routing/core/router.ts'
-import { isWide } from '../security/authorization/core/pattern.ts'
+import { hasWildcard } from '../security/authorization/core/pattern.ts'
 import { Catalog, type CatalogComponents } from './catalog.ts'
 import { lookupKeys, merge, satisfies } from './core/descriptions.ts'
 import { DiscoveryLinks } from './discovery-links.ts'
@@ -114,7 +114,7 @@ export class Discovery {
   #hostsInView({ names }: Query): string[] {
     const { membership, router, host } = this.#components
     const peers =
-      names === undefined || names.some(isWide)
+      names === undefined || names.some(hasWildcard)
         ? Array.from(membership.members(), ({ record }) => record.peer)
         : names.flatMap((name) => [...(router.group(name)?.targets.keys() ?? [])])
     return peers.filter((peer) => peer !== host.peer && this.#digestOf(peer) !== undefined)

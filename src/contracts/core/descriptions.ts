@@ -1,7 +1,7 @@
 /** Matches and merges agent descriptions, and derives their directory keys. */
 
 import type { AgentDescription, Query } from '../../../protocols/discovery/messages.ts'
-import { isWide, matches } from '../../security/authorization/core/pattern.ts'
+import { hasWildcard, matches } from '../../security/authorization/core/pattern.ts'
 
 /** Agent names have no control characters, so these keys cannot collide with them. */
 const ANY_KEY = '\0any'
@@ -41,7 +41,7 @@ export function providedKeys({ tags, operations }: AgentDescription): string[] {
 
 /** The most selective directory keys that cover a query. */
 export function lookupKeys({ names, tag, type }: Query): readonly string[] {
-  const exact = names?.filter((name) => !isWide(name)) ?? []
+  const exact = names?.filter((name) => !hasWildcard(name)) ?? []
   if (exact.length === names?.length) return exact
   if (tag !== undefined) return [keyOf('tag', tag)]
   return type === undefined ? [ANY_KEY, ...exact] : [keyOf('type', type)]
