@@ -8,6 +8,7 @@ import { isExtensionName } from './syntax.ts'
 import { base64, checkDepth, fromBase64, lower } from './tags.ts'
 import { receivedTrace } from './trace.ts'
 import { attributesOf, invalid, RESERVED_NAMES, validateMessage } from './validate.ts'
+import { repairVendorEvent } from './vendor-events.ts'
 
 /**
  * A CloudEvents 1.0 event in JSON form. Attributes and extensions are top-level properties, beside `data` (a JSON
@@ -85,6 +86,7 @@ function dataOf(data: unknown): Record<string, unknown> {
 export function fromCloudEvent(event: CloudEventShape | object, now: number = Date.now()): Message {
   if (typeof event !== 'object' || event === null) throw invalid('specversion', 'an event must be an object')
   const given = new Map(Object.entries(event).filter(([, value]) => value !== undefined))
+  repairVendorEvent(given)
   return fromContext(given, readData(given), now)
 }
 

@@ -1,7 +1,8 @@
+import { isUtf8 } from 'node:buffer'
 import { decodeData } from '../envelope/data.ts'
 import { parse, parsePlain, toReceivedText } from '../envelope/json.ts'
 import { isBytes } from '../envelope/kinds.ts'
-import { MeshError } from '../errors.ts'
+import { decodeText, jsonAsUtf8, labelledUtf8 } from './charsets.ts'
 import { Media } from './constants.ts'
 
 /** Message data as an HTTP body: JSON, text or bytes, depending on the media type. */
@@ -9,14 +10,13 @@ export interface Content {
   /** Undefined if there is no body. */
   readonly type: string | undefined
   readonly body: Uint8Array | string
-  /** True if the JSON contains tagged forms for non-JSON values. */
-  readonly tagged: boolean
+  /** The `phoenixdata` attribute: set if the media type alone would not restore the data. */
+  readonly form: 'tagged' | 'text' | 'bytes' | undefined
 }
 
-const NOTHING: Content = { type: undefined, body: '', tagged: false }
+const NOTHING: Content = { type: undefined, body: '', form: undefined }
 const JSON_TYPES = /^(?:application|text)\/(?:json|[^;\s]+\+json)\s*(?:;|$)/i
 const TEXT_TYPE = /^text\/|^application\/(?:xml|[^;\s]+\+xml)\s*(?:;|$)/i
-const CHARSET = /;\s*charset="?([^";\s]+)/i
 
 /** Checks the common type first to avoid the regular expression. */
 function isJson(type: string): boolean {
@@ -28,29 +28,36 @@ export function isWhole(type: string | undefined): boolean {
   return type === undefined || isJson(type)
 }
 
-/** Throws `ERR_UNREPRESENTABLE` with `details.path`. */
+/** The Content-Type without empty parameters, which HTTP allows (RFC 9110 §5.6.6) and CloudEvents does not. */
+export function contentTypeOf(headers: Readonly<Record<string, unknown>>): string | undefined {
+  const type = headers['content-type'] as string | undefined
+  if (!type?.includes(';')) return type || undefined
+  return type.replace(/("[^"]*")|;[ \t]*(?=;|$)/g, '$1').trimEnd()
+}
+
+/** Text is always sent as UTF-8. Throws `ERR_UNREPRESENTABLE` with `details.path`. */
 export function toContent(data: unknown, type: string | undefined): Content {
   if (data === undefined) return NOTHING
-  if (typeof data === 'object' && data !== null && isBytes(data))
-    return { type: type ?? Media.bytes, body: data, tagged: false }
-  if (typeof data === 'string' && type !== undefined && !isJson(type)) return { type, body: data, tagged: false }
+  if (typeof data === 'object' && data !== null && isBytes(data)) {
+    const isAmbiguous = data.length === 0 || (type !== undefined && (isJson(type) || TEXT_TYPE.test(type)))
+    return { type: type ?? Media.bytes, body: data, form: isAmbiguous ? 'bytes' : undefined }
+  }
+  if (typeof data === 'string' && type !== undefined && !isJson(type)) {
+    const isAmbiguous = !TEXT_TYPE.test(type) || data.startsWith('\ufeff')
+    return { type: labelledUtf8(type, data), body: data, form: isAmbiguous ? 'text' : undefined }
+  }
   const { text, tagged } = toReceivedText(data, '$.data')
-  const json = type !== undefined && isJson(type) ? type : Media.json
-  return { type: json, body: text, tagged }
+  // JSON needs no label, so only a wrong one is replaced.
+  const json = type !== undefined && isJson(type) ? labelledUtf8(type, '') : Media.json
+  return { type: json, body: text, form: tagged ? 'tagged' : undefined }
 }
 
-/** Shares its bytes with `body`. Throws `ERR_MALFORMED`. */
-export function fromContent(type: string | undefined, body: Uint8Array, tagged: boolean): unknown {
+/** `form` is the `phoenixdata` attribute. The result shares its bytes with `body`. Throws `ERR_MALFORMED`. */
+export function fromContent(type: string | undefined, body: Uint8Array, form?: unknown): unknown {
+  if (form === 'bytes') return decodeData(body, 'bytes')
+  if (form === 'text' && isUtf8(body)) return Buffer.from(body).toString()
   if (body.length === 0 && (type === undefined || !TEXT_TYPE.test(type))) return undefined
   if (type === undefined) return decodeData(body, 'bytes')
-  if (isJson(type)) return tagged ? parse(body) : parsePlain(body)
-  return TEXT_TYPE.test(type) ? textOf(body, CHARSET.exec(type)?.[1] ?? 'utf-8') : decodeData(body, 'bytes')
-}
-
-function textOf(body: Uint8Array, charset: string): string {
-  try {
-    return new TextDecoder(charset, { fatal: true }).decode(body)
-  } catch (cause) {
-    throw new MeshError('ERR_MALFORMED', `the body is not valid ${charset} text`, { cause })
-  }
+  if (isJson(type)) return form === 'tagged' ? parse(body) : parsePlain(jsonAsUtf8(type, body))
+  return (TEXT_TYPE.test(type) ? decodeText(type, body) : undefined) ?? decodeData(body, 'bytes')
 }

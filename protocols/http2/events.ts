@@ -4,8 +4,9 @@ import { parsePlain } from '../envelope/json.ts'
 import type { Message } from '../envelope/message.ts'
 import { checkAttributes } from '../envelope/validate.ts'
 import { MeshError } from '../errors.ts'
+import { jsonAsUtf8 } from './charsets.ts'
 import { MAX_BATCH_EVENTS, MAX_HEADER_BYTES, Media } from './constants.ts'
-import { fromContent, toContent } from './content.ts'
+import { contentTypeOf, fromContent, toContent } from './content.ts'
 import { fromHeaderValue, toHeaderValue } from './header-values.ts'
 
 /** Converts messages to and from the CloudEvents HTTP binding, version 1.0. */
@@ -43,7 +44,7 @@ export function fromHttp(headers: Headers, body: Uint8Array, now: number): Messa
       'ERR_UNSUPPORTED',
       `The event format ${type} is not supported. Use application/cloudevents+json.`
     )
-  const value = parsePlain(body)
+  const value = parsePlain(jsonAsUtf8(type, body))
   if (mode === 'structured') return [fromJson(value, now)]
   if (!Array.isArray(value)) throw new MeshError('ERR_MALFORMED', 'a batch must be an array of events')
   if (value.length > MAX_BATCH_EVENTS) {
@@ -68,10 +69,10 @@ function fromJson(event: unknown, now: number): Message {
 
 /** Parses a binary-mode event of any media type. */
 export function fromBinary(headers: Headers, body: Uint8Array, now: number): Message {
-  const type = headers['content-type'] as string | undefined
+  const type = contentTypeOf(headers)
   const plain = plainEvent(headers, type, now)
   if (plain !== undefined) {
-    plain.data = fromContent(type, body, false)
+    plain.data = fromContent(type, body)
     return plain
   }
   const event: Record<string, unknown> = {}
@@ -82,15 +83,17 @@ export function fromBinary(headers: Headers, body: Uint8Array, now: number): Mes
   // Trace headers take precedence over the event's attributes, because proxies update them.
   for (const name of ['traceparent', 'tracestate']) event[name] = headers[name] ?? event[name]
   event['datacontenttype'] = type
-  const tagged = event['phoenixdata'] === 'tagged'
+  const form = event['phoenixdata']
   delete event['phoenixdata']
   const message = fromCloudEvent(event, now)
-  message.data = fromContent(type, body, tagged)
+  message.data = fromContent(type, body, form)
   return message
 }
 
 /** `specversion`, `id`, `source` and `type`. */
 const REQUIRED = 4
+/** Header values that need neither decoding nor repair. */
+const UNESCAPED = /^[\w./:?=&#@+-]+$/
 /** The last validated source and media type, cached to skip repeated validation. */
 let checked = { source: '', type: undefined as string | undefined }
 
@@ -112,7 +115,7 @@ function plainEvent(headers: Headers, datacontenttype: string | undefined, now: 
 }
 
 function isPlain(value: string | string[] | undefined): value is string {
-  return typeof value === 'string' && value !== '' && value[0] !== '"' && !value.includes('%')
+  return typeof value === 'string' && UNESCAPED.test(value)
 }
 
 /** Throws `ERR_INVALID_MESSAGE`, `ERR_UNREPRESENTABLE`. */
@@ -121,11 +124,11 @@ export function toHttp(message: Message, mode: 'binary' | 'structured'): EventCo
     return { headers: { 'content-type': Media.event }, body: JSON.stringify(toCloudEvent(message)) }
   }
   const { datacontenttype, traceparent, tracestate, ...attributes } = toContext(message)
-  const { type, body, tagged } = toContent(message.data, datacontenttype as string | undefined)
+  const { type, body, form } = toContent(message.data, datacontenttype as string | undefined)
   const headers: Record<string, string> = {}
   for (const name in attributes) headers[`ce-${name}`] = toHeaderValue(String(attributes[name]))
   if (type !== undefined) headers['content-type'] = type
-  if (tagged) headers['ce-phoenixdata'] = 'tagged'
+  if (form !== undefined) headers['ce-phoenixdata'] = form
   if (traceparent !== undefined) headers['traceparent'] = String(traceparent)
   if (tracestate !== undefined) headers['tracestate'] = String(tracestate)
   return { headers, body }
@@ -137,7 +140,7 @@ export function toHttp(message: Message, mode: 'binary' | 'structured'): EventCo
  */
 export function replyToHttp(reply: Message, traced: boolean): EventContent {
   const { subject, datacontenttype, dataschema, extensions } = reply
-  const { type, body, tagged } = toContent(reply.data, datacontenttype)
+  const { type, body, form } = toContent(reply.data, datacontenttype)
   const headers: Record<string, string> = {
     'ce-specversion': '1.0',
     'ce-id': toHeaderValue(reply.id),
@@ -149,7 +152,7 @@ export function replyToHttp(reply: Message, traced: boolean): EventContent {
   if (dataschema !== undefined) headers['ce-dataschema'] = toHeaderValue(dataschema)
   for (const name in extensions) headers[`ce-${name}`] = toHeaderValue(String(extensions[name]))
   if (type !== undefined) headers['content-type'] = type
-  if (tagged) headers['ce-phoenixdata'] = 'tagged'
+  if (form !== undefined) headers['ce-phoenixdata'] = form
   if (traced) Object.assign(headers, reply.trace)
   return { headers, body }
 }

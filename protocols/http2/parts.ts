@@ -1,5 +1,5 @@
 import { type DataFormat, decodeData, encodeData } from '../envelope/data.ts'
-import { parsePlain, toText } from '../envelope/json.ts'
+import { parsePlain, toPlainText, toText } from '../envelope/json.ts'
 import { isBytes } from '../envelope/kinds.ts'
 import { DataCode } from '../envelope/outgoing.ts'
 import { MAX_VARINT, writeVarint } from '../envelope/varint.ts'
@@ -17,6 +17,8 @@ export interface PartWriter {
   write(value: unknown): Uint8Array[]
   /** Encodes an error. Returns undefined if the format cannot, in which case the stream must be reset. */
   fail(problem: Problem): Uint8Array | undefined
+  /** Marks the end of a complete stream. */
+  readonly trailer?: string
 }
 
 /** Turns body chunks into values. */
@@ -40,10 +42,10 @@ export function readerFor(type: string | undefined, maxBytes: number): PartReade
 /** Each chunk is an element. */
 export const BYTES: PartReader = { push: (chunk) => [decodeData(chunk, 'bytes')], end: () => [] }
 
-/** Selects a writer from the `accept` header and the stream's first value. */
-export function writerFor(accept: string | undefined, first: unknown): PartWriter {
+/** Selects a writer from the `accept` header and the stream's first value. `plain` JSON has no tagged forms. */
+export function writerFor(accept: string | undefined, first: unknown, plain = false): PartWriter {
   if (accept?.includes(Media.parts)) return FRAMES
-  return typeof first === 'object' && first !== null && isBytes(first) ? RAW : LINES
+  return typeof first === 'object' && first !== null && isBytes(first) ? RAW : plain ? PLAIN_LINES : LINES
 }
 
 export const FRAMES: PartWriter = {
@@ -60,6 +62,16 @@ const LINES: PartWriter = {
   type: Media.lines,
   write: (value) => [Buffer.from(`${toText(value)}\n`)],
   fail: () => undefined
+}
+
+const PLAIN_LINES: PartWriter = { ...LINES, write: (value) => [Buffer.from(`${toPlainText(value ?? null)}\n`)] }
+
+export const EVENTS: PartWriter = {
+  type: Media.events,
+  write: (value) => [Buffer.from(`data: ${toPlainText(value ?? null)}\n\n`)],
+  fail: (problem) => Buffer.from(`event: error\ndata: ${JSON.stringify(problem)}\n\n`),
+  // Without data, so that a client that reads only data lines sees nothing but parts.
+  trailer: 'event: end\n\n'
 }
 
 const RAW: PartWriter = {

@@ -1,12 +1,36 @@
-/** A route of the HTTP/2 gateway. */
+/** A route for callers. `type` is the optional last segment, which a plain call may use instead of `?type=`. */
 export type Resource =
-  | { readonly kind: 'messages' | 'requests' | 'streams'; readonly agent: string }
+  | { readonly kind: 'messages' | 'requests' | 'streams'; readonly agent: string; readonly type?: string }
   | { readonly kind: 'topic'; readonly topic: string }
   | { readonly kind: 'agents' | 'health' }
 
-const OF_AGENTS = new Set(['messages', 'requests', 'streams'])
+export type JobAction = 'extend' | 'parts' | 'reply' | 'fail'
+
+/** Any route of the gateway. */
+export type Route =
+  | Resource
+  | { readonly kind: 'jobs'; readonly agent: string }
+  | { readonly kind: 'job'; readonly id: string; readonly action: JobAction }
+  | { readonly kind: 'openapi' }
 
 /** Returns undefined for an unknown path. Ignores the query string. */
+export function routeOf(pathAndQuery: string): Route | undefined {
+  const path = pathAndQuery.split('?', 1)[0]!
+  if (path === '/openapi.json') return { kind: 'openapi' }
+  const [, id, action] = /^\/jobs\/([^/]+)\/(extend|parts|reply|fail)$/.exec(path) ?? []
+  if (id !== undefined) return { kind: 'job', id, action: action as JobAction }
+  const agent = decode(/^\/agents\/([^/]+)\/jobs$/.exec(path)?.[1] ?? '')
+  if (agent) return { kind: 'jobs', agent }
+  const [, parent = path, segment] = /^(\/agents\/[^/]+\/[^/]+)\/([^/]+)$/.exec(path) ?? []
+  const resource = resourceOf(parent)
+  if (segment === undefined) return resource
+  const type = decode(segment)
+  return type && resource && 'agent' in resource ? { ...resource, type } : undefined
+}
+
+const OF_AGENTS = new Set(['messages', 'requests', 'streams'])
+
+/** Like `routeOf`, but only for the routes that take CloudEvents or report the node's state. */
 export function resourceOf(pathAndQuery: string): Resource | undefined {
   const path = pathAndQuery.split('?', 1)[0]!
   if (path === '/healthz') return { kind: 'health' }

@@ -11,6 +11,8 @@ const PAIRS: Record<string, () => Promise<Contender>> = {
   mqtt: async () => (await import('./baselines/mqtt.ts')).mqtt,
   causal: async () => (await import('./ours/turns.ts')).causal,
   unordered: async () => (await import('./ours/turns.ts')).unordered,
+  http1: async () => (await import('./http2/http1.ts')).oursByHttp1,
+  'bare-http1': async () => (await import('./http2/http1.ts')).bareHttp1,
   http2: async () => (await import('./http2/ours.ts')).oursByHttp2,
   'bare-http2': async () => (await import('./http2/bare.ts')).bareHttp2,
   flushed: async () => (await import('./ours/pair.ts')).flushed,

@@ -161,30 +161,30 @@ export class ReceiveContext implements Context, IntrusiveSetMember {
 
 /** The context of a request handler. */
 export class CallContext implements Context {
-  readonly #call: ServedCall
+  readonly call: ServedCall
   readonly #host: ContextHost
   #transaction: Transaction | undefined
 
   constructor(call: ServedCall, host: ContextHost) {
-    this.#call = call
+    this.call = call
     this.#host = host
   }
 
   get signal(): AbortSignal {
-    return this.#call.signal
+    return this.call.signal
   }
 
   get attempt(): number {
-    const declared = this.#call.message.extensions?.['attempt']
+    const declared = this.call.message.extensions?.['attempt']
     return typeof declared === 'number' && declared >= 1 ? declared : 1
   }
 
   get sender(): { peer: string; agent: string } {
-    return { peer: this.#call.peer, agent: agentOf(this.#call.message.source) }
+    return { peer: this.call.peer, agent: agentOf(this.call.message.source) }
   }
 
   get deadline(): number | undefined {
-    const { deadline } = this.#call
+    const { deadline } = this.call
     const { clock } = this.#host
     return deadline === undefined ? undefined : clock.now() + (deadline - clock.monotonic())
   }

@@ -31,6 +31,14 @@ const HUNG_MS = 60_000
 /** A queue is trimmed only above this multiple of its prefetch limit, so that short bursts stay. */
 const TRIM_FACTOR = 4
 
+/** Slots that workers outside this process provide. All handlers of an agent share them. */
+export interface ExternalSlots {
+  /** A handler call must reduce this before it returns. */
+  readonly free: number
+  /** Registers a listener for when `free` has grown. */
+  onFree(listener: () => void): void
+}
+
 export interface HandlerQueueHost {
   /** The agent's name. */
   readonly name: string
@@ -38,6 +46,7 @@ export interface HandlerQueueHost {
   readonly self: string
   readonly clock: Clock
   readonly offers: SlotOffers
+  readonly slots?: ExternalSlots | undefined
   readonly handling: ActiveHandlers
   /** The attributes of this agent's replies to requests of a type. */
   attributes(type: string): AttributeSet
@@ -74,9 +83,10 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
 
   constructor(concurrency: number, host: HandlerQueueHost) {
     this.concurrency = concurrency
-    this.prefetch = new Prefetch(concurrency)
+    this.prefetch = new Prefetch(host.slots === undefined ? concurrency : 1)
     this.scope = scopeOf(host.clock)
     this.#host = host
+    host.slots?.onFree(() => this.advance())
   }
 
   /** Jobs that have not started. */
@@ -123,14 +133,20 @@ export abstract class HandlerQueue<J extends Job> implements OfferingQueue {
     return false
   }
 
+  protected get unusedSlots(): number {
+    const { slots } = this.#host
+    const unused = this.concurrency - this.running
+    return slots === undefined ? unused : Math.min(unused, slots.free)
+  }
+
   get #freeSlots(): number {
-    return this.suspended ? 0 : Math.min(this.#blocking ? 1 : this.concurrency, this.concurrency - this.running)
+    return this.suspended ? 0 : Math.min(this.#blocking ? 1 : this.concurrency, this.unusedSlots)
   }
 
   push(job: J): void {
     if (this.#leaving && this.#goesElsewhere(job)) this.#sendElsewhere(job)
     else if (this.#hungRuns >= this.concurrency && isAwaited(job) && !this.#isSurplus(job)) refuse(job, this.hung!)
-    else if (this.running + this.offered >= this.concurrency && this.#isSurplus(job)) this.#host.offers.giveBack(job)
+    else if (this.offered >= this.unusedSlots && this.#isSurplus(job)) this.#host.offers.giveBack(job)
     else this.accept(job)
   }
 

@@ -116,7 +116,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
   }
 
   get #hasSlot(): boolean {
-    return this.running < this.concurrency && this.pauses === 0 && !this.#held && this.#exclusive === undefined
+    return this.unusedSlots > 0 && this.pauses === 0 && !this.#held && this.#exclusive === undefined
   }
 
   get #mayTake(): boolean {

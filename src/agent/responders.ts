@@ -100,7 +100,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
   }
 
   get #hasSlot(): boolean {
-    return this.running < this.concurrency && this.pauses === 0
+    return this.unusedSlots > 0 && this.pauses === 0
   }
 
   protected extract(matches: (call: ServedCall) => boolean): ServedCall[] {

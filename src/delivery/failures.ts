@@ -6,6 +6,7 @@ import { describeThrown, MeshError, RemoteError, wasThrown } from '../../protoco
 /** Errors that a retry cannot fix. If a handler threw one, it concerns the handler's own calls and is retried. */
 const FINAL = new Set([
   'ERR_TERMINATED',
+  'ERR_POISON',
   'ERR_NO_HANDLER',
   'ERR_VALIDATION',
   'ERR_MESSAGE_TOO_LARGE',

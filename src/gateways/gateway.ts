@@ -1,10 +1,13 @@
 /** The interface between a node and its gateways. */
 
+import type { MeshError } from '../../protocols/errors.ts'
 import type { Agent } from '../agent/agent.ts'
+import type { ExternalSlots } from '../agent/handler-queue.ts'
 import type { AgentHandlers } from '../agent/types.ts'
 import type { Clock, Gatekeeper } from '../base/ports.ts'
 import type { AgentContract } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
+import type { IdempotentActions } from '../delivery/sender/idempotent-actions.ts'
 import type { LinkEvent } from '../links/link-table.ts'
 import type { Origin } from '../messaging/source.ts'
 import type { AgentChange } from '../routing/events.ts'
@@ -27,8 +30,13 @@ export interface GatewayComponents {
   readonly hosts: ForeignHosts
   /** Creates an unlisted proxy agent for an external caller, under the caller's authenticated name. */
   guest(name: string, origin?: Origin): Agent
-  /** Registers an agent on this node, like `node.agent()`. */
-  register(agent: string | AgentContract, handlers: AgentHandlers): Promise<Agent>
+  /** Registers an agent on this node, like `node.agent()`. With `slots`, jobs start only while one is free. */
+  register(agent: string | AgentContract, handlers: AgentHandlers, slots?: ExternalSlots): Promise<Agent>
+  /** The error if the access rules forbid an external caller to host this agent. */
+  hostRefusal(caller: string, name: string): MeshError | undefined
+  /** `limits.maxCrashes`. */
+  readonly maxCrashes: number
+  readonly actions: IdempotentActions
   /** The agents that external callers can reach. Excludes agents on external hosts. */
   agents(name?: string): Iterable<AgentLocation>
   /** Future changes to `agents()`. */

@@ -137,6 +137,10 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
     return this.#components.admission.hears(publisher, topic, bytes) && this.offer(publisher, topic, bytes, place, feed)
   }
 
+  offsets(): Omit<LogOffset, 'time'>[] {
+    return this.feed?.offsets() ?? []
+  }
+
   /** The unread messages in memory. */
   *buffered(): Iterable<Publication> {
     for (const item of this.#queue.unleased()) if (!('gap' in item)) yield item

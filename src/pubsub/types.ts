@@ -213,6 +213,8 @@ export interface Subscription extends AsyncIterable<Message<Payload>>, AsyncDisp
   readonly ready: Promise<void>
   /** The log position of the last delivered message, for use in `from`. Set only with `durable` or `from`. */
   readonly position: LogOffset | undefined
+  /** The acknowledged position in each publisher's log, for `from.after`. Empty without `durable` or `from`. */
+  offsets?(): Omit<LogOffset, 'time'>[]
   /** Closes the subscription. A durable one saves its position first, or rejects with `ERR_STORAGE`. */
   close(): Promise<void>
   /** Closes the subscription and deletes its stored position. Rejects with `ERR_STORAGE`. */

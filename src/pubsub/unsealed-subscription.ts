@@ -66,6 +66,10 @@ export class UnsealedSubscription implements Subscription {
     return this.#inner.position
   }
 
+  offsets(): Omit<LogOffset, 'time'>[] {
+    return this.#inner.offsets?.() ?? []
+  }
+
   close(): Promise<void> {
     return this.#inner.close()
   }

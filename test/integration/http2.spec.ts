@@ -109,7 +109,7 @@ describe('agents of any language, over HTTP/2', () => {
           ['order', 'orders.created', { n: 2 }]
         ]
       )
-      const [, firstId] = /^id:(.*)$/m.exec(text)!
+      const [, firstId] = /^id:(.*)\ndata:/m.exec(text)!
       await worker.publish('orders.created', { n: 3 }, { type: 'order' })
       const again = spawn('curl', curl('-N', '-H', `last-event-id: ${firstId}`, `${url}/topics/orders.*`))
       let rest = ''

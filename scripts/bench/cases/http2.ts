@@ -13,6 +13,13 @@ export const http2Requests: Case = {
   against: [{ job: ask('bare-http2'), atLeast: 0.9 }]
 }
 
+export const http1Requests: Case = {
+  ...http2Requests,
+  name: 'http1-requests',
+  ours: ask('http1'),
+  against: [{ job: ask('bare-http1'), atLeast: 0.8 }]
+}
+
 const KIB_64 = 65_536
 const transfer = (contender: string) => job({ contender, pattern: 'one-way', messages: 4_096, bytes: KIB_64 })
 

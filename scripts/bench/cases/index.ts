@@ -24,7 +24,7 @@ import { erlang } from './erlang.ts'
 import { floodCases } from './floods.ts'
 import { formatCases } from './formats.ts'
 import { gossip, gossipMap } from './gossip.ts'
-import { http2Bulk, http2Requests } from './http2.ts'
+import { http1Requests, http2Bulk, http2Requests } from './http2.ts'
 import { local, localRequests, localStream, pipeline } from './local.ts'
 import { oneWay } from './one-way.ts'
 import { pools } from './pools.ts'
@@ -67,6 +67,7 @@ export const cases: readonly Case[] = [
   ...formatCases,
   ...authority,
   ...floodCases,
+  http1Requests,
   http2Requests,
   http2Bulk,
   ...resolving,

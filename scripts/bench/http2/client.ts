@@ -24,8 +24,6 @@ export async function client(job: Job, address: string, tally: Tally): Promise<S
 }
 
 function requests(session: ClientHttp2Session, job: Job, tally: Tally): Sender['run'] {
-  const payload = payloads(job.bytes)
-  let serial = 0
   const ask = (id: string, body: string): Promise<string> => {
     const { promise, resolve, reject } = Promise.withResolvers<string>()
     const path = { ':method': 'POST', ':path': '/agents/sink/requests', 'content-type': 'application/json' }
@@ -38,6 +36,17 @@ function requests(session: ClientHttp2Session, job: Job, tally: Tally): Sender['
     stream.end(body)
     return promise
   }
+  return jsonRequests(ask, job, tally)
+}
+
+/** Sends JSON bodies through `ask`, and checks that each is echoed. */
+export function jsonRequests(
+  ask: (id: string, body: string) => Promise<string>,
+  job: Job,
+  tally: Tally
+): Sender['run'] {
+  const payload = payloads(job.bytes)
+  let serial = 0
   return async (messages, latency) => {
     const gate = new ConcurrencyLimit(job.inFlight)
     for (let i = 0; i < messages; i++) {

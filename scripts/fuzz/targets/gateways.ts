@@ -13,10 +13,12 @@ import { Atom, Pid, Reference, type Term, Tuple } from '../../../protocols/envel
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { fromHttp, type Headers } from '../../../protocols/http2/events.ts'
+import { parseFailure } from '../../../protocols/http2/jobs.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { readerFor, writerFor } from '../../../protocols/http2/parts.ts'
 import { errorOf } from '../../../protocols/http2/problem.ts'
-import { resourceOf } from '../../../protocols/http2/resources.ts'
+import { PARAMETERS, parseQuery } from '../../../protocols/http2/query.ts'
+import { routeOf } from '../../../protocols/http2/resources.ts'
 import { type Target, target } from './target.ts'
 
 const text = (input: Uint8Array): string => Buffer.from(input).toString('utf8')
@@ -90,6 +92,7 @@ export const gateways: readonly Target[] = [
       request({ ...binary, 'content-type': json }, '{"a":1}'),
       request({ ...binary, 'ce-subject': 'caf%C3%A9', 'content-type': 'text/plain' }, 'text'),
       request({ ...binary, 'content-type': json, 'ce-phoenixdata': 'tagged' }, '{"$date":"1970-01-01T00:00:00.007Z"}'),
+      request({ ...binary, 'ce-dataschema': '#1', 'content-type': 'text/xml; charset=utf-32;' }, 'a\0\0\0'),
       request({ 'content-type': Media.event }, JSON.stringify(event)),
       request({ 'content-type': 'application/cloudevents-batch+json' }, JSON.stringify([event]))
     ],
@@ -110,8 +113,19 @@ export const gateways: readonly Target[] = [
   }),
   target({
     name: 'HTTP path',
-    read: (input) => resourceOf(text(input)),
+    read: (input) => routeOf(text(input)),
     inputs: [Buffer.from('/agents/a%20b/requests')]
+  }),
+  target({
+    name: 'HTTP query',
+    read: (input) => parseQuery(text(input), PARAMETERS.requests),
+    inputs: [Buffer.from('/a?type=a%20b&timeout=5&idempotent=true')],
+    codes: ['ERR_USAGE']
+  }),
+  target({
+    name: 'HTTP job failure',
+    read: parseFailure,
+    inputs: [Buffer.from('{"message":"a","retry":false,"delay":5}')]
   }),
   handshake(false, [
     { kind: 'name', ...identity },

@@ -39,6 +39,7 @@ import type { Authorizer } from '../../security/authorization/authorizer.ts'
 import type { DelegateHolder, DelegateOptions } from '../../security/authorization/delegate.ts'
 import type { AgentMetrics } from '../../telemetry/agent-metrics.ts'
 import type { AgentEvent } from '../events.ts'
+import type { ExternalSlots } from '../handler-queue.ts'
 import { PlacedAgent } from '../placement/placed-agent.ts'
 import { checkHandlers, checkName, groupOf, installHandlers, isAsked } from './handlers.ts'
 import type { LoadShedder } from './load-shedder.ts'
@@ -94,7 +95,12 @@ export class AgentManager {
     this.#components = components
   }
 
-  async register(given: string | AgentContract, handlers: AgentHandlers, wait: WaitOptions): Promise<Agent> {
+  async register(
+    given: string | AgentContract,
+    handlers: AgentHandlers,
+    wait: WaitOptions,
+    slots?: ExternalSlots
+  ): Promise<Agent> {
     const contract = typeof given === 'object' && given?.name !== undefined ? compile(given) : undefined
     const name = contract?.description.name ?? (given as string)
     checkName(name)
@@ -112,7 +118,7 @@ export class AgentManager {
       shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.home()
     )
     const inbox = new Inbox(
-      this.#inboxHost(name, instance, state, shared?.coordinator, isAsked(placed)),
+      { ...this.#inboxHost(name, instance, state, shared?.coordinator, isAsked(placed)), slots },
       mailbox,
       contract
     )

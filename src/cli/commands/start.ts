@@ -50,6 +50,7 @@ export function withNodeFlags(command: Command): Command {
     .option('--listen <address>', 'where to listen, as host:port or a multiaddr; repeatable', collect)
     .option('--announce <address>', 'where peers can dial this node, if not at --listen; repeatable', collect)
     .option('--bootstrap <address>', 'a peer to join through, or a file of addresses; repeatable', collect)
+    .option('--http <host:port>', 'serve HTTP clients, for example on 127.0.0.1:8080')
     .option('--data <folder>', 'the folder for the identity, stored data and control socket (./data)')
     .option('--name <name>', 'a display name for the node')
     .option('--region <region>', "the node's region")

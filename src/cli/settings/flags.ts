@@ -5,6 +5,7 @@ import type { Layer } from './layers.ts'
 export interface NodeFlags {
   listen?: string[]
   announce?: string[]
+  http?: string
   bootstrap?: string[]
   data?: string
   name?: string
@@ -17,7 +18,12 @@ export interface NodeFlags {
 }
 
 /** Flags whose names differ from their settings. */
-const NAMES: Record<string, string> = { dataDir: '--data', logLevel: '--log-level', 'controlPlane.voters': '--voter' }
+const NAMES: Record<string, string> = {
+  dataDir: '--data',
+  'transports.http2.listen': '--http',
+  logLevel: '--log-level',
+  'controlPlane.voters': '--voter'
+}
 
 export function flagLayer(flags: NodeFlags): Layer {
   const { listen, announce, bootstrap, data, name, region, zone, agents, voter, debug, logLevel } = flags
@@ -35,6 +41,7 @@ export function flagLayer(flags: NodeFlags): Layer {
   }
   const settings = new Map<string, unknown>(Object.entries(given).filter(([, value]) => value !== undefined))
   if (bootstrap !== undefined) settings.set('bootstrap', addressesOrFile(bootstrap))
+  if (flags.http !== undefined) settings.set('transports.http2.listen', flags.http)
   return { settings, source: (key) => NAMES[key] ?? `--${key}` }
 }
 

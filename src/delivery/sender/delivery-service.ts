@@ -18,6 +18,7 @@ import { AtMostOnce } from './at-most-once.ts'
 import { DeadLetterStore } from './dead-letter-store.ts'
 import { DeadLetterQueue } from './dead-letters.ts'
 import { Dispatcher } from './dispatcher.ts'
+import { IdempotentActions } from './idempotent-actions.ts'
 import { contentOf, IdempotentSends } from './idempotent-sends.ts'
 import type { LostItem } from './lost-item.ts'
 import { OutboxStore } from './outbox-store.ts'
@@ -48,6 +49,7 @@ const LOCAL_MESSAGES = 32_768
 export class DeliveryService {
   readonly letters: DeadLetterQueue
   readonly scheduler: Scheduler
+  readonly actions: IdempotentActions
   readonly #components: DeliveryServiceComponents
   readonly #atMostOnce: AtMostOnce
   readonly #atLeastOnce: AtLeastOnce
@@ -83,6 +85,7 @@ export class DeliveryService {
       this.letters.addMessage(lost, code, error)
     )
     this.#ids = new SentIds({ store, clock, emit, limits })
+    this.actions = new IdempotentActions(this.#ids, components)
     this.#names = new IdempotentSends({
       ids: this.#ids,
       clock,

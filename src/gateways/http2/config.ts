@@ -23,6 +23,11 @@ export interface Http2Options {
   mutual?: boolean | undefined
   /** Bearer tokens by caller name. Each needs at least 16 characters. */
   tokens?: Readonly<Record<string, string>> | undefined
+  /**
+   * The agents that each caller may host by pulling jobs, such as `{ gpu: ['embedder'] }`. `'*'` allows every name.
+   * Default: every name on a plain loopback listener without tokens, otherwise none.
+   */
+  workers?: Readonly<Record<string, readonly string[]>> | undefined
   /** Maximum concurrent connections. Default 1,000. */
   connections?: number | undefined
   /** Maximum concurrent requests per connection. Default 100. */
@@ -87,6 +92,13 @@ export const http2 = v.pipe(
       tokens: v.optional(
         v.record(v.pipe(v.string(), v.minLength(1, 'must have a name')), token, 'must be an object'),
         {}
+      ),
+      workers: v.optional(
+        v.record(
+          v.string(),
+          v.array(v.string('must be an agent name'), 'must be a list of agent names'),
+          'must be an object'
+        )
       ),
       connections: count('clients', 1_000, 1_000_000),
       streams: count('requests', 100, 2 ** 31 - 1),

@@ -99,7 +99,14 @@ export class Http2Gateway implements Gateway {
     const refusals = new RefusalReporter(inside, 'http2')
     const plain = config.cert === undefined
     const loopbackOnly = plain && !config.cleartext
-    const handler = new HttpHandler(inside, refusals, { maxBytes: messageBytes, loopbackOnly, mounts })
+    const workers = config.workers ?? (open && plain ? { anonymous: ['*'] } : {})
+    const handler = new HttpHandler(inside, refusals, {
+      maxBytes: messageBytes,
+      loopbackOnly,
+      mounts,
+      authenticated: !open,
+      workers
+    })
     this.#handler = handler
     this.#refusals = refusals
     const server = new HttpServer(
@@ -131,6 +138,7 @@ export class Http2Gateway implements Gateway {
   async stop(): Promise<void> {
     for (const outside of this.#monitors) outside.stop()
     await Promise.allSettled((this.#options.mounts ?? []).map(async (mount) => mount.stop?.()))
+    this.#handler?.stop()
     await this.#server?.stop(STOP_GRACE_MS)
     for (const certificates of this.#certificates) certificates.stop()
     this.#refusals?.stop()

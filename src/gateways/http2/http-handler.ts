@@ -1,37 +1,42 @@
 /** Routes the HTTP gateway's requests and turns them into sends, requests, publications and subscriptions. */
 
-import type { Message } from '../../../protocols/envelope/message.ts'
+import { encodeData } from '../../../protocols/envelope/data.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
-import { fromHttp, modeOf, replyToHttp, toHttp } from '../../../protocols/http2/events.ts'
-import { type Problem, problemOf } from '../../../protocols/http2/problem.ts'
-import { type Resource, resourceOf } from '../../../protocols/http2/resources.ts'
-import type { Agent } from '../../agent/agent.ts'
+import { type EventContent, modeOf, replyToHttp, toHttp } from '../../../protocols/http2/events.ts'
+import { isPlainCall, toPlain } from '../../../protocols/http2/plain.ts'
+import { problemOf } from '../../../protocols/http2/problem.ts'
+import { type Resource, type Route, routeOf } from '../../../protocols/http2/resources.ts'
 import { Cancellation } from '../../base/cancellation.ts'
+import type { PublishOptions } from '../../pubsub/types.ts'
 import { CallsInFlight } from '../calls-in-flight.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { RefusalReporter } from '../refusal-reporter.ts'
 import { AgentListing } from './agent-listing.ts'
 import { BrowserGuard } from './browser-guard.ts'
+import { CallReader, type CallRoute, type HttpCall } from './call-reader.ts'
 import type { HttpExchange } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
-import { type HttpMount, isMountedAt, serveMount } from './mount.ts'
-import {
-  type Preferences,
-  preferencesOf,
-  publishOptionsOf,
-  requestOptionsOf,
-  sendOptionsOf,
-  targetOf
-} from './options.ts'
+import { type HttpCaller, type HttpMount, isMountedAt, serveMount } from './mount.ts'
+import { openApiDocument } from './openapi.ts'
+import { targetOf } from './options.ts'
 import { ProxyAgents } from './proxy-agents.ts'
+import { refuse, usageProblem } from './refuse.ts'
 import { SseSubscription } from './sse-subscription.ts'
-import { StreamingRequests } from './streaming-requests.ts'
+import { acceptsEvents, StreamingRequests } from './streaming-requests.ts'
+import { WorkerRoutes } from './workers/worker-routes.ts'
 
-/** Allowed methods by resource. */
-const TOPIC = ['GET', 'POST']
-const AGENT = ['POST']
-const STATE = ['GET', 'HEAD']
+const METHODS: Record<Route['kind'], readonly string[]> = {
+  messages: ['POST'],
+  requests: ['POST'],
+  streams: ['POST'],
+  jobs: ['POST'],
+  job: ['POST'],
+  topic: ['GET', 'POST'],
+  agents: ['GET', 'HEAD'],
+  health: ['GET', 'HEAD'],
+  openapi: ['GET', 'HEAD']
+}
 const JSON_BODY = { 'content-type': Media.json }
 const PLAIN = { 'accept-encoding': 'identity' }
 /** Limits of the cache of parsed paths. */
@@ -44,6 +49,10 @@ export interface HttpHandlerOptions {
   /** Requires a loopback name in the Host header. */
   loopbackOnly: boolean
   mounts: readonly HttpMount[]
+  /** Whether callers need credentials. */
+  authenticated: boolean
+  /** The agent names that each caller may host. */
+  workers: Readonly<Record<string, readonly string[]>>
 }
 
 /** Each request runs through a proxy agent named after the authenticated caller. */
@@ -56,17 +65,23 @@ export class HttpHandler {
   readonly #maxBytes: number
   readonly #calls = new CallsInFlight()
   readonly #callEnded = (): void => this.#calls.end()
-  readonly #paths = new Map<string, Resource>()
+  readonly #paths = new Map<string, Route>()
+  readonly #reader: CallReader
+  readonly #workers: WorkerRoutes
+  readonly #authenticated: boolean
   readonly #guard: BrowserGuard
   readonly #mounts: readonly HttpMount[]
 
   constructor(
     components: GatewayComponents,
     refusals: RefusalReporter,
-    { maxBytes, loopbackOnly, mounts }: HttpHandlerOptions
+    { maxBytes, loopbackOnly, mounts, authenticated, workers }: HttpHandlerOptions
   ) {
     this.#guard = new BrowserGuard(loopbackOnly)
     this.#mounts = mounts
+    this.#authenticated = authenticated
+    this.#reader = new CallReader(components.clock)
+    this.#workers = new WorkerRoutes(components, this.#calls, workers)
     this.#components = components
     this.#refusals = refusals
     this.#proxies = new ProxyAgents(components)
@@ -89,42 +104,70 @@ export class HttpHandler {
     return this.#calls.drain()
   }
 
+  stop(): void {
+    this.#workers.stop()
+  }
+
   #answer(exchange: HttpExchange): Promise<void> | undefined {
-    const { method, path } = exchange
     const forbidden = this.#guard.check(exchange)
     if (forbidden !== undefined) return this.#refuseClient(exchange, forbidden)
-    const resource = this.#resourceOf(path)
-    if (resource === undefined) return this.#answerMounted(exchange)
-    const allowed = resource.kind === 'topic' ? TOPIC : 'agent' in resource ? AGENT : STATE
-    if (!allowed.includes(method)) {
-      const allow = allowed.join(', ')
-      return refuse(exchange, usageProblem(405, `${path} accepts only ${allow}`), { allow })
-    }
-    if (resource.kind === 'health') {
+    const route = this.#routeOf(exchange.path)
+    if (route === undefined) return this.#answerMounted(exchange)
+    if (!METHODS[route.kind].includes(exchange.method)) return this.#answerOtherMethod(exchange, route)
+    if (route.kind === 'health') {
       this.#calls.assertAccepting()
-      exchange.answer(200, JSON_BODY, JSON.stringify({ status: 'ok' }))
-      return undefined
+      return void exchange.answer(200, JSON_BODY, JSON.stringify({ status: 'ok' }))
     }
     const caller = this.#admit(exchange)
-    if (caller === undefined) return undefined
-    if (resource.kind === 'agents') return void this.#listing.answer(exchange)
-    if (resource.kind === 'topic' && method === 'GET')
-      return new SseSubscription(this.#components, exchange, resource.topic).run(caller)
-    this.#count(exchange)
-    switch (resource.kind) {
+    return caller === undefined ? undefined : this.#dispatch(exchange, caller, route)
+  }
+
+  #dispatch(exchange: HttpExchange, caller: string, route: Route): Promise<void> | undefined {
+    switch (route.kind) {
       case 'requests':
-        return this.#request(exchange, caller, resource.agent)
+      case 'streams':
+        this.#count(exchange)
+        if (route.kind === 'streams' || acceptsEvents(exchange)) return this.#streaming.answer(exchange, caller, route)
+        return this.#request(exchange, caller, route)
       case 'messages':
-        return this.#each(exchange, caller, (proxy, event, prefer, now) =>
-          proxy.send(targetOf(resource.agent, event), event.data, sendOptionsOf(event, prefer, now))
+        return this.#each(exchange, route, (call) =>
+          this.#proxies.as(caller, call.source).send(targetOf(route.agent, call), call.data, call.options)
         )
       case 'topic':
-        return this.#each(exchange, caller, (proxy, event, { async }, now) =>
-          proxy.publish(resource.topic, event.data, { ...publishOptionsOf(event, now), durable: async })
-        )
-      case 'streams':
-        return this.#streaming.answer(exchange, caller, resource.agent)
+        if (exchange.method === 'GET') return new SseSubscription(this.#components, exchange, route.topic).run(caller)
+        return this.#each(exchange, route, (call) => this.#publish(caller, route.topic, call))
+      case 'jobs':
+        return exchange.body(this.#maxBytes).then(() => this.#workers.pull(exchange, caller, route.agent))
+      case 'job':
+        return exchange
+          .body(this.#maxBytes)
+          .then((body) => this.#workers.update(exchange, caller, route.id, route.action, body))
+      case 'openapi':
+        return this.#describe(exchange, caller)
+      default:
+        return void this.#listing.answer(exchange)
     }
+  }
+
+  /** Answers the validation request of a CloudEvents webhook sender, and refuses any other method. */
+  #answerOtherMethod(exchange: HttpExchange, { kind }: Route): undefined {
+    const allow = METHODS[kind].join(', ')
+    const origin = exchange.headers['webhook-request-origin']
+    if (exchange.method !== 'OPTIONS' || typeof origin !== 'string') {
+      return refuse(exchange, usageProblem(405, `${exchange.path} accepts only ${allow}`), { allow })
+    }
+    if (this.#admit(exchange) === undefined) return undefined
+    return void exchange.answer(200, { allow, 'webhook-allowed-origin': origin, 'webhook-allowed-rate': '*' }, '')
+  }
+
+  async #describe(exchange: HttpExchange, caller: string): Promise<void> {
+    const client = this.#callerOf(caller)
+    const operations = await Promise.all(this.#mounts.map((mount) => mount.operations?.(client) ?? []))
+    exchange.answer(200, JSON_BODY, JSON.stringify(openApiDocument(this.#authenticated, operations.flat())))
+  }
+
+  #callerOf(name: string): HttpCaller {
+    return { name, agent: (source) => this.#proxies.as(name, source) }
   }
 
   #answerMounted(exchange: HttpExchange): Promise<void> | undefined {
@@ -134,7 +177,7 @@ export class HttpHandler {
     const name = this.#admit(exchange)
     if (name === undefined) return undefined
     if (method === 'POST') this.#count(exchange)
-    return serveMount(mount, exchange, { name, agent: (source) => this.#proxies.as(name, source) }, this.#maxBytes)
+    return serveMount(mount, exchange, this.#callerOf(name), this.#maxBytes)
   }
 
   /** Returns the authenticated caller, or refuses the request. */
@@ -161,50 +204,47 @@ export class HttpHandler {
     return refuse(exchange, problemOf(error))
   }
 
-  #resourceOf(path: string): Resource | undefined {
+  #routeOf(path: string): Route | undefined {
     const known = this.#paths.get(path)
     if (known !== undefined) return known
-    const resource = resourceOf(path)
-    if (resource === undefined || path.length > MAX_CACHED_PATH_LENGTH) return resource
+    const route = routeOf(path)
+    if (route === undefined || route.kind === 'job' || path.length > MAX_CACHED_PATH_LENGTH) return route
     if (this.#paths.size >= MAX_CACHED_PATHS) this.#paths.clear()
-    this.#paths.set(path, resource)
-    return resource
+    this.#paths.set(path, route)
+    return route
   }
 
-  async #request(exchange: HttpExchange, caller: string, agent: string): Promise<void> {
+  async #request(exchange: HttpExchange, caller: string, route: Extract<Resource, { agent: string }>): Promise<void> {
     const { headers } = exchange
-    const now = this.#components.clock.now()
-    const events = fromHttp(headers, await exchange.body(this.#maxBytes), now)
-    const [event] = events
-    if (event === undefined || events.length > 1)
-      throw new MeshError('ERR_INVALID_MESSAGE', 'A request must contain exactly one event')
-    const options = requestOptionsOf(event, preferencesOf(headers), now)
+    const call = this.#reader.one(route, exchange, await exchange.body(this.#maxBytes))
     const departure = new Cancellation()
     exchange.onGone = () => departure.abort(new Error('The client disconnected'))
-    options.signal = departure as unknown as AbortSignal
-    const proxy = this.#proxies.as(caller, event.source)
-    const reply = await inTrace(event, () => proxy.request(targetOf(agent, event), event.data, options))
-    const structured = headers.accept?.includes(Media.event) || modeOf(headers) === 'structured'
-    const { headers: described, body } = structured
-      ? toHttp(reply, 'structured')
-      : replyToHttp(reply, event.trace !== undefined)
-    exchange.answer(200, described, body)
+    call.options.signal = departure as unknown as AbortSignal
+    const proxy = this.#proxies.as(caller, call.source)
+    const reply = await inTrace(call, () => proxy.request(targetOf(route.agent, call), call.data, call.options))
+    let response: EventContent
+    if (headers.accept?.includes(Media.event) || modeOf(headers) === 'structured')
+      response = toHttp(reply, 'structured')
+    else response = isPlainCall(headers) ? toPlain(reply.data) : replyToHttp(reply, call.trace !== undefined)
+    exchange.answer(200, response.headers, response.body)
+  }
+
+  async #publish(caller: string, topic: string, { source, data, options }: HttpCall): Promise<unknown> {
+    const publish = (): Promise<unknown> =>
+      this.#proxies.as(caller, source).publish(topic, data, options as PublishOptions)
+    const { id, type } = options
+    if (id === undefined) return publish()
+    const content = encodeData([type, data], 'messagepack')
+    const result = await this.#components.actions.once(['publish', caller, source, topic], id, content, publish)
+    return result ?? { id, topic, status: 'duplicate' }
   }
 
   /** Responds 202 with a receipt per event, or 207 with each event's outcome if part of a batch failed. */
-  async #each(
-    exchange: HttpExchange,
-    caller: string,
-    take: (proxy: Agent, event: Message, prefer: Preferences, now: number) => Promise<unknown>
-  ): Promise<void> {
+  async #each(exchange: HttpExchange, route: CallRoute, take: (call: HttpCall) => Promise<unknown>): Promise<void> {
+    this.#count(exchange)
     const { headers } = exchange
-    const now = this.#components.clock.now()
-    const events = fromHttp(headers, await exchange.body(this.#maxBytes), now)
-    const prefer = preferencesOf(headers)
-    const taken = events.map((event) => {
-      const proxy = this.#proxies.as(caller, event.source)
-      return inTrace(event, () => take(proxy, event, prefer, now))
-    })
+    const calls = this.#reader.all(route, exchange, await exchange.body(this.#maxBytes))
+    const taken = calls.map((call) => inTrace(call, () => take(call)))
     if (modeOf(headers) !== 'batch') {
       exchange.answer(202, JSON_BODY, JSON.stringify(await taken[0]))
       return
@@ -213,13 +253,4 @@ export class HttpHandler {
     const body = ends.map((end) => (end.status === 'fulfilled' ? end.value : problemOf(end.reason)))
     exchange.answer(ends.every(({ status }) => status === 'fulfilled') ? 202 : 207, JSON_BODY, JSON.stringify(body))
   }
-}
-
-function refuse(exchange: HttpExchange, problem: Problem, headers: Record<string, string> = {}): undefined {
-  const challenge: Record<string, string> = problem.status === 401 ? { 'www-authenticate': 'Bearer' } : {}
-  exchange.answer(problem.status, { 'content-type': Media.problem, ...challenge, ...headers }, JSON.stringify(problem))
-}
-
-function usageProblem(status: number, detail: string): Problem {
-  return { ...problemOf(new MeshError('ERR_USAGE', detail)), status }
 }

@@ -24,7 +24,7 @@ export function preferencesOf(headers: Headers): Preferences {
   }
 }
 
-export function targetOf(name: string, { routing }: Message): Target {
+export function targetOf(name: string, { routing }: Pick<Message, 'routing'>): Target {
   return routing?.instance === undefined ? name : { name, instance: routing.instance }
 }
 
@@ -58,11 +58,11 @@ export function requestOptionsOf(event: Message, { wait }: Preferences, now: num
 }
 
 /** The delivery mode is left unset, because subscribers choose it. */
-export function publishOptionsOf(event: Message, now: number) {
+export function publishOptionsOf(event: Message, { async }: Preferences, now: number): SendOptions {
   const { ordering, group } = event.guarantee ?? {}
   return {
     ...messageOptionsOf(event, now),
-    delivery: undefined,
+    durable: async,
     ordering,
     group: group === undefined ? undefined : { name: group }
   }

@@ -257,8 +257,8 @@ export class HttpServer implements HttpExchangeHost {
     }
     for (const session of this.#sessions.values()) {
       if (session.open > 0 || session.quietSince >= late) continue
-      if (session.quietSince < lost) this.#cutOff(session)
-      else if (session.expire()) this.#events.refused(session.address, this.#slow())
+      if (session.expire()) this.#events.refused(session.address, this.#slow())
+      else if (session.quietSince < lost) this.#cutOff(session)
     }
   }
 

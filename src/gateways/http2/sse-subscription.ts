@@ -1,20 +1,26 @@
 /** Streams a topic to one HTTP client as server-sent events. */
 
 import { toCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
-import type { MeshError } from '../../../protocols/errors.ts'
-import { MAX_PLACES, Media } from '../../../protocols/http2/constants.ts'
-import { HEARTBEAT, serverSentEvent } from '../../../protocols/http2/event-stream.ts'
+import { MeshError } from '../../../protocols/errors.ts'
+import { MAX_PLACES } from '../../../protocols/http2/constants.ts'
+import {
+  checkpoint,
+  EVENT_STREAM_HEADERS,
+  HEARTBEAT,
+  HEARTBEAT_MS,
+  serverSentEvent
+} from '../../../protocols/http2/event-stream.ts'
 import { type EventOffset, formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
 import type { Timer } from '../../base/ports.ts'
-import type { LogOffset, Subscription } from '../../pubsub/types.ts'
+import type { Subscription } from '../../pubsub/types.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpExchange } from './exchange.ts'
 
-/** Half of the shortest common proxy idle timeout. */
-const HEARTBEAT_MS = 15_000
 /** Queue limit per client. The backlog stays in the publishers' logs. */
 const MAX_QUEUE = { messages: 256, bytes: 2 ** 20 }
+/** Publishers that have sent this client nothing are tracked up to this many offsets, since each lengthens every id. */
+const MAX_QUIET_OFFSETS = 16
 
 /**
  * The client reads the publishers' logs at its own pace and never slows a publisher. Each event id encodes its offset
@@ -49,8 +55,8 @@ export class SseSubscription {
       const subscription = guest.subscribe(this.#pattern, { from, maxQueue: MAX_QUEUE })
       this.#exchange.onGone = () => void subscription.close()
       await subscription.ready
-      this.#exchange.open(200, { 'content-type': Media.events, 'cache-control': 'no-store' })
-      this.#beat()
+      this.#exchange.open(200, EVENT_STREAM_HEADERS)
+      this.#beat(subscription)
       while (!this.#exchange.over) await this.#copy(subscription)
     } catch (error) {
       if (!this.#exchange.over) throw error
@@ -80,11 +86,21 @@ export class SseSubscription {
       exchange.end()
     } catch (error) {
       if ((error as MeshError).code !== 'ERR_GAP') throw error
-      exchange.write(serverSentEvent(this.#id, JSON.stringify(problemOf(error)), 'gap'))
+      this.#reportGap(error)
     }
   }
 
-  #advance({ publisher, epoch, sequence }: LogOffset): void {
+  #reportGap(error: unknown): void {
+    this.#exchange.write(serverSentEvent(this.#id, JSON.stringify(problemOf(error)), 'gap'))
+  }
+
+  #advance({ publisher, epoch, sequence }: EventOffset): void {
+    const known = this.#offsets.get(publisher)
+    if (known !== undefined && known.epoch !== epoch) {
+      this.#reportGap(
+        new MeshError('ERR_GAP', `Publisher ${publisher} has a new log. Unread messages of the old one are lost.`)
+      )
+    }
     this.#offsets.delete(publisher)
     // On resume, an evicted publisher's messages are replayed from the time that the client first subscribed.
     if (this.#offsets.size >= MAX_PLACES) this.#offsets.delete(this.#offsets.keys().next().value!)
@@ -92,8 +108,19 @@ export class SseSubscription {
     this.#id = formatProgress({ since: this.#since, places: [...this.#offsets.values()] })
   }
 
-  #beat(): void {
-    if (this.#exchange.room() === undefined) this.#exchange.write(HEARTBEAT)
-    this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat())
+  /** Also sends an id, so that a client that has had no event can resume without depending on the publishers' clocks. */
+  #beat(subscription: Subscription): void {
+    this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat(subscription))
+    if (this.#exchange.room() !== undefined) return
+    const before = this.#id
+    for (const offset of subscription.offsets?.().toSorted((a, b) => b.sequence - a.sequence) ?? []) {
+      const known = this.#offsets.get(offset.publisher)
+      const isNew =
+        known === undefined
+          ? this.#offsets.size < MAX_QUIET_OFFSETS
+          : known.epoch !== offset.epoch || known.sequence < offset.sequence
+      if (isNew) this.#advance(offset)
+    }
+    this.#exchange.write(this.#id === before ? HEARTBEAT : HEARTBEAT + checkpoint(this.#id))
   }
 }

@@ -1,17 +1,24 @@
-import { MeshError } from '../../../protocols/errors.ts'
 import { Media } from '../../../protocols/http2/constants.ts'
 import { isWhole } from '../../../protocols/http2/content.ts'
-import { fromBinary, fromHttp } from '../../../protocols/http2/events.ts'
-import { BYTES, type PartReader, type PartWriter, readerFor, writerFor } from '../../../protocols/http2/parts.ts'
+import { EVENT_STREAM_HEADERS, HEARTBEAT, HEARTBEAT_MS } from '../../../protocols/http2/event-stream.ts'
+import {
+  BYTES,
+  EVENTS,
+  type PartReader,
+  type PartWriter,
+  readerFor,
+  writerFor
+} from '../../../protocols/http2/parts.ts'
+import { isPlainCall } from '../../../protocols/http2/plain.ts'
 import { problemOf } from '../../../protocols/http2/problem.ts'
+import type { Resource } from '../../../protocols/http2/resources.ts'
 import type { Clock } from '../../base/ports.ts'
 import { UNSHARED } from '../../delivery/requests/outgoing-request.ts'
+import { CallReader } from './call-reader.ts'
 import type { HttpExchange } from './exchange.ts'
 import { inTrace } from './in-trace.ts'
-import { preferencesOf, requestOptionsOf, targetOf } from './options.ts'
+import { targetOf } from './options.ts'
 import type { ProxyAgents } from './proxy-agents.ts'
-
-const NOTHING = new Uint8Array(0)
 
 /**
  * Serves streaming HTTP requests. The reply is always streamed, and so is the request body unless it is JSON or an
@@ -19,33 +26,29 @@ const NOTHING = new Uint8Array(0)
  */
 export class StreamingRequests {
   readonly #clock: Clock
+  readonly #reader: CallReader
   readonly #proxies: ProxyAgents
   readonly #maxBytes: number
 
   /** `maxBytes` limits one stream element. */
   constructor(clock: Clock, proxies: ProxyAgents, maxBytes: number) {
     this.#clock = clock
+    this.#reader = new CallReader(clock)
     this.#proxies = proxies
     this.#maxBytes = maxBytes
   }
 
-  async answer(exchange: HttpExchange, caller: string, agent: string): Promise<void> {
-    const { headers } = exchange
-    const type = headers['content-type']
-    const now = this.#clock.now()
-    const whole = isWhole(type) ? await exchange.body(this.#maxBytes) : undefined
-    const [event, ...more] = whole === undefined ? [fromBinary(headers, NOTHING, now)] : fromHttp(headers, whole, now)
-    if (event === undefined || more.length > 0)
-      throw new MeshError('ERR_INVALID_MESSAGE', 'A request must contain exactly one event')
+  async answer(exchange: HttpExchange, caller: string, route: Extract<Resource, { agent: string }>): Promise<void> {
+    const type = exchange.headers['content-type']
+    const whole = route.kind === 'requests' || isWhole(type) ? await exchange.body(this.#maxBytes) : undefined
+    const call = this.#reader.one(route, exchange, whole)
     const gone = new AbortController()
     exchange.onGone = () => gone.abort()
-    const options = { ...requestOptionsOf(event, preferencesOf(headers), now), signal: gone.signal }
-    const data = whole === undefined ? this.#valuesOf(exchange, type) : event.data
-    const proxy = this.#proxies.as(caller, event.source)
-    await copy(
-      exchange,
-      inTrace(event, () => proxy.stream(targetOf(agent, event), data, options))
-    )
+    const options = { ...call.options, signal: gone.signal }
+    const data = whole === undefined ? this.#valuesOf(exchange, type) : call.data
+    const proxy = this.#proxies.as(caller, call.source)
+    const parts = inTrace(call, () => proxy.stream(targetOf(route.agent, call), data, options))
+    await copy(exchange, parts, this.#clock)
   }
 
   #valuesOf(exchange: HttpExchange, type: string | undefined): AsyncIterable<unknown> {
@@ -62,8 +65,19 @@ async function* valuesOf(chunks: AsyncIterable<Uint8Array>, reader: PartReader):
   yield* reader.end()
 }
 
-async function copy(exchange: HttpExchange, parts: AsyncIterable<{ data: unknown }>): Promise<void> {
+export function acceptsEvents({ headers }: HttpExchange): boolean {
+  return headers.accept?.includes(Media.events) === true
+}
+
+/** The headers wait for the first part or heartbeat, so that an early failure still gets its own status. */
+async function copy(exchange: HttpExchange, parts: AsyncIterable<{ data: unknown }>, clock: Clock): Promise<void> {
   let writer: PartWriter | undefined
+  const beat = (): void => {
+    writer ??= begin(exchange, undefined)
+    if (exchange.room() === undefined) exchange.write(HEARTBEAT)
+    timer = clock.after(HEARTBEAT_MS, beat)
+  }
+  let timer = acceptsEvents(exchange) ? clock.after(HEARTBEAT_MS, beat) : undefined
   try {
     for await (const { data } of parts) {
       writer ??= begin(exchange, data)
@@ -71,17 +85,21 @@ async function copy(exchange: HttpExchange, parts: AsyncIterable<{ data: unknown
       const room = exchange.room()
       if (room !== undefined) await room
     }
-    if (writer === undefined) exchange.open(200, { 'content-type': Media.parts })
+    writer ??= begin(exchange, undefined)
+    if (writer.trailer !== undefined) exchange.write(writer.trailer)
     exchange.end()
   } catch (error) {
     if (writer === undefined) throw error
     abortResponse(exchange, writer, error)
+  } finally {
+    timer?.cancel()
   }
 }
 
 function begin(exchange: HttpExchange, first: unknown): PartWriter {
-  const writer = writerFor(exchange.headers.accept, first)
-  exchange.open(200, { 'content-type': writer.type })
+  const { headers } = exchange
+  const writer = acceptsEvents(exchange) ? EVENTS : writerFor(headers.accept, first, isPlainCall(headers))
+  exchange.open(200, writer === EVENTS ? EVENT_STREAM_HEADERS : { 'content-type': writer.type })
   return writer
 }
 

@@ -123,6 +123,8 @@ export class LogClient {
     return {
       ready,
       settled: (place, bytes) => feed.settled(place, bytes),
+      offsets: () =>
+        [...feed.logs].flatMap(({ publisher, reader: { position } }) => (position ? [{ publisher, ...position }] : [])),
       unfetched: () => feed.unfetched(),
       close,
       forget

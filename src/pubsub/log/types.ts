@@ -41,6 +41,7 @@ export interface Feed {
   readonly ready: Promise<void>
   /** The number of entries known to be in publishers' logs and not yet fetched. */
   unfetched(): number
+  offsets(): Omit<LogOffset, 'time'>[]
   settled(place: LogOffset, bytes: number | undefined): void
   close(): Promise<void>
   /**

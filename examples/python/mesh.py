@@ -1,0 +1,71 @@
+"""A client for the HTTP gateway of a phoenix-mesh node. It needs only the standard library."""
+
+import json
+import os
+import urllib.error
+import urllib.parse
+import urllib.request
+
+URL = os.environ.get("MESH_URL", "http://127.0.0.1:8080")
+TOKEN = os.environ.get("MESH_TOKEN")
+
+# The node is called directly, even if http_proxy is set.
+_opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+class MeshError(Exception):
+    """An error response. `code` is a code such as ERR_TIMEOUT."""
+
+    def __init__(self, status, code, detail):
+        super().__init__(f"{code}: {detail}")
+        self.status = status
+        self.code = code
+
+
+def post(path, data=None, headers=None):
+    """Posts JSON and returns the JSON of the response, or None if it is empty."""
+    with _open(path, data, headers or {}) as response:
+        return json.loads(response.read() or "null")
+
+
+def agent_path(agent, route, **query):
+    return f"/agents/{urllib.parse.quote(agent, safe='')}/{route}?{urllib.parse.urlencode(query)}"
+
+
+def request(agent, data, **options):
+    """Returns the reply. The options are query parameters, such as type and timeout."""
+    return post(agent_path(agent, "requests", **options), data)
+
+
+def send(agent, data, **options):
+    """Returns the receipt once the agent has handled the message."""
+    return post(agent_path(agent, "messages", **options), data)
+
+
+def stream(agent, data, **options):
+    """Yields the parts of a streamed reply."""
+    with _open(agent_path(agent, "streams", **options), data, {"accept": "text/event-stream"}) as response:
+        failed = False
+        for line in response:
+            if line == b"event: end\n":
+                return
+            failed = failed or line == b"event: error\n"
+            if line.startswith(b"data:"):
+                value = json.loads(line[5:])
+                if failed:
+                    raise MeshError(value["status"], value["code"], value["detail"])
+                yield value
+    raise ConnectionError("The connection closed before the stream ended.")
+
+
+def _open(path, data, headers):
+    headers = {"content-type": "application/json", **headers}
+    if TOKEN:
+        headers["authorization"] = f"Bearer {TOKEN}"
+    body = b"" if data is None else json.dumps(data).encode()
+    try:
+        return _opener.open(urllib.request.Request(URL + path, body, headers))
+    except urllib.error.HTTPError as error:
+        with error:
+            problem = json.load(error) if error.headers.get_content_type() == "application/problem+json" else {}
+        raise MeshError(error.code, problem.get("code", "ERR_HTTP"), problem.get("detail", error.reason)) from None

@@ -1,0 +1,34 @@
+/** Plain calls: the body is only the data, and the options are in the query string. */
+
+import { toPlainText } from '../envelope/json.ts'
+import { isBytes } from '../envelope/kinds.ts'
+import { Media } from './constants.ts'
+import { contentTypeOf, fromContent } from './content.ts'
+import { type EventContent, type Headers, modeOf } from './events.ts'
+
+const FORM = 'application/x-www-form-urlencoded'
+const JSON_BODY = { 'content-type': Media.json }
+const BYTES_BODY = { 'content-type': Media.bytes }
+
+/** A request with any required CloudEvents attribute is an event, so that an incomplete event is an error. */
+export function isPlainCall(headers: Headers): boolean {
+  const attribute = headers['ce-specversion'] ?? headers['ce-id'] ?? headers['ce-source'] ?? headers['ce-type']
+  return attribute === undefined && modeOf(headers) === 'binary'
+}
+
+/** `curl -d` and Python's urllib label every body as a form. No form starts with a brace or a bracket. */
+export function plainTypeOf(headers: Headers, body: Uint8Array): string | undefined {
+  const type = contentTypeOf(headers)
+  return type === FORM && (body[0] === 0x7b || body[0] === 0x5b) ? Media.json : type
+}
+
+/** Throws `ERR_MALFORMED`. */
+export function fromPlain(headers: Headers, body: Uint8Array): unknown {
+  return fromContent(plainTypeOf(headers, body), body, headers['ce-phoenixdata'])
+}
+
+/** Bytes are sent as they are, and any other data as JSON. Throws `ERR_UNREPRESENTABLE`. */
+export function toPlain(data: unknown): EventContent {
+  if (typeof data === 'object' && data !== null && isBytes(data)) return { headers: BYTES_BODY, body: data }
+  return { headers: JSON_BODY, body: toPlainText(data ?? null) }
+}

@@ -1,0 +1,54 @@
+import { MeshError } from '../../../protocols/errors.ts'
+import { digestOf } from './digest.ts'
+import type { SentIds, SentIdsComponents } from './sent-ids.ts'
+
+/**
+ * Idempotency keys for actions other than sends, such as a publication posted over HTTP. They share the storage and
+ * retention of sent ids. An id is recorded after its action, so a crash in between repeats the action and loses nothing.
+ */
+export class IdempotentActions {
+  readonly #ids: SentIds
+  readonly #components: Pick<SentIdsComponents, 'store' | 'clock'>
+  readonly #inFlight = new Map<string, Promise<unknown>>()
+
+  constructor(ids: SentIds, components: Pick<SentIdsComponents, 'store' | 'clock'>) {
+    this.#ids = ids
+    this.#components = components
+  }
+
+  /**
+   * Runs the action unless one with this scope and id has succeeded, and then resolves with undefined. Rejects with
+   * `ERR_ID_REUSED` if that one had different content.
+   */
+  once<T>(scope: readonly string[], id: string, content: Uint8Array, action: () => Promise<T>): Promise<T | undefined> {
+    const name = digestOf(JSON.stringify([scope, id])).toString('latin1')
+    const again = (): Promise<T | undefined> => this.once(scope, id, content, action)
+    const first = this.#inFlight.get(name)
+    if (first !== undefined) return first.then(again, again)
+    const run = this.#run(name, id, digestOf(content).toString('latin1'), action).finally(() =>
+      this.#inFlight.delete(name)
+    )
+    this.#inFlight.set(name, run)
+    return run
+  }
+
+  async #run<T>(name: string, id: string, content: string, action: () => Promise<T>): Promise<T | undefined> {
+    const found = this.#ids.find(name)
+    // A new id is not awaited, so that the actions of a batch start in order.
+    const known = found && (await found)
+    if (known?.content === content) return undefined
+    if (known !== undefined) {
+      throw new MeshError('ERR_ID_REUSED', `The id "${id}" was already used for a different message.`, {
+        details: { id }
+      })
+    }
+    const result = await action()
+    const { store, clock } = this.#components
+    const changes = this.#ids.add({ name, content, at: Math.floor(clock.now()), attempts: 1, peer: '' })
+    // The action has succeeded. If the disk refuses the id, it is still remembered until the node stops.
+    await store()
+      .write(changes)
+      .catch(() => {})
+    return result
+  }
+}

@@ -1,0 +1,168 @@
+/** Builds the OpenAPI 3.1 document at `/openapi.json`. */
+
+import { Media } from '../../../protocols/http2/constants.ts'
+import { FAILURE_MEMBERS } from '../../../protocols/http2/jobs.ts'
+import { PARAMETERS, type QueryParameters } from '../../../protocols/http2/query.ts'
+
+/** A handler with JSON Schemas for its data. It gets the path `/agents/{agent}/{route}/{type}`. */
+export interface AgentOperation {
+  agent: string
+  route: 'messages' | 'requests' | 'streams'
+  type: string
+  description?: string | undefined
+  input?: object | undefined
+  output?: object | undefined
+}
+
+const STRING = { type: 'string' }
+const INTEGER = { type: 'integer' }
+const BOOLEAN = { type: 'boolean' }
+
+const ref = (name: string): object => ({ $ref: `#/components/schemas/${name}` })
+const json = (schema: object): object => ({ [Media.json]: { schema } })
+const inPath = (name: string): object => ({ name, in: 'path', required: true, schema: STRING })
+const header = (name: string, description: string): object => ({ name, in: 'header', description, schema: STRING })
+
+function record(required: object, optional: object = {}): object {
+  return { type: 'object', required: Object.keys(required), properties: { ...required, ...optional } }
+}
+
+const SCHEMAS = {
+  Problem: record(
+    { status: INTEGER, title: STRING, detail: STRING, code: STRING, retryable: BOOLEAN },
+    { thrown: BOOLEAN }
+  ),
+  CloudEvent: record(
+    { specversion: STRING, id: STRING, source: STRING, type: STRING },
+    { subject: STRING, time: STRING, datacontenttype: STRING, data: {}, data_base64: STRING }
+  ),
+  Receipt: record({ id: STRING, status: STRING }, { attempts: INTEGER, peer: STRING }),
+  Publication: record({ id: STRING, topic: STRING }, { subscribers: INTEGER, status: { const: 'duplicate' } }),
+  Agents: record({ peer: STRING, name: STRING, agents: { type: 'array', items: STRING } }),
+  Job: record({
+    id: STRING,
+    kind: { enum: ['message', 'request', 'stream'] },
+    attempt: INTEGER,
+    lease: INTEGER,
+    deadline: { type: ['number', 'null'] },
+    sender: record({ peer: STRING, agent: STRING }),
+    event: ref('CloudEvent')
+  }),
+  Failure: record({}, Object.fromEntries(Object.entries(FAILURE_MEMBERS).map(([name, type]) => [name, { type }])))
+}
+
+const PREFER = header('prefer', 'wait=<seconds> bounds the wait. respond-async answers once a message is stored')
+const PROBLEM = { [Media.problem]: { schema: ref('Problem') } }
+const DATA = { ...json({}), 'text/plain': { schema: STRING }, [Media.bytes]: {} }
+const EVENT = { ...DATA, [Media.event]: { schema: ref('CloudEvent') } }
+const EVENTS = { ...EVENT, [Media.batch]: { schema: { type: 'array', items: ref('CloudEvent') } } }
+const PARTIAL = {
+  207: { description: 'A result or a problem for each event of a batch', content: json({ type: 'array' }) }
+}
+
+export function openApiDocument(authenticated: boolean, operations: Iterable<AgentOperation>): object {
+  const paths: Record<string, object> = { ...callerPaths(), ...workerPaths() }
+  for (const { agent, route, type, description, input = {}, output } of operations) {
+    const path = `/agents/${encodeURIComponent(agent)}/${route}/${encodeURIComponent(type)}`
+    const { type: _, ...parameters } = PARAMETERS[route]
+    const summary = description ?? `Call ${type} of ${agent}`
+    paths[path] = {
+      post: operation(
+        `${agent}.${route}.${type}`,
+        summary,
+        inQuery(parameters),
+        responsesOf(route, output),
+        json(input)
+      )
+    }
+  }
+  return {
+    openapi: '3.1.0',
+    info: { title: 'phoenix-mesh HTTP gateway', version: '1.1' },
+    security: authenticated ? [{ token: [] }, { certificate: [] }] : [],
+    paths,
+    components: {
+      schemas: SCHEMAS,
+      securitySchemes: { token: { type: 'http', scheme: 'bearer' }, certificate: { type: 'mutualTLS' } }
+    }
+  }
+}
+
+function callerPaths(): Record<string, object> {
+  const call = (route: AgentOperation['route'], id: string, summary: string, body: object): object => {
+    const query = inQuery(PARAMETERS[route], route === 'messages' ? undefined : 'type')
+    return { post: operation(id, summary, [inPath('name'), ...query, PREFER], responsesOf(route), body) }
+  }
+  const published = { 202: { description: 'Published', content: json(ref('Publication')) }, ...PARTIAL }
+  const subscribed = { 200: { description: 'A CloudEvent per message', content: { [Media.events]: {} } } }
+  const listed = { 200: { description: 'The names', content: json(ref('Agents')) } }
+  const resume = header('last-event-id', 'Resumes after this event')
+  return {
+    '/agents': { get: operation('listAgents', 'List the agents', [], listed) },
+    '/agents/{name}/messages': call('messages', 'send', 'Send a message', EVENTS),
+    '/agents/{name}/requests': call('requests', 'request', 'Ask for a reply', EVENT),
+    '/agents/{name}/streams': call('streams', 'stream', 'Ask for a stream', { ...EVENT, [Media.lines]: {} }),
+    '/topics/{topic}': {
+      post: operation('publish', 'Publish', [inPath('topic'), ...inQuery(PARAMETERS.topic), PREFER], published, EVENTS),
+      get: operation('subscribe', 'Subscribe to a topic or pattern', [inPath('topic'), resume], subscribed)
+    },
+    '/healthz': {
+      get: { ...operation('health', 'Check health', [], { 200: { description: 'Serving' } }), security: [] }
+    }
+  }
+}
+
+function workerPaths(): Record<string, object> {
+  const pulled = { 200: { description: 'A job', content: json(ref('Job')) }, 204: { description: 'No job yet' } }
+  const updated = {
+    204: { description: 'Accepted' },
+    410: { description: 'Stop working on the job', content: PROBLEM }
+  }
+  const job = inPath('id')
+  return {
+    '/agents/{name}/jobs': {
+      post: operation(
+        'pullJob',
+        'Host an agent and wait for a job',
+        [inPath('name'), ...inQuery(PARAMETERS.jobs), PREFER],
+        pulled
+      )
+    },
+    '/jobs/{id}/extend': { post: operation('extendJob', 'Extend the lease', [job, PREFER], updated) },
+    '/jobs/{id}/parts': { post: operation('sendPart', 'Send one part of a stream', [job], updated, DATA) },
+    '/jobs/{id}/reply': { post: operation('replyToJob', 'Finish the job', [job], updated, DATA) },
+    '/jobs/{id}/fail': { post: operation('failJob', 'Fail the job', [job], updated, json(ref('Failure'))) }
+  }
+}
+
+function responsesOf(route: AgentOperation['route'], schema: object = {}): object {
+  if (route === 'messages') return { 202: { description: 'The receipt', content: json(ref('Receipt')) }, ...PARTIAL }
+  const content = route === 'requests' ? json(schema) : { [Media.lines]: { schema }, [Media.events]: {} }
+  return { 200: { description: 'The reply', content } }
+}
+
+function operation(
+  operationId: string,
+  summary: string,
+  parameters: object[],
+  responses: object,
+  content?: object
+): object {
+  return {
+    operationId,
+    summary,
+    parameters,
+    requestBody: content && { content },
+    responses: { ...responses, default: { description: 'A failure', content: PROBLEM } }
+  }
+}
+
+function inQuery(parameters: QueryParameters, required?: string): object[] {
+  return Object.entries(parameters).map(([name, [type, description]]) => ({
+    name,
+    in: 'query',
+    description,
+    required: name === required,
+    schema: { type }
+  }))
+}

@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { execFile, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { plainNode } from '../kit/plain-http.ts'
+import { until } from '../kit/until.ts'
+
+const script = (name: string) => ['-B', join(import.meta.dirname, '../../examples/python', name)]
+
+describe('the Python examples', () => {
+  it('call and host an agent, and the worker stops on SIGTERM', async function () {
+    if (spawnSync('python3', ['--version']).status !== 0) this.skip()
+    this.timeout(60_000)
+    await using http = await plainNode({
+      tokens: { python: 'sixteen-letters-or-more' },
+      workers: { python: ['writer'] }
+    })
+    const env = { ...process.env, MESH_URL: http.url, MESH_TOKEN: 'sixteen-letters-or-more', PYTHONUTF8: '1' }
+    using worker = spawn('python3', script('worker.py'), { env, stdio: 'ignore' })
+    const headers = { authorization: `Bearer ${env.MESH_TOKEN}` }
+    await until('the worker', async () =>
+      (await (await fetch(`${http.url}/agents`, { headers })).text()).includes('writer')
+    )
+    const { stdout } = await promisify(execFile)('python3', script('caller.py'), { env })
+    assert.equal(stdout, "Hello, Zoë\n['one', 'word', 'per', 'part']\ndelivered\nERR_HANDLER: 'name'\n")
+    worker.kill('SIGTERM')
+    assert.deepEqual(await once(worker, 'exit'), [0, null])
+  })
+})
