@@ -25,7 +25,7 @@ async function read(url: string, wanted: RegExp, id?: string) {
     text += chunk
     if (wanted.test(text)) break
   }
-  const data = Array.from(text.matchAll(/^data:(.*)$/gm), ([, json]) => JSON.parse(json!).data)
+  const data = Array.from(text.matchAll(/^data:(.*)\n/gm), ([, json]) => JSON.parse(json!).data)
   return { text, data, id: [...text.matchAll(/^id:(.*)$/gm)].at(-1)?.[1] }
 }
 
