@@ -17,6 +17,9 @@ import type { Store } from '../storage/types.ts'
 import type { CertificateEvent } from '../system/tls/certificates.ts'
 import type { Metric } from '../telemetry/metric.ts'
 
+/** Only a `ready` node should be given traffic. */
+export type Readiness = 'starting' | 'joining' | 'ready' | 'draining'
+
 /** The node services that a gateway can use. */
 export interface GatewayComponents {
   /** The node's PeerId and label. */
@@ -45,6 +48,7 @@ export interface GatewayComponents {
   /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
   metrics(): Metric[]
+  readiness(): Promise<Readiness>
 }
 
 /** Connects the mesh to an external protocol. */

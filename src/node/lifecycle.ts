@@ -6,6 +6,7 @@ import { CONTROL_PLANE } from '../consensus/groups.ts'
 import type { GatewayComponents } from '../gateways/gateway.ts'
 import { isAgentChange } from './events.ts'
 import { metricsOf } from './metrics/metrics.ts'
+import { ReadinessTracker } from './readiness.ts'
 import type { Services } from './services.ts'
 
 /** How long a drain waits for peers to confirm that its agents are withdrawn. A dead peer never does. */
@@ -14,10 +15,12 @@ const IDLE_POLL_MS = 5
 
 export class Lifecycle {
   readonly #parts: Services
+  readonly #readiness: ReadinessTracker
   #closing = false
 
   constructor(parts: Services) {
     this.#parts = parts
+    this.#readiness = new ReadinessTracker(parts)
   }
 
   async start(): Promise<void> {
@@ -38,6 +41,7 @@ export class Lifecycle {
     // A simulated node has no event-loop lag, because virtual time stands still while it works.
     if (parts.world.busy !== undefined) parts.shedder.start(parts.world.busy)
     parts.events.endBacklog()
+    this.#readiness.started()
   }
 
   async #openGateways(): Promise<void> {
@@ -59,6 +63,7 @@ export class Lifecycle {
       agents: (name) => routeSync.locations(name, registry),
       changes: (signal) => parts.events.read(signal, isAgentChange),
       refused: () => void parts.counters.outsidersRefused++,
+      readiness: () => this.#readiness.current(),
       metrics: () => metricsOf(parts)
     }
     for (const gateway of parts.world.gateways ?? []) await gateway.start(inside)
@@ -72,6 +77,7 @@ export class Lifecycle {
   async drained(): Promise<void> {
     const parts = this.#parts
     parts.caller.beginDrain()
+    this.#readiness.stopping()
     parts.pubsub.flush()
     // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
     void parts.pubsub.drained()
@@ -103,6 +109,7 @@ export class Lifecycle {
   async close(): Promise<void> {
     const parts = this.#parts
     this.#closing = true
+    this.#readiness.stopping()
     parts.authority.stop()
     const stopped = new MeshError('ERR_STOPPED', 'The node is stopped.')
     parts.handling.stop(stopped)

@@ -1,11 +1,11 @@
-/** Serves the node's metrics to Prometheus at /metrics. */
+/** Serves the node's metrics to Prometheus at /metrics, and its health at /healthz and /readyz. */
 
 import { MeshError } from '../../../protocols/errors.ts'
 import { readSecret } from '../../system/secret-file.ts'
 import type { Gateway, GatewayComponents } from '../gateway.ts'
 import { isToken, TOKEN } from '../listener-config.ts'
 import { RefusalReporter } from '../refusal-reporter.ts'
-import { type Page, PageServer } from './page-server.ts'
+import { type Page, PageServer, type ProbeResult } from './page-server.ts'
 
 export interface MetricsGatewayOptions {
   host: string
@@ -50,6 +50,7 @@ export class MetricsGateway implements Gateway {
           const type = typeFor(accept)
           return this.#answer(components, type, async () => ({ type, body: await expose(components.metrics(), type) }))
         },
+        probe: (path) => probe(path, components),
         refused: (address, error) => refusals.note(address, error)
       }
     )
@@ -90,6 +91,13 @@ export class MetricsGateway implements Gateway {
     await this.#server?.stop()
     this.#refusals?.stop()
   }
+}
+
+async function probe(path: string, components: GatewayComponents): Promise<ProbeResult | undefined> {
+  if (path === '/healthz') return { ok: true, text: 'ok' }
+  if (path !== '/readyz') return undefined
+  const text = await components.readiness()
+  return { ok: text === 'ready', text }
 }
 
 const LISTEN = 'observability.listen'

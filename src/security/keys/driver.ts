@@ -234,9 +234,9 @@ export class KeysDriver implements Keys {
   #onMembership(event: MembershipEvent): void {
     if (event.kind === 'member-up') {
       // An incarnation is normally the member's start time, so one in the future suggests a wrong clock.
-      const { peer, incarnation, expires } = event.member.record
+      const { peer, incarnation } = event.member.record
       const now = this.#components.clock.now()
-      if (Math.max(incarnation - now, now - expires) > this.#components.options.clockSkew) this.checkClock(peer)
+      if (incarnation - now > this.#components.options.clockSkew) this.checkClock(peer)
     }
     if (event.kind !== 'entry' || !event.entry.key.startsWith(ENTRY_PREFIX)) return
     this.#others.outdate(event.member.record.peer, event.entry.key.slice(ENTRY_PREFIX.length))

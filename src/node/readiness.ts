@@ -1,0 +1,66 @@
+/** Decides what `/readyz` reports. */
+
+import { lookup } from 'node:dns/promises'
+import type { Readiness } from '../gateways/gateway.ts'
+import type { Services } from './services.ts'
+
+const DNS_ADDRESS = /^\/dns([46]?)\/([^/]+)(.*)$/
+
+/** A node that has joined stays ready without peers. Otherwise their failure would take it out of service too. */
+export class ReadinessTracker {
+  readonly #services: Services
+  #state: Readiness = 'starting'
+  /** Shared by concurrent probes, which are unauthenticated and must not pile up DNS lookups. */
+  #seedCheck: Promise<void> | undefined
+
+  constructor(services: Services) {
+    this.#services = services
+  }
+
+  started(): void {
+    if (this.#state !== 'starting') return
+    this.#state = 'joining'
+    this.#services.membership.joined(1).then(
+      () => this.#joined(),
+      () => {}
+    )
+  }
+
+  stopping(): void {
+    this.#state = 'draining'
+  }
+
+  async current(): Promise<Readiness> {
+    if (this.#state === 'joining') {
+      this.#seedCheck ??= this.#checkSeed().finally(() => (this.#seedCheck = undefined))
+      await this.#seedCheck
+    }
+    return this.#state !== 'draining' && this.#services.world.isLoading?.() ? 'starting' : this.#state
+  }
+
+  #joined(): void {
+    if (this.#state === 'joining') this.#state = 'ready'
+  }
+
+  /** A node has no peer to wait for if every bootstrap address is its own, as in a StatefulSet of one pod. */
+  async #checkSeed(): Promise<void> {
+    const { config, host } = this.#services
+    if (config.bootstrapFile !== undefined) return
+    const isOwn = (address: string): boolean =>
+      address.endsWith(`/p2p/${host.peer}`) || host.addresses().some((own) => `${own}/`.startsWith(`${address}/`))
+    for (const address of config.bootstrap) {
+      // On a dual-stack host, the node may listen in only one address family.
+      const families = Map.groupBy(await resolve(address), (resolved) => resolved.split('/')[1])
+      if (!isOwn(address) && !families.values().some((addresses) => addresses.every(isOwn))) return
+    }
+    this.#joined()
+  }
+}
+
+/** Returns a multiaddr for each DNS record, and none if the address has no name that resolves. */
+async function resolve(address: string): Promise<string[]> {
+  const [, family, name, rest] = DNS_ADDRESS.exec(address) ?? []
+  if (name === undefined) return []
+  const records = await lookup(name, { family: Number(family), all: true }).catch(() => [])
+  return records.map((record) => `/ip${record.family}/${record.address}${rest}`)
+}
