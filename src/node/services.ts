@@ -284,6 +284,10 @@ export class Services {
     this.log.write(told)
     this.events.emit(told)
     this.told.set(event.kind, (this.told.get(event.kind) ?? 0) + 1)
+    // A wrong clock is one cause of these refusals.
+    if (event.kind === 'refused' && ('code' in event ? event.code === 'ERR_UNTRUSTED' : event.reason === 'stale')) {
+      this.keys.checkClock(event.peer)
+    }
     if (event.kind === 'agent-up' || event.kind === 'agent-down') this.pools.changed(event.name, event.peer)
     if (event.kind === 'agent-up') {
       this.delivery.wake(event.name)
