@@ -85,6 +85,8 @@ export type {
 } from './contracts/types.ts'
 export type { DeadLetter, DeadLetters } from './delivery/sender/dead-letters.ts'
 export type { Http2Options, Http2PeerOptions } from './gateways/http2/config.ts'
+export type { McpCommandServer, McpOptions, McpUrlServer } from './gateways/mcp/config.ts'
+export type { McpEvent } from './gateways/mcp/events.ts'
 export type { Gossip } from './gossip/api-types.ts'
 export type {
   GossipMap,

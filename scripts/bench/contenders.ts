@@ -15,6 +15,8 @@ const PAIRS: Record<string, () => Promise<Contender>> = {
   'bare-http1': async () => (await import('./http2/http1.ts')).bareHttp1,
   http2: async () => (await import('./http2/ours.ts')).oursByHttp2,
   'bare-http2': async () => (await import('./http2/bare.ts')).bareHttp2,
+  mcp: async () => (await import('./mcp/ours.ts')).bridge,
+  'mcp-sdk': async () => (await import('./mcp/sdk.ts')).sdk,
   flushed: async () => (await import('./ours/pair.ts')).flushed,
   quic: async () => (await import('./ours/pair.ts')).overQuic,
   choosing: async () => (await import('./ours/pair.ts')).choosing,

@@ -16,6 +16,7 @@ import { authorityOperations } from './authority-operations.ts'
 import { consensusOperations } from './consensus-operations.ts'
 import { gossipOperations } from './gossip-operations.ts'
 import { keysOperations } from './keys-operations.ts'
+import { mcpOperations } from './mcp-operations.ts'
 import { parseParameters } from './parameters.ts'
 import { toPlainMessage } from './plain-message.ts'
 
@@ -74,6 +75,7 @@ export function operationsOf(node: Node): Operations {
     ...gossipOperations(node),
     ...authorityOperations(node),
     ...keysOperations(node),
+    ...mcpOperations(node, sender),
     info: () => infoOf(node),
     counters: () => node.counters(),
     metrics: () => node.metrics(),

@@ -17,6 +17,7 @@ import { gather } from './commands/gather.ts'
 import { gossip } from './commands/gossip.ts'
 import { init } from './commands/init.ts'
 import { keys } from './commands/keys.ts'
+import { mcp } from './commands/mcp.ts'
 import { peers } from './commands/peers.ts'
 import { publish } from './commands/publish.ts'
 import { request } from './commands/request.ts'
@@ -40,6 +41,7 @@ const COMMANDS: readonly Register[] = [
   deadLetters,
   consensus,
   gossip,
+  mcp,
   auth,
   bench,
   counters,

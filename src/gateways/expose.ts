@@ -1,13 +1,17 @@
 /** The `expose` option of the MCP and A2A bridges: agent names, or patterns as in access rules. */
 
 import * as v from 'valibot'
+import { MAX_PATTERNS } from '../../protocols/discovery/constants.ts'
 import { matches } from '../security/authorization/core/pattern.ts'
 
 const PATTERN = 'must be an agent name or a pattern such as "tools.*", "tools.>" or "*"'
 
-export const exposeSchema = v.array(
-  v.pipe(v.string(PATTERN), v.check(isPattern, PATTERN)),
-  'must be a list of agent names or patterns'
+export const exposeSchema = v.pipe(
+  v.array(
+    v.pipe(v.string(PATTERN), v.maxLength(255, PATTERN), v.check(isPattern, PATTERN)),
+    'must be a list of agent names or patterns'
+  ),
+  v.maxLength(MAX_PATTERNS, `must have at most ${MAX_PATTERNS} entries`)
 )
 
 /** The node's own `phoenix.` agents are never exposed. */

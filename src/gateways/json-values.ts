@@ -4,7 +4,7 @@ import { toJson } from '../../protocols/envelope/json.ts'
 import { lower } from '../../protocols/envelope/tags.ts'
 
 /**
- * A `Date`, `bigint`, `Map`, `Set`, bytes or non-finite number becomes a tagged form such as `{ "$bigint": "1" }`. So
+ * A `Date`, `bigint`, `Map`, `Set`, bytes or non-finite number becomes a tagged form such as `{ "$bigint": "0x1" }`. So
  * that results match their JSON Schemas, undefined properties are omitted, a lone undefined becomes null and -0 becomes
  * 0. Throws `ERR_UNREPRESENTABLE` for anything that a message cannot carry.
  */
@@ -25,7 +25,11 @@ export function isJsonObject(json: unknown): json is Record<string, unknown> {
 function simplify(json: unknown): unknown {
   if (Array.isArray(json)) return json.map(simplify)
   if (!isJsonObject(json)) return json
-  if (json.$number === '-0') return 0
-  const defined = Object.entries(json).filter(([, value]) => !(isJsonObject(value) && '$undefined' in value))
+  if (isTagged(json, '$number') && json.$number === '-0') return 0
+  const defined = Object.entries(json).filter(([, value]) => !isTagged(value, '$undefined'))
   return Object.fromEntries(defined.map(([key, value]) => [key, simplify(value)]))
+}
+
+function isTagged(json: unknown, tag: string): boolean {
+  return isJsonObject(json) && tag in json && Object.keys(json).length === 1
 }

@@ -1,17 +1,27 @@
 import type { RandomSource } from '../base/ports.ts'
 import type { Gateway } from '../gateways/gateway.ts'
+import type { HttpMount } from '../gateways/http2/mount.ts'
 import type { NodeConfig } from './config/config.ts'
 
 /** Loads and creates the gateways that the configuration enables. */
 export async function gatewaysOf(
-  { transports: { http2, erlang }, observability, limits }: NodeConfig,
+  { transports: { http2, erlang }, mcp, observability, limits }: NodeConfig,
   rng: RandomSource
 ): Promise<Gateway[]> {
   const { messageBytes, handshakeTimeout } = limits
   const gateways: Gateway[] = []
+  if (mcp?.servers !== undefined) {
+    const { McpHostGateway } = await import('../gateways/mcp/gateway.ts')
+    gateways.push(new McpHostGateway({ servers: mcp.servers, maxBytes: messageBytes, rng }))
+  }
   if (http2 !== undefined) {
     const { Http2Gateway } = await import('../gateways/http2/gateway.ts')
-    gateways.push(new Http2Gateway({ config: http2, messageBytes, handshakeTimeout, rng }))
+    const mounts: HttpMount[] = []
+    if (mcp?.expose?.length) {
+      const { McpMount } = await import('../gateways/mcp/mount.ts')
+      mounts.push(new McpMount(mcp.expose, messageBytes))
+    }
+    gateways.push(new Http2Gateway({ config: http2, messageBytes, handshakeTimeout, rng, mounts }))
   }
   if (erlang !== undefined) {
     const { ErlangGateway } = await import('../gateways/erlang/gateway.ts')

@@ -33,6 +33,8 @@ const LEVELS: Partial<Record<NodeEvent['kind'], keyof Logger>> = {
   'certificate-reloaded': 'info',
   'authority-changed': 'info',
   'key-revoked': 'info',
+  'mcp-server-up': 'info',
+  'mcp-server-output': 'info',
 
   'peer-suspect': 'debug',
   'agent-up': 'debug',

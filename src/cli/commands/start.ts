@@ -10,8 +10,9 @@ import { Output, table } from '../output.ts'
 import { openControlSocket } from '../serve.ts'
 import type { NodeFlags } from '../settings/flags.ts'
 import type { Settings } from '../settings/layers.ts'
+import type { CommandSettings } from '../settings/settings.ts'
 
-interface Flags extends NodeFlags {
+export interface StartFlags extends NodeFlags {
   config?: string
   drainTimeout: number
   printConfig?: boolean
@@ -22,7 +23,13 @@ interface Flags extends NodeFlags {
 const DRAIN_TIMEOUT_MS = 25_000
 
 export const start: Register = (program, cli) => {
-  withNodeFlags(program.command('start').description('Run a node until Ctrl-C'))
+  withStartFlags(program.command('start').description('Run a node until Ctrl-C'))
+    .addHelpText('after', EXAMPLES)
+    .action((flags: StartFlags) => startNode(cli, flags))
+}
+
+export function withStartFlags(command: Command): Command {
+  return withNodeFlags(command)
     .addOption(
       new Option(
         '--drain-timeout <ms>',
@@ -33,15 +40,15 @@ export const start: Register = (program, cli) => {
     )
     .option('--log-level <level>', 'debug, info (default), warn, error or silent')
     .option('--print-config', 'print each setting and its source, then exit')
-    .addHelpText('after', EXAMPLES)
-    .action(async (flags: Flags) => {
-      const output = new Output(cli, flags)
-      const { readSettings } = await import('../settings/settings.ts')
-      const { unknown, ...settings } = await readSettings(flags, cli.env)
-      for (const variable of unknown) output.note(`${variable} is not a known setting and is ignored`)
-      if (flags.printConfig) printConfig(output, settings)
-      else await run(cli, output, settings, flags.drainTimeout)
-    })
+}
+
+export async function startNode(cli: Cli, flags: StartFlags, command?: CommandSettings): Promise<void> {
+  const output = new Output(cli, flags)
+  const { readSettings } = await import('../settings/settings.ts')
+  const { unknown, ...settings } = await readSettings(flags, cli.env, command)
+  for (const variable of unknown) output.note(`${variable} is not a known setting and is ignored`)
+  if (flags.printConfig) printConfig(output, settings)
+  else await run(cli, output, settings, flags.drainTimeout)
 }
 
 /** Adds the node configuration flags that `start` and `doctor` share. */
@@ -70,8 +77,7 @@ async function run(
   { options, config, agents }: Settings,
   drainTimeout: number
 ): Promise<void> {
-  if (config.dataDir === undefined) throw new MeshError('ERR_NO_DATA_DIR', 'phoenix start needs a data folder: --data')
-  await using control = await openControlSocket(config.dataDir)
+  await using control = config.dataDir === undefined ? undefined : await openControlSocket(config.dataDir)
   const { createLoadingNode } = await import('../../node/create.ts')
   const { jsonLogger, textLogger } = await import('../../telemetry/log.ts')
   const logger = config.logger ?? (output.json || config.debug ? jsonLogger : textLogger)(cli.stderr)
@@ -90,7 +96,7 @@ async function run(
     new Promise((resolve) => setTimeout(resolve, REGISTRATION_WAIT_MS).unref())
   ])
   loading = false
-  control.answer(node)
+  control?.answer(node)
   announce(output, node, names)
   const error = await Promise.race([interrupted, running.then(() => interrupted), displaced])
   if (error !== undefined) throw error
@@ -118,7 +124,7 @@ function announce(output: Output, node: Node, agents: string[]): void {
   if (multiaddrs.length === 0) lines.push('not listening: this node only dials')
   for (const endpoint of endpoints) lines.push(`reached from outside at ${endpoint}`)
   if (agents.length > 0) lines.push(`agents: ${agents.join(', ')}`)
-  lines.push(`talk to it: phoenix peers --data ${config.dataDir}`)
+  if (config.dataDir !== undefined) lines.push(`talk to it: phoenix peers --data ${config.dataDir}`)
   output.value(
     { peerId, name, multiaddrs, endpoints, agents, dataDir: config.dataDir, pid: process.pid },
     lines.join('\n')

@@ -10,6 +10,7 @@ import type { LimitOptions, Limits } from '../../base/limits.ts'
 import type { Duration, Size } from '../../base/units.ts'
 import type { ErlangConfig, ErlangOptions } from '../../gateways/erlang/config.ts'
 import type { Http2Config, Http2Options } from '../../gateways/http2/config.ts'
+import type { McpOptions } from '../../gateways/mcp/config.ts'
 import type { LinkFormat } from '../../messaging/data-formats.ts'
 import type { Libp2pModules } from '../../network/modules.ts'
 import type { RelayConfig } from '../../network/relay.ts'
@@ -173,6 +174,8 @@ export interface NodeOptions {
   security?: SecurityOptions | undefined
   /** The Prometheus endpoint and OpenTelemetry tracing. Default: both off. */
   observability?: ObservabilityOptions | undefined
+  /** Serves agents to MCP clients, and hosts MCP servers as agents. Default: off. */
+  mcp?: McpOptions | undefined
   /** Size limits and timeouts. See `Limits` for the defaults. */
   limits?: LimitOptions | undefined
 }
@@ -209,6 +212,7 @@ export interface NodeConfig {
   /** Rules, or the path of their file. */
   readonly authority: string | readonly Rule[]
   readonly privateNetwork: string | undefined
+  readonly mcp?: McpOptions | undefined
   readonly observability: ObservabilityConfig
   readonly security: SecurityConfig
   readonly limits: Readonly<Limits>
@@ -250,9 +254,12 @@ export function configProblems(error: MeshError): readonly ConfigProblem[] {
 
 /** Matches inline private keys and URLs with credentials. */
 const SECRET_TEXT = /^\/key\/swarm\/|-----BEGIN [A-Z ]*PRIVATE KEY|^\w+:\/\/[^/]*@/
+/** MCP servers take their API keys in any of these. */
+const MCP_SECRET_KEY = /^mcp\.servers\..*\.(env|headers|url)\b/
 
 /** Whether the value must be kept out of logs and error messages. */
 export function isSecret(key: string, value: unknown): boolean {
+  if (MCP_SECRET_KEY.test(key)) return true
   return /\b(passphrase|tokens?|cookie)\b/.test(key) || (typeof value === 'string' && SECRET_TEXT.test(value))
 }
 

@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { MAX_MEMBERS } from '../../../protocols/raft/constants.ts'
 import { limits } from '../../base/limits.ts'
+import { mcp } from '../../gateways/mcp/config.ts'
 import { authority } from '../../security/authorization/config.ts'
 import { LOG_LEVELS, type Logger } from '../../telemetry/log.ts'
 import { announce, bootstrap, listen, supportedListen } from './addresses.ts'
@@ -93,6 +94,7 @@ const options = v.strictObject(
     privateNetwork,
     security: v.optional(security, {}),
     observability: v.optional(observability, {}),
+    mcp: v.optional(mcp),
     limits: v.optional(limits, {})
   },
   'must be an object'
@@ -102,6 +104,13 @@ const options = v.strictObject(
 export const node = v.pipe(
   options,
   supportedListen(),
+  v.forward(
+    v.check(
+      ({ mcp, transports }) => !mcp?.expose?.length || transports.http2?.listen !== undefined,
+      'needs an HTTP listener: set transports.http2.listen or pass --http'
+    ),
+    ['mcp', 'expose']
+  ),
   v.forward(
     v.check(
       ({ listen, transports }) => transports.tcp || !listen?.some((address) => listenable(address) === 'tcp'),

@@ -1,0 +1,44 @@
+/** The control operations behind `phoenix mcp serve`. The MCP server runs in the node, and the command relays lines. */
+
+import * as v from 'valibot'
+import { MeshError } from '../../protocols/errors.ts'
+import type { Agent } from '../agent/agent.ts'
+import { exposeSchema } from '../gateways/expose.ts'
+import type { StdioSession } from '../gateways/mcp/stdio-session.ts'
+import type { Node } from '../node/node.ts'
+import { systemClock } from '../system/clock.ts'
+import type { Operations } from '../system/control/types.ts'
+import { parseParameters } from './parameters.ts'
+
+const serve = v.object({ expose: exposeSchema })
+const input = v.object({ id: v.number(), line: v.nullable(v.string()) })
+
+export function mcpOperations(node: Node, sender: (signal: AbortSignal) => Promise<Agent>): Operations {
+  const sessions = new Map<number, StdioSession>()
+  let nextId = 0
+  return {
+    /** Yields the session's id, and then the lines for the client. */
+    mcpServe: async function* (params, signal) {
+      const { expose } = parseParameters(serve, params)
+      const { StdioSession } = await import('../gateways/mcp/stdio-session.ts')
+      const settings = { clock: systemClock, maxBytes: node.config.limits.messageBytes }
+      await using session = new StdioSession(await sender(signal), expose, settings)
+      signal.addEventListener('abort', () => void session[Symbol.asyncDispose](), { once: true })
+      const id = nextId++
+      sessions.set(id, session)
+      try {
+        yield id
+        yield* session.output
+      } finally {
+        sessions.delete(id)
+      }
+    },
+    /** Passes on one line from the client. Null ends the session. */
+    mcpInput: (params) => {
+      const { id, line } = parseParameters(input, params)
+      const session = sessions.get(id)
+      if (session === undefined) throw new MeshError('ERR_STOPPED', 'The MCP session has ended.')
+      return line === null ? session[Symbol.asyncDispose]() : session.receive(line)
+    }
+  }
+}

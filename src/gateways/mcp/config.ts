@@ -1,0 +1,89 @@
+/** The `mcp` option. Every node loads this file, so it must not import the MCP SDK. */
+
+import * as v from 'valibot'
+import { propertyOf } from '../../../protocols/errors.ts'
+import { exposeSchema } from '../expose.ts'
+
+/** Options of the Model Context Protocol bridge. */
+export interface McpOptions {
+  /** The agents to serve at `/mcp` on the HTTP listener, as names or patterns. Default: none. */
+  expose?: readonly string[] | undefined
+  /** MCP servers to host, by agent name. The shape is that of `mcpServers` in MCP clients' configuration files. */
+  servers?: Readonly<Record<string, McpCommandServer | McpUrlServer>> | undefined
+}
+
+/** An MCP server that the node runs as a child process and talks to over stdio. */
+export interface McpCommandServer {
+  type?: 'stdio' | undefined
+  /** The program to run. No shell is used. */
+  command: string
+  args?: readonly string[] | undefined
+  /** Additional variables. The child inherits only basic ones, such as `HOME` and `PATH`. */
+  env?: Readonly<Record<string, string>> | undefined
+  /** The working directory. Default: the node's. */
+  cwd?: string | undefined
+  /** Skips this server. Default false. */
+  disabled?: boolean | undefined
+}
+
+/** An MCP server that the node reaches over HTTP. */
+export interface McpUrlServer {
+  /** `'sse'` selects the older HTTP+SSE transport. Default: Streamable HTTP. */
+  type?: 'http' | 'streamable-http' | 'sse' | undefined
+  url: string
+  /** Sent with every request, for example `Authorization`. */
+  headers?: Readonly<Record<string, string>> | undefined
+  /** Skips this server. Default false. */
+  disabled?: boolean | undefined
+}
+
+const SERVER = 'must be given: a server is an object with "command" or "url"'
+const HTTP_URL = 'must be an http or https URL without a user name or password'
+
+const text = v.pipe(v.string('must be a string'), v.excludes('\0', 'must not contain a NUL character'))
+const nonEmpty = v.pipe(text, v.nonEmpty('must not be empty'))
+const disabled = v.optional(v.boolean('must be true or false'))
+
+const commandServer = v.strictObject(
+  {
+    type: v.optional(v.literal('stdio', 'must be "stdio" for a server with a command')),
+    command: nonEmpty,
+    args: v.optional(v.array(text, 'must be a list of strings')),
+    env: v.optional(v.record(nonEmpty, text, 'must map variable names to strings')),
+    cwd: v.optional(nonEmpty),
+    disabled
+  },
+  SERVER
+)
+
+const headers = v.record(
+  v.pipe(v.string(), v.regex(/^[\w!#$%&'*+.^`|~-]+$/, 'must be a valid header name')),
+  v.pipe(text, v.regex(/^[\t -~]*$/, 'must be one line of ASCII text')),
+  'must map header names to strings'
+)
+
+const urlServer = v.strictObject(
+  {
+    type: v.optional(v.picklist(['http', 'streamable-http', 'sse'], 'must be http, streamable-http or sse')),
+    url: v.pipe(v.string(HTTP_URL), v.check(isHttpUrl, HTTP_URL)),
+    headers: v.optional(headers),
+    disabled
+  },
+  SERVER
+)
+
+const server = v.lazy((given) => (propertyOf(given, 'url') === undefined ? commandServer : urlServer))
+const agentName = v.pipe(v.string(), v.regex(/^\P{Cc}{1,64}$/u, 'must have a name of 1 to 64 characters on one line'))
+
+export const mcp = v.strictObject(
+  {
+    expose: v.optional(exposeSchema),
+    servers: v.optional(v.record(agentName, server, 'must map agent names to servers'))
+  },
+  'must be an object'
+)
+
+function isHttpUrl(given: string): boolean {
+  const url = URL.parse(given)
+  return url !== null && /^https?:$/.test(url.protocol) && url.username === '' && url.password === ''
+}

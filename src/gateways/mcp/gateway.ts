@@ -1,0 +1,36 @@
+import type { RandomSource } from '../../base/ports.ts'
+import type { Gateway, GatewayComponents } from '../gateway.ts'
+import type { McpOptions } from './config.ts'
+import { Supervisor } from './supervisor.ts'
+
+export interface McpHostOptions {
+  readonly servers: NonNullable<McpOptions['servers']>
+  readonly maxBytes: number
+  readonly rng: RandomSource
+}
+
+/** The gateway that hosts `mcp.servers` as agents. */
+export class McpHostGateway implements Gateway {
+  readonly #options: McpHostOptions
+  #supervisors: readonly Supervisor[] = []
+
+  constructor(options: McpHostOptions) {
+    this.#options = options
+  }
+
+  async start(components: GatewayComponents): Promise<void> {
+    const { servers, maxBytes, rng } = this.#options
+    this.#supervisors = Object.entries(servers)
+      .filter(([, server]) => server.disabled !== true)
+      .map(([name, server]) => new Supervisor({ name, server, maxBytes, rng }, components))
+    await Promise.all(this.#supervisors.map((supervisor) => supervisor.start()))
+  }
+
+  async drain(): Promise<void> {
+    for (const supervisor of this.#supervisors) supervisor.drain()
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#supervisors.map((supervisor) => supervisor.stop()))
+  }
+}

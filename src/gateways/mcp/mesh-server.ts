@@ -1,0 +1,53 @@
+/** The MCP server that presents the mesh to one caller, on any transport. */
+
+import { ProtocolError, ProtocolErrorCode, Server, type ServerContext } from '@modelcontextprotocol/server'
+import type { Catalog } from './catalog.ts'
+import { IMPLEMENTATION } from './conventions.ts'
+import { HostedContent } from './hosted-content.ts'
+import { ToolCall, type ToolCallSettings } from './tool-call.ts'
+
+/** Fixed, because a server with resources or prompts may join the mesh after the client has connected. */
+const capabilities = {
+  tools: { listChanged: true },
+  resources: { listChanged: true },
+  prompts: { listChanged: true },
+  completions: {}
+}
+
+export function createMeshServer(catalog: Catalog, settings: ToolCallSettings): Server {
+  const server = new Server(IMPLEMENTATION, { capabilities })
+  server.setRequestHandler('tools/list', async () => ({
+    tools: (await catalog.tools()).map(({ definition }) => definition)
+  }))
+  server.setRequestHandler('tools/call', async ({ params }, context) => {
+    const tool = await catalog.tool(params.name)
+    if (tool === undefined) {
+      const message = `Unknown tool "${params.name}". Its agent may be down, not exposed, or closed to this caller.`
+      throw new ProtocolError(ProtocolErrorCode.InvalidParams, message)
+    }
+    const result = await new ToolCall(catalog.agent(), tool, context, settings).run(params.arguments ?? {})
+    return server.projectCallToolResult(result, tool.definition.outputSchema)
+  })
+  const content = (context: ServerContext): HostedContent => new HostedContent(catalog, context)
+  server.setRequestHandler('resources/list', (_, context) => content(context).listResources())
+  server.setRequestHandler('resources/templates/list', (_, context) => content(context).listTemplates())
+  server.setRequestHandler('resources/read', ({ params }, context) => content(context).readResource(params.uri))
+  server.setRequestHandler('prompts/list', (_, context) => content(context).listPrompts())
+  server.setRequestHandler('prompts/get', ({ params }, context) => content(context).getPrompt(params))
+  server.setRequestHandler('completion/complete', ({ params }, context) => content(context).complete(params))
+  return server
+}
+
+/** A server for a long-lived connection, which also sends list-changed notifications until it is closed. */
+export function createNotifyingServer(catalog: Catalog, settings: ToolCallSettings): Server {
+  const server = createMeshServer(catalog, settings)
+  server.onclose = catalog.onChange((list) => {
+    server.notification({ method: `notifications/${list}/list_changed` }).catch(() => {})
+  })
+  return server
+}
+
+/** The JSON-RPC response to text that is not JSON. */
+export function parseErrorOf(error: unknown): object {
+  return { jsonrpc: '2.0', id: null, error: { code: ProtocolErrorCode.ParseError, message: (error as Error).message } }
+}

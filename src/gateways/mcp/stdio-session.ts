@@ -1,0 +1,51 @@
+import { PassThrough } from 'node:stream'
+import { parseJSONRPCMessage, type Transport } from '@modelcontextprotocol/server'
+import { type StdioServerHandle, serveStdio } from '@modelcontextprotocol/server/stdio'
+import { parseText } from '../../../protocols/envelope/json.ts'
+import type { Agent } from '../../agent/agent.ts'
+import { Catalog } from './catalog.ts'
+import { createNotifyingServer, parseErrorOf } from './mesh-server.ts'
+import type { ToolCallSettings } from './tool-call.ts'
+
+/** One stdio client's connection, as lines of JSON. The CLI relays the lines, possibly from another process. */
+export class StdioSession implements AsyncDisposable {
+  readonly #output = new PassThrough({ objectMode: true })
+  readonly #catalog: Catalog
+  readonly #server: StdioServerHandle
+  readonly #transport: Transport = {
+    start: async () => {},
+    send: (message) => this.#send(message),
+    close: async () => {
+      this.#output.end()
+      this.#transport.onclose?.()
+    }
+  }
+
+  constructor(caller: Agent, expose: readonly string[], settings: ToolCallSettings) {
+    this.#catalog = new Catalog(() => caller, expose)
+    this.#server = serveStdio(() => createNotifyingServer(this.#catalog, settings), { transport: this.#transport })
+  }
+
+  /** The lines for the client. They end when the session is disposed. */
+  get output(): AsyncIterable<string> {
+    return this.#output
+  }
+
+  async receive(line: string): Promise<void> {
+    try {
+      this.#transport.onmessage?.(parseJSONRPCMessage(parseText(line)))
+    } catch (error) {
+      await this.#send(parseErrorOf(error))
+    }
+  }
+
+  /** Cancels the calls in flight. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#catalog.close()
+    await this.#server.close()
+  }
+
+  async #send(message: object): Promise<void> {
+    if (this.#output.writable) await new Promise((resolve) => this.#output.write(JSON.stringify(message), resolve))
+  }
+}

@@ -1,0 +1,135 @@
+import type { CallToolResult, Progress, ServerContext } from '@modelcontextprotocol/server'
+import { MeshError, toRemoteShape } from '../../../protocols/errors.ts'
+import type { Agent } from '../../agent/agent.ts'
+import type { Clock, Timer } from '../../base/ports.ts'
+import type { RequestOptions } from '../../messaging/types.ts'
+import { fromJsonValue, toJsonValue } from '../json-values.ts'
+import { PROGRESS_EXTENSION, type ToolPart } from './conventions.ts'
+import { isJsonRpcError, requestOptionsOf, toProtocolError, withFailover } from './mesh-requests.ts'
+import type { MeshTool } from './tool-definitions.ts'
+
+/** A quarter of the official clients' timeout, which they can restart on progress. */
+const HEARTBEAT_MS = 15_000
+/** The approximate size of a progress notification without its message. */
+const NOTIFICATION_BYTES = 128
+
+export interface ToolCallSettings {
+  readonly clock: Pick<Clock, 'after'>
+  /** Limits the collected parts of a stream. Also limits a call's progress, which the SDK buffers without bound. */
+  readonly maxBytes: number
+}
+
+/** One `tools/call`, carried out as a mesh request, stream or message. */
+export class ToolCall {
+  readonly #caller: Agent
+  readonly #tool: MeshTool
+  readonly #context: ServerContext
+  readonly #settings: ToolCallSettings
+  readonly #options: RequestOptions
+  readonly #progressToken: string | number | undefined
+  #progress: number | undefined
+  #progressBytes = 0
+  #heartbeat: Timer | undefined
+
+  constructor(caller: Agent, tool: MeshTool, context: ServerContext, settings: ToolCallSettings) {
+    this.#caller = caller
+    this.#tool = tool
+    this.#context = context
+    this.#settings = settings
+    this.#options = requestOptionsOf(context, tool.type)
+    this.#progressToken = context.mcpReq._meta?.progressToken
+  }
+
+  /** A failure becomes an error result, which the model can read. A hosted server's protocol error is rethrown. */
+  async run(args: Record<string, unknown>): Promise<CallToolResult> {
+    const { kind, wrapsInput } = this.#tool
+    try {
+      if (kind === 'hosted') return await this.#callHosted(args)
+      if (this.#progressToken !== undefined) this.#scheduleHeartbeat()
+      const json = await this.#callAgent(fromJsonValue(wrapsInput ? args.input : args))
+      return { content: [{ type: 'text', text: textOf(json) }], structuredContent: json }
+    } catch (error) {
+      if (kind === 'hosted' && isJsonRpcError(error)) throw toProtocolError(error)
+      const { code, message, retryable } = toRemoteShape(error)
+      return {
+        isError: true,
+        content: [{ type: 'text', text: `${code}: ${message}` }],
+        _meta: { 'phoenix-mesh/error': { code, retryable } }
+      }
+    } finally {
+      this.#heartbeat?.cancel()
+    }
+  }
+
+  async #callAgent(data: unknown): Promise<unknown> {
+    const { agent, kind } = this.#tool
+    if (kind === 'request') return toJsonValue((await this.#caller.request(agent, data, this.#options)).data)
+    if (kind === 'stream') return this.#collect(data)
+    const { id, status } = await this.#caller.send(agent, data, {
+      ...this.#options,
+      timeout: undefined,
+      delivery: 'at-least-once'
+    })
+    return { id, status }
+  }
+
+  async #collect(data: unknown): Promise<unknown[]> {
+    const { maxBytes } = this.#settings
+    const parts: unknown[] = []
+    let bytes = 0
+    for await (const part of this.#caller.stream(this.#tool.agent, data, this.#options)) {
+      const json = toJsonValue(part.data)
+      const text = textOf(json)
+      bytes += Buffer.byteLength(text) + 1
+      if (bytes > maxBytes) {
+        const message = `The stream does not fit in one tool result of ${maxBytes} bytes (limits.messageBytes).`
+        throw new MeshError('ERR_MESSAGE_TOO_LARGE', message)
+      }
+      parts.push(json)
+      await this.#report({ progress: (this.#progress ?? 0) + 1, message: text })
+    }
+    return parts
+  }
+
+  #callHosted(args: unknown): Promise<CallToolResult> {
+    const { annotations } = this.#tool.definition
+    const idempotent = annotations?.readOnlyHint === true || annotations?.idempotentHint === true
+    const attempt = (): Promise<CallToolResult> => this.#attemptHosted(args, { ...this.#options, idempotent })
+    return idempotent ? withFailover(attempt) : attempt()
+  }
+
+  async #attemptHosted(args: unknown, options: RequestOptions): Promise<CallToolResult> {
+    const { agent } = this.#tool
+    if (this.#progressToken === undefined) return (await this.#caller.request(agent, args, options)).data
+    const extensions = { [PROGRESS_EXTENSION]: true }
+    let result: unknown
+    for await (const { data } of this.#caller.stream(agent, args, { ...options, extensions })) {
+      const part: ToolPart = data
+      if ('result' in part) result = part.result
+      else await this.#report(part.progress)
+    }
+    return result as CallToolResult
+  }
+
+  #scheduleHeartbeat(): void {
+    this.#heartbeat = this.#settings.clock.after(HEARTBEAT_MS, () => {
+      void this.#report({ progress: (this.#progress ?? 0) + 1 })
+      this.#scheduleHeartbeat()
+    })
+  }
+
+  /** MCP requires progress to increase, so a repeated attempt is silent until it catches up. */
+  async #report(update: Progress): Promise<void> {
+    if (this.#progressToken === undefined || update.progress <= (this.#progress ?? -Infinity)) return
+    this.#progress = update.progress
+    this.#progressBytes += NOTIFICATION_BYTES + (update.message?.length ?? 0)
+    if (this.#progressBytes > this.#settings.maxBytes) return
+    const params = { ...update, progressToken: this.#progressToken }
+    // This fails only if the client is gone, which also cancels the call.
+    await this.#context.mcpReq.notify({ method: 'notifications/progress', params }).catch(() => {})
+  }
+}
+
+function textOf(json: unknown): string {
+  return typeof json === 'string' ? json : JSON.stringify(json)
+}
