@@ -44,9 +44,11 @@ describe('a body sent byte by byte', () => {
 
   it('uses no extra memory when read as a line', async () => {
     const reader = readerFor('application/x-ndjson', 2 ** 20)
+    reader.push(Buffer.from('"'))
     await leavesLittle(() => {
       for (let i = 0; i < CRUMBS; i++) reader.push(crumb())
     })
+    reader.push(Buffer.from('"'))
     assert.equal(reader.end().length, 1)
   })
 })
