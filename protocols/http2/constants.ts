@@ -37,7 +37,7 @@ export const MAX_BATCH_EVENTS = 1_000
 /** Limit on request headers in bytes, and on JSON event attributes in characters. Matches Node.js for HTTP/1. */
 export const MAX_HEADER_BYTES = 16_384
 /** Maximum publisher offsets in a server-sent event id. They take about 5 KB, which fits a header. */
-export const MAX_PLACES = 64
+export const MAX_OFFSETS = 64
 
 /** Sent with every outgoing request. */
 export const USER_AGENT = 'Phoenix-Agent/1.0'

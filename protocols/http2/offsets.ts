@@ -1,7 +1,7 @@
 /** Formats and parses server-sent event ids, which let a subscriber resume. */
 
 import { MeshError } from '../errors.ts'
-import { MAX_PLACES } from './constants.ts'
+import { MAX_OFFSETS } from './constants.ts'
 
 /** A reader's offset in one publisher's log. */
 export interface EventOffset {
@@ -35,7 +35,7 @@ export function parseProgress(id: string): Progress {
     const [, publisher, epoch, sequence] = PLACE.exec(text) ?? []
     return { publisher: publisher!, epoch: numberOf(epoch), sequence: numberOf(sequence) }
   })
-  if (places.length > MAX_PLACES) throw noId()
+  if (places.length > MAX_OFFSETS) throw noId()
   return { since: numberOf(since), places }
 }
 

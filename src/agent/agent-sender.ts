@@ -1,12 +1,14 @@
+import { isDate } from 'node:util/types'
 import { cloneData } from '../../protocols/envelope/clone.ts'
+import { invalidOption } from '../base/core/option-errors.ts'
 import { aborted } from '../base/deadline.ts'
-import { checkMessage, checkSendOptions } from '../messaging/options.ts'
+import type { Schedule } from '../delivery/sender/scheduled-send.ts'
+import { checkMessage, checkSendOptions, isDuration } from '../messaging/options.ts'
 import type { Template, Templates } from '../messaging/templates.ts'
 import type { Receipt, SendOptions, Target } from '../messaging/types.ts'
 import type { AgentNode } from './agent-port.ts'
 import { fanOut } from './fan-out.ts'
 import { orderedOverrides, overridesOf } from './overrides.ts'
-import { scheduleOf } from './schedule-options.ts'
 
 /** Implements `agent.send()`: resolves the options and picks the send path, for one instance or all. */
 export class AgentSender {
@@ -64,4 +66,17 @@ export class AgentSender {
 
 function isScheduled({ delay, at }: SendOptions): boolean {
   return delay !== undefined || at !== undefined
+}
+
+/** Validates `delay` and `at`, of which at least one is given. Throws `ERR_CONFIG` naming the option. */
+function scheduleOf({ delay, at, to }: SendOptions, now: number): Schedule {
+  const toAll = to === 'all'
+  if (at === undefined) {
+    if (!isDuration(delay)) throw invalidOption('delay', 'a number of milliseconds from 0 to 2 ** 40 (34 years)')
+    return { delay, toAll }
+  }
+  if (delay !== undefined) throw invalidOption('at', 'omitted when delay is given')
+  if (!isDate(at) || !isDuration(Math.max(0, at.getTime() - now)))
+    throw invalidOption('at', 'a valid Date at most 34 years ahead')
+  return { at: at.getTime(), toAll }
 }

@@ -256,9 +256,9 @@ export interface Gatekeeper {
   /** Replaces the rules and closes the connections that they forbid. */
   use(rules: GateRules): void
   /** Makes a server enforce the rules and limits before it creates a socket. */
-  attend(server: Server): void
+  guardServer(server: Server): void
   /** Counts an accepted socket against its address's limits, and closes it if later rules forbid it. */
-  guest(socket: Socket): void
+  trackSocket(socket: Socket): void
   /** Whether the rules permit traffic with an IP address, optionally for a known peer. */
   permitsAddress(ip: string, peer?: string): boolean
   /** Opens an outbound socket, and closes it if later rules forbid its address. See `gatedConnect`. */

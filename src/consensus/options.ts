@@ -45,9 +45,9 @@ export function membersOf(
   return members
 }
 
-function peersOf(key: string, peers: unknown, least: number): string[] {
-  if (!Array.isArray(peers) || peers.length < least || peers.length > MAX_MEMBERS) {
-    throw invalidOption(key, `a list of ${least} to ${MAX_MEMBERS} PeerIds`)
+function peersOf(key: string, peers: unknown, min: number): string[] {
+  if (!Array.isArray(peers) || peers.length < min || peers.length > MAX_MEMBERS) {
+    throw invalidOption(key, `a list of ${min} to ${MAX_MEMBERS} PeerIds`)
   }
   const texts = peers.map((peer, i) => peerOf(`${key}[${i}]`, peer))
   if (new Set(texts).size < texts.length) throw invalidOption(key, 'different PeerIds')

@@ -9,7 +9,7 @@ import { merge, providedKeys, satisfies } from './core/descriptions.ts'
 export interface CatalogComponents {
   membership: Membership
   directory: Directory
-  authority: Pick<Authorizer, 'open' | 'judge' | 'mayHost' | 'onChange'>
+  authority: Pick<Authorizer, 'open' | 'check' | 'mayHost' | 'onChange'>
 }
 
 /** The descriptions of this node's agent instances. Keeps the membership digest and the directory in step with them. */
@@ -58,7 +58,7 @@ export class Catalog {
     const permitted = matching.map((agent) => ({
       ...agent,
       operations: agent.operations.filter(
-        ({ kind, type }) => !authority.judge(kind === 'message' ? 'send' : 'request', from, agent.name, type).refusal
+        ({ kind, type }) => !authority.check(kind === 'message' ? 'send' : 'request', from, agent.name, type).refusal
       )
     }))
     return merge(permitted.filter((agent) => satisfies(agent, query)))

@@ -214,7 +214,9 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
     this.#sessions.complete(association, answer, () => this.#offer(association))
     const { path } = association
     const { gate } = this.#components
-    path.told(answer.addresses.filter(({ address }) => gate?.permitsAddress(address, association.peer) ?? true))
+    path.setAdvertised(
+      answer.addresses.filter(({ address }) => gate?.permitsAddress(address, association.peer) ?? true)
+    )
     path.try()
   }
 

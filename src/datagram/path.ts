@@ -77,7 +77,7 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
   }
 
   /** Sets the peer's advertised addresses, unless an address is already known. */
-  told(endpoints: readonly Endpoint[]): void {
+  setAdvertised(endpoints: readonly Endpoint[]): void {
     if (this.#validator.endpoints.length === 0) this.#validator.endpoints = endpoints
   }
 
@@ -186,8 +186,8 @@ export class DatagramPath implements PacketOutcome<PacketContents> {
   arrived({ at, bytes }: SentPacket<PacketContents>, packet: PacketContents): void {
     this.#mtu.arrived(bytes)
     this.#health.arrived()
-    const { latest, min: least } = this.#loss.roundTrip
-    this.#congestion.arrived(bytes, at, this.#loss.bytes + bytes, latest - least, this.#now)
+    const { latest, min } = this.#loss.roundTrip
+    this.#congestion.arrived(bytes, at, this.#loss.bytes + bytes, latest - min, this.#now)
     if (packet === PROBE || packet === SIZE_PROBE) return
     packet.settled = true
     this.#owner.arrived(packet)

@@ -8,7 +8,7 @@ import { ExpiringCache } from './cache.ts'
 import type { DirectoryInit, DirectoryOptions, Location, ProviderTable } from './types.ts'
 
 /** Concurrent host-record fetches per lookup, so that one slow record does not delay the others. */
-const FETCHES = 4
+const MAX_CONCURRENT_FETCHES = 4
 /** Maximum hosts per name. Equals Kademlia's k, the limit of one response. */
 const MAX_LOCATIONS = 20
 
@@ -81,7 +81,7 @@ export class ProviderLookup {
     }
     try {
       while (next !== undefined || fetches.size > 0) {
-        const mayAdvance = next !== undefined && fetches.size < FETCHES
+        const mayAdvance = next !== undefined && fetches.size < MAX_CONCURRENT_FETCHES
         const settled = await Promise.race(mayAdvance ? [...fetches, next!] : fetches)
         const location = settled()
         if (location !== undefined) yield location

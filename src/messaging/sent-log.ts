@@ -10,7 +10,7 @@ const CAPACITY = 1_024
 /** A sent publication, without its data. */
 export interface SentPublication extends SentFacts {
   readonly id: string
-  readonly evidence: PublishResult
+  readonly result: PublishResult
 }
 
 /** Logs each message, request and publication with a single array write. */
@@ -41,9 +41,9 @@ export class SentLog implements ReceiptLog {
     return new SettledReceipt(draft, 'sent', 1, peer, this, way)
   }
 
-  published({ attributes, extra, code, data, size, ms }: Draft, evidence: PublishResult): void {
+  published({ attributes, extra, code, data, size, ms }: Draft, result: PublishResult): void {
     this.publications++
-    this.keep({ id: evidence.id, evidence, attributes, extra, code, bytes: data.length, size, at: ms })
+    this.keep({ id: result.id, result, attributes, extra, code, bytes: data.length, size, at: ms })
   }
 
   /** The most recent entry with that id. */

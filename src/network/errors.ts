@@ -1,6 +1,7 @@
 /** Converts libp2p errors to MeshErrors, so that callers never depend on libp2p's error names. */
 
 import { MeshError } from '../../protocols/errors.ts'
+import { abortable } from '../base/deadline.ts'
 
 export function unreachable(peer: string, cause: unknown): MeshError {
   if (cause instanceof MeshError) return cause
@@ -54,20 +55,6 @@ export function textOf(cause: unknown): string {
 }
 
 /** Settles with `work`, or rejects with `ERR_ABORTED` when `signal` aborts. The work itself continues. */
-export async function untilAborted<T>(work: Promise<T>, what: string, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return work
-  if (signal.aborted) {
-    work.catch(() => {})
-    throw aborted(what, signal)
-  }
-  let onAbort!: () => void
-  const given = new Promise<never>((_, reject) => {
-    onAbort = () => reject(aborted(what, signal))
-    signal.addEventListener('abort', onAbort, { once: true })
-  })
-  try {
-    return await Promise.race([work, given])
-  } finally {
-    signal.removeEventListener('abort', onAbort)
-  }
+export function untilAborted<T>(work: Promise<T>, what: string, signal: AbortSignal | undefined): Promise<T> {
+  return abortable(work, signal, () => aborted(what, signal!))
 }

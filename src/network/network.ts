@@ -178,7 +178,7 @@ async function transportsOf(
 ): Promise<TransportFactory[]> {
   const { tcp = true, quic = false, nat = false, listen, modules, privateNetwork } = options
   const transports: TransportFactory[] = []
-  if (tcp) transports.push(coalescingTcp({ shared: nat, attend: (server) => gate.attend(server) }))
+  if (tcp) transports.push(coalescingTcp({ shared: nat, onServer: (server) => gate.guardServer(server) }))
   if (quic) transports.push(await loadQuic(limits))
   transports.push(relayTransport(limits, listen.length === 0 || nat))
   for (const create of checkedFactories('transports', 'dial', modules?.transports)) {

@@ -58,12 +58,12 @@ const AGENT = `must be an agent’s name of 1 to ${MAX_NAME_BYTES} bytes`
 const NAME = `must be a string of 1 to ${MAX_NAME_CHARS} characters`
 const WHOLE = 'must be a whole number'
 const name = v.pipe(v.string(NAME), v.minLength(1, NAME), v.maxLength(MAX_NAME_CHARS, NAME))
-const whole = (least: number, most: number) =>
+const whole = (min: number, max: number) =>
   v.pipe(
     v.number(WHOLE),
     v.safeInteger(WHOLE),
-    v.minValue(least, `must be at least ${least}`),
-    v.maxValue(most, `must be at most ${most}`)
+    v.minValue(min, `must be at least ${min}`),
+    v.maxValue(max, `must be at most ${max}`)
   )
 /** ms, up to a day. */
 const duration = v.pipe(

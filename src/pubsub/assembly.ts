@@ -39,7 +39,7 @@ import type { PubSubComponents } from './types.ts'
 export class PubSubAssembly {
   readonly stats: PubSubStats = emptyStats()
   readonly publisher: Publisher
-  readonly evidence: PublishAckTracker
+  readonly ackTracker: PublishAckTracker
   readonly ordered: OrderedPublications | undefined
   readonly subscriptions: Subscriptions
   readonly logs: LogManager
@@ -62,7 +62,7 @@ export class PubSubAssembly {
   readonly #channels: BroadcastChannels
   readonly #acknowledgements: Acknowledgements
   readonly #outbound: PublisherLinks
-  readonly #wide: BroadcastPublisher
+  readonly #broadcastPublisher: BroadcastPublisher
   readonly #reliablePublisher: ReliablePublisher
   readonly #reliableReceiver: ReliableReceiver
   readonly #receiver: PubSubReceiver
@@ -111,7 +111,7 @@ export class PubSubAssembly {
     const window = new BroadcastWindow(limits.windowBytes, limits.acknowledgement, acknowledgements, rng)
     const routes = new TopicRoutes(view, clock, limits)
     const epoch = membership.self.incarnation
-    const wide = (this.#wide = new BroadcastPublisher({
+    const broadcastPublisher = (this.#broadcastPublisher = new BroadcastPublisher({
       host,
       broadcast,
       clock,
@@ -159,7 +159,7 @@ export class PubSubAssembly {
       report: components.report ?? (() => {}),
       streamed: (publisher, pattern, epoch) => reliable.replica(publisher, pattern, epoch),
       open: () => this.publisher.pump(),
-      read: () => this.evidence.changed()
+      read: () => this.ackTracker.changed()
     }))
     const shared = { self, queues, clock, view, local, reliableLocal, acknowledgements, outbound, limits, stats }
     const publisher = (this.publisher = new Publisher({
@@ -168,12 +168,12 @@ export class PubSubAssembly {
       order,
       routes,
       window,
-      wide,
+      broadcastPublisher,
       reliable: reliablePublisher,
       logs
     }))
     this.ordered = ordering && new OrderedPublications({ ...shared, ordering, publisher, coalescer, emit, membership })
-    this.evidence = new PublishAckTracker({
+    this.ackTracker = new PublishAckTracker({
       ...shared,
       publisher,
       ordered: this.ordered?.publisher,
@@ -191,7 +191,7 @@ export class PubSubAssembly {
       admission,
       channels,
       pressure,
-      wide,
+      broadcastPublisher,
       reliable,
       reliablePublisher,
       logs,
@@ -213,7 +213,7 @@ export class PubSubAssembly {
       logs,
       coalescer,
       announcer,
-      evidence: this.evidence,
+      ackTracker: this.ackTracker,
       ordered: this.ordered,
       stopped: this.#stopped.signal
     })
@@ -221,7 +221,7 @@ export class PubSubAssembly {
       ...shared,
       publisher,
       ordered: this.ordered?.publisher,
-      wide,
+      broadcastPublisher,
       reliablePublisher,
       logs,
       queueMembers,
@@ -242,7 +242,7 @@ export class PubSubAssembly {
     this.#view.onTooMany = (peer) => this.#incidents.refused(peer, 'too-many-patterns')
     this.#view.onChange = () => {
       this.#channels.review()
-      this.evidence.changed()
+      this.ackTracker.changed()
     }
     this.#view.onDown = (peer) => {
       this.#outbound.discard(peer)
@@ -252,7 +252,7 @@ export class PubSubAssembly {
     }
     this.#view.onNewIncarnation = (peer) => {
       this.#outbound.discard(peer)
-      this.#wide.newIncarnation(peer)
+      this.#broadcastPublisher.newIncarnation(peer)
     }
     this.#view.onUp = (peer, began) => this.#reliableReceiver.repair.up(peer, began)
     this.#view.onAway = (peer) => this.#reliablePublisher.away(peer)
@@ -279,7 +279,7 @@ export class PubSubAssembly {
     if (this.stopped) return
     const error = new MeshError('ERR_STOPPED', 'Publish-subscribe has stopped.')
     this.publisher.stop(error)
-    this.evidence.stop()
+    this.ackTracker.stop()
     this.#stopped.abort(error)
     await this.subscriptions.close()
     this.queues.stop()
@@ -288,7 +288,7 @@ export class PubSubAssembly {
     this.#view.stop()
     this.#channels.stop()
     this.#receiver.stop()
-    this.#wide.stop()
+    this.#broadcastPublisher.stop()
     this.#acknowledgements.stop()
     this.#pressure.stop()
     this.#reliablePressure.stop()

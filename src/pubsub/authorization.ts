@@ -22,11 +22,11 @@ export function topicAuthorizer(
       if (message === undefined) return true
       const from = principalOf(message, publisher)
       const { delegation } = message.security ?? {}
-      const { refusal } = authority.judge('publish', from, topic, message.type, delegation)
+      const { refusal } = authority.check('publish', from, topic, message.type, delegation)
       if (refusal === undefined) return true
       // Trust the claimed key for now. The subscription verifies the signature and then checks the rules again.
       const key = claimedKey(message)
-      const said = key && authority.judge('publish', { ...from, key }, topic, message.type, delegation)
+      const said = key && authority.check('publish', { ...from, key }, topic, message.type, delegation)
       if (said && said.refusal === undefined) return true
       authority.report(refusal)
       return false

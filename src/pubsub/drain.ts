@@ -23,7 +23,7 @@ export interface DrainComponents {
   readonly acknowledgements: Acknowledgements
   readonly publisher: Publisher
   readonly ordered: OrderedPublisher | undefined
-  readonly wide: BroadcastPublisher
+  readonly broadcastPublisher: BroadcastPublisher
   readonly reliablePublisher: ReliablePublisher
   readonly logs: LogManager
   readonly queues: QueueDispatcher
@@ -84,7 +84,7 @@ export class Drain {
   }
 
   async #flush(): Promise<void> {
-    const { view, outbound, publisher, wide, logs } = this.#c
+    const { view, outbound, publisher, broadcastPublisher, logs } = this.#c
     publisher.flush()
     await logs.reportHead()
     // Log readers are not announced. A peer's answer to a sync follows the fetches that it sent on meeting this node.
@@ -92,7 +92,7 @@ export class Drain {
     await this.#awaitSent()
     await met
     await this.#awaitSent()
-    const tails = await wide.resendTails(MAX_DIALS, (peer) => view.knows(peer))
+    const tails = await broadcastPublisher.resendTails(MAX_DIALS, (peer) => view.knows(peer))
     await Promise.all(tails.map(({ peer, channel, number }) => this.#sync([peer], channel, number)))
     await this.#sync(outbound.peers)
   }

@@ -6,7 +6,7 @@ import type { PublishResult } from '../messaging/types.ts'
 /** Collects the acknowledgements of one publication and settles its result. */
 export class PendingPublish implements IntrusiveSetMember {
   place = -1
-  readonly evidence: PublishResult
+  readonly result: PublishResult
   readonly settled = Promise.withResolvers<PublishResult>()
   /** The error code to use on timeout. */
   late: 'ERR_TIMEOUT' | 'ERR_NO_QUORUM' = 'ERR_TIMEOUT'
@@ -17,7 +17,7 @@ export class PendingPublish implements IntrusiveSetMember {
   #timer: Timer | undefined
 
   constructor(id: string, topic: string, wanted: number, clock: Clock, grace: number) {
-    this.evidence = { id, topic, path: 'local', subscribers: 0, peers: [], acknowledged: true }
+    this.result = { id, topic, path: 'local', subscribers: 0, peers: [], acknowledged: true }
     this.#wanted = wanted
     this.#clock = clock
     this.#grace = grace
@@ -26,12 +26,12 @@ export class PendingPublish implements IntrusiveSetMember {
   }
 
   get met(): boolean {
-    return this.evidence.subscribers >= this.#wanted
+    return this.result.subscribers >= this.#wanted
   }
 
   /** Records that the message reached `local` subscriptions here and that `asked` answers are expected. */
   sent(self: string, local: number, path: PublishResult['path'], asked: number): void {
-    this.evidence.path = path
+    this.result.path = path
     this.#left = asked
     if (local > 0) this.#add(self, local)
     this.#evaluate()
@@ -44,21 +44,21 @@ export class PendingPublish implements IntrusiveSetMember {
   }
 
   #add(peer: string, subscribers: number): void {
-    this.evidence.subscribers += subscribers
-    const known = this.evidence.peers.find((other) => other.peer === peer)
-    if (known === undefined) this.evidence.peers.push({ peer, subscribers })
+    this.result.subscribers += subscribers
+    const known = this.result.peers.find((other) => other.peer === peer)
+    if (known === undefined) this.result.peers.push({ peer, subscribers })
     else known.subscribers += subscribers
   }
 
   /** Once the target is met, a short grace period lets the remaining peers appear in the result. */
   #evaluate(): void {
-    if (this.#left === 0 && this.met) this.settled.resolve(this.evidence)
+    if (this.#left === 0 && this.met) this.settled.resolve(this.result)
     else if (this.#left === 0) {
       this.fail(
         'ERR_NO_RESPONDERS',
-        `The publication to "${this.evidence.topic}" reached ${this.evidence.subscribers} of ${this.#wanted} subscriptions.`
+        `The publication to "${this.result.topic}" reached ${this.result.subscribers} of ${this.#wanted} subscriptions.`
       )
-    } else if (this.met) this.#timer ??= this.#clock.after(this.#grace, () => this.settled.resolve(this.evidence))
+    } else if (this.met) this.#timer ??= this.#clock.after(this.#grace, () => this.settled.resolve(this.result))
   }
 
   fail(
@@ -66,7 +66,7 @@ export class PendingPublish implements IntrusiveSetMember {
     message: string,
     cause?: unknown
   ): void {
-    this.settled.reject(new MeshError(code, message, { cause, details: { evidence: this.evidence } }))
+    this.settled.reject(new MeshError(code, message, { cause, details: { evidence: this.result } }))
   }
 
   end(): void {

@@ -118,7 +118,7 @@ export class PublishAckTracker {
       const committed = ordered!.publish(message, publication, token, { ...options, timeout: ms })
       // An acknowledgement can overtake the leader's reply. The message is then committed, and its number will follow.
       await Promise.race([committed, reach.settled.promise])
-      reach.evidence.sequence = await committed
+      reach.result.sequence = await committed
       reach.late = 'ERR_TIMEOUT'
       reach.sent(self, this.#c.queues.count(topic), 'group', left)
       await reach.settled.promise

@@ -11,7 +11,7 @@ interface Slot {
 }
 
 interface Publisher {
-  readonly life: PublisherEpoch
+  readonly currentEpoch: PublisherEpoch
   epoch: number
   /** The latest packet timestamp, in wall-clock ms. */
   time: number
@@ -57,7 +57,7 @@ export class PublisherStreams {
   classify({ publisher, epoch, channel, number }: SignedPacket): 'new' | 'seen' | 'stale' {
     const known = this.#publishers.get(publisher)
     if (known === undefined) return 'new'
-    if (known.life.isStale(epoch, this.#actions.incarnation(publisher))) return 'stale'
+    if (known.currentEpoch.isStale(epoch, this.#actions.incarnation(publisher))) return 'stale'
     if (epoch !== known.epoch) return 'new'
     return known.channels.get(channel)?.stream.seen(number) ? 'seen' : 'new'
   }
@@ -93,12 +93,12 @@ export class PublisherStreams {
   #slot(name: string, epoch: number, channel: number, time: number): Slot | undefined {
     let publisher = this.#publishers.get(name)
     const incarnation = this.#actions.incarnation(name)
-    const { life } = publisher ?? { life: new PublisherEpoch() }
-    if (life.isStale(epoch, incarnation)) return undefined
-    life.accept(epoch, incarnation)
+    const { currentEpoch } = publisher ?? { currentEpoch: new PublisherEpoch() }
+    if (currentEpoch.isStale(epoch, incarnation)) return undefined
+    currentEpoch.accept(epoch, incarnation)
     if (publisher?.epoch !== epoch) {
       this.#forget(name)
-      publisher = { life, epoch, time, channels: new Map() }
+      publisher = { currentEpoch, epoch, time, channels: new Map() }
     }
     publisher.time = Math.max(publisher.time, time)
     // Mark it as most recently used.

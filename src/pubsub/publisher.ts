@@ -44,7 +44,7 @@ export interface PublisherComponents {
   outbound: PublisherLinks
   acknowledgements: Acknowledgements
   window: BroadcastWindow
-  wide: BroadcastPublisher
+  broadcastPublisher: BroadcastPublisher
   logs: LogManager
   queues: QueueDispatcher
 }
@@ -224,7 +224,7 @@ export class Publisher {
   }
 
   #dispatch({ topic, bytes, ordered }: Publication, tokens: Tokens | undefined): Handed {
-    const { routes, stats, local, wide, self, reliable, reliableLocal } = this.#c
+    const { routes, stats, local, broadcastPublisher, self, reliable, reliableLocal } = this.#c
     const route = routes.of(topic)
     stats.published++
     const sequence = this.#c.logs.log.append(topic, bytes)
@@ -239,7 +239,7 @@ export class Publisher {
     let path = pathOf(route)
     if (once) {
       routes.used(topic)
-      if (route.wide) wide.add(route, topic, bytes, stamp, tokens?.once)
+      if (route.wide) broadcastPublisher.add(route, topic, bytes, stamp, tokens?.once)
       else this.#direct.add(route.linked, topic, bytes, stamp, tokens?.once)
     }
     if (keeps) {
@@ -273,7 +273,7 @@ export class Publisher {
 
   flush(): void {
     this.#direct.flush()
-    this.#c.wide.flush()
+    this.#c.broadcastPublisher.flush()
     this.#c.reliable.flush()
   }
 
@@ -285,11 +285,11 @@ export class Publisher {
     const wanted = new Set(after.interested.map(({ peer }) => peer))
     const peers = before.interested.map(({ peer }) => peer).filter((peer) => wanted.has(peer))
     if (peers.length === 0) return
-    const { stats, wide, acknowledgements, outbound, limits } = this.#c
+    const { stats, broadcastPublisher, acknowledgements, outbound, limits } = this.#c
     stats.fences++
     this.#fenced.add(topic)
     this.flush()
-    const last = before.wide ? wide.last(before.channel) : { number: 0, sent: Promise.resolve() }
+    const last = before.wide ? broadcastPublisher.last(before.channel) : { number: 0, sent: Promise.resolve() }
     void last.sent.then(() => {
       const done = () => {
         this.#fenced.delete(topic)

@@ -62,7 +62,7 @@ class MeshPubSub implements PubSub {
   }
 
   #publish(message: Message, options: PublishOptions): Promise<PublishResult> {
-    const { evidence, ordered, publisher } = this.#assembly
+    const { ackTracker: evidence, ordered, publisher } = this.#assembly
     const wanted = options.waitFor?.subscribers ?? (options.delivery === 'at-least-once' ? this.#known(message) : 0)
     if (wanted > 0) return evidence.publish(message, wanted, options)
     if (!isOrdered(message)) return publisher.publish(message, options)

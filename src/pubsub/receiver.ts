@@ -56,7 +56,7 @@ export interface PubSubReceiverComponents {
   pressure: Backpressure
   outbound: PublisherLinks
   acknowledgements: Acknowledgements
-  wide: BroadcastPublisher
+  broadcastPublisher: BroadcastPublisher
   arrivals: PublicationDispatcher
   admission: TopicAuthorizer
   order: CausalDriver | undefined
@@ -123,7 +123,7 @@ export class PubSubReceiver implements LinkHandler {
   }
 
   frame(link: Link, kind: number, body: Uint8Array): void {
-    const { acknowledgements, wide, reliablePublisher } = this.#c
+    const { acknowledgements, broadcastPublisher: wide, reliablePublisher } = this.#c
     if (kind === FRAME.acknowledgement) {
       const { token, subscribers } = decodeAcknowledgement(body)
       acknowledgements.answer(link.peer, token, subscribers)

@@ -16,7 +16,7 @@ export interface Reached {
 }
 
 export interface ReliableInbound {
-  readonly life: PublisherEpoch
+  readonly currentEpoch: PublisherEpoch
   epoch: number
   stream: number
   /** The next expected batch number. */

@@ -98,14 +98,14 @@ export class ReliableReceiver {
     const { peer } = link
     let known = this.#inbound.get(peer)
     const incarnation = this.#c.view.incarnationOf(peer)
-    const { life } = known ?? { life: new PublisherEpoch() }
+    const { currentEpoch: life } = known ?? { currentEpoch: new PublisherEpoch() }
     if (life.isStale(epoch, incarnation) || (known?.epoch === epoch && known.stream > stream)) return undefined
     life.accept(epoch, incarnation)
     if (known === undefined || known.epoch !== epoch || known.stream !== stream) {
       const { reached, ahead } = known ?? { reached: undefined, ahead: undefined }
       if (known !== undefined) this.#setReplica(known, undefined)
       known = {
-        life,
+        currentEpoch: life,
         epoch,
         stream,
         next: lowest,

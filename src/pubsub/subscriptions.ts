@@ -40,7 +40,7 @@ export interface SubscriptionsComponents {
   readonly reliable: ReliableReceiver
   readonly logs: LogManager
   readonly queueMembers: QueueMembers
-  readonly evidence: PublishAckTracker
+  readonly ackTracker: PublishAckTracker
   readonly ordered: OrderedPublications | undefined
   readonly coalescer: Coalescer
   readonly stopped: AbortSignal
@@ -103,12 +103,12 @@ export class Subscriptions {
     subscription.ready = this.#components.ordered?.join(subscription, options, announce) ?? announce()
     // Awaiting `ready` is optional.
     subscription.ready.catch(() => {})
-    this.#components.evidence.changed()
+    this.#components.ackTracker.changed()
     return subscription
   }
 
   #join(queue: string, ...[pattern, options, limits, owner, closed]: SubscriptionComponents): Subscription {
-    const { queueMembers, ordered, evidence } = this.#components
+    const { queueMembers, ordered, ackTracker: evidence } = this.#components
     const { subscription, announce } = queueMembers.open(pattern, { ...options, queue }, limits, owner, (member) => {
       void ordered?.leave(member)
       closed(member)

@@ -64,7 +64,7 @@ export function createSecurity(config: Config, components: SecurityComponents): 
       sourceOf,
       clockSkew: security.clockSkew,
       timeout: limits.handshakeTimeout,
-      mostInflated: maxFrameOf(limits)
+      maxInflatedBytes: maxFrameOf(limits)
     })
   }
 }

@@ -36,9 +36,11 @@ export interface AutoAdvance {
 export class VirtualTime {
   autoAdvance: AutoAdvance | undefined
   readonly #queue = new EventQueue()
-  readonly #inside = new AsyncLocalStorage<true>()
+  readonly #simulationContext = new AsyncLocalStorage<true>()
   /** Handlers run inside the simulation, with no other store. */
-  readonly #scope = ROOT_SCOPE.runInAsyncScope(() => this.#inside.run(true, () => new AsyncResource('Simulation')))
+  readonly #scope = ROOT_SCOPE.runInAsyncScope(() =>
+    this.#simulationContext.run(true, () => new AsyncResource('Simulation'))
+  )
   #now = 0
   #nextOrder = 0
   #advancing = false
@@ -54,8 +56,8 @@ export class VirtualTime {
   }
 
   /** Whether the calling code runs in the async context of a simulated event. */
-  get inside(): boolean {
-    return this.#inside.getStore() === true
+  get inSimulation(): boolean {
+    return this.#simulationContext.getStore() === true
   }
 
   at(time: number, run: () => void): Timer {
@@ -131,20 +133,20 @@ export class VirtualTime {
 
   /** Starts the automatic advance. Call it when a caller begins to wait. */
   flow(): void {
-    const { autoAdvance: audience } = this
-    if (audience === undefined || this.#flowing || this.#advancing || audience.remaining() < 0) return
+    const { autoAdvance } = this
+    if (autoAdvance === undefined || this.#flowing || this.#advancing || autoAdvance.remaining() < 0) return
     this.#flowing = true
     // An error thrown by an event stays unhandled and ends the process, as in production.
-    void this.#flow(audience)
+    void this.#flow(autoAdvance)
   }
 
   /** Yields one turn first, so that a caller that has just advanced time can advance it again. */
-  async #flow(audience: AutoAdvance): Promise<void> {
+  async #flow(autoAdvance: AutoAdvance): Promise<void> {
     try {
       for (await nextTurn(); !this.#advancing; await nextTurn()) {
         const from = this.#now
-        if (!this.#step(from + audience.remaining())) return
-        audience.passed(this.#now - from)
+        if (!this.#step(from + autoAdvance.remaining())) return
+        autoAdvance.passed(this.#now - from)
       }
     } finally {
       this.#flowing = false
@@ -156,7 +158,7 @@ export class VirtualTime {
       this.#queue.pop()
       if (next.run === undefined) continue
       this.#now = next.at
-      this.#inside.run(true, next.run)
+      this.#simulationContext.run(true, next.run)
       return true
     }
     return false

@@ -39,7 +39,7 @@ export class Waits implements AutoAdvance {
 
   /** Advances time until the promise settles. Waits that start inside a simulated event are not tracked. */
   follow<T>(owner: object, kind: WaitKind, promise: Promise<T>): Promise<T> {
-    if (this.#time.inside || this.#gone.has(owner)) return promise
+    if (this.#time.inSimulation || this.#gone.has(owner)) return promise
     const pending = kind === 'reading' ? this.#readings : this.#calls
     const wait = { owner }
     pending.add(wait)

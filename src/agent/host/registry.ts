@@ -29,7 +29,7 @@ interface Entry {
  * Instances compared per message. Comparing all 200 of a large pool took 34 µs, and two choices already balance well
  * (Mitzenmacher, 2001).
  */
-const COMPARED = 8
+const MAX_COMPARED = 8
 
 /**
  * A message without a key goes to the least busy of the next few instances. A keyed message goes to its rendezvous
@@ -185,7 +185,7 @@ export class AgentRegistry {
     let best: LocalAgent | undefined
     let least = Number.POSITIVE_INFINITY
     const turn = this.#turn++
-    const compared = Math.min(group.length, COMPARED)
+    const compared = Math.min(group.length, MAX_COMPARED)
     for (let i = 0; i < compared && least > 0; i++) {
       const { agent } = group[(turn + i) % group.length]!
       const { pending } = agent.inbox

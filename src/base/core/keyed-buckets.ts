@@ -58,7 +58,7 @@ export class KeyedBuckets {
     for (const bucket of this.#all()) bucket.level(this.#inflow, this.#full)
     this.#share = share
     if (poured === 0) return
-    for (const bucket of this.#all()) bucket.pour(poured * this.#definition.capacity, this.#inflow, this.#full)
+    for (const bucket of this.#all()) bucket.addTokens(poured * this.#definition.capacity, this.#inflow, this.#full)
   }
 
   *#all(): Iterable<TokenBucket> {
@@ -78,7 +78,7 @@ export class KeyedBuckets {
 
   /** Takes tokens unconditionally. The level may become negative. */
   charge(key: string, tokens: number): void {
-    this.#bucket(key)?.pour(-tokens, this.#inflow, this.#full)
+    this.#bucket(key)?.addTokens(-tokens, this.#inflow, this.#full)
   }
 
   /** Whether the key has a bucket, or may have one now. */

@@ -27,7 +27,7 @@ export function queueLimitsOf(options: QueueOptions, defaults: QueueLimits): Que
   return { highWatermark, lowWatermark, maxQueue: { messages, bytes } }
 }
 
-function whole(key: string, value: number, least: number): void {
-  if (!Number.isSafeInteger(value) || value < least)
-    throw optionError(key, `must be an integer of at least ${least}, not ${value}`)
+function whole(key: string, value: number, min: number): void {
+  if (!Number.isSafeInteger(value) || value < min)
+    throw optionError(key, `must be an integer of at least ${min}, not ${value}`)
 }

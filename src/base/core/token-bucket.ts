@@ -39,7 +39,7 @@ export class TokenBucket {
     return true
   }
 
-  pour(tokens: number, inflow: number, max: number): void {
+  addTokens(tokens: number, inflow: number, max: number): void {
     this.#level = this.level(inflow, max) + tokens
   }
 }

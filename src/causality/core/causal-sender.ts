@@ -47,7 +47,7 @@ export class CausalSender {
   readonly #topics = new Map<string, Destination>()
   /** The sequence number of our last message to any destination. */
   #last = 0
-  readonly #wide = new BroadcastLog()
+  readonly #broadcastLog = new BroadcastLog()
   readonly #awaits: (publication: Dependency) => boolean
 
   /** `awaits` reports whether the other copy of a dual-path publication is still expected here. */
@@ -123,7 +123,7 @@ export class CausalSender {
     const { last, inherited } = target
     const topics = this.past.topics()
     const number = this.sent(target, now)
-    const told = inherited > 0 ? target.told(number - 1, number) : NOTHING
+    const told = inherited > 0 ? target.replacedDependencies(number - 1, number) : NOTHING
     const mark = new Mark(target, number, last, inherited > 0 ? [...told, ...topics] : topics)
     target.unsettled.add(mark)
     return mark
@@ -167,7 +167,7 @@ export class CausalSender {
     own.reliable = reliable
     const way = deliveryPathOf(topic.kind)
     if (way === DeliveryPath.link) for (const receiver of linked) receiver.last = number
-    else if (way === DeliveryPath.wide) this.#wide.note(number, now)
+    else if (way === DeliveryPath.wide) this.#broadcastLog.note(number, now)
     this.past.hold(own, number, now)
   }
 
@@ -226,7 +226,7 @@ export class CausalSender {
 
   /** The sequence number up to which no broadcast is still in flight. */
   expired(now: number): number {
-    return this.#wide.expired(now)
+    return this.#broadcastLog.expired(now)
   }
 
   /** Drops all state for a departed host. */

@@ -123,7 +123,7 @@ export class Destination {
   }
 
   /** The dependencies replaced by our messages in (`above`, `number`]. */
-  told(above: number, number: number): readonly Dependency[] {
+  replacedDependencies(above: number, number: number): readonly Dependency[] {
     if (this.#covered.length === 0) return NOTHING
     const told = this.#covered.filter(({ carrier }) => carrier > above && carrier <= number)
     return told.map(({ dependency }) => dependency)

@@ -231,7 +231,7 @@ export class CausalOrder<T> {
       const cuts = target?.cut(runs[i]!, runs[i + 1]!) ?? [runs[i]!, runs[i + 1]!]
       for (let cut = 1; cut < cuts.length; cut++) {
         const [previous, number] = [cuts[cut - 1]!, cuts[cut]!]
-        const dependencies = target?.told(previous, number) ?? []
+        const dependencies = target?.replacedDependencies(previous, number) ?? []
         sink.push({ kind: 'fill', peer, fill: { epoch, way, previous, number, dependencies } })
       }
     }

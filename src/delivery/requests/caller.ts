@@ -24,7 +24,6 @@ import {
   streamOf
 } from './outgoing-request.ts'
 import { RemoteCalls } from './remote-calls.ts'
-import { requestTimedOut } from './timeouts.ts'
 
 /** Maximum attempts per request, not counting rejections for capacity. */
 const MAX_ATTEMPTS = 4
@@ -370,4 +369,19 @@ export class Caller {
     this.#components.pools.ended(template, ticket, member)
     if (error !== undefined) this.#components.resolver.failed(member, error)
   }
+}
+
+/** The error of a request that timed out. `started` is undefined if the worker has reported nothing. */
+function requestTimedOut({ template, options }: OutgoingRequest, started: boolean | undefined): MeshError {
+  const state =
+    started === undefined
+      ? 'The worker has not confirmed that the handler started.'
+      : started
+        ? 'The handler had started and was told to stop.'
+        : 'The handler had not started.'
+  const summary = `The request to "${template.name}" timed out after ${options.timeout} ms.`
+  const remedy = 'Pass a larger "timeout" or raise limits.requestTimeout.'
+  return new MeshError('ERR_TIMEOUT', `${summary} ${state} ${remedy}`, {
+    details: { agent: template.name, timeout: options.timeout, started }
+  })
 }

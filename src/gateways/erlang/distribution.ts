@@ -71,8 +71,8 @@ export class Distribution {
       tls === undefined
         ? createServer(accept)
         : secureServer(tls, { handshakeTimeout: SETUP_TIMEOUT_MS }, accept, refused)
-    gate?.attend(server)
-    server.on('connection', (socket: Socket) => gate?.guest(socket))
+    gate?.guardServer(server)
+    server.on('connection', (socket: Socket) => gate?.trackSocket(socket))
     this.#server = server
     try {
       await once(server.listen({ port, host: listen, exclusive: true }), 'listening')

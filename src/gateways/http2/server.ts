@@ -100,10 +100,10 @@ export class HttpServer implements HttpExchangeHost {
   async start(): Promise<void> {
     const server = this.#create()
     this.#server = server
-    this.#options.gate?.attend(server)
+    this.#options.gate?.guardServer(server)
     server.maxConnections = this.#options.connections
     server.on('connection', (socket: Socket) => {
-      this.#options.gate?.guest(socket)
+      this.#options.gate?.trackSocket(socket)
       this.#sockets.add(socket)
       socket.on('close', () => this.#sockets.delete(socket))
     })

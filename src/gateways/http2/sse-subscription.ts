@@ -2,7 +2,7 @@
 
 import { toCloudEvent } from '../../../protocols/envelope/cloudevents.ts'
 import { MeshError } from '../../../protocols/errors.ts'
-import { MAX_PLACES } from '../../../protocols/http2/constants.ts'
+import { MAX_OFFSETS } from '../../../protocols/http2/constants.ts'
 import {
   checkpoint,
   EVENT_STREAM_HEADERS,
@@ -103,7 +103,7 @@ export class SseSubscription {
     }
     this.#offsets.delete(publisher)
     // On resume, an evicted publisher's messages are replayed from the time that the client first subscribed.
-    if (this.#offsets.size >= MAX_PLACES) this.#offsets.delete(this.#offsets.keys().next().value!)
+    if (this.#offsets.size >= MAX_OFFSETS) this.#offsets.delete(this.#offsets.keys().next().value!)
     this.#offsets.set(publisher, { publisher, epoch, sequence })
     this.#id = formatProgress({ since: this.#since, places: [...this.#offsets.values()] })
   }

@@ -79,8 +79,8 @@ export class PageServer {
     })
     server.maxConnections = MAX_CONNECTIONS
     server.timeout = this.#timeout
-    gate?.attend(server)
-    server.on('connection', (socket) => gate?.guest(socket))
+    gate?.guardServer(server)
+    server.on('connection', (socket) => gate?.trackSocket(socket))
     this.#server = server
     server.listen({ port, host, exclusive: true })
     await once(server, 'listening')

@@ -22,7 +22,7 @@ class OriginState {
   readonly origin: string
   readonly life: number
   readonly heard = new RangeSet()
-  readonly living = new Map<number, LiveRumour>()
+  readonly live = new Map<number, LiveRumour>()
   bytes = 0
   /** When it last had an unexpired packet, in monotonic ms. */
   aliveAt = 0
@@ -63,31 +63,31 @@ export class RumourStore {
   }
 
   /** Stores a new packet. Returns the number of packets evicted for it. */
-  add(living: LiveRumour, now: number): number {
-    const { packet } = living
+  add(live: LiveRumour, now: number): number {
+    const { packet } = live
     const crowdedOut = this.#evictIncarnation(packet)
     const state = this.#stateOf(packet)
     state.heard.add(packet.number)
     // Packets that have expired at their origin need no repair.
     if (packet.oldest > 1) state.heard.cover(1, packet.oldest - 1)
     while (state.heard.count > MAX_RANGES) state.heard.cover(state.heard.bounds[0]!, state.heard.bounds[2]!)
-    state.living.set(packet.number, living)
+    state.live.set(packet.number, live)
     state.aliveAt = now
-    state.bytes += sizeOf(living)
-    this.#bytes += sizeOf(living)
+    state.bytes += sizeOf(live)
+    this.#bytes += sizeOf(live)
     return crowdedOut + this.#evictPackets()
   }
 
   expire(now: number): void {
     for (const state of this.#origins.values()) {
-      if (state.living.size > 0) state.aliveAt = now
-      for (const living of state.living.values()) if (living.until <= now) this.#forget(state, living)
+      if (state.live.size > 0) state.aliveAt = now
+      for (const live of state.live.values()) if (live.until <= now) this.#forget(state, live)
     }
   }
 
   *unexpired(now: number): Generator<LiveRumour> {
     for (const state of this.#origins.values()) {
-      for (const living of state.living.values()) if (living.until > now) yield living
+      for (const live of state.live.values()) if (live.until > now) yield live
     }
   }
 
@@ -98,12 +98,12 @@ export class RumourStore {
 
   /** Whether a stored local packet has not yet been sent to any peer. */
   get hasUnsent(): boolean {
-    return this.#origins.values().some(({ living }) => living.values().some(({ hops, sent }) => hops === 0 && !sent))
+    return this.#origins.values().some(({ live }) => live.values().some(({ hops, sent }) => hops === 0 && !sent))
   }
 
   /** The number of the first packet still stored for the incarnation. */
   oldestOf(origin: string, life: number): number | undefined {
-    return this.#origins.get(keyOf(origin, life))?.living.keys().next().value
+    return this.#origins.get(keyOf(origin, life))?.live.keys().next().value
   }
 
   /** Whether there is nothing to compare. */
@@ -131,12 +131,12 @@ export class RumourStore {
     let left = bytes
     for (const [key, state] of this.#origins) {
       const heard = theirs.get(key)
-      for (const living of state.living.values()) {
-        const { packet, hops, until, repairAfter: restsUntil } = living
-        if (restsUntil > now || until <= now || heard?.has(packet.number)) continue
+      for (const live of state.live.values()) {
+        const { packet, hops, until, repairAfter } = live
+        if (repairAfter > now || until <= now || heard?.has(packet.number)) continue
         if (left <= 0) return
-        left -= sizeOf(living)
-        living.sent = true
+        left -= sizeOf(live)
+        live.sent = true
         yield { kind: 'packet', packet, hops: hops + 1, age: Math.max(0, packet.ttl - (until - now)) }
       }
     }
@@ -144,7 +144,7 @@ export class RumourStore {
 
   *#compared(now: number): Generator<OriginState> {
     for (const state of this.#origins.values()) {
-      if (state.living.size > 0 || now - state.aliveAt < this.#lingerMs) yield state
+      if (state.live.size > 0 || now - state.aliveAt < this.#lingerMs) yield state
     }
   }
 
@@ -164,7 +164,7 @@ export class RumourStore {
     const [key, state] = this.#origins.entries().find(([, { origin }]) => origin === largest)!
     this.#origins.delete(key)
     this.#bytes -= state.bytes
-    return state.living.size
+    return state.live.size
   }
 
   #evictPackets(): number {
@@ -172,7 +172,7 @@ export class RumourStore {
     while (this.#bytes > this.#maxBytes) {
       const largest = this.#largestOrigin(({ bytes }) => bytes)
       const state = this.#origins.values().find(({ origin, bytes }) => origin === largest && bytes > 0)!
-      this.#forget(state, state.living.values().next().value!)
+      this.#forget(state, state.live.values().next().value!)
       forgotten++
     }
     return forgotten
@@ -188,10 +188,10 @@ export class RumourStore {
     return [...sums].reduce((most, one) => (one[1] > most[1] ? one : most))[0]
   }
 
-  #forget(state: OriginState, living: LiveRumour): void {
-    state.living.delete(living.packet.number)
-    state.bytes -= sizeOf(living)
-    this.#bytes -= sizeOf(living)
+  #forget(state: OriginState, live: LiveRumour): void {
+    state.live.delete(live.packet.number)
+    state.bytes -= sizeOf(live)
+    this.#bytes -= sizeOf(live)
   }
 }
 

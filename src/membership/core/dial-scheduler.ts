@@ -1,5 +1,7 @@
 /** Decides which members and bootstrap addresses to dial, and when. */
 
+import { BoundedSet } from '../../base/core/bounded-map.ts'
+import { backoff } from '../../base/core/retry.ts'
 import { watch } from './liveness.ts'
 import type { MemberEntry } from './member-entry.ts'
 import type { MembershipView } from './view.ts'
@@ -40,7 +42,7 @@ export class DialScheduler {
   /** The PeerId found at each bootstrap address. */
   readonly #reached = new Map<string, string>()
   /** Previously connected peers, most recent last. */
-  readonly #remembered = new Set<string>()
+  readonly #remembered = new BoundedSet<string>(MAX_REMEMBERED)
   #inFlight = 0
   /** The current limit on concurrent dials. */
   #dials = 1
@@ -130,7 +132,6 @@ export class DialScheduler {
     this.#settle(peer)
     this.#remembered.delete(peer)
     this.#remembered.add(peer)
-    if (this.#remembered.size > MAX_REMEMBERED) this.#remembered.delete(this.#remembered.keys().next().value!)
   }
 
   disconnected(peer: string): void {
@@ -204,7 +205,7 @@ export class DialScheduler {
   /** Exponential backoff, jittered between 10% and 100%. */
   #backoff(failures: number): number {
     const { dialBackoff, maxDialBackoff } = this.#view.options
-    const ceiling = Math.min(maxDialBackoff, dialBackoff * 2 ** Math.min(failures, 20))
+    const ceiling = backoff(dialBackoff, failures, maxDialBackoff)
     return ceiling * (0.1 + 0.9 * this.#view.random())
   }
 

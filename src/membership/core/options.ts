@@ -76,9 +76,9 @@ export function withDefaults(options: Partial<MembershipOptions> = {}): Membersh
   for (const [key, value] of Object.entries(whole)) {
     if (!(key in DEFAULTS))
       throw new MeshError('ERR_CONFIG', `membership.${key} is not a known option.`, { details: { key } })
-    const least = MAY_BE_NONE.has(key) ? 0 : 1
-    if (!Number.isFinite(value) || value < least) {
-      throw new MeshError('ERR_CONFIG', `membership.${key} must be a number of at least ${least}.`, {
+    const min = MAY_BE_NONE.has(key) ? 0 : 1
+    if (!Number.isFinite(value) || value < min) {
+      throw new MeshError('ERR_CONFIG', `membership.${key} must be a number of at least ${min}.`, {
         details: { key }
       })
     }

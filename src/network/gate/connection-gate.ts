@@ -85,7 +85,7 @@ export class ConnectionGate implements Gatekeeper {
     for (const [socket, ip] of this.#gatewaySockets) if (!this.#permits({ ip }, false)) socket.destroy()
   }
 
-  guest(socket: Socket): void {
+  trackSocket(socket: Socket): void {
     const ip = socket.remoteAddress
     if (ip === undefined) return
     const subnets = this.#boundsOf(ip)
@@ -189,7 +189,7 @@ export class ConnectionGate implements Gatekeeper {
     )
   }
 
-  attend(server: Server): void {
+  guardServer(server: Server): void {
     filterAccepts(server, (ip) => this.#rejectsAddress(ip))
   }
 

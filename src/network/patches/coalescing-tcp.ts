@@ -11,7 +11,7 @@ import { guardError } from './guard-error.ts'
  * tag separately. This wrapper uses one system call.
  */
 export function coalescingTcp(
-  options: { shared?: boolean; attend?: (server: Server) => void } = {}
+  options: { shared?: boolean; onServer?: (server: Server) => void } = {}
 ): (components: TCPComponents) => Transport {
   // libp2p passes these to `server.listen()`. Without `exclusive`, node:cluster workers share one port, even port 0.
   const listenOpts = { noDelay: true, exclusive: true }
@@ -25,7 +25,7 @@ export function coalescingTcp(
       const listener = listen(init)
       const { server } = listener as { server?: unknown }
       if (!(server instanceof Server)) throw guardError('the connection rate limit', '@libp2p/tcp')
-      options.attend?.(server)
+      options.onServer?.(server)
       return listener
     }
     return beforeUpgrades(transport, (connection, { initiator }) => {

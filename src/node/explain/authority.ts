@@ -35,7 +35,7 @@ export function authorityOf(
   }
   if (source === undefined) return NO_SOURCE
   const action = routing?.pattern === 'request-response' ? 'request' : 'send'
-  const { refusal } = authority.judge(action, principalOf({ source }, self), name, type, security?.delegation)
+  const { refusal } = authority.check(action, principalOf({ source }, self), name, type, security?.delegation)
   const explanation = refusal === undefined ? `a rule lets it ${action}` : refusal.message
   if (at !== self) return { chosen: 'unknown', reason: `${elsewhere}; by this node's rules: ${explanation}` }
   return { chosen: refusal === undefined ? 'allowed' : 'refused', reason: explanation }
@@ -54,7 +54,7 @@ export function authorityToPublish(
     return { chosen: isHeard ? 'unknown' : 'allowed', reason: isHeard ? elsewhere : 'this node has no rules' }
   }
   if (source === undefined) return NO_SOURCE
-  const { refusal } = authority.judge('publish', principalOf({ source }, self), topic, type, security?.delegation)
+  const { refusal } = authority.check('publish', principalOf({ source }, self), topic, type, security?.delegation)
   if (refusal !== undefined) return { chosen: 'refused', reason: refusal.message }
   const explanation = 'a rule lets it publish'
   return isHeard

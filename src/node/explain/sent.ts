@@ -42,9 +42,9 @@ export function explainSent(components: ExplainComponents, receipt: SettledRecei
  * publication would cost a copy of the list.
  */
 export function explainPublished(components: ExplainComponents, sent: SentPublication): Explanation {
-  const { id, evidence, attributes, extra, size, at } = sent
+  const { id, result, attributes, extra, size, at } = sent
   const code = codeBeforeSealing(sent)
-  const { topic, path, subscribers, acknowledged } = evidence
+  const { topic, path, subscribers, acknowledged } = result
   const explicit = explicitOptions(attributes, extra?.key)
   const usual = explainPublication(components, explicit, topic, size)
   const many = `${subscribers} ${subscribers === 1 ? 'subscription' : 'subscriptions'}`

@@ -38,11 +38,11 @@ export class Retention {
   /** Records an append. Returns true if it starts a new step, in which case `oldest` may have changed. */
   add(sequence: number, time: number, bytes: number): boolean {
     const mark = this.#marks.at(-1)
-    const { messages, bytes: most } = this.#bounds
+    const { messages, bytes: max } = this.#bounds
     const full =
       mark === undefined ||
       (sequence - mark.sequence) * STEPS >= messages ||
-      (this.#bytes - mark.before) * STEPS >= most ||
+      (this.#bytes - mark.before) * STEPS >= max ||
       (time - mark.time) * STEPS >= this.#bounds.age
     if (full) this.#marks.push({ sequence, time, until: time, before: this.#bytes })
     else mark.until = time

@@ -46,7 +46,7 @@ export class FollowedLog {
   answered: PromiseWithResolvers<void> | undefined = Promise.withResolvers()
   readonly #c: FollowedLogComponents
   /** The last sequence number of the chosen replica. */
-  aim = 0
+  replicaEnd = 0
   /** Where reading began in the current epoch. */
   origin: LogPosition | undefined
   /** Whether any entry has matched. */
@@ -146,7 +146,7 @@ export class FollowedLog {
     const [nearest] = digests.sort((a, b) => Math.max(a.first, next) - Math.max(b.first, next) || b.last - a.last)
     const gapEnd = nearest === undefined ? this.reader.head : nearest.first - 1
     const best = gapEnd < next || this.#passGap(next, gapEnd, nearest !== undefined) ? nearest : undefined
-    this.aim = best?.last ?? this.aim
+    this.replicaEnd = best?.last ?? this.replicaEnd
     if (best !== undefined) this.#read(best.peer)
     else this.#c.exhausted?.()
   }
@@ -231,7 +231,7 @@ export class FollowedLog {
   #renew(source: string): void {
     const { received, unfetched } = this.reader
     if (received === undefined) this.#read(source)
-    else if (source !== this.publisher && received.sequence >= this.aim && unfetched > 0) {
+    else if (source !== this.publisher && received.sequence >= this.replicaEnd && unfetched > 0) {
       // This replica is exhausted, and more is known to exist.
       this.#c.ask(source, this.reader.leave())
       this.#restartSearch()

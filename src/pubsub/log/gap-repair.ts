@@ -135,7 +135,7 @@ export class GapRepair {
       if (!wanted || !subscription.offerLogged(publisher, topic, bytes, place, this)) this.settled(place, bytes.length)
     }
     this.at = Math.min(this.log.reader.received!.sequence, to)
-    if (this.at >= (gap.to ?? this.log.aim)) this.#end()
+    if (this.at >= (gap.to ?? this.log.replicaEnd)) this.#end()
   }
 
   /** Reports the remainder up to `to` as lost and ends the repair. */

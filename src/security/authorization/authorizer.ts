@@ -112,20 +112,20 @@ export class Authorizer implements Authority {
   /** Returns the error if the action is denied, and counts and reports it. */
   refusal(action: Action, from: Principal, to: string, type?: string, delegation?: string): MeshError | undefined {
     if (this.open) return undefined
-    const { refusal } = this.judge(action, from, to, type, delegation)
+    const { refusal } = this.check(action, from, to, type, delegation)
     if (refusal !== undefined) this.report(refusal)
     return refusal
   }
 
   /** Decides without reporting. A delegation never overrides a deny rule. */
-  judge(action: Action, principal: Principal, to: string, type?: string, delegation?: string): Judgement {
+  check(action: Action, principal: Principal, to: string, type?: string, delegation?: string): Judgement {
     const from = { ...principal, zone: this.zoneOf(principal.peer) }
     // A revoked host's messages can still arrive through peers that have not seen the revocation.
     if (this.#isRevoked(from.peer)) return { refusal: revoked(action, from, to, type), until: Number.POSITIVE_INFINITY }
     const { allowed, rule } = this.#policy.decide(action, from, to, type)
     if (allowed) return ALLOWED
     const shown = rule === undefined && delegation !== undefined
-    const judged = shown ? this.#delegations.judge(delegation, action, from, to, type) : undefined
+    const judged = shown ? this.#delegations.check(delegation, action, from, to, type) : undefined
     if (typeof judged === 'number') return { refusal: undefined, until: judged }
     return { refusal: forbidden({ action, from, to, type, rule, delegation: judged }), until: Number.POSITIVE_INFINITY }
   }
@@ -164,7 +164,7 @@ export class Authorizer implements Authority {
   checkReader({ peer, agent, id }: Reader, topic: string): MeshError | undefined {
     if (this.open) return undefined
     if (agent === peer) return this.checkHost('gossip', peer, topic)
-    return this.judge('subscribe', { peer, agent, key: id }, topic).refusal
+    return this.check('subscribe', { peer, agent, key: id }, topic).refusal
   }
 
   /** Whether a peer may host an agent of this name. */

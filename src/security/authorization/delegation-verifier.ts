@@ -35,7 +35,7 @@ export class DelegationVerifier {
   }
 
   /** Returns the reason for rejection, or the delegation's expiry in epoch ms. */
-  judge(text: string, action: Action, from: Principal, to: string, type: string | undefined): string | number {
+  check(text: string, action: Action, from: Principal, to: string, type: string | undefined): string | number {
     let delegation: OpenedDelegation
     try {
       delegation = readDelegation(text)

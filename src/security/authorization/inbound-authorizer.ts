@@ -74,7 +74,7 @@ export class InboundAuthorizer {
     const from = principalOf(message, peer)
     const pipeline = pipelineOf(target)
     const judge = (what: typeof action | 'pipeline', to: string): Judgement =>
-      this.#authority.judge(what, from, to, type, security?.delegation)
+      this.#authority.check(what, from, to, type, security?.delegation)
     if (pipeline !== undefined) return judge('pipeline', pipeline)
     const judgement = judge(action, target)
     // The `pipeline` permission is enough to use an agent as a stage, unless a rule explicitly denies the request.

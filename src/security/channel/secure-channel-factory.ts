@@ -11,7 +11,7 @@ export interface SecureChannelFactoryComponents extends Omit<ChannelHandshakeCom
   /** Handshake timeout in ms. */
   readonly timeout: number
   /** Limit on decompressed payload bytes. */
-  readonly mostInflated: number
+  readonly maxInflatedBytes: number
 }
 
 export class SecureChannelFactory implements LinkSecurityFactory {

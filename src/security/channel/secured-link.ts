@@ -19,7 +19,7 @@ export interface SecuredLinkComponents extends SecureChannelComponents {
   /** The CloudEvents source of an agent on a host. */
   readonly sourceOf: (peer: string, agent: string) => string
   /** Limit on decompressed payload bytes. */
-  readonly mostInflated: number
+  readonly maxInflatedBytes: number
 }
 
 /** Bytes for the frame header, time and MAC or tag. Signed records add a signature and one hash per message. */
@@ -43,7 +43,7 @@ export class SecuredLink implements LinkSecurity {
     this.overhead = signed ? SIGNED : UNSIGNED
     this.encoder = new SigningEncoder(() => (this.#protection & Protection.signed) !== 0)
     this.decoder = new VerifyingDecoder(
-      components.mostInflated,
+      components.maxInflatedBytes,
       () => this.#channel?.record,
       (attributes, isSentOn) => this.#check(attributes, isSentOn)
     )

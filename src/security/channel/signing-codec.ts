@@ -45,11 +45,11 @@ export class VerifyingDecoder extends HeaderDecoder {
 
   /** `check` throws for a set that its sender may not use. */
   constructor(
-    mostInflated: number,
+    maxInflatedBytes: number,
     record: () => VerifiedRecord | undefined,
     check: (attributes: AttributeSet, isSentOn: boolean) => void
   ) {
-    super(undefined, 0, mostInflated)
+    super(undefined, 0, maxInflatedBytes)
     this.#record = record
     this.#check = check
   }

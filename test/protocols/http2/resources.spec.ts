@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { MAX_PLACES } from '../../../protocols/http2/constants.ts'
+import { MAX_OFFSETS } from '../../../protocols/http2/constants.ts'
 import { formatProgress, parseProgress } from '../../../protocols/http2/offsets.ts'
 import { pathOf, resourceOf } from '../../../protocols/http2/resources.ts'
 
@@ -43,7 +43,7 @@ describe('the id of a server-sent event', () => {
   })
 
   it('is rejected if it has a foreign format', () => {
-    const many = `1${',a.1.1'.repeat(MAX_PLACES + 1)}`
+    const many = `1${',a.1.1'.repeat(MAX_OFFSETS + 1)}`
     for (const id of ['', '!', '1,', '1,a', '1,a.1', '1,a.1.1.1', '1,a.zzzzzzzzzzz.1', many]) {
       assert.throws(() => parseProgress(id), { code: 'ERR_MALFORMED' }, id)
     }

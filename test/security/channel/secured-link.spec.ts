@@ -12,7 +12,10 @@ describe('a link between agents', () => {
       const parts = { clock: systemClock, handshake, timeout: 5_000, keys: () => keys, clockSkew: 60_000 }
       const securitySpec =
         to === undefined ? undefined : { id: to, from: 'planner', to, protection: Protection.authenticated }
-      return new SecuredLink({ ...parts, sourceOf: (peer, agent) => `${peer}/${agent}`, mostInflated: 0 }, securitySpec)
+      return new SecuredLink(
+        { ...parts, sourceOf: (peer, agent) => `${peer}/${agent}`, maxInflatedBytes: 0 },
+        securitySpec
+      )
     }
     const [near, far] = wire(planner, worker)
     const ends = [link(planner, 'worker'), link(worker)]

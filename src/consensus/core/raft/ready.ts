@@ -100,9 +100,9 @@ export class ReadyBuilder {
  * cannot take back.
  */
 function committed(state: RaftState): Entry[] {
-  const { log, commit, applying: handedOut, applied, options } = state
-  if (applied < handedOut) return []
-  const entries = log.slice(handedOut + 1, Math.min(commit, log.writes.stable), options.maxAppendBytes)
+  const { log, commit, applying, applied, options } = state
+  if (applied < applying) return []
+  const entries = log.slice(applying + 1, Math.min(commit, log.writes.stable), options.maxAppendBytes)
   state.applying += entries.length
   return entries
 }

@@ -18,9 +18,9 @@ export function textOf(value: unknown, name: string): string {
   throw malformed(`${name} must be a string`)
 }
 
-export function integerOf(value: unknown, name: string, least = 0): number {
-  if (Number.isSafeInteger(value) && (value as number) >= least) return value as number
-  throw malformed(`${name} must be an integer of at least ${least}`)
+export function integerOf(value: unknown, name: string, min = 0): number {
+  if (Number.isSafeInteger(value) && (value as number) >= min) return value as number
+  throw malformed(`${name} must be an integer of at least ${min}`)
 }
 
 export function listOf(value: unknown, name: string): readonly unknown[] {

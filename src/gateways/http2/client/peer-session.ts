@@ -66,7 +66,7 @@ export class PeerSession {
     return peer
   }
 
-  get room(): boolean {
+  get hasCapacity(): boolean {
     return !this.closed && this.open < (this.#session.remoteSettings.maxConcurrentStreams ?? MAX_STREAMS)
   }
 

@@ -98,7 +98,7 @@ export class SessionPool {
   #best(bulk: boolean, grows = this.#grows): PeerSession | undefined {
     let best: PeerSession | undefined
     for (const session of this.#sessions) {
-      if (!session.room || (grows && (session.bulk > 0 || (bulk && session.open > 0)))) continue
+      if (!session.hasCapacity || (grows && (session.bulk > 0 || (bulk && session.open > 0)))) continue
       if (best === undefined || weightOf(session) < weightOf(best)) best = session
     }
     return best

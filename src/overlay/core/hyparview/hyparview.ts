@@ -198,7 +198,7 @@ export class HyParView implements Topology {
     this.#passive.remember([peer])
     if (this.#now - this.#healRequestedAt < this.#options.shuffleInterval / 2) return
     this.#healRequestedAt = this.#now
-    if (this.#requests.room < 2 && this.#active.size > 2) this.#views.pair()
+    if (this.#requests.freeSlots < 2 && this.#active.size > 2) this.#views.pair()
     this.#requests.ask(peer, false, this.#now)
   }
 
@@ -210,8 +210,8 @@ export class HyParView implements Topology {
     if (!this.#requests.idle) return
     const others = this.#members.filter(({ peer }) => peer !== this.#self && !this.#active.has(peer))
     const other = others[Math.floor(this.#random() * others.length)]
-    if (other === undefined || (this.#requests.room === 0 && others.length < 2 * this.#options.activeView)) return
-    while (this.#requests.room < 2 && this.#active.size > 1) this.#views.handOver()
+    if (other === undefined || (this.#requests.freeSlots === 0 && others.length < 2 * this.#options.activeView)) return
+    while (this.#requests.freeSlots < 2 && this.#active.size > 1) this.#views.handOver()
     this.#requests.ask(other.peer, false, this.#now)
   }
 

@@ -29,7 +29,7 @@ export class NeighbourRequests {
   }
 
   /** Free slots in the active view, excluding reserved ones. */
-  get room(): number {
+  get freeSlots(): number {
     return Math.max(0, this.#options.activeView - this.#views.active.size - this.#reserved.size)
   }
 
@@ -54,7 +54,7 @@ export class NeighbourRequests {
       this.#views.passive.remember([peer])
       return
     }
-    const { room } = this
+    const { freeSlots: room } = this
     this.#reserved.ask(peer, now)
     this.#send(peer, { kind: 'neighbour', room, inherited })
   }
@@ -66,7 +66,7 @@ export class NeighbourRequests {
   requested(from: string, { room: theirs, inherited }: NeighbourRequest, now: number): void {
     const { active, passive } = this.#views
     if (inherited) this.#reserved.inherited()
-    const ours = this.room
+    const ours = this.freeSlots
     const fits = inherited
       ? active.size < 2 * this.#options.activeView
       : (theirs > 0 && ours > 0) || theirs > 1 || ours > 1
@@ -115,7 +115,7 @@ export class NeighbourRequests {
     const { asked } = this.#reserved
     // Wait for a join in progress: the contact will provide neighbours.
     if (active.size === 0 ? asked.has(this.#contact) : now < this.#awaited) return
-    while (asked.size < this.room) {
+    while (asked.size < this.freeSlots) {
       if (2 * active.size > this.#options.activeView && this.#refused.size >= REFUSALS) return
       const candidate = passive.pick([...asked.keys(), ...this.#refused])
       if (candidate === undefined) return
