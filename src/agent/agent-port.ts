@@ -11,7 +11,7 @@ import type { DelegateHolder, DelegateOptions } from '../security/authorization/
 /** The node operations that an `Agent` depends on. */
 export interface AgentNode {
   post(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt>
-  ship(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt>
+  sendReliably(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt>
   schedule(template: Template, data: unknown, overrides: SendOverrides | undefined, when: Schedule): Promise<Receipt>
   /** Withdraws the unsettled sends with this source and id. Resolves with whether there were any. */
   cancel(source: string, id: string): Promise<boolean>

@@ -39,7 +39,7 @@ export class AgentSender {
     }
     return template.delivery === 'at-most-once'
       ? this.#node.post(template, data, overrides)
-      : this.#node.ship(template, data, overrides)
+      : this.#node.sendReliably(template, data, overrides)
   }
 
   all(target: Target, data: unknown, options: SendOptions): Promise<Receipt[]> {

@@ -55,7 +55,7 @@ interface RegistryServices {
   shedder: LoadShedder
   offers: SlotOffers
   handling: ActiveHandlers
-  alarm: TimerQueue<ReceiveContext>
+  timerQueue: TimerQueue<ReceiveContext>
 }
 
 /** Creates the registry of local agents, with its admission checks and the state that all handlers share. */
@@ -89,8 +89,8 @@ export function createRegistry(
     },
     offers
   )
-  const alarm = new TimerQueue<ReceiveContext>(clock, (context) => context.late?.(), true)
-  return { registry, shedder, offers, handling: new ActiveHandlers(), alarm }
+  const timerQueue = new TimerQueue<ReceiveContext>(clock, (context) => context.late?.(), true)
+  return { registry, shedder, offers, handling: new ActiveHandlers(), timerQueue }
 }
 
 interface AgentsComponents extends Components, RegistryServices, SealingServices {
@@ -116,7 +116,8 @@ interface AgentsComponents extends Components, RegistryServices, SealingServices
 /** Creates the manager that registers agents and connects them to the messaging patterns. */
 export function createAgents({ limits }: { limits: Limits }, components: AgentsComponents): AgentManager {
   const { host, identity, clock, rng, tracer, counters, coalescer, emit, work, state, spills } = components
-  const { membership, directory, registry, routeSync, messageBuilder, alarm, handling, shedder, offers } = components
+  const { membership, directory, registry, routeSync, messageBuilder, timerQueue, handling, shedder, offers } =
+    components
   const { resolver, router, delivery, caller, pubsub, forwarder, consensus, sent } = components
   const { authority, sealing, readers, unsealing, policy, keys } = components
   const { peer } = host
@@ -155,7 +156,7 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     work,
     coordinator: (group) => consensus.coordinator(group),
     protect: protectBy(policy),
-    protectGuest: noProtection(policy),
+    protectProxy: noProtection(policy),
     membership,
     directory,
     catalog: components.discovery.catalog,
@@ -163,11 +164,11 @@ export function createAgents({ limits }: { limits: Limits }, components: AgentsC
     router,
     routeSync,
     messageBuilder,
-    alarm,
+    timerQueue,
     handling,
     shedder,
     offers,
-    home: state,
+    stateBackend: state,
     mailboxes: new Mailboxes({
       counters,
       coalescer,

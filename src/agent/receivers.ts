@@ -26,7 +26,7 @@ import type { HandlerOptions, Receiver } from './types.ts'
 export interface ReceiverHost extends ExactlyOnceHost, ReceiveHost, MailboxHost, HandlerQueueHost {
   readonly limits: MailboxLimits
   /** Times out handlers. */
-  readonly alarm: TimerQueue<ReceiveContext>
+  readonly timerQueue: TimerQueue<ReceiveContext>
   /** Omitted when tracing is off. */
   readonly recorder?: HandlerRecorder | undefined
 }
@@ -290,7 +290,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
       over = true
       context.renew = undefined
       this.#stats.end(began)
-      this.#host.alarm.remove(context)
+      this.#host.timerQueue.remove(context)
       this.#host.handling.delete(context)
       if (returned === undefined) ended?.()
       else returned()
@@ -315,7 +315,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
         tail = true
         this.#committing++
         this.running--
-        this.#host.alarm.remove(context)
+        this.#host.timerQueue.remove(context)
         this.runEnded(startedAt, false)
         this.advance()
       }
@@ -343,7 +343,7 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
 
   /** Bounds a run by `maxDuration`, and by the sender's timeout unless that is a lease. */
   #limit(context: ReceiveContext, startedAt: number): void {
-    const { alarm, clock, name } = this.#host
+    const { timerQueue, clock, name } = this.#host
     const timeout = context.message.guarantee?.lease === true ? undefined : context.inbound.timeout
     const limit =
       timeout === undefined
@@ -351,11 +351,11 @@ export class ReceiverQueue extends HandlerQueue<Inbound> {
         : Math.min(timeout, this.#maxDuration ?? Infinity)
     if (limit === Infinity) return
     context.at = startedAt + limit
-    alarm.add(context)
+    timerQueue.add(context)
     context.renew = () => {
-      alarm.remove(context)
+      timerQueue.remove(context)
       context.at = clock.monotonic() + limit
-      alarm.add(context)
+      timerQueue.add(context)
     }
     context.late = () =>
       this.#expire(context, limit, limit === timeout ? exceededTimeout(name, limit) : exceededMaxDuration(name, limit))

@@ -274,17 +274,18 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
     if (parts !== undefined) return this.#stream(run, parts)
     run.phase = 'reply'
     // Replies to a slow reader stay unwritten and keep their slots, which slows its requests.
-    const wait = call.room()
+    const wait = call.whenWritable()
     if (wait !== undefined) return this.#replyLater(call, value, wait)
     this.#reply(call, value)
     return undefined
   }
 
-  async #replyLater(call: ServedCall, value: unknown, room: Promise<void>): Promise<void> {
+  async #replyLater(call: ServedCall, value: unknown, whenWritable: Promise<void>): Promise<void> {
     const unread = { call, since: this.#host.clock.monotonic() }
     this.#unread.add(unread)
     try {
-      for (let wait: Promise<void> | undefined = room; wait !== undefined; wait = call.room()) await wait
+      for (let wait: Promise<void> | undefined = whenWritable; wait !== undefined; wait = call.whenWritable())
+        await wait
     } finally {
       this.#unread.delete(unread)
     }
@@ -346,7 +347,7 @@ export class ResponderQueue extends HandlerQueue<ServedCall> {
       const { done, value } = await iterator.next()
       if (done === true) return call.end()
       try {
-        for (let wait = call.room(); wait !== undefined; wait = call.room()) await wait
+        for (let wait = call.whenWritable(); wait !== undefined; wait = call.whenWritable()) await wait
         call.part(attributes, value)
       } catch (error) {
         call.fail(error)

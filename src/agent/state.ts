@@ -15,32 +15,32 @@ const MAX_KEY_BYTES = 1_024
  * escaped so that no agent's prefix is a prefix of another's.
  */
 export class AgentStateStore implements AgentState {
-  readonly home: StateBackend
+  readonly stateBackend: StateBackend
   /** The prefix is also the key of an empty marker, whose version changes whenever keys are added or removed. */
   readonly prefix: string
 
-  constructor(agent: string, home: StateBackend) {
-    this.home = home
+  constructor(agent: string, stateBackend: StateBackend) {
+    this.stateBackend = stateBackend
     this.prefix = `state/${encodeURIComponent(agent)}/`
   }
 
   /** Waits until the value is on disk, so the caller never acts on a value that a crash could undo. */
   async get(key: string): Promise<Payload | undefined> {
     for (;;) {
-      const [value, settled] = await Promise.all([this.peek(key), this.home.settled()])
+      const [value, settled] = await Promise.all([this.peek(key), this.stateBackend.settled()])
       if (settled) return value
     }
   }
 
   async *entries(): AsyncGenerator<readonly [key: string, value: Payload]> {
-    const { home } = this
-    if (home.ordered) {
-      for await (const key of this.keys(home)) {
+    const { stateBackend } = this
+    if (stateBackend.ordered) {
+      for await (const key of this.keys(stateBackend)) {
         const value = await this.get(key)
-        if (home.version(this.place(key)) !== 0) yield [key, value]
+        if (stateBackend.version(this.place(key)) !== 0) yield [key, value]
       }
     } else {
-      for (const { key, value } of (await this.list(home)).values) yield [key, value]
+      for (const { key, value } of (await this.list(stateBackend)).values) yield [key, value]
     }
   }
 
@@ -48,28 +48,31 @@ export class AgentStateStore implements AgentState {
 
   /** Includes writes that are not yet on disk. */
   async peek(key: string): Promise<Payload | undefined> {
-    const bytes = await this.home.get(this.place(key))
+    const bytes = await this.stateBackend.get(this.place(key))
     return bytes === undefined ? undefined : decoded(bytes)
   }
 
-  async *keys(home: LocalStateBackend): AsyncGenerator<string> {
-    for await (const [place] of home.entries(this.prefix)) {
+  async *keys(stateBackend: LocalStateBackend): AsyncGenerator<string> {
+    for await (const [place] of stateBackend.entries(this.prefix)) {
       if (place !== this.prefix) yield place.slice(this.prefix.length)
     }
   }
 
-  async read(place: string, home: ReplicatedStateBackend): Promise<{ value: Payload | undefined; version: number }> {
-    const { value, version } = await home.read(place)
+  async read(
+    place: string,
+    stateBackend: ReplicatedStateBackend
+  ): Promise<{ value: Payload | undefined; version: number }> {
+    const { value, version } = await stateBackend.read(place)
     return { value: value && decoded(value), version }
   }
 
   /** Returns all entries and the version of the key-set marker. */
   async list(
-    home: ReplicatedStateBackend
+    stateBackend: ReplicatedStateBackend
   ): Promise<{ version: number; values: { place: string; key: string; value: Payload; version: number }[] }> {
     const values = []
     let keys = 0
-    for (const [place, { value, version }] of await home.list(this.prefix)) {
+    for (const [place, { value, version }] of await stateBackend.list(this.prefix)) {
       if (place === this.prefix) keys = version
       else values.push({ place, key: place.slice(this.prefix.length), value: decoded(value!), version })
     }

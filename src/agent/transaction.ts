@@ -10,50 +10,50 @@ import type { AgentState, StateChange } from './types.ts'
  */
 export class Transaction implements AgentState {
   readonly #space: AgentStateStore
-  readonly #home: StateBackend
+  readonly #stateBackend: StateBackend
   readonly #early: boolean
   /** The version of each storage key at its first read. It is taken no later than the value, so no change is missed. */
   readonly #reads = new Map<string, number>()
 
   /**
-   * `home` overrides the state's backend. `early` allows reading unsynced writes, which is safe for a commit because it
+   * `stateBackend` overrides the state's backend. `early` allows reading unsynced writes, which is safe for a commit because it
    * fails with them, but not for a reply.
    */
-  constructor(space: AgentStateStore, home: StateBackend = space.home, early = true) {
+  constructor(space: AgentStateStore, stateBackend: StateBackend = space.stateBackend, early = true) {
     this.#space = space
-    this.#home = home
+    this.#stateBackend = stateBackend
     this.#early = early
   }
 
   /** Whether a commit is visible to readers immediately. */
   get ordered(): boolean {
-    return this.#home.ordered
+    return this.#stateBackend.ordered
   }
 
   async get(key: string): Promise<Payload | undefined> {
-    const home = this.#home
+    const stateBackend = this.#stateBackend
     const place = this.#space.place(key)
-    if (home.ordered) {
-      this.#note(place, home.version(place))
+    if (stateBackend.ordered) {
+      this.#note(place, stateBackend.version(place))
       return this.#early ? this.#space.peek(key) : this.#space.get(key)
     }
-    const { value, version } = await this.#space.read(place, home)
+    const { value, version } = await this.#space.read(place, stateBackend)
     this.#found(place, version)
     return value
   }
 
   async *entries(): AsyncGenerator<readonly [key: string, value: Payload]> {
-    const home = this.#home
+    const stateBackend = this.#stateBackend
     const { prefix } = this.#space
-    if (home.ordered) {
-      this.#note(prefix, home.version(prefix))
-      for await (const key of this.#space.keys(home)) {
+    if (stateBackend.ordered) {
+      this.#note(prefix, stateBackend.version(prefix))
+      for await (const key of this.#space.keys(stateBackend)) {
         const value = await this.get(key)
-        if (home.version(this.#space.place(key)) !== 0) yield [key, value]
+        if (stateBackend.version(this.#space.place(key)) !== 0) yield [key, value]
       }
       return
     }
-    const { version: keys, values } = await this.#space.list(home)
+    const { version: keys, values } = await this.#space.list(stateBackend)
     this.#found(prefix, keys)
     for (const { place, key, value, version } of values) {
       this.#found(place, version)
@@ -63,8 +63,12 @@ export class Transaction implements AgentState {
 
   /** May throw synchronously; see the backend's `store`. */
   commit(changes: readonly StateChange[], inbound: Inbound | undefined): Promise<void> {
-    const home = this.#home
-    return home.store(this.#reads, this.#space.encode(changes, home.ordered ? home : this), inbound)
+    const stateBackend = this.#stateBackend
+    return stateBackend.store(
+      this.#reads,
+      this.#space.encode(changes, stateBackend.ordered ? stateBackend : this),
+      inbound
+    )
   }
 
   /** The version that was read, if any. */

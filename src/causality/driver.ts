@@ -59,7 +59,7 @@ export class CausalDriver implements LinkHandler {
   readonly #incarnations = new WeakMap<Destination, number>()
   readonly #unsubscribe: () => void
   #timer: Timer | undefined
-  #room: PromiseWithResolvers<void> | undefined
+  #whenWritable: PromiseWithResolvers<void> | undefined
   /** A sender has seen `full`, so `onCapacity` must be called. */
   #senderBlocked = false
   #stopped = false
@@ -110,10 +110,10 @@ export class CausalDriver implements LinkHandler {
   }
 
   /** Resolves when sending can resume. Returns undefined if it is not blocked. */
-  room(): Promise<void> | undefined {
+  whenWritable(): Promise<void> | undefined {
     if (!this.full || this.#stopped) return undefined
-    this.#room ??= Promise.withResolvers()
-    return this.#room.promise
+    this.#whenWritable ??= Promise.withResolvers()
+    return this.#whenWritable.promise
   }
 
   #host(peer: string): Destination {
@@ -297,8 +297,8 @@ export class CausalDriver implements LinkHandler {
   #resumeSenders(): void {
     if (this.#order.sending.full) return
     this.#senderBlocked = false
-    this.#room?.resolve()
-    this.#room = undefined
+    this.#whenWritable?.resolve()
+    this.#whenWritable = undefined
     this.onCapacity()
   }
 
@@ -307,6 +307,6 @@ export class CausalDriver implements LinkHandler {
     this.#out.stop()
     this.#timer?.cancel()
     this.#unsubscribe()
-    this.#room?.resolve()
+    this.#whenWritable?.resolve()
   }
 }

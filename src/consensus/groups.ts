@@ -194,22 +194,22 @@ export class ConsensusGroups implements OrderingGroups {
    * gone.
    */
   #announce(group: string, client: GroupClient, replica: GroupComponents['replica']): void {
-    let told: boolean | undefined
+    let reported: boolean | undefined
     const notify = (): void => {
-      if (client.isMember === told) return
-      told = client.isMember
-      this.#components.membership.set(groupEntry(group), told ? { member: true } : {})
+      if (client.isMember === reported) return
+      reported = client.isMember
+      this.#components.membership.set(groupEntry(group), reported ? { member: true } : {})
     }
     replica.onChange(notify)
     notify()
   }
 
   #reportLeaders(group: string, replica: GroupComponents['replica']): void {
-    let told = 0
+    let reported = 0
     replica.onChange(() => {
       const { leader, term } = replica.status()
-      if (leader === undefined || term === told) return
-      told = term
+      if (leader === undefined || term === reported) return
+      reported = term
       this.#components.emit({ kind: 'consensus-leader', group, term, leader })
     })
   }

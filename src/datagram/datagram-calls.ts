@@ -20,7 +20,7 @@ import type { TransportRecord } from './types.ts'
 export interface DatagramCallsComponents {
   clock: Clock
   serve: Serve
-  alarm: TimerQueue<ClientCall | ServedRequest>
+  timerQueue: TimerQueue<ClientCall | ServedRequest>
 }
 
 class AskedCall extends ClientCall {
@@ -61,7 +61,7 @@ export class DatagramCalls implements CallOwner, ReplySender {
     call.packet = packet
     call.record = record
     this.#pending.add(call)
-    if (left !== 0) this.#components.alarm.add(call)
+    if (left !== 0) this.#components.timerQueue.add(call)
     this.#port.send(packet)
     return call
   }
@@ -99,7 +99,7 @@ export class DatagramCalls implements CallOwner, ReplySender {
     if (call.settled) return false
     call.settled = true
     this.#pending.delete(call.number)
-    this.#components.alarm.remove(call)
+    this.#components.timerQueue.remove(call)
     call.packet!.settled = true
     return true
   }
@@ -108,11 +108,11 @@ export class DatagramCalls implements CallOwner, ReplySender {
 
   /** Handles a new request. `timeLeft` is in ms, and 0 means no deadline. */
   arrived(number: number, timeLeft: number, message: WireMessage): void {
-    const { clock, alarm, serve } = this.#components
+    const { clock, timerQueue, serve } = this.#components
     const due = timeLeft === 0 ? Number.POSITIVE_INFINITY : clock.monotonic() + timeLeft
     const call = new ServedRequest(this, number, message.detach(), due)
     this.#served.add(call)
-    if (timeLeft !== 0) alarm.add(call)
+    if (timeLeft !== 0) timerQueue.add(call)
     if (this.#served.size <= CALL_WINDOW) serve(call)
     else call.fail(new MeshError('ERR_LIMIT', `More than ${CALL_WINDOW} datagram requests are in flight`))
   }
@@ -131,7 +131,7 @@ export class DatagramCalls implements CallOwner, ReplySender {
 
   served(call: ServedRequest): void {
     this.#served.delete(call.number)
-    this.#components.alarm.remove(call)
+    this.#components.timerQueue.remove(call)
   }
 
   /** Fails outgoing calls and cancels incoming ones. */

@@ -56,7 +56,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   readonly counted = new Set<number>([Kind.content])
   readonly #components: DatagramComponents
   readonly #sessions: Sessions
-  readonly #alarm: TimerQueue<ClientCall | ServedRequest>
+  readonly #timerQueue: TimerQueue<ClientCall | ServedRequest>
   readonly #waiting: TimerQueue<PendingAttempt | AcknowledgedMessage>
   /** Associations on outbound and inbound links, by peer. Either carries traffic in both directions. */
   readonly #ours = new Map<string, Association>()
@@ -70,7 +70,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
   constructor(components: DatagramComponents) {
     this.#components = components
     this.#sessions = new Sessions(components.clock, components.rng)
-    this.#alarm = new TimerQueue(components.clock, late)
+    this.#timerQueue = new TimerQueue(components.clock, late)
     this.#waiting = new TimerQueue(components.clock, (one) => one.due())
     components.links.register(this)
   }
@@ -85,7 +85,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
 
   /** The link table closes the links, which ends their calls. */
   async stop(): Promise<void> {
-    this.#alarm.stop()
+    this.#timerQueue.stop()
     this.#waiting.stop()
     await this.#socket?.close()
     this.#socket = undefined
@@ -150,7 +150,7 @@ export class DatagramDriver implements LinkHandler, DatagramTransport {
         arrivals,
         orphaned,
         lost,
-        alarm: this.#alarm,
+        timerQueue: this.#timerQueue,
         waiting: this.#waiting,
         random: () => rng.random(),
         socket: { largest: this.#socket!.largest, send: (datagram, to) => this.#socket?.send(datagram, to) },

@@ -62,7 +62,7 @@ export class ServedRequest implements ServedCall, Due, HasId {
   /** There is no credit to return. Datagram requests are limited by count. */
   release(): void {}
 
-  room(): undefined {}
+  whenWritable(): undefined {}
 
   reply(attributes: AttributeSet, data: unknown): void {
     if (this.over) return

@@ -101,10 +101,10 @@ export function deadLetterReason(
 ): unknown {
   if (code === undefined) return cause
   const text = code === 'ERR_TTL' ? 'its ttl expired' : `${attempts} attempts failed`
-  const told = code === 'ERR_MAX_RETRIES' && isUncoordinated(cause) ? 'ERR_COORDINATION_TIMEOUT' : code
+  const reported = code === 'ERR_MAX_RETRIES' && isUncoordinated(cause) ? 'ERR_COORDINATION_TIMEOUT' : code
   // The message repeats the cause, because dead letters, HTTP and the CLI carry only a code and a message.
   const last = cause === undefined ? '' : `. Last error: ${describeThrown(cause)}`
-  return new MeshError(told, `Agent "${template.name}" did not acknowledge the message: ${text}${last}`, {
+  return new MeshError(reported, `Agent "${template.name}" did not acknowledge the message: ${text}${last}`, {
     cause,
     details: { attempts }
   })

@@ -33,7 +33,7 @@ export interface GatewayComponents {
   /** Registry of external hosts that local agents can send to. */
   readonly hosts: ForeignHosts
   /** Creates an unlisted proxy agent for an external caller, under the caller's authenticated name. */
-  guest(name: string, origin?: Origin): Agent
+  proxyAgent(name: string, origin?: Origin): Agent
   /** Registers an agent on this node, like `node.agent()`. With `slots`, jobs start only while one is free. */
   register(agent: string | AgentContract, handlers: AgentHandlers, slots?: ExternalSlots): Promise<Agent>
   /** The error if the access rules forbid an external caller to host this agent. */

@@ -115,7 +115,7 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     this.#bus.post(() => this.#asker.replied(message))
   }
 
-  room(): Promise<void> | undefined {
+  whenWritable(): Promise<void> | undefined {
     return this.over || this.#window?.open !== false ? undefined : this.#window.wait()
   }
 
@@ -138,8 +138,8 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     this.#finish()
     // The node's own errors keep their details.
     const own = !thrown && error instanceof MeshError
-    const told = own ? error : new RemoteError({ ...toRemoteShape(error), thrown })
-    this.#bus.post(() => this.#reject(told))
+    const reported = own ? error : new RemoteError({ ...toRemoteShape(error), thrown })
+    this.#bus.post(() => this.#reject(reported))
   }
 
   abort(reason: MeshError): void {
@@ -149,14 +149,14 @@ export class LocalCall implements ServedCall, Due, IntrusiveSetMember {
     this.onCancel?.()
   }
 
-  /** Cancels the call. The handler sees `reason`, and the caller `told`. */
-  cancel(reason: MeshError, told: unknown = reason): void {
+  /** Cancels the call. The handler sees `reason`, and the caller `reported`. */
+  cancel(reason: MeshError, reported: unknown = reason): void {
     if (this.over) return
     this.#reason = reason
     this.#finish()
     this.#abort?.abort(reason)
     this.onCancel?.()
-    this.#reject(told)
+    this.#reject(reported)
   }
 
   #reject(error: unknown): void {

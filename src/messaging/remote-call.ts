@@ -128,8 +128,8 @@ export class RemoteCall implements ServedCall, Due, HasId {
     this.window.spend(writeMessage(this.link, Kind.part, this.number, message))
   }
 
-  room(): Promise<void> | undefined {
-    return this.over ? undefined : room(this.#window, this.link)
+  whenWritable(): Promise<void> | undefined {
+    return this.over ? undefined : whenWritable(this.#window, this.link)
   }
 
   end(): void {
@@ -172,7 +172,7 @@ export class RemoteCall implements ServedCall, Due, HasId {
 }
 
 /** Returns undefined if the link and the stream window are writable. Otherwise, await the result and check again. */
-export function room(window: PartWindow | undefined, link: StreamLink): Promise<void> | undefined {
+export function whenWritable(window: PartWindow | undefined, link: StreamLink): Promise<void> | undefined {
   if (window?.open === false) {
     link.markSaturated()
     return window.wait()

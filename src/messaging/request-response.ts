@@ -18,7 +18,7 @@ import { ClientCall, type Requester, timeLeft } from './client-call.ts'
 import type { Draft, MessageBuilder } from './message-builder.ts'
 import { PartReader } from './part-reader.ts'
 import { PartWindow } from './part-window.ts'
-import { RemoteCall, room, writeMessage } from './remote-call.ts'
+import { RemoteCall, whenWritable, writeMessage } from './remote-call.ts'
 import type { Serve } from './served-call.ts'
 
 /** Calls that are answered faster than this mostly cost no progress report. */
@@ -52,7 +52,7 @@ export class RequestResponse implements LinkHandler {
   readonly #random: Random
   readonly #messageBuilder: MessageBuilder
   readonly #serve: Serve
-  readonly #alarm: TimerQueue<ClientCall | RemoteCall>
+  readonly #timerQueue: TimerQueue<ClientCall | RemoteCall>
   readonly #cursor = new Cursor()
 
   constructor(clock: Clock, random: Random, messageBuilder: MessageBuilder, serve: Serve) {
@@ -60,7 +60,7 @@ export class RequestResponse implements LinkHandler {
     this.#random = random
     this.#messageBuilder = messageBuilder
     this.#serve = serve
-    this.#alarm = new TimerQueue(clock, (call) => this.#late(call), true)
+    this.#timerQueue = new TimerQueue(clock, (call) => this.#late(call), true)
   }
 
   /** A single reply goes to `asker`, and a stream to the call's `reader`. */
@@ -81,13 +81,13 @@ export class RequestResponse implements LinkHandler {
     if (options.stream) call.reader = this.#reader(link, id, () => this.cancel(call, cancelled()))
     if (options.streamed) call.window = new PartWindow()
     calls.client.add(call)
-    if (deadline !== undefined) this.#alarm.add(call)
+    if (deadline !== undefined) this.#timerQueue.add(call)
     return call
   }
 
   /** Returns undefined if a body part can be sent now. Otherwise, await the result and check again. */
-  room(call: ClientCall): Promise<void> | undefined {
-    return call.settled ? undefined : room(call.window, call.link)
+  whenWritable(call: ClientCall): Promise<void> | undefined {
+    return call.settled ? undefined : whenWritable(call.window, call.link)
   }
 
   /** Sends one part of a streamed request body. */
@@ -108,7 +108,7 @@ export class RequestResponse implements LinkHandler {
   }
 
   stop(): void {
-    this.#alarm.stop()
+    this.#timerQueue.stop()
   }
 
   // ---- LinkHandler -------------------------------------------------------------------------------------------------
@@ -201,7 +201,7 @@ export class RequestResponse implements LinkHandler {
       message.carry(values(call.reader))
     }
     calls.server.add(call)
-    if (timeout !== 0) this.#alarm.add(call)
+    if (timeout !== 0) this.#timerQueue.add(call)
     this.#serve(call)
     if (!call.over && !calls.reporting) this.#scheduleReport(link, calls)
   }
@@ -216,7 +216,7 @@ export class RequestResponse implements LinkHandler {
   }
 
   readonly #served = (call: RemoteCall): void => {
-    this.#alarm.remove(call)
+    this.#timerQueue.remove(call)
     this.#callsOf(call.link).server.delete(call.number)
   }
 
@@ -258,7 +258,7 @@ export class RequestResponse implements LinkHandler {
     // Stop the writer of a streamed request body.
     call.window?.close()
     this.#callsOf(call.link).client.delete(call.number)
-    this.#alarm.remove(call)
+    this.#timerQueue.remove(call)
     return true
   }
 

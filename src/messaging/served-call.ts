@@ -35,7 +35,7 @@ export interface ServedCall {
    * Returns undefined if a reply or part can be written now. Otherwise, await the result and check again, because other
    * calls share the link. It rejects if the reader is gone.
    */
-  room(): Promise<void> | undefined
+  whenWritable(): Promise<void> | undefined
   reply(attributes: AttributeSet, data: unknown): void
   part(attributes: AttributeSet, data: unknown): void
   end(): void

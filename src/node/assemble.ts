@@ -6,8 +6,8 @@ import type { Platform } from './platform.ts'
 import { Services } from './services.ts'
 
 /** Builds a node on a real or simulated platform, and starts it unless `config.start` is false. */
-export async function assemble(config: NodeConfig, world: Platform, libp2p?: Libp2p): Promise<Node> {
-  const node = new MeshNode(config, new Services(config, world), libp2p)
+export async function assemble(config: NodeConfig, platform: Platform, libp2p?: Libp2p): Promise<Node> {
+  const node = new MeshNode(config, new Services(config, platform), libp2p)
   if (config.start) await node.start()
   return node
 }

@@ -72,7 +72,7 @@ export async function createNodeOn(
   const { dataDir } = config
   const gateways = await gatewaysOf(config, systemRng)
   const tracer = await openTracer(config, { network, clock: systemClock, rng: systemRng }, otel)
-  const world = {
+  const platform = {
     tracer,
     network,
     gateways,
@@ -85,10 +85,10 @@ export async function createNodeOn(
     isLoading,
     identity: new HostKey(seedOf(identity))
   }
-  if (dataDir === undefined) return assemble(config, world, network.libp2p)
+  if (dataDir === undefined) return assemble(config, platform, network.libp2p)
   const folder = through(new FileDisk(dataDir))
   const disks = { disk: folder.folder('store'), marks: folder.folder('groups') }
   const backup: Platform['backup'] = async (path, options) =>
     (await import('./data-folder.ts')).backupData(dataDir, path, options)
-  return assemble(config, { ...world, ...disks, backup, claim: () => lockFolder(dataDir) }, network.libp2p)
+  return assemble(config, { ...platform, ...disks, backup, claim: () => lockFolder(dataDir) }, network.libp2p)
 }

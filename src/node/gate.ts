@@ -17,15 +17,15 @@ export interface Gate {
   use(rules: Pick<ConnectionOptions, keyof GateRules>): void
 }
 
-export function gate(keeper: Gatekeeper, running: () => void): Gate {
+export function gate(gatekeeper: Gatekeeper, running: () => void): Gate {
   return {
     get rules() {
-      return keeper.rules
+      return gatekeeper.rules
     },
     use({ allow, deny, unlimited }) {
       running()
       const { connections } = resolveConfig({ security: { connections: { allow, deny, unlimited } } }).security
-      keeper.use({ allow: connections.allow, deny: connections.deny, unlimited: connections.unlimited })
+      gatekeeper.use({ allow: connections.allow, deny: connections.deny, unlimited: connections.unlimited })
     }
   }
 }

@@ -14,89 +14,89 @@ const WITHDRAW_TIMEOUT_MS = 1_000
 const IDLE_POLL_MS = 5
 
 export class Lifecycle {
-  readonly #parts: Services
+  readonly #services: Services
   readonly #readiness: ReadinessTracker
   #closing = false
 
-  constructor(parts: Services) {
-    this.#parts = parts
-    this.#readiness = new ReadinessTracker(parts)
+  constructor(services: Services) {
+    this.#services = services
+    this.#readiness = new ReadinessTracker(services)
   }
 
   async start(): Promise<void> {
-    const parts = this.#parts
-    await parts.persistence.open()
-    await parts.keys.open()
-    await parts.delivery.load()
-    await parts.pubsub.open({ store: parts.store, disk: parts.world.disk?.folder('publications') })
-    await parts.datagrams?.start()
-    await parts.host.start()
-    parts.overlay.start()
-    if (!this.#closing) await parts.membership.start()
+    const services = this.#services
+    await services.persistence.open()
+    await services.keys.open()
+    await services.delivery.load()
+    await services.pubsub.open({ store: services.store, disk: services.platform.disk?.folder('publications') })
+    await services.datagrams?.start()
+    await services.host.start()
+    services.overlay.start()
+    if (!this.#closing) await services.membership.start()
     if (this.#closing) throw new MeshError('ERR_STOPPED', 'The node was stopped during start-up.')
-    const { voters } = parts.config.controlPlane
-    if (voters.length > 0) await parts.consensus.open(CONTROL_PLANE, { voters })
+    const { voters } = services.config.controlPlane
+    if (voters.length > 0) await services.consensus.open(CONTROL_PLANE, { voters })
     await this.#openGateways()
-    parts.load?.start()
+    services.load?.start()
     // A simulated node has no event-loop lag, because virtual time stands still while it works.
-    if (parts.world.busy !== undefined) parts.shedder.start(parts.world.busy)
-    parts.events.endBacklog()
+    if (services.platform.busy !== undefined) services.shedder.start(services.platform.busy)
+    services.events.endBacklog()
     this.#readiness.started()
   }
 
   async #openGateways(): Promise<void> {
-    const parts = this.#parts
-    const { routeSync, registry, foreign, host, name, clock, emit } = parts
-    const inside: GatewayComponents = {
+    const services = this.#services
+    const { routeSync, registry, foreign, host, name, clock, emit } = services
+    const components: GatewayComponents = {
       peer: host.peer,
       name,
       clock,
       hosts: foreign,
       emit,
-      gate: parts.world.network.gate,
-      store: parts.store,
-      register: (agent, handlers, slots) => parts.agents.register(agent, handlers, {}, slots),
-      guest: (name, origin) => parts.agents.guest(name, origin),
-      hostRefusal: (caller, name) => parts.authority.refusal('host', { peer: host.peer, certificate: caller }, name),
-      maxCrashes: parts.config.limits.maxCrashes,
-      actions: parts.delivery.actions,
+      gate: services.platform.network.gate,
+      store: services.store,
+      register: (agent, handlers, slots) => services.agents.register(agent, handlers, {}, slots),
+      proxyAgent: (name, origin) => services.agents.proxyAgent(name, origin),
+      hostRefusal: (caller, name) => services.authority.refusal('host', { peer: host.peer, certificate: caller }, name),
+      maxCrashes: services.config.limits.maxCrashes,
+      actions: services.delivery.actions,
       agents: (name) => routeSync.locations(name, registry),
-      changes: (signal) => parts.events.read(signal, isAgentChange),
-      refused: () => void parts.counters.outsidersRefused++,
+      changes: (signal) => services.events.read(signal, isAgentChange),
+      refused: () => void services.counters.outsidersRefused++,
       readiness: () => this.#readiness.current(),
-      metrics: () => metricsOf(parts)
+      metrics: () => metricsOf(services)
     }
-    for (const gateway of parts.world.gateways ?? []) await gateway.start(inside)
+    for (const gateway of services.platform.gateways ?? []) await gateway.start(components)
   }
 
   get hasRunningHandlers(): boolean {
-    return [...this.#parts.registry].some(({ inbox }) => inbox.active > 0)
+    return [...this.#services.registry].some(({ inbox }) => inbox.active > 0)
   }
 
   /** Stops taking work, and resolves when all accepted work is done and all sends have left or are acknowledged. */
   async drained(): Promise<void> {
-    const parts = this.#parts
-    parts.caller.beginDrain()
+    const services = this.#services
+    services.caller.beginDrain()
     this.#readiness.stopping()
-    parts.pubsub.flush()
+    services.pubsub.flush()
     // Started early so that a slow handler cannot use up its time, and awaited last for what handlers publish.
-    void parts.pubsub.drained()
+    void services.pubsub.drained()
     await Promise.allSettled([
-      withDeadline(parts.agents.withdrawAll(), parts.clock, { timeout: WITHDRAW_TIMEOUT_MS }),
-      parts.delivery.scheduler.drain(),
-      parts.gossip.drained(),
-      ...(parts.world.gateways ?? []).map((gateway) => gateway.drain?.())
+      withDeadline(services.agents.withdrawAll(), services.clock, { timeout: WITHDRAW_TIMEOUT_MS }),
+      services.delivery.scheduler.drain(),
+      services.gossip.drained(),
+      ...(services.platform.gateways ?? []).map((gateway) => gateway.drain?.())
     ])
     await this.#idle()
-    await parts.pipelines.drain()
-    await parts.delivery.drained()
+    await services.pipelines.drain()
+    await services.delivery.drained()
     await this.#idle()
-    await parts.receiver.quiet()
-    await parts.pubsub.drained()
+    await services.receiver.quiet()
+    await services.pubsub.drained()
   }
 
   async #idle(): Promise<void> {
-    const { links, order, sequencer, caller, registry, clock } = this.#parts
+    const { links, order, sequencer, caller, registry, clock } = this.#services
     const busy = (): boolean =>
       links.waiting ||
       order.waiting + sequencer.waiting + caller.outstanding > 0 ||
@@ -107,51 +107,51 @@ export class Lifecycle {
 
   /** Leaves the mesh and releases all resources. Each step enforces its own timeout. */
   async close(): Promise<void> {
-    const parts = this.#parts
+    const services = this.#services
     this.#closing = true
     this.#readiness.stopping()
-    parts.authority.stop()
+    services.authority.stop()
     const stopped = new MeshError('ERR_STOPPED', 'The node is stopped.')
-    parts.handling.stop(stopped)
-    parts.sequencer.stop()
-    await Promise.allSettled((parts.world.gateways ?? []).map((gateway) => gateway.stop()))
-    await parts.pipelines.close({ drain: false }).catch(() => {})
-    await parts.pubsub.stop().catch(() => {})
-    await parts.gossip.stop()
-    parts.rates.stop()
-    parts.discovery.stop()
-    parts.sealing.stop()
-    parts.keys.stop()
+    services.handling.stop(stopped)
+    services.sequencer.stop()
+    await Promise.allSettled((services.platform.gateways ?? []).map((gateway) => gateway.stop()))
+    await services.pipelines.close({ drain: false }).catch(() => {})
+    await services.pubsub.stop().catch(() => {})
+    await services.gossip.stop()
+    services.rates.stop()
+    services.discovery.stop()
+    services.sealing.stop()
+    services.keys.stop()
     // Release locks and leadership so that peers need not wait for the leases to expire.
-    await parts.consensus.letGo()
-    parts.consensus.stop()
-    parts.directory.stop()
-    parts.overlay.stop()
-    await parts.membership.stop({ leave: true }).catch(() => {})
-    parts.agents.stop()
-    parts.load?.stop()
-    parts.shedder.stop()
-    parts.work.stop()
-    parts.delivery.stop()
-    parts.caller.stop()
-    parts.pools.stop(stopped)
-    parts.requests.stop()
-    parts.pointToPoint.stop()
-    parts.order.stop()
-    parts.paths.stop()
-    parts.alarm.stop()
-    parts.routeSync.stop()
-    parts.coalescer.stop()
-    parts.refusals.stop()
-    await parts.links.stop()
-    await parts.datagrams?.stop()
-    parts.handling.end(stopped)
+    await services.consensus.letGo()
+    services.consensus.stop()
+    services.directory.stop()
+    services.overlay.stop()
+    await services.membership.stop({ leave: true }).catch(() => {})
+    services.agents.stop()
+    services.load?.stop()
+    services.shedder.stop()
+    services.work.stop()
+    services.delivery.stop()
+    services.caller.stop()
+    services.pools.stop(stopped)
+    services.requests.stop()
+    services.pointToPoint.stop()
+    services.order.stop()
+    services.paths.stop()
+    services.timerQueue.stop()
+    services.routeSync.stop()
+    services.coalescer.stop()
+    services.refusals.stop()
+    await services.links.stop()
+    await services.datagrams?.stop()
+    services.handling.end(stopped)
     // Record the handled messages, even though their acknowledgements can no longer be sent.
-    await parts.receiver.quiet()
-    await parts.host.stop()
-    await parts.persistence.close()
-    await parts.world.tracer?.stop()
-    parts.log.flush()
-    parts.events.close()
+    await services.receiver.quiet()
+    await services.host.stop()
+    await services.persistence.close()
+    await services.platform.tracer?.stop()
+    services.log.flush()
+    services.events.close()
   }
 }

@@ -136,10 +136,10 @@ export class MeshNode implements Node {
   }
 
   get gate(): Gate {
-    const { keeper } = this.#services
-    if (keeper === undefined)
+    const { gatekeeper } = this.#services
+    if (gatekeeper === undefined)
       throw new MeshError('ERR_UNSUPPORTED', '`node.gate` is not available in a simulated mesh.')
-    return gate(keeper, () => this.#assertRunning())
+    return gate(gatekeeper, () => this.#assertRunning())
   }
 
   start(): Promise<void> {

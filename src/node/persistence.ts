@@ -14,7 +14,7 @@ import type { Platform } from './platform.ts'
  * reference to the store before then.
  */
 export class NodeStorage {
-  readonly #world: Platform
+  readonly #platform: Platform
   readonly #spillBytes: number
   readonly #emit: (event: NodeEventBody) => void
   #claimed: AsyncDisposable | undefined
@@ -24,8 +24,8 @@ export class NodeStorage {
   /** Created when the first agent registers. */
   #state: LocalStateBackend | undefined
 
-  constructor(world: Platform, spillBytes: number, emit: (event: NodeEventBody) => void) {
-    this.#world = world
+  constructor(platform: Platform, spillBytes: number, emit: (event: NodeEventBody) => void) {
+    this.#platform = platform
     this.#spillBytes = spillBytes
     this.#emit = emit
   }
@@ -41,13 +41,13 @@ export class NodeStorage {
 
   /** The state backend of agents that are not coordinated. */
   get state(): LocalStateBackend {
-    this.#state ??= new LocalStateBackend(this.#store, this.#world.clock)
+    this.#state ??= new LocalStateBackend(this.#store, this.#platform.clock)
     return this.#state
   }
 
   /** Rejects with `ERR_CONFIG` if another process is using the folder, or with `ERR_STORAGE`. */
   async open(): Promise<void> {
-    const { disk, claim, clock } = this.#world
+    const { disk, claim, clock } = this.#platform
     this.#claimed = await claim?.()
     if (disk === undefined) return
     const reserve = (this.#reserve = new Reserve(disk))
@@ -63,7 +63,7 @@ export class NodeStorage {
       const message = `Invalid option "${key}". \`backup()\` takes \`signal\` and the function \`onProgress\`.`
       throw new MeshError('ERR_CONFIG', message, { details: { key } })
     }
-    const { backup } = this.#world
+    const { backup } = this.#platform
     if (backup === undefined) throw new MeshError('ERR_NO_DATA_DIR', '`backup()` needs a node with a `dataDir`.')
     // Flush the deferred removals of delivered messages. A closed store or a full disk can be backed up without that.
     await this.#store.sync().catch(() => {})

@@ -35,7 +35,7 @@ export class ReadinessTracker {
       this.#seedCheck ??= this.#checkSeed().finally(() => (this.#seedCheck = undefined))
       await this.#seedCheck
     }
-    return this.#state !== 'draining' && this.#services.world.isLoading?.() ? 'starting' : this.#state
+    return this.#state !== 'draining' && this.#services.platform.isLoading?.() ? 'starting' : this.#state
   }
 
   #joined(): void {

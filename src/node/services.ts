@@ -101,7 +101,7 @@ export class Services {
   readonly rates: RateLimitDriver
   readonly consensus: ConsensusGroups
   readonly config: NodeConfig
-  readonly world: Platform
+  readonly platform: Platform
   readonly pointToPoint: PointToPoint
   readonly receiver: IdempotentReceiver
   readonly sequencer: Sequencer
@@ -110,7 +110,7 @@ export class Services {
   readonly delivery: DeliveryService
   readonly caller: Caller
   readonly pools: JobPools
-  readonly alarm: TimerQueue<ReceiveContext>
+  readonly timerQueue: TimerQueue<ReceiveContext>
   readonly handling: ActiveHandlers
   readonly persistence: NodeStorage
   readonly coalescer: Coalescer
@@ -118,20 +118,20 @@ export class Services {
   readonly load: LoadReporter | undefined
   readonly work: AgentMetrics
   /** Event counts by kind. */
-  readonly told = new Map<string, number>()
+  readonly eventCounts = new Map<string, number>()
   readonly refusals: RefusalReporter
 
-  constructor(config: NodeConfig, world: Platform) {
-    const { network, clock, rng } = world
+  constructor(config: NodeConfig, platform: Platform) {
+    const { network, clock, rng } = platform
     const { host } = network
     this.config = config
-    this.world = world
+    this.platform = platform
     this.host = host
     this.clock = clock
     this.name = config.name ?? host.peer.slice(-8)
-    this.log = new EventLog(world.logging ?? config, this.name, clock)
+    this.log = new EventLog(platform.logging ?? config, this.name, clock)
     const { counters, events, emit } = this
-    const persistence = (this.persistence = new NodeStorage(world, config.limits.spillBytes, emit))
+    const persistence = (this.persistence = new NodeStorage(platform, config.limits.spillBytes, emit))
     this.coalescer = new Coalescer(clock)
     this.work = new AgentMetrics(clock, config.observability.listen !== undefined)
 
@@ -144,8 +144,8 @@ export class Services {
       emit,
       coalescer: this.coalescer,
       work: this.work,
-      tracer: world.tracer,
-      identity: world.identity,
+      tracer: platform.tracer,
+      identity: platform.identity,
       gate: network.gate,
       store: () => persistence.store,
       spills: () => persistence.spills,
@@ -160,7 +160,7 @@ export class Services {
       hostsAgent: (agent: string) => this.registry.has(agent)
     }
 
-    const security = createSecurity(config, { ...foundation, ...later, rulesFile: world.rules })
+    const security = createSecurity(config, { ...foundation, ...later, rulesFile: platform.rules })
     this.authority = security.authority
     this.policy = security.policy
     const links = (this.links = createLinks(config, { ...foundation, ...security, ...later }))
@@ -181,13 +181,13 @@ export class Services {
     this.registry = local.registry
     this.shedder = local.shedder
     this.handling = local.handling
-    this.alarm = local.alarm
+    this.timerQueue = local.timerQueue
     const keys = (this.keys = createKeys(config, { ...networkTier, ...later }))
     const messageBuilder = (this.messageBuilder = createMessageBuilder(config, { ...networkTier, distance }))
     const consensus = (this.consensus = createConsensus(config, {
       ...networkTier,
       ...local,
-      marks: world.marks,
+      marks: platform.marks,
       mayHave: (agent, peer) => this.agents.mayHave(agent, peer),
       closings: ({ name, instance }, signal) =>
         events.read(signal, (event): event is NodeEvent & AgentChange => {
@@ -203,7 +203,7 @@ export class Services {
     this.receiver = receiving.receiver
     this.pointToPoint = receiving.pointToPoint
     this.requests = receiving.requests
-    this.datagrams = createDatagrams(config, { ...routingTier, ...receiving, udp: world.datagrams })
+    this.datagrams = createDatagrams(config, { ...routingTier, ...receiving, udp: platform.datagrams })
     const sending = createSending(config, {
       ...routingTier,
       ...receiving,
@@ -227,7 +227,7 @@ export class Services {
     this.rates = new RateLimitDriver({ clock, links, membership, first })
     this.discovery = new Discovery(routingTier)
     this.agents = createAgents(config, { ...deliveryTier, ...sealed, pubsub: this.pubsub, discovery: this.discovery })
-    this.load = world.busy && new LoadReporter(membership, clock, world.busy, () => rng.random())
+    this.load = platform.busy && new LoadReporter(membership, clock, platform.busy, () => rng.random())
     this.pipelines = createPipelines(config, { ...deliveryTier, agents: this.agents })
 
     security.authority.onChange(routing.reviewRoutes)
@@ -240,15 +240,15 @@ export class Services {
 
   /** Installs the callbacks of the host, connection gate and tracer. */
   #connect(): void {
-    const { host, keeper, links, membership, keys, counters } = this
-    const { tracer } = this.world
+    const { host, gatekeeper, links, membership, keys, counters } = this
+    const { tracer } = this.platform
     if (tracer !== undefined) {
       tracer.onDropped = (spans) => {
         counters.spansDropped += spans
       }
     }
-    if (keeper !== undefined) {
-      keeper.onRefused = (who, error, protocol) => this.refusals.note(who, error, protocol)
+    if (gatekeeper !== undefined) {
+      gatekeeper.onRefused = (who, error, protocol) => this.refusals.note(who, error, protocol)
     }
     host.onConnect = (peer) => {
       links.reachable(peer)
@@ -266,12 +266,12 @@ export class Services {
     host.onReachability = (reachability) => this.emit({ kind: 'reachability', ...reachability })
   }
 
-  get keeper(): Gatekeeper | undefined {
-    return this.world.network.gate
+  get gatekeeper(): Gatekeeper | undefined {
+    return this.platform.network.gate
   }
 
   get endpoints(): string[] {
-    return (this.world.gateways ?? []).flatMap(({ endpoint }) => endpoint ?? [])
+    return (this.platform.gateways ?? []).flatMap(({ endpoint }) => endpoint ?? [])
   }
 
   get store(): Store {
@@ -279,11 +279,11 @@ export class Services {
   }
 
   readonly emit = (event: NodeEventBody): void => {
-    const told = { at: this.clock.now(), ...event }
-    this.world.log?.(told)
-    this.log.write(told)
-    this.events.emit(told)
-    this.told.set(event.kind, (this.told.get(event.kind) ?? 0) + 1)
+    const stamped = { at: this.clock.now(), ...event }
+    this.platform.log?.(stamped)
+    this.log.write(stamped)
+    this.events.emit(stamped)
+    this.eventCounts.set(event.kind, (this.eventCounts.get(event.kind) ?? 0) + 1)
     // A wrong clock is one cause of these refusals.
     if (event.kind === 'refused' && ('code' in event ? event.code === 'ERR_UNTRUSTED' : event.reason === 'stale')) {
       this.keys.checkClock(event.peer)

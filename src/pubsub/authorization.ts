@@ -15,7 +15,7 @@ export function topicAuthorizer(
   self: string
 ): TopicAuthorizer {
   return {
-    hears: (publisher, topic, bytes) => {
+    mayDeliver: (publisher, topic, bytes) => {
       if (authority.open || publisher === self) return true
       const message = read(codec, bytes, publisher)
       // The subscription will count it as malformed.

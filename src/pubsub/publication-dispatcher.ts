@@ -64,11 +64,11 @@ class OrderedPublication implements OrderedMessage {
 export class PublicationDispatcher {
   readonly #order: CausalDriver | undefined
   readonly #stats: PubSubStats
-  readonly #admission: Pick<TopicAuthorizer, 'hears'>
+  readonly #admission: Pick<TopicAuthorizer, 'mayDeliver'>
   /** Called when a held-back message is delivered. */
   onRelieved: () => void = () => {}
 
-  constructor(order: CausalDriver | undefined, stats: PubSubStats, admission: Pick<TopicAuthorizer, 'hears'>) {
+  constructor(order: CausalDriver | undefined, stats: PubSubStats, admission: Pick<TopicAuthorizer, 'mayDeliver'>) {
     this.#order = order
     this.#stats = stats
     this.#admission = admission
@@ -87,7 +87,7 @@ export class PublicationDispatcher {
     readBatch(batch, (topic, bytes, stamp) => {
       const { length } = audience.matching(topic)
       // A refused message still advances the causal order, because others may depend on it.
-      const heard = length > 0 && this.#admission.hears(publisher, topic, bytes)
+      const heard = length > 0 && this.#admission.mayDeliver(publisher, topic, bytes)
       if (stamp.length === 0 || this.#order === undefined) {
         const delivered = heard ? audience.deliver(publisher, topic, bytes, true) : 0
         this.#stats.delivered += delivered

@@ -19,7 +19,7 @@ import type { SubscribeOptions, Subscription, SubscriptionStats } from './types.
 export interface QueueSubscriptionComponents extends MessageFilterComponents {
   readonly self: string
   readonly clock: Clock
-  readonly admission: Pick<TopicAuthorizer, 'hears'>
+  readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
   report(peer: string, report: QueueReport): void
   /** Whether this member is the one to take a message that all members receive. */
   isChosen(topic: string, bytes: Uint8Array): boolean
@@ -188,7 +188,7 @@ export class QueueSubscription implements Subscription, OrderedSubscription {
     const { publisher, topic, bytes } = task
     const admitted =
       matches(this.pattern, topic) &&
-      this.#c.admission.hears(publisher, topic, bytes) &&
+      this.#c.admission.mayDeliver(publisher, topic, bytes) &&
       this.#messageFilter.admit(task)
     const message = admitted === false ? undefined : this.#messageFilter.read(task, admitted)
     if (message === undefined) this.#worker.settle(task, admitted === false ? 'declined' : 'done')

@@ -253,7 +253,7 @@ export class PubSubReceiver implements LinkHandler {
     let reached = 0
     if (reliableLocal.size === 0 || view.knows(publisher)) return reached
     readBatch(batch, (topic, bytes) => {
-      if (admission.hears(publisher, topic, bytes)) reached += reliableLocal.deliver(publisher, topic, bytes, true)
+      if (admission.mayDeliver(publisher, topic, bytes)) reached += reliableLocal.deliver(publisher, topic, bytes, true)
     })
     return reached
   }

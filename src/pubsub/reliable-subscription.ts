@@ -17,7 +17,7 @@ import type { TopicAuthorizer } from './topic-authorizer.ts'
 import type { LogOffset, SubscribeOptions, Subscription, SubscriptionStats } from './types.ts'
 
 export interface ReliableSubscriptionComponents extends MessageFilterComponents {
-  readonly admission: Pick<TopicAuthorizer, 'hears'>
+  readonly admission: Pick<TopicAuthorizer, 'mayDeliver'>
   /** Backpressure that lasts as long as the subscription makes progress. */
   pressure: Backpressure
   closed(subscription: ReliableSubscription): void
@@ -134,7 +134,9 @@ export class ReliableSubscription implements Subscription, PressureSource, Order
 
   /** Like `offer`, with the access check that log entries need. */
   offerLogged(publisher: string, topic: string, bytes: Uint8Array, place: LogOffset, feed?: Settling): boolean {
-    return this.#components.admission.hears(publisher, topic, bytes) && this.offer(publisher, topic, bytes, place, feed)
+    return (
+      this.#components.admission.mayDeliver(publisher, topic, bytes) && this.offer(publisher, topic, bytes, place, feed)
+    )
   }
 
   offsets(): Omit<LogOffset, 'time'>[] {

@@ -1,11 +1,11 @@
 /** The access checks that pubsub applies to remote publishers and subscribers. */
 export interface TopicAuthorizer {
   /** Whether the publication may be delivered locally. Reports a refusal. */
-  hears(publisher: string, topic: string, bytes: Uint8Array): boolean
+  mayDeliver(publisher: string, topic: string, bytes: Uint8Array): boolean
   /** Whether the peer may receive every topic that the pattern matches. */
   reads(peer: string, pattern: string): boolean
   /** Calls the listener when the rules change. */
   onChange(listener: () => void): void
 }
 
-export const ALLOW_ALL: TopicAuthorizer = { hears: () => true, reads: () => true, onChange: () => {} }
+export const ALLOW_ALL: TopicAuthorizer = { mayDeliver: () => true, reads: () => true, onChange: () => {} }

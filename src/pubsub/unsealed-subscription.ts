@@ -19,7 +19,7 @@ export interface ReadObserver {
 export interface UnsealedSubscriptionComponents {
   readonly unsealing: Unsealer
   /** Checks the access rules again, now that the signing key is verified. */
-  readonly hears: (message: Message, publisher: string) => boolean
+  readonly mayDeliver: (message: Message, publisher: string) => boolean
   /** Creates the tracing state of a loop, if tracing is enabled. */
   readonly reading?: (() => ReadObserver) | undefined
 }
@@ -141,7 +141,7 @@ export class UnsealedSubscription implements Subscription {
       }
       refusal = await unsealing.open(message, this.#reader, author)
     }
-    if (refusal === undefined && this.#components.hears(message, author.peer)) return this.#wants(message)
+    if (refusal === undefined && this.#components.mayDeliver(message, author.peer)) return this.#wants(message)
     if (refusal?.retryable && this.#isReliable) {
       // Leave the message unacknowledged.
       await inner.return!()

@@ -24,7 +24,7 @@ describe('attack: a forged source', () => {
     await victim.node.agent('planner')
     const forged = speakingAs(victim, 'planner', forger).for('ledger', { delivery: 'at-least-once', maxRetries: 0 })
     const steal = async (): Promise<void> => {
-      await assert.rejects(forger.services.delivery.ship(forged, 'pay the thief', undefined))
+      await assert.rejects(forger.services.delivery.sendReliably(forged, 'pay the thief', undefined))
       await events.first(
         (event) =>
           event.kind === 'refused' && 'code' in event && event.code === 'ERR_UNTRUSTED' && event.peer === forger.peer

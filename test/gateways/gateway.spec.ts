@@ -113,12 +113,12 @@ describe('a gateway', () => {
           handle: { greet: ({ data }) => `hello ${data}` }
         })
       )
-      const guest = shop.inside.guest(SHOP)
-      await go(guest.send('greeter', 1))
+      const proxyAgent = shop.inside.proxyAgent(SHOP)
+      await go(proxyAgent.send('greeter', 1))
       assert.deepEqual(senders, [{ peer: String(node.peerId), agent: SHOP }])
-      assert.equal((await go(guest.request('greeter', 'you', { type: 'greet' }))).data, 'hello you')
+      assert.equal((await go(proxyAgent.request('greeter', 'you', { type: 'greet' }))).data, 'hello you')
       assert.deepEqual(node.agents(SHOP), [])
-      await go(guest.close())
+      await go(proxyAgent.close())
     })
   })
 

@@ -57,18 +57,18 @@ export interface AgentManagerComponents {
   router: Pick<Router, 'group'>
   routeSync: RouteSync
   messageBuilder: MessageBuilder
-  alarm: TimerQueue<ReceiveContext>
+  timerQueue: TimerQueue<ReceiveContext>
   handling: ActiveHandlers
   offers: SlotOffers
   /** The state backend of agents that are not coordinated. */
-  home: () => StateBackend
+  stateBackend: () => StateBackend
   /** The coordinator of a group, by default the control plane. Throws `ERR_NO_CONSENSUS` or `ERR_CONFIG`. */
   coordinator: (group: unknown) => { coordinator: Coordinator; parts: GroupComponents }
   limits: Limits
   groupFor: GroupFor
-  /** `protect` applies to this node's agents, and `protectGuest` to external clients. */
+  /** `protect` applies to this node's agents, and `protectProxy` to external clients. */
   protect: Protect
-  protectGuest: Protect
+  protectProxy: Protect
   mailboxes: Mailboxes
   shedder: LoadShedder
   work: AgentMetrics
@@ -115,7 +115,7 @@ export class AgentManager {
     if (isAsked(placed)) this.#checkAlone(name)
     const state = new AgentStateStore(
       name,
-      shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.home()
+      shared ? new ReplicatedStateBackend(shared.coordinator) : this.#components.stateBackend()
     )
     const inbox = new Inbox(
       { ...this.#inboxHost(name, instance, state, shared?.coordinator, isAsked(placed)), slots },
@@ -144,9 +144,9 @@ export class AgentManager {
    * Creates a proxy agent for an external client whose authenticated name is `name`. It can send, request, publish and
    * subscribe, but is not announced to the mesh.
    */
-  guest(name: string, origin: Origin = {}): Agent {
+  proxyAgent(name: string, origin: Origin = {}): Agent {
     const instance = Buffer.from(this.#components.rng.bytes(5)).toString('hex')
-    const state = new AgentStateStore(name, this.#components.home())
+    const state = new AgentStateStore(name, this.#components.stateBackend())
     const inbox = new Inbox(this.#inboxHost(name, instance, state, undefined, false), {})
     return this.#agent(name, instance, state, inbox, { source: name, ...origin })
   }
@@ -280,7 +280,7 @@ export class AgentManager {
     const source = sourceOf(self, name, own)
     const routing = hops === undefined ? {} : { hops }
     const closing: AgentNode = Object.assign(Object.create(node) as AgentNode, { closeAgent: () => this.#close(agent) })
-    const protect = hops === undefined ? this.#components.protect : this.#components.protectGuest
+    const protect = hops === undefined ? this.#components.protect : this.#components.protectProxy
     const sends = new Templates(source, messageBuilder.lineage, 'point-to-point', limits, routing, groupFor, protect)
     const requests = new Templates(
       source,
@@ -302,8 +302,20 @@ export class AgentManager {
     coordinator: Coordinator | undefined,
     placed: boolean
   ): InboxHost {
-    const { self, clock, rng, limits, alarm, handling, messageBuilder, mailboxes, shedder, registry, work, recorder } =
-      this.#components
+    const {
+      self,
+      clock,
+      rng,
+      limits,
+      timerQueue,
+      handling,
+      messageBuilder,
+      mailboxes,
+      shedder,
+      registry,
+      work,
+      recorder
+    } = this.#components
     const source = sourceOf(self, name)
     const replies = new Map<string, AttributeSet>()
     const { offers, emit } = this.#components
@@ -319,7 +331,7 @@ export class AgentManager {
       clock,
       work: registry.workOf(name) ?? work.ofAgent(),
       limits: limits.mailbox,
-      alarm,
+      timerQueue,
       handling,
       state,
       coordinator,

@@ -62,7 +62,7 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
   })
   return {
     post: (template, data, overrides) => delivery.post(template, data, overrides),
-    ship: (template, data, overrides) => delivery.ship(template, data, overrides),
+    sendReliably: (template, data, overrides) => delivery.sendReliably(template, data, overrides),
     schedule: (template, data, overrides, when) => delivery.scheduler.schedule(template, data, overrides, when),
     cancel: (source, id) => delivery.cancel(source, id),
     place: (template, id, key, timeout) => delivery.place(template, id, key, timeout),
@@ -101,14 +101,14 @@ export function agentNode(components: AgentNodeComponents): Omit<AgentNode, 'clo
         reading.delete(opened)
         closed(opened)
       })
-      const hears = (message: Message, peer: string): boolean => provenMayPublish(authority, message, peer, self)
+      const mayDeliver = (message: Message, peer: string): boolean => provenMayPublish(authority, message, peer, self)
       const opened = new UnsealedSubscription(
         inner,
         agent,
         { ...options, filter },
         {
           unsealing,
-          hears,
+          mayDeliver,
           reading: tracer && (() => new TracedReader(tracer))
         }
       )

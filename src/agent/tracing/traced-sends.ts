@@ -12,7 +12,7 @@ export function tracedSends(node: Node, tracer: Tracer, transportTo: (peer: stri
   return {
     ...node,
     post: recordedSend(node.post, tracer),
-    ship: recordedSend(node.ship, tracer),
+    sendReliably: recordedSend(node.sendReliably, tracer),
     schedule: (template, data, overrides, when) =>
       recordedSend((...send) => node.schedule(...send, when), tracer)(template, data, overrides),
     request: tracedRequest(node.request, tracer, transportTo),

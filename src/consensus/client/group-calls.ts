@@ -44,13 +44,13 @@ export class GroupCalls {
   /** The route for calls that any member can answer. */
   readonly anyMember: ReplicaRoute
   readonly #components: GroupCallsComponents
-  readonly #alarm: TimerQueue<Expiring>
+  readonly #timerQueue: TimerQueue<Expiring>
   #closed: MeshError | undefined
 
   constructor(components: GroupCallsComponents) {
     this.#components = components
     const { group, self, clock, rng, members, isAlive, claimants, send, cancel, membersReported } = components
-    this.#alarm = new TimerQueue(clock, (pending) => pending.expire())
+    this.#timerQueue = new TimerQueue(clock, (pending) => pending.expire())
     const known = { self, isAlive, claimants, members: [...members.voters, ...members.learners] }
     const search = (): LeaderSearch => new LeaderSearch({ ...known, random: () => rng.random() })
     const changed = (now: readonly string[], by: string): void => {
@@ -85,7 +85,7 @@ export class GroupCalls {
   /** Resolves with `take(response)`, or rejects if that throws. */
   call<T>(route: ReplicaRoute, body: CallBody, wait: Wait, take: (done: Done) => T): Promise<T> {
     const late = route === this.leader ? this.noQuorum : replicaTimeout
-    const waiting = new CallWait<T>(this.#alarm, this.#components.clock, wait, late, take)
+    const waiting = new CallWait<T>(this.#timerQueue, this.#components.clock, wait, late, take)
     if (this.#closed !== undefined) waiting.reject(this.#closed)
     if (waiting.settled) return waiting.promise
     try {
@@ -98,7 +98,7 @@ export class GroupCalls {
   }
 
   pending<T>(wait: Wait, late: () => MeshError): PendingWait<T> {
-    const pending = new PendingWait<T>(this.#alarm, this.#components.clock, wait, late)
+    const pending = new PendingWait<T>(this.#timerQueue, this.#components.clock, wait, late)
     if (this.#closed !== undefined) pending.reject(this.#closed)
     return pending
   }
@@ -139,7 +139,7 @@ export class GroupCalls {
     this.#closed = error
     this.leader.close(error)
     this.anyMember.close(error)
-    this.#alarm.stop()
+    this.#timerQueue.stop()
   }
 
   readonly noQuorum = (): MeshError => {
@@ -160,8 +160,14 @@ export class GroupCalls {
 class CallWait<T> extends PendingWait<T> implements PendingRequestOwner {
   readonly #take: (done: Done) => T
 
-  constructor(alarm: TimerQueue<Expiring>, clock: Clock, wait: Wait, late: () => MeshError, take: (done: Done) => T) {
-    super(alarm, clock, wait, late)
+  constructor(
+    timerQueue: TimerQueue<Expiring>,
+    clock: Clock,
+    wait: Wait,
+    late: () => MeshError,
+    take: (done: Done) => T
+  ) {
+    super(timerQueue, clock, wait, late)
     this.#take = take
   }
 

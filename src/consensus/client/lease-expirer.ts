@@ -27,7 +27,7 @@ const RETRY_MS = 1_000
 export class LeaseExpirer {
   readonly #replica: LocalReplica
   readonly #clock: Clock
-  #alarm: TimerQueue<LeaseTimer>
+  #timerQueue: TimerQueue<LeaseTimer>
   readonly #leave: () => void
   #unfollow: (() => void) | undefined
   /** The expiry of each lease. */
@@ -40,7 +40,7 @@ export class LeaseExpirer {
   constructor(replica: LocalReplica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
-    this.#alarm = this.#newTimerQueue()
+    this.#timerQueue = this.#newTimerQueue()
     this.#leave = replica.onChange(() => this.#changed())
     this.#changed()
   }
@@ -70,8 +70,8 @@ export class LeaseExpirer {
   #reset(): void {
     this.#unfollow?.()
     this.#unfollow = undefined
-    this.#alarm.stop()
-    this.#alarm = this.#newTimerQueue()
+    this.#timerQueue.stop()
+    this.#timerQueue = this.#newTimerQueue()
     this.#timers.clear()
     this.#known = 0
   }
@@ -91,7 +91,7 @@ export class LeaseExpirer {
     const current = new Set(deadlines.map(([, expiry]) => leaseOf(expiry)))
     for (const [lease, timer] of this.#timers) {
       if (current.has(lease)) continue
-      this.#alarm.remove(timer)
+      this.#timerQueue.remove(timer)
       this.#timers.delete(lease)
     }
     this.#pruneAt = 2 * this.#timers.size + MIN_PRUNE_SIZE
@@ -99,23 +99,23 @@ export class LeaseExpirer {
 
   #set(timer: LeaseTimer): void {
     const former = this.#timers.get(timer.lease)
-    if (former !== undefined) this.#alarm.remove(former)
+    if (former !== undefined) this.#timerQueue.remove(former)
     this.#timers.set(timer.lease, timer)
-    this.#alarm.add(timer)
+    this.#timerQueue.add(timer)
   }
 
   /** Proposes the expiry. It has no effect if a renewal commits first. */
   async #end(timer: LeaseTimer): Promise<void> {
     this.#timers.delete(timer.lease)
     if (!this.#isCurrent(timer.expiry)) return
-    const alarm = this.#alarm
+    const timerQueue = this.#timerQueue
     try {
       await this.#replica.propose(
         encodeCommand({ session: 0, number: 0, oldest: 0, part: 'locks', body: timer.expiry })
       )
     } catch (error) {
       if (!(error instanceof MeshError)) throw error
-      if (alarm !== this.#alarm || this.#timers.has(timer.lease)) return
+      if (timerQueue !== this.#timerQueue || this.#timers.has(timer.lease)) return
       this.#set({ ...timer, at: this.#clock.monotonic() + RETRY_MS })
     }
   }

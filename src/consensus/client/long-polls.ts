@@ -38,7 +38,7 @@ interface Open extends Due {
 export class LongPolls {
   readonly #replica: LocalReplica
   readonly #clock: Clock
-  readonly #alarm: TimerQueue<Open>
+  readonly #timerQueue: TimerQueue<Open>
   readonly #open = new Set<Open>()
   readonly #leave: () => void
   /** Set while `await` calls are open. */
@@ -47,7 +47,7 @@ export class LongPolls {
   constructor(replica: LocalReplica, clock: Clock) {
     this.#replica = replica
     this.#clock = clock
-    this.#alarm = new TimerQueue(clock, (open) => this.#expire(open))
+    this.#timerQueue = new TimerQueue(clock, (open) => this.#expire(open))
     this.#leave = replica.onChange(() => this.#check())
   }
 
@@ -70,7 +70,7 @@ export class LongPolls {
   }
 
   stop(): void {
-    this.#alarm.stop()
+    this.#timerQueue.stop()
     this.#leave()
     this.#unfollow?.()
     const stopped = new MeshError('ERR_STOPPED', 'the node is stopped')
@@ -87,13 +87,13 @@ export class LongPolls {
 
   #add(open: Open): void {
     this.#open.add(open)
-    this.#alarm.add(open)
+    this.#timerQueue.add(open)
     open.waiter.opened(() => this.#end(open))
   }
 
   #end(open: Open): void {
     this.#open.delete(open)
-    this.#alarm.remove(open)
+    this.#timerQueue.remove(open)
     open.unfollow()
   }
 

@@ -19,22 +19,22 @@ export class PendingWait<T> implements Expiring {
   readonly promise: Promise<T>
   /** Called when the caller gives up. */
   onDropped: ((reason: unknown) => void) | undefined
-  readonly #alarm: TimerQueue<Expiring>
+  readonly #timerQueue: TimerQueue<Expiring>
   readonly #late: () => MeshError
   readonly #signal: AbortSignal | undefined
   readonly #resolve: (value: T) => void
   readonly #reject: (error: unknown) => void
 
-  constructor(alarm: TimerQueue<Expiring>, clock: Clock, { signal, timeout }: Wait, late: () => MeshError) {
+  constructor(timerQueue: TimerQueue<Expiring>, clock: Clock, { signal, timeout }: Wait, late: () => MeshError) {
     const { promise, resolve, reject } = Promise.withResolvers<T>()
     this.promise = promise
     this.#resolve = resolve
     this.#reject = reject
-    this.#alarm = alarm
+    this.#timerQueue = timerQueue
     this.#late = late
     this.#signal = signal
     this.at = timeout === undefined ? Number.POSITIVE_INFINITY : clock.monotonic() + timeout
-    if (this.at < Number.POSITIVE_INFINITY) alarm.add(this)
+    if (this.at < Number.POSITIVE_INFINITY) timerQueue.add(this)
     if (signal?.aborted) this.reject(aborted(signal))
     else signal?.addEventListener('abort', this.#aborted, { once: true })
   }
@@ -74,7 +74,7 @@ export class PendingWait<T> implements Expiring {
     if (this.settled) return false
     this.settled = true
     this.onDropped = undefined
-    this.#alarm.remove(this)
+    this.#timerQueue.remove(this)
     this.#signal?.removeEventListener('abort', this.#aborted)
     return true
   }

@@ -73,7 +73,7 @@ export class SequenceReader {
   readonly #components: ReaderComponents
   readonly #stopped = new AbortController()
   readonly #ready = Promise.withResolvers<void>()
-  #room: PromiseWithResolvers<void> | undefined
+  #whenWritable: PromiseWithResolvers<void> | undefined
   #pause: { timer: Timer; over: () => void } | undefined
 
   constructor(components: ReaderComponents) {
@@ -84,14 +84,14 @@ export class SequenceReader {
 
   /** Resumes if the consumer has capacity. */
   pump(): void {
-    if (this.#room === undefined || !this.#components.open()) return
-    this.#room.resolve()
-    this.#room = undefined
+    if (this.#whenWritable === undefined || !this.#components.open()) return
+    this.#whenWritable.resolve()
+    this.#whenWritable = undefined
   }
 
   stop(): void {
     this.#stopped.abort()
-    this.#room?.resolve()
+    this.#whenWritable?.resolve()
     this.#pause?.timer.cancel()
     this.#pause?.over()
     this.#ready.resolve()
@@ -189,8 +189,8 @@ export class SequenceReader {
 
   async #opened(): Promise<void> {
     while (!this.#components.open() && !this.#over) {
-      this.#room ??= Promise.withResolvers()
-      await this.#room.promise
+      this.#whenWritable ??= Promise.withResolvers()
+      await this.#whenWritable.promise
     }
   }
 

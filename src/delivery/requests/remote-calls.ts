@@ -46,7 +46,7 @@ export class RemoteCalls {
       // Close the source from outside the loop, because it may never yield again.
       call.window!.onClose = () => leave(items)
       for await (const item of { [Symbol.asyncIterator]: () => items }) {
-        for (let wait = requests.room(call); wait !== undefined; wait = requests.room(call)) await wait
+        for (let wait = requests.whenWritable(call); wait !== undefined; wait = requests.whenWritable(call)) await wait
         if (call.settled) return
         requests.part(call, messageBuilder.compose(template.attributes, item, call.link))
       }

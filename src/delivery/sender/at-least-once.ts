@@ -71,7 +71,7 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
   }
 
   /** Resolves when the receiver's handler has returned. */
-  ship(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
+  sendReliably(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
     const { messageBuilder, clock, links } = this.#components
     const draft = new Draft(template.attributes)
     messageBuilder.stamp(draft, template.attributes, overrides)
@@ -161,10 +161,10 @@ export class AtLeastOnce implements PendingSendOwner, JobOwner<PendingSend> {
       paused.wait(template.flow, () => this.#transmit(pendingSend))
       return
     }
-    const room = template.ordering === 'causal' && peer !== self ? order.room() : undefined
-    if (room !== undefined) {
+    const whenWritable = template.ordering === 'causal' && peer !== self ? order.whenWritable() : undefined
+    if (whenWritable !== undefined) {
       router.unanswered(member)
-      void room.then(() => this.#transmit(pendingSend))
+      void whenWritable.then(() => this.#transmit(pendingSend))
       return
     }
     this.#sender.bind(pendingSend, member)

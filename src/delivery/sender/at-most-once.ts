@@ -61,7 +61,7 @@ export class AtMostOnce {
     router.unanswered(member)
     const { peer } = member.target.place
     const ordered = template.ordering === 'causal'
-    const wait = pointToPoint.paused.waitFor(peer, template.flow) ?? (ordered ? order.room() : undefined)
+    const wait = pointToPoint.paused.waitFor(peer, template.flow) ?? (ordered ? order.whenWritable() : undefined)
     if (wait !== undefined) return this.#postAfter(wait, template, kept(), overrides, deadlines)
     const draft = this.#scratch
     messageBuilder.stamp(draft, template.attributes, overrides)

@@ -152,7 +152,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
       this.#owner.failed(trackedSend, externalHostError(peer), undefined, true)
       return
     }
-    const room = trackedSend.template.ordering === 'causal' && peer !== self ? order.room() : undefined
+    const whenWritable = trackedSend.template.ordering === 'causal' && peer !== self ? order.whenWritable() : undefined
     const written = trackedSend.transmitted && trackedSend.writes > 0 ? this.#ahead.ended() : undefined
     const { paused } = pointToPoint
     const { flow } = trackedSend.template
@@ -161,7 +161,7 @@ export class AttemptRunner implements WriteAheadOwner, JobOwner<TrackedSend> {
       paused.wait(flow, () => this.#resume(trackedSend))
       return
     }
-    const wait = written ?? room
+    const wait = written ?? whenWritable
     if (wait !== undefined) {
       router.unanswered(member)
       void wait.then(() => (offered ? this.dispatch(trackedSend, offered) : this.#resume(trackedSend)))

@@ -104,7 +104,9 @@ export class AttemptSender {
     const link = links.to(peer, PROTOCOL, lane, paths.transport(peer, lane), template.securitySpec)
     transmission.way = link.transport
     await pointToPoint.ready(link)
-    if (ordered) for (let room = order.room(); room !== undefined; room = order.room()) await room
+    if (ordered)
+      for (let whenWritable = order.whenWritable(); whenWritable !== undefined; whenWritable = order.whenWritable())
+        await whenWritable
     messageBuilder.fit(draft, link)
     if (ordered) draft.stamp = order.stamp(link)
     pointToPoint.send(link, draft)

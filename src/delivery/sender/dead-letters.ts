@@ -91,7 +91,7 @@ export interface DeadLettersComponents {
   load: (record: string) => Promise<Draft>
   /** Builds the tracked send for a replay. */
   restore: (template: Template, draft: Draft, accepted: number) => TrackedSend
-  ship: (trackedSend: TrackedSend) => Promise<Receipt>
+  sendReliably: (trackedSend: TrackedSend) => Promise<Receipt>
   /** Feeds a pipeline. */
   feed: (pipeline: string, item: unknown) => Promise<unknown>
   /** Encodes a pipeline item as a message. Throws `ERR_UNREPRESENTABLE`. */
@@ -241,7 +241,7 @@ export class DeadLetterQueue implements DeadLetters {
   }
 
   async #resend(entry: StoredDeadLetter, draft: Draft, attempts: number): Promise<Receipt> {
-    const { letterStore, clock, limits, store, restore, ship, protect } = this.#components
+    const { letterStore, clock, limits, store, restore, sendReliably, protect } = this.#components
     const template = storedTemplate(draft.attributes, store().durable, limits, protect)
     const trackedSend = restore(template, draft, clock.now())
     trackedSend.attempts = trackedSend.uncounted = attempts
@@ -254,7 +254,7 @@ export class DeadLetterQueue implements DeadLetters {
       trackedSend.replaces = [{ key: entry.record, value: undefined }]
       if (entry.body !== undefined) trackedSend.body = { key: entry.body, keepsDeadline: false }
     } else await store().write(deletionOf(entry))
-    const receipt = ship(trackedSend)
+    const receipt = sendReliably(trackedSend)
     // The replay is in flight, so repeated sends can now join it.
     letterStore.release(entry)
     return receipt

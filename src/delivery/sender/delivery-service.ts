@@ -77,7 +77,7 @@ export class DeliveryService {
       protect: components.protect,
       load: (record) => this.#outboxStore.load(record),
       restore: (template, draft, accepted) => this.#dispatcher.factory.restore(template, draft, accepted),
-      ship: (trackedSend) => this.#dispatcher.ship(trackedSend),
+      sendReliably: (trackedSend) => this.#dispatcher.sendReliably(trackedSend),
       itemDraft: (item) => this.#itemDraft(item)
     })
     this.#atMostOnce = new AtMostOnce(components, limits.atMostOnceTimeout, LOCAL_MESSAGES)
@@ -90,7 +90,7 @@ export class DeliveryService {
       ids: this.#ids,
       clock,
       sent: components.sent,
-      ship: (trackedSend) => this.#dispatcher.ship(trackedSend),
+      sendReliably: (trackedSend) => this.#dispatcher.sendReliably(trackedSend),
       letter: (name) => this.letters.named(name),
       taken: (name) => this.letters.taken(name),
       content: (draft) => {
@@ -160,13 +160,13 @@ export class DeliveryService {
   }
 
   /** Sends with retries. Resolves at the point that the template's guarantee defines. */
-  ship(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
+  sendReliably(template: Template, data: unknown, overrides: SendOverrides | undefined): Promise<Receipt> {
     const plain =
       template.plain && (overrides === undefined || (overrides.key === undefined && overrides.id === undefined))
-    if (plain) return this.#atLeastOnce.ship(template, data, overrides)
+    if (plain) return this.#atLeastOnce.sendReliably(template, data, overrides)
     const trackedSend = this.#dispatcher.compose(template, data, overrides)
     const named = trackedSend.name !== undefined
-    const receipt = named ? this.#names.send(trackedSend) : this.#dispatcher.ship(trackedSend)
+    const receipt = named ? this.#names.send(trackedSend) : this.#dispatcher.sendReliably(trackedSend)
     const { draft } = trackedSend
     const late = template.group === undefined ? undefined : () => unplaced(draft!)
     return withDeadline(receipt, this.#components.clock, overrides, late)

@@ -145,7 +145,7 @@ export class Dispatcher implements TrackedSendOwner, AttemptRunnerOwner {
   }
 
   /** Queues a message for delivery and returns its receipt. */
-  ship(trackedSend: TrackedSend): Promise<Receipt> {
+  sendReliably(trackedSend: TrackedSend): Promise<Receipt> {
     const { receipt } = trackedSend
     if (this.#stopped) {
       trackedSend.reject(stoppedError())

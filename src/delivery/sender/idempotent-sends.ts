@@ -16,7 +16,7 @@ export interface IdempotentSendsComponents {
   clock: Clock
   sent: ReceiptLog
   /** Sends a new message. */
-  ship: (trackedSend: TrackedSend) => Promise<Receipt>
+  sendReliably: (trackedSend: TrackedSend) => Promise<Receipt>
   /** Finds a dead letter by id digest. */
   letter: (name: string) => Promise<{ id: string; draft: Draft } | undefined> | undefined
   /** If that dead letter is being replayed or dropped, resolves when that is decided. */
@@ -49,7 +49,7 @@ export class IdempotentSends {
     this.begin(trackedSend)
     const known = this.#components.ids.find(trackedSend.name!)
     const letter = known === undefined ? this.#components.letter(trackedSend.name!) : undefined
-    if (known === undefined && letter === undefined) return this.#components.ship(trackedSend)
+    if (known === undefined && letter === undefined) return this.#components.sendReliably(trackedSend)
     this.#resolve(trackedSend, known, letter).catch((error: unknown) => {
       this.left(trackedSend)
       trackedSend.reject(error)
@@ -73,7 +73,7 @@ export class IdempotentSends {
     }
     const found = letter ?? this.#components.letter(trackedSend.name!)
     if (found === undefined) {
-      await this.#components.ship(trackedSend).catch(() => {})
+      await this.#components.sendReliably(trackedSend).catch(() => {})
       return
     }
     const dead = await found

@@ -26,7 +26,7 @@ export interface HandoffComponents {
   emit: (event: SchedulerEvent | { kind: 'record-unreadable'; record: string; code: string; message: string }) => void
   resolver: Pick<Resolver, 'members' | 'resolve'>
   atMostOnce: Pick<AtMostOnce, 'post'>
-  dispatcher: Pick<Dispatcher, 'factory' | 'ship'>
+  dispatcher: Pick<Dispatcher, 'factory' | 'sendReliably'>
   names: Pick<IdempotentSends, 'send'>
   places: Pick<SequencerClient, 'forAll'>
   letters: Pick<DeadLetterQueue, 'addMessage'>
@@ -105,7 +105,7 @@ export class ScheduledHandoff {
     }
     if (!this.#owner.claim(send)) return
     const receipts = copies.map((copy) =>
-      template.delivery === 'at-most-once' ? this.#post(copy) : this.#ship(send, copy)
+      template.delivery === 'at-most-once' ? this.#post(copy) : this.#sendReliably(send, copy)
     )
     const errors = (await Promise.allSettled(receipts)).flatMap((end) =>
       end.status === 'rejected' ? [end.reason] : []
@@ -169,14 +169,14 @@ export class ScheduledHandoff {
     })
   }
 
-  async #ship(send: ScheduledSend, copy: Copy): Promise<Receipt> {
+  async #sendReliably(send: ScheduledSend, copy: Copy): Promise<Receipt> {
     const { dispatcher, names, clock } = this.#components
     const trackedSend = dispatcher.factory.restore(copy.template, copy.draft, Math.floor(clock.now()))
     // Like a replayed dead letter, it was accepted earlier and must end delivered or as a dead letter.
     trackedSend.resent = true
     if (send.template.durable && !send.toAll) trackedSend.body = { key: send.record, keepsDeadline: true }
     try {
-      return await (trackedSend.name === undefined ? dispatcher.ship(trackedSend) : names.send(trackedSend))
+      return await (trackedSend.name === undefined ? dispatcher.sendReliably(trackedSend) : names.send(trackedSend))
     } catch (error) {
       if (codeOf(error) === 'ERR_ID_REUSED') await this.#reportLoss(copy, error)
       else if (codeOf(error) === 'ERR_STOPPED' && !send.template.durable) this.#reportDropped(send.template, error)

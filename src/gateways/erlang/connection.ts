@@ -137,7 +137,7 @@ export class ErlangConnection implements Flushable {
   }
 
   /** Resolves when the socket has drained. Undefined if it is writable now. */
-  room(): Promise<void> | undefined {
+  whenWritable(): Promise<void> | undefined {
     return this.#drained?.promise
   }
 

@@ -32,7 +32,7 @@ export class ErlangProxy implements LocalAgents {
     this.#peer = peer
     this.#presence = presence
     this.#losses = losses
-    this.#agent = components.guest(peer)
+    this.#agent = components.proxyAgent(peer)
   }
 
   has(agent: string): boolean {

@@ -91,9 +91,9 @@ export class OutboundSignals {
 
   /** Completes an unacknowledged send once the socket has capacity. */
   #handed(inbound: Inbound): void {
-    const room = this.#connection.room()
-    if (room === undefined) inbound.done()
-    else void room.then(() => inbound.done())
+    const whenWritable = this.#connection.whenWritable()
+    if (whenWritable === undefined) inbound.done()
+    else void whenWritable.then(() => inbound.done())
   }
 
   /**

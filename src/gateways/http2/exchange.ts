@@ -45,7 +45,7 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
   #ended = false
   /** The whole request has arrived. */
   protected whole = false
-  #room: PromiseWithResolvers<void> | undefined
+  #whenWritable: PromiseWithResolvers<void> | undefined
   /** Chunks collected for a pending `body()` call. */
   #chunks: Uint8Array[] | undefined
   #maxBytes = 0
@@ -98,15 +98,15 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     const chunks = this.#chunks
     if (chunks === undefined) return true
     this.#held += chunk.length
-    const room = this.#host.hold(chunk.length)
-    if (room && this.#held <= this.#maxBytes) {
+    const whenWritable = this.#host.hold(chunk.length)
+    if (whenWritable && this.#held <= this.#maxBytes) {
       chunks.push(chunk)
       coalesceChunks(chunks)
       return true
     }
     this.#chunks = undefined
     this.#reader!.reject(
-      room
+      whenWritable
         ? tooLarge(this.#maxBytes)
         : new MeshError('ERR_OVERLOADED', "The node's buffer for request bodies is full. Retry later.")
     )
@@ -154,16 +154,16 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
     this.sendHeaders(status, headers, () => this.#drained())
   }
 
-  /** Always accepts the bytes. The caller must await `room()` for backpressure. */
+  /** Always accepts the bytes. The caller must await `whenWritable()` for backpressure. */
   write(bytes: Uint8Array | string): void {
     if (this.over || this.sendChunk(bytes)) return
     this.waitingSince = this.#host.next
-    this.#room ??= Promise.withResolvers()
+    this.#whenWritable ??= Promise.withResolvers()
   }
 
   /** Resolves when the stream drains or closes. Undefined if it is writable now. */
-  room(): Promise<void> | undefined {
-    return this.#room?.promise
+  whenWritable(): Promise<void> | undefined {
+    return this.#whenWritable?.promise
   }
 
   end(): void {
@@ -187,8 +187,8 @@ export abstract class HttpExchange implements IntrusiveSetMember, StreamOwner {
 
   #drained(): void {
     this.waitingSince = Number.POSITIVE_INFINITY
-    this.#room?.resolve()
-    this.#room = undefined
+    this.#whenWritable?.resolve()
+    this.#whenWritable = undefined
   }
 
   closed(): void {

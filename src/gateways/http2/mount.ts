@@ -65,7 +65,7 @@ export async function serveMount(
   exchange.open(response.status, headers)
   const write = (chunk: Uint8Array): Promise<void> | undefined => {
     exchange.write(chunk)
-    return exchange.room()
+    return exchange.whenWritable()
   }
   await response.body.pipeTo(new WritableStream({ write }), { signal: gone.signal })
   exchange.end()

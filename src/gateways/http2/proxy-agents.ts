@@ -16,12 +16,12 @@ interface ProxyEntry {
 
 /** There is one agent per caller and event source, because CloudEvents ids are unique only within a source. */
 export class ProxyAgents {
-  readonly #components: Pick<GatewayComponents, 'guest'>
+  readonly #components: Pick<GatewayComponents, 'proxyAgent'>
   readonly #entries = new Map<string, ProxyEntry>()
   /** The most recently used entry, which is usually the next one needed. */
   #last: ProxyEntry | undefined
 
-  constructor(components: Pick<GatewayComponents, 'guest'>) {
+  constructor(components: Pick<GatewayComponents, 'proxyAgent'>) {
     this.#components = components
   }
 
@@ -48,7 +48,7 @@ export class ProxyAgents {
     const entry = {
       caller,
       source,
-      agent: this.#components.guest(caller, { source, hops: 1 }),
+      agent: this.#components.proxyAgent(caller, { source, hops: 1 }),
       left: MAX_EVENTS_PER_PROXY
     }
     this.#entries.set(key, entry)

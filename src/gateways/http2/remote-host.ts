@@ -141,7 +141,8 @@ async function copy(response: HttpResponse, reader: PartReader, call: ServedCall
   const replies: unknown[] = []
   const take = async (values: readonly unknown[]): Promise<void> => {
     for (const value of values) {
-      for (let room = call.room(); room !== undefined; room = call.room()) await room
+      for (let whenWritable = call.whenWritable(); whenWritable !== undefined; whenWritable = call.whenWritable())
+        await whenWritable
       if (call.stream) call.part(attributes, value)
       else if (replies.push(value) > 1) {
         throw new MeshError(

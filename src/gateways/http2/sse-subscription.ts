@@ -49,10 +49,10 @@ export class SseSubscription {
     const last = headers['last-event-id']
     const resumed = typeof last === 'string' && last !== ''
     if (resumed) this.#resume(last)
-    const guest = this.#components.guest(caller, { hops: 1 })
+    const proxyAgent = this.#components.proxyAgent(caller, { hops: 1 })
     try {
       const from = resumed ? { after: [...this.#offsets.values()], time: this.#since } : 'now'
-      const subscription = guest.subscribe(this.#pattern, { from, maxQueue: MAX_QUEUE })
+      const subscription = proxyAgent.subscribe(this.#pattern, { from, maxQueue: MAX_QUEUE })
       this.#exchange.onGone = () => void subscription.close()
       await subscription.ready
       this.#exchange.open(200, EVENT_STREAM_HEADERS)
@@ -62,7 +62,7 @@ export class SseSubscription {
       if (!this.#exchange.over) throw error
     } finally {
       this.#timer?.cancel()
-      await guest.close()
+      await proxyAgent.close()
     }
   }
 
@@ -80,8 +80,8 @@ export class SseSubscription {
       for await (const message of subscription) {
         if (subscription.position !== undefined) this.#advance(subscription.position)
         exchange.write(serverSentEvent(this.#id, JSON.stringify(toCloudEvent(message))))
-        const room = exchange.room()
-        if (room !== undefined) await room
+        const whenWritable = exchange.whenWritable()
+        if (whenWritable !== undefined) await whenWritable
       }
       exchange.end()
     } catch (error) {
@@ -111,7 +111,7 @@ export class SseSubscription {
   /** Also sends an id, so that a client that has had no event can resume without depending on the publishers' clocks. */
   #beat(subscription: Subscription): void {
     this.#timer = this.#components.clock.after(HEARTBEAT_MS, () => this.#beat(subscription))
-    if (this.#exchange.room() !== undefined) return
+    if (this.#exchange.whenWritable() !== undefined) return
     const before = this.#id
     for (const offset of subscription.offsets?.().toSorted((a, b) => b.sequence - a.sequence) ?? []) {
       const known = this.#offsets.get(offset.publisher)

@@ -74,7 +74,7 @@ async function copy(exchange: HttpExchange, parts: AsyncIterable<{ data: unknown
   let writer: PartWriter | undefined
   const beat = (): void => {
     writer ??= begin(exchange, undefined)
-    if (exchange.room() === undefined) exchange.write(HEARTBEAT)
+    if (exchange.whenWritable() === undefined) exchange.write(HEARTBEAT)
     timer = clock.after(HEARTBEAT_MS, beat)
   }
   let timer = acceptsEvents(exchange) ? clock.after(HEARTBEAT_MS, beat) : undefined
@@ -82,8 +82,8 @@ async function copy(exchange: HttpExchange, parts: AsyncIterable<{ data: unknown
     for await (const { data } of parts) {
       writer ??= begin(exchange, data)
       for (const chunk of writer.write(data)) exchange.write(chunk)
-      const room = exchange.room()
-      if (room !== undefined) await room
+      const whenWritable = exchange.whenWritable()
+      if (whenWritable !== undefined) await whenWritable
     }
     writer ??= begin(exchange, undefined)
     if (writer.trailer !== undefined) exchange.write(writer.trailer)

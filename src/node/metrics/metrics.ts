@@ -16,7 +16,7 @@ export function metricsOf(parts: Services): Metric[] {
     ...waitingMetrics(parts),
     ...meshMetrics(parts),
     ...consensusMetrics(parts.consensus.all),
-    ...incidentMetrics(parts.counters, parts.told)
+    ...incidentMetrics(parts.counters, parts.eventCounts)
   ]
 }
 
@@ -26,8 +26,8 @@ function infoOf({ name, host, config: { region = '', zone = '' } }: Services): M
 }
 
 /** All nodes in a process share one event loop. */
-function loopMetrics({ shedder, world }: Services): Metric[] {
-  const busy = world.busy?.() ?? 0
+function loopMetrics({ shedder, platform }: Services): Metric[] {
+  const busy = platform.busy?.() ?? 0
   return [
     gauge('phoenix_loop_lag_seconds', 'Most recent event-loop lag', shedder.late / 1_000),
     counter('phoenix_loop_busy_seconds_total', 'Time the event loop has been busy', busy / 1_000),

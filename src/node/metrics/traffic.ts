@@ -2,7 +2,7 @@ import { by, counter, gauge, histogram, type Metric } from '../../telemetry/metr
 import type { Services } from '../services.ts'
 
 /** Metrics of the node's traffic: message counts, bytes and durations. */
-export function trafficMetrics({ sent, work, pubsub, links, told }: Services): Metric[] {
+export function trafficMetrics({ sent, work, pubsub, links, eventCounts }: Services): Metric[] {
   const { delivered, bytes } = pubsub.stats()
   const { asked } = work
   const traffic = [...links.traffic()]
@@ -23,7 +23,7 @@ export function trafficMetrics({ sent, work, pubsub, links, told }: Services): M
       'phoenix_send_failures_total',
       'Dead-lettered messages and failed requests; at-most-once losses are in phoenix_dropped_total',
       by('kind', [
-        ['message', told.get('dead-letter') ?? 0],
+        ['message', eventCounts.get('dead-letter') ?? 0],
         ['request', asked.failed]
       ])
     ),

@@ -99,7 +99,7 @@ export class OrderedFeed implements Settling {
   #deliver(group: string, { number, index, publication }: Sequenced): void {
     const { subscription, ordering } = this.#c
     const { topic, bytes, publisher } = publication
-    if (!matches(subscription.pattern, topic) || !ordering.admission.hears(publisher, topic, bytes)) return
+    if (!matches(subscription.pattern, topic) || !ordering.admission.mayDeliver(publisher, topic, bytes)) return
     const place = placeOf(group, index)
     this.#progress.get(group)!.handed(index)
     const wanted = subscription.offerOrdered(publisher, topic, ordering.number(bytes, number), place, this)

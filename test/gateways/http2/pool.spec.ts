@@ -7,7 +7,7 @@ class Fake {
   open = 0
   bulk = 0
   closed = false
-  get room(): boolean {
+  get hasCapacity(): boolean {
     return !this.closed && this.open < 3
   }
   close(): void {

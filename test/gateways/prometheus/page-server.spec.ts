@@ -15,7 +15,10 @@ describe('PageServer', () => {
 
   async function serve(body: string, patience: number): Promise<() => Socket> {
     accepted = []
-    const gate = { attend: () => {}, guest: (socket: Socket) => accepted.push(socket) } as unknown as Gatekeeper
+    const gate = {
+      guardServer: () => {},
+      proxyAgent: (socket: Socket) => accepted.push(socket)
+    } as unknown as Gatekeeper
     const place = { gate, host: '127.0.0.1', port: 0, path: '/page', token: undefined }
     server = new PageServer(
       { ...place, patience },
