@@ -57,7 +57,7 @@ export interface Gateway {
   /** The listen URL after `start`, if the gateway has one. */
   readonly endpoint?: string | undefined
   /** Resolves once clients can connect. A rejection, such as `ERR_LISTEN`, fails the node's start. */
-  start(inside: GatewayComponents): Promise<void>
+  start(nodeComponents: GatewayComponents): Promise<void>
   /** Refuses new calls from outside, and resolves when those in flight are answered. The caller bounds the wait. */
   drain?(): Promise<void>
   /** Finishes in bounded time, and is safe to call in any state. */

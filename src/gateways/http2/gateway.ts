@@ -46,61 +46,61 @@ export class Http2Gateway implements Gateway {
     return this.#server?.url
   }
 
-  async start(inside: GatewayComponents): Promise<void> {
+  async start(nodeComponents: GatewayComponents): Promise<void> {
     const { config } = this.#options
-    const own = await this.#watchCertificates(inside, 'transports.http2', config)
+    const own = await this.#watchCertificates(nodeComponents, 'transports.http2', config)
     const outside: RemoteHostMonitor[] = []
     for (const [origin, options] of Object.entries(config.peers)) {
       // Peers inherit the server's credentials. The revocation list is not inherited if a peer has its own `ca`.
       const { cert, key, ca, crl } = { ...config, ...(options.ca !== undefined && { crl: undefined }), ...options }
       const isOwn = cert === config.cert && key === config.key && ca === config.ca && crl === config.crl
       const at = `transports.http2.peers.${origin}`
-      const certificates = isOwn ? own : await this.#watchCertificates(inside, at, { cert, key, ca, crl })
-      outside.push(this.#follow(inside, origin, options, certificates))
+      const certificates = isOwn ? own : await this.#watchCertificates(nodeComponents, at, { cert, key, ca, crl })
+      outside.push(this.#follow(nodeComponents, origin, options, certificates))
     }
-    if (config.listen !== undefined) await this.#serve(inside, config.listen, own)
+    if (config.listen !== undefined) await this.#serve(nodeComponents, config.listen, own)
     this.#monitors = outside
     for (const each of outside) each.start()
   }
 
   async #watchCertificates(
-    inside: GatewayComponents,
+    nodeComponents: GatewayComponents,
     at: string,
     { cert, key, ca, crl }: Credentials
   ): Promise<TlsCertificates> {
-    const certificates = new TlsCertificates({ cert, key, ca, crl }, at, inside.clock, inside.emit)
+    const certificates = new TlsCertificates({ cert, key, ca, crl }, at, nodeComponents.clock, nodeComponents.emit)
     this.#certificates.push(certificates)
     await certificates.start()
     return certificates
   }
 
   #follow(
-    inside: GatewayComponents,
+    nodeComponents: GatewayComponents,
     origin: string,
     { agents, region, zone, token }: Http2PeerConfig,
     certificates: TlsCertificates
   ): RemoteHostMonitor {
     const { messageBytes: maxBytes, handshakeTimeout, rng } = this.#options
-    const { clock, gate } = inside
+    const { clock, gate } = nodeComponents
     const headers = { 'user-agent': USER_AGENT, ...(token !== undefined && { authorization: `Bearer ${token}` }) }
     const peer = new Http2Peer({ origin, certificates, headers, handshakeTimeout, gate }, clock, rng)
     const random = (): number => rng.random()
-    return new RemoteHostMonitor({ peer, origin, region, zone, clock, maxBytes, agents, inside, random })
+    return new RemoteHostMonitor({ peer, origin, region, zone, clock, maxBytes, agents, nodeComponents, random })
   }
 
   async #serve(
-    inside: GatewayComponents,
+    nodeComponents: GatewayComponents,
     { host, port }: { host: string; port: number },
     certificates: TlsCertificates
   ): Promise<void> {
     const { config, messageBytes, handshakeTimeout, mounts = [] } = this.#options
     const { mutual, tokens } = config
     const open = !mutual && Object.keys(tokens).length === 0
-    const refusals = new RefusalReporter(inside, 'http2')
+    const refusals = new RefusalReporter(nodeComponents, 'http2')
     const plain = config.cert === undefined
     const loopbackOnly = plain && !config.cleartext
     const workers = config.workers ?? (open && plain ? { anonymous: ['*'] } : {})
-    const handler = new HttpHandler(inside, refusals, {
+    const handler = new HttpHandler(nodeComponents, refusals, {
       maxBytes: messageBytes,
       loopbackOnly,
       mounts,
@@ -113,7 +113,7 @@ export class Http2Gateway implements Gateway {
       {
         ...config,
         certificates: plain ? undefined : certificates,
-        gate: inside.gate,
+        gate: nodeComponents.gate,
         host,
         port,
         handshakeTimeout,
@@ -124,10 +124,10 @@ export class Http2Gateway implements Gateway {
         asked: handler.asked,
         refused: (address, error) => refusals.note(address, error)
       },
-      inside.clock
+      nodeComponents.clock
     )
     this.#server = server
-    for (const mount of mounts) await mount.start?.(inside)
+    for (const mount of mounts) await mount.start?.(nodeComponents)
     await server.start()
   }
 

@@ -20,7 +20,7 @@ const MAX_LIST_BYTES = 2 ** 22
 export interface RemoteHostMonitorComponents extends RemoteHostComponents {
   /** If set, only these of the peer's agents are announced. */
   agents: readonly string[] | undefined
-  inside: GatewayComponents
+  nodeComponents: GatewayComponents
   random: () => number
 }
 
@@ -41,7 +41,7 @@ export class RemoteHostMonitor {
   }
 
   start(): void {
-    this.#components.inside.hosts.up(new RemoteHost(this.#components))
+    this.#components.nodeComponents.hosts.up(new RemoteHost(this.#components))
     void this.#follow()
   }
 
@@ -49,7 +49,7 @@ export class RemoteHostMonitor {
     this.#stopped = true
     this.#timer?.cancel()
     this.#cancel?.()
-    this.#components.inside.hosts.down(this.#components.origin)
+    this.#components.nodeComponents.hosts.down(this.#components.origin)
     this.#components.peer.close()
   }
 
@@ -77,9 +77,9 @@ export class RemoteHostMonitor {
 
   /** Performs one long poll. */
   async #poll(): Promise<void> {
-    const { peer, inside, origin, agents } = this.#components
+    const { peer, nodeComponents, origin, agents } = this.#components
     const rtt = await peer.ping()
-    if (rtt !== undefined) inside.hosts.measured(origin, rtt)
+    if (rtt !== undefined) nodeComponents.hosts.measured(origin, rtt)
     const known =
       this.#etag === undefined ? {} : { 'if-none-match': this.#etag, prefer: `wait=${LONG_POLL_MS / 1_000}` }
     const response = await peer.ask({
@@ -99,10 +99,10 @@ export class RemoteHostMonitor {
   }
 
   #announce(names: readonly string[]): void {
-    const { inside, origin } = this.#components
+    const { nodeComponents, origin } = this.#components
     const now = new Set(names)
-    for (const name of this.#announced) if (!now.has(name)) inside.hosts.withdraw(origin, name)
-    for (const name of now) inside.hosts.announce(origin, name)
+    for (const name of this.#announced) if (!now.has(name)) nodeComponents.hosts.withdraw(origin, name)
+    for (const name of now) nodeComponents.hosts.announce(origin, name)
     this.#announced = now
   }
 }

@@ -23,7 +23,13 @@ describe('agents behind an HTTP/2 peer', () => {
       announce: (_: string, agent: string) => known.add(agent),
       withdraw: (_: string, agent: string) => known.delete(agent)
     }
-    const parts = { peer, origin: 'https://there', clock: clockwork.clock, random: () => 0.5, inside: { hosts } }
+    const parts = {
+      peer,
+      origin: 'https://there',
+      clock: clockwork.clock,
+      random: () => 0.5,
+      nodeComponents: { hosts }
+    }
     const outside = new RemoteHostMonitor(parts as unknown as RemoteHostMonitorComponents)
     const pass = async (ms: number): Promise<void> => {
       for (let i = 0; i < ms; i += 50) {
