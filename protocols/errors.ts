@@ -37,6 +37,7 @@ const CODES = {
   ERR_POISON: ['DeliveryError', false],
   ERR_RETURNED: ['FlowError', true],
   ERR_HANDLER: ['HandlerError', false],
+  ERR_INPUT_REQUIRED: ['HandlerError', false],
   ERR_PIPELINE: ['PipelineError', false],
   ERR_NO_DATA_DIR: ['ConfigError', false],
   ERR_STORAGE: ['StorageError', true],

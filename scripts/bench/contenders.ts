@@ -39,6 +39,8 @@ const SOLOS: Record<string, () => Promise<Solo>> = {
   jetstream: async () => (await import('./baselines/jetstream.ts')).jetstream,
   structuredClone: async () => (await import('./baselines/clone.ts')).clone,
   'shared-queue': async () => (await import('./baselines/shared-queue.ts')).sharedQueue,
+  contract: async () => (await import('./ours/contracts.ts')).validatedRequests,
+  validator: async () => (await import('./ours/contracts.ts')).validatedRequests,
   plumtree: async () => (await import('./ours/publish.ts')).publish,
   ours: async () => (await import('./ours/solo.ts')).ours
 }

@@ -83,6 +83,8 @@ export function operationsOf(node: Node): Operations {
       node.peers().map((peer) => ({ ...peer, agents: peer.agents.filter((name) => name !== COMMAND_AGENT) })),
     agents: (params) =>
       node.agents(parseParameters(shape.agents, params).name).filter(({ name }) => name !== COMMAND_AGENT),
+    describe: async (params, signal) =>
+      (await sender(signal)).discover(parseParameters(shape.agents, params), { signal }),
     explain: (params) => {
       const { data, options, ...to } = parseParameters(shape.explain, params)
       return node.explain(messageOf(data, options), targetOf(to))

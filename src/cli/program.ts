@@ -11,6 +11,7 @@ import { consensus } from './commands/consensus.ts'
 import { counters } from './commands/counters.ts'
 import { data } from './commands/data.ts'
 import { deadLetters } from './commands/dead-letters.ts'
+import { describe } from './commands/describe.ts'
 import { doctor } from './commands/doctor.ts'
 import { explain } from './commands/explain.ts'
 import { gather } from './commands/gather.ts'
@@ -31,6 +32,7 @@ const COMMANDS: readonly Register[] = [
   start,
   peers,
   agents,
+  describe,
   request,
   gather,
   send,

@@ -16,6 +16,7 @@ import type { AgentLocation } from '../routing/route-sync.ts'
 import type { Store } from '../storage/types.ts'
 import type { CertificateEvent } from '../system/tls/certificates.ts'
 import type { Metric } from '../telemetry/metric.ts'
+import type { A2aEvent } from './a2a/events.ts'
 import type { McpEvent } from './mcp/events.ts'
 
 /** Only a `ready` node should be given traffic. */
@@ -45,7 +46,7 @@ export interface GatewayComponents {
   agents(name?: string): Iterable<AgentLocation>
   /** Future changes to `agents()`. */
   changes(signal: AbortSignal): AsyncIterable<AgentChange>
-  emit(event: DeliveryEvent | LinkEvent | CertificateEvent | McpEvent): void
+  emit(event: A2aEvent | DeliveryEvent | LinkEvent | CertificateEvent | McpEvent): void
   /** Counts a rejected client or a protocol violation. */
   refused(protocol: string): void
   metrics(): Metric[]

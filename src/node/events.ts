@@ -6,6 +6,7 @@ import type { SequencerEvent } from '../consensus/total-order/sequencer.ts'
 import type { ContractEvent } from '../contracts/types.ts'
 import type { DeliveryEvent } from '../delivery/events.ts'
 import type { WriteFailedEvent } from '../delivery/receiver/idempotent-receiver.ts'
+import type { A2aEvent } from '../gateways/a2a/events.ts'
 import type { McpEvent } from '../gateways/mcp/events.ts'
 import type { GossipEvent } from '../gossip/types.ts'
 import type { LinkEvent } from '../links/link-table.ts'
@@ -34,6 +35,7 @@ export type NodeEventBody =
   | AgentChange
   | AgentEvent
   | ContractEvent
+  | A2aEvent
   | DeliveryEvent
   | ProtectionEvent
   | DuplicateIdentityEvent

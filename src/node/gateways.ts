@@ -5,7 +5,7 @@ import type { NodeConfig } from './config/config.ts'
 
 /** Loads and creates the gateways that the configuration enables. */
 export async function gatewaysOf(
-  { transports: { http2, erlang }, mcp, observability, limits }: NodeConfig,
+  { transports: { http2, erlang }, mcp, a2a, observability, limits }: NodeConfig,
   rng: RandomSource
 ): Promise<Gateway[]> {
   const { messageBytes, handshakeTimeout } = limits
@@ -21,7 +21,23 @@ export async function gatewaysOf(
       const { McpMount } = await import('../gateways/mcp/mount.ts')
       mounts.push(new McpMount(mcp.expose, messageBytes))
     }
+    if (a2a !== undefined && a2a.expose.length > 0) {
+      const { A2aMount } = await import('../gateways/a2a/mount.ts')
+      mounts.push(
+        new A2aMount(
+          a2a,
+          { bearer: !http2.mutual && Object.keys(http2.tokens).length > 0, mutual: http2.mutual },
+          messageBytes
+        )
+      )
+    }
     gateways.push(new Http2Gateway({ config: http2, messageBytes, handshakeTimeout, rng, mounts }))
+  }
+  for (const [name, remote] of Object.entries(a2a?.agents ?? {})) {
+    const { RemoteA2aAgent } = await import('../gateways/a2a/remote-agent.ts')
+    const endpoint = typeof remote === 'string' ? { url: remote } : remote
+    // A response repeats the request, and encodes bytes in base64.
+    gateways.push(new RemoteA2aAgent(name, { ...endpoint, maxBytes: 4 * messageBytes }))
   }
   if (erlang !== undefined) {
     const { ErlangGateway } = await import('../gateways/erlang/gateway.ts')

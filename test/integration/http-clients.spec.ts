@@ -170,9 +170,12 @@ describe('ordinary HTTP clients', function () {
   it('find only real routes in /openapi.json', async () => {
     const served = JSON.parse(await (await fetch(`${http.url}/openapi.json`)).text())
     const input = { type: 'string' }
-    const { paths } = openApiDocument(false, [{ agent: 'a b', route: 'requests', type: 'x/y', input }]) as typeof served
-    assert.deepEqual(Object.keys(paths), [...Object.keys(served.paths), '/agents/a%20b/requests/x%2Fy'])
-    for (const path of Object.keys(paths)) assert.ok(routeOf(path), path)
+    const { paths } = openApiDocument(false, [
+      { name: 'a b', tags: [], instances: 1, operations: [{ kind: 'request', type: 'x/y', input }] }
+    ]) as typeof served
+    const generic = Object.keys(served.paths).filter((path) => !/^\/agents\/[^{]/.test(path))
+    assert.deepEqual(Object.keys(paths), [...generic, '/agents/a%20b/requests/x%2Fy'])
+    for (const path of Object.keys({ ...paths, ...served.paths })) assert.ok(routeOf(path), path)
     assert.equal(paths['/agents/a%20b/requests/x%2Fy'].post.requestBody.content['application/json'].schema, input)
   })
 

@@ -7,6 +7,7 @@ import { bulk1MiB, bulk64KiB, control1MiB, control64KiB } from './bulk.ts'
 import { causal } from './causal.ts'
 import { causalTurns } from './causal-turns.ts'
 import { consensus } from './consensus.ts'
+import { contract } from './contracts.ts'
 import { matching, resolving } from './curves.ts'
 import { datagram } from './datagram.ts'
 import {
@@ -62,6 +63,7 @@ export const cases: readonly Case[] = [
   gossipMap,
   local,
   localRequests,
+  contract,
   localStream,
   pipeline,
   ...pools,

@@ -29,6 +29,7 @@ export const TABLES: Readonly<Record<string, readonly TableRow[]>> = {
   ],
   local: [
     ['local/structuredClone', 'Local messages', '`structuredClone` of the data'],
+    ['contract/validator', 'Local requests under a contract', 'The same validator in the handler'],
     ['local-requests/local', 'Local requests', 'Local messages'],
     ['local-stream/local', 'A local stream', 'Local messages'],
     ['pipeline/local-requests', 'A pipeline of one stage', 'Local requests']

@@ -1,6 +1,12 @@
 /** Fuzz targets for link framing and the messaging protocols. */
 
 import * as datagram from '../../../protocols/datagram/codec.ts'
+import {
+  decodeAnswer as decodeDescriptions,
+  decodeQuery,
+  encodeDescription,
+  encodeQuery
+} from '../../../protocols/discovery/codec.ts'
 import { pack, unpack } from '../../../protocols/envelope/messagepack.ts'
 import { Cursor } from '../../../protocols/envelope/varint.ts'
 import { FrameReader } from '../../../protocols/framing/frame-reader.ts'
@@ -309,6 +315,24 @@ export const delivery: readonly Target[] = [
     read: log.decodeDeparted,
     write: log.encodeDeparted,
     values: [{ reader: 1, logs: [{ publisher: 'peer', epoch: 3, sequence: 4 }] }]
+  }),
+  target({
+    name: 'discovery query',
+    read: decodeQuery,
+    write: encodeQuery,
+    values: [{ caller: 'a', external: true, names: ['b.*'], tag: 'c', type: 'd' }]
+  }),
+  target({
+    name: 'discovery answer',
+    read: decodeDescriptions,
+    inputs: [
+      encodeDescription({
+        name: 'a',
+        tags: ['b'],
+        instances: 1,
+        operations: [{ type: 'c', kind: 'request', input: { type: 'string' } }]
+      })
+    ]
   }),
   target({
     name: 'jobs reservation',

@@ -161,9 +161,8 @@ export class HttpHandler {
   }
 
   async #describe(exchange: HttpExchange, caller: string): Promise<void> {
-    const client = this.#callerOf(caller)
-    const operations = await Promise.all(this.#mounts.map((mount) => mount.operations?.(client) ?? []))
-    exchange.answer(200, JSON_BODY, JSON.stringify(openApiDocument(this.#authenticated, operations.flat())))
+    const agents = await this.#proxies.as(caller, '/openapi.json').discover()
+    exchange.answer(200, JSON_BODY, JSON.stringify(openApiDocument(this.#authenticated, agents)))
   }
 
   #callerOf(name: string): HttpCaller {

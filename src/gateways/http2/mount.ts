@@ -4,7 +4,6 @@ import { MeshError } from '../../../protocols/errors.ts'
 import type { Agent } from '../../agent/agent.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpExchange } from './exchange.ts'
-import type { AgentOperation } from './openapi.ts'
 
 /** The authenticated client of a request. */
 export interface HttpCaller {
@@ -25,8 +24,6 @@ export interface HttpMount {
   /** Exact paths such as `/mcp`, or prefixes with a trailing slash such as `/a2a/`. Built-in routes take precedence. */
   readonly paths: readonly string[]
   handle(request: Request, caller: HttpCaller): Response | Promise<Response>
-  /** Agents' handlers to add to `/openapi.json` for this caller, with their schemas. */
-  operations?(caller: HttpCaller): AgentOperation[] | Promise<AgentOperation[]>
   /** Called before the listener opens. */
   start?(components: GatewayComponents): void | Promise<void>
   /** Resolves when work that outlives its request is done. */

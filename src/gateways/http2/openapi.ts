@@ -3,16 +3,9 @@
 import { Media } from '../../../protocols/http2/constants.ts'
 import { FAILURE_MEMBERS } from '../../../protocols/http2/jobs.ts'
 import { PARAMETERS, type QueryParameters } from '../../../protocols/http2/query.ts'
+import type { AgentDescription } from '../../contracts/types.ts'
 
-/** A handler with JSON Schemas for its data. It gets the path `/agents/{agent}/{route}/{type}`. */
-export interface AgentOperation {
-  agent: string
-  route: 'messages' | 'requests' | 'streams'
-  type: string
-  description?: string | undefined
-  input?: object | undefined
-  output?: object | undefined
-}
+type CallRoute = 'messages' | 'requests' | 'streams'
 
 const STRING = { type: 'string' }
 const INTEGER = { type: 'integer' }
@@ -60,9 +53,14 @@ const PARTIAL = {
   207: { description: 'A result or a problem for each event of a batch', content: json({ type: 'array' }) }
 }
 
-export function openApiDocument(authenticated: boolean, operations: Iterable<AgentOperation>): object {
+/** Each operation of `agents` gets the path `/agents/{agent}/{route}/{type}`. */
+export function openApiDocument(authenticated: boolean, agents: readonly AgentDescription[]): object {
   const paths: Record<string, object> = { ...callerPaths(), ...workerPaths() }
-  for (const { agent, route, type, description, input = {}, output } of operations) {
+  const schemas: Record<string, object> = { ...SCHEMAS }
+  const operations = agents.flatMap(({ name, operations }) => operations.map((each) => ({ ...each, agent: name })))
+  for (const { agent, kind, type, description, input = {}, output = {} } of operations) {
+    if (type === '*' || !type.isWellFormed()) continue
+    const route: CallRoute = `${kind}s`
     const path = `/agents/${encodeURIComponent(agent)}/${route}/${encodeURIComponent(type)}`
     const { type: _, ...parameters } = PARAMETERS[route]
     const summary = description ?? `Call ${type} of ${agent}`
@@ -71,8 +69,8 @@ export function openApiDocument(authenticated: boolean, operations: Iterable<Age
         `${agent}.${route}.${type}`,
         summary,
         inQuery(parameters),
-        responsesOf(route, output),
-        json(input)
+        responsesOf(route, embed(output, schemas)),
+        json(embed(input, schemas))
       )
     }
   }
@@ -82,14 +80,23 @@ export function openApiDocument(authenticated: boolean, operations: Iterable<Age
     security: authenticated ? [{ token: [] }, { certificate: [] }] : [],
     paths,
     components: {
-      schemas: SCHEMAS,
+      schemas,
       securitySchemes: { token: { type: 'http', scheme: 'bearer' }, certificate: { type: 'mutualTLS' } }
     }
   }
 }
 
+/** Moves a schema with local references into `schemas`. Inline, they would resolve against the whole document. */
+function embed(schema: object, schemas: Record<string, object>): object {
+  const text = JSON.stringify(schema)
+  if ('$id' in schema || !text.includes('"$ref":"#')) return schema
+  const name = `Data${Object.keys(schemas).length}`
+  schemas[name] = JSON.parse(text.replace(/"\$ref":"#(?=["/])/g, `$&/components/schemas/${name}`))
+  return ref(name)
+}
+
 function callerPaths(): Record<string, object> {
-  const call = (route: AgentOperation['route'], id: string, summary: string, body: object): object => {
+  const call = (route: CallRoute, id: string, summary: string, body: object): object => {
     const query = inQuery(PARAMETERS[route], route === 'messages' ? undefined : 'type')
     return { post: operation(id, summary, [inPath('name'), ...query, PREFER], responsesOf(route), body) }
   }
@@ -135,7 +142,7 @@ function workerPaths(): Record<string, object> {
   }
 }
 
-function responsesOf(route: AgentOperation['route'], schema: object = {}): object {
+function responsesOf(route: CallRoute, schema: object = {}): object {
   if (route === 'messages') return { 202: { description: 'The receipt', content: json(ref('Receipt')) }, ...PARTIAL }
   const content = route === 'requests' ? json(schema) : { [Media.lines]: { schema }, [Media.events]: {} }
   return { 200: { description: 'The reply', content } }

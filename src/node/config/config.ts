@@ -8,6 +8,7 @@ import { MeshError } from '../../../protocols/errors.ts'
 import { keyOf, rejectedValueSuffix } from '../../base/config-issues.ts'
 import type { LimitOptions, Limits } from '../../base/limits.ts'
 import type { Duration, Size } from '../../base/units.ts'
+import type { A2aConfig, A2aOptions } from '../../gateways/a2a/config.ts'
 import type { ErlangConfig, ErlangOptions } from '../../gateways/erlang/config.ts'
 import type { Http2Config, Http2Options } from '../../gateways/http2/config.ts'
 import type { McpOptions } from '../../gateways/mcp/config.ts'
@@ -176,6 +177,8 @@ export interface NodeOptions {
   observability?: ObservabilityOptions | undefined
   /** Serves agents to MCP clients, and hosts MCP servers as agents. Default: off. */
   mcp?: McpOptions | undefined
+  /** Serves agents to A2A clients, and makes remote A2A agents callable. Default: off. */
+  a2a?: A2aOptions | undefined
   /** Size limits and timeouts. See `Limits` for the defaults. */
   limits?: LimitOptions | undefined
 }
@@ -214,6 +217,7 @@ export interface NodeConfig {
   readonly privateNetwork: string | undefined
   readonly mcp?: McpOptions | undefined
   readonly observability: ObservabilityConfig
+  readonly a2a?: A2aConfig | undefined
   readonly security: SecurityConfig
   readonly limits: Readonly<Limits>
 }

@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import { propertyOf } from '../../../protocols/errors.ts'
 import { MAX_MEMBERS } from '../../../protocols/raft/constants.ts'
 import { limits } from '../../base/limits.ts'
+import { a2a } from '../../gateways/a2a/config.ts'
 import { mcp } from '../../gateways/mcp/config.ts'
 import { authority } from '../../security/authorization/config.ts'
 import { LOG_LEVELS, type Logger } from '../../telemetry/log.ts'
@@ -95,6 +96,7 @@ const options = v.strictObject(
     security: v.optional(security, {}),
     observability: v.optional(observability, {}),
     mcp: v.optional(mcp),
+    a2a: v.optional(a2a),
     limits: v.optional(limits, {})
   },
   'must be an object'
@@ -103,6 +105,13 @@ const options = v.strictObject(
 /** The root schema. Adds the checks that span several keys and produces a `NodeConfig`. */
 export const node = v.pipe(
   options,
+  v.forward(
+    v.check(
+      ({ a2a, transports }) => !a2a?.expose.length || transports.http2?.listen !== undefined,
+      'needs transports.http2.listen (--http) to expose agents'
+    ),
+    ['a2a']
+  ),
   supportedListen(),
   v.forward(
     v.check(

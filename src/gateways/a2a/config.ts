@@ -1,0 +1,50 @@
+import * as v from 'valibot'
+import type { Duration } from '../../base/units.ts'
+import { exposeSchema } from '../expose.ts'
+
+/** Options under `a2a`: the bridge to the Agent2Agent protocol. */
+export interface A2aOptions {
+  /** Agent names or patterns to serve under `/a2a/<name>` on the HTTP listener. Default: none. */
+  expose?: readonly string[] | undefined
+  /** Remote A2A agents by mesh name: a base or card URL, optionally with a bearer token. */
+  agents?: Readonly<Record<string, string | { url: string; token?: string | undefined }>> | undefined
+  /** How many tasks the node keeps. Default 1,000. */
+  maxTasks?: number | undefined
+  /** How long a task may run, and how long it is kept after its last status change. Default one day. */
+  taskTtl?: Duration | undefined
+}
+
+const URL_RULE = 'must be an http or https URL without credentials'
+const TOKEN_RULE = 'must be a string of printable characters without spaces'
+
+const url = v.pipe(
+  v.string(URL_RULE),
+  v.check((text) => /^https?:\/\/[^/@]+(\/|$)/.test(text) && URL.canParse(text), URL_RULE)
+)
+const remote = v.lazy((given) =>
+  typeof given === 'string'
+    ? url
+    : v.strictObject(
+        { url, token: v.optional(v.pipe(v.string(TOKEN_RULE), v.regex(/^[\x21-\x7e]+$/, TOKEN_RULE))) },
+        'must be a URL or { url, token }'
+      )
+)
+const name = v.pipe(v.string(), v.regex(/^\P{Cc}{1,255}$/u, 'must be named like an agent'))
+
+function count(unit: string, fallback: number, max: number): v.OptionalSchema<v.GenericSchema<number>, number> {
+  const rule = `must be a whole number of ${unit} from 1 to ${max}`
+  return v.optional(v.pipe(v.number(rule), v.integer(rule), v.minValue(1, rule), v.maxValue(max, rule)), fallback)
+}
+
+export const a2a = v.strictObject(
+  {
+    expose: v.optional(exposeSchema, []),
+    agents: v.optional(v.record(name, remote, 'must be an object of URLs by agent name'), {}),
+    maxTasks: count('tasks', 1_000, 100_000),
+    taskTtl: count('milliseconds', 86_400_000, 2 ** 40)
+  },
+  'must be an object'
+)
+
+/** The validated options, with defaults. */
+export type A2aConfig = v.InferOutput<typeof a2a>

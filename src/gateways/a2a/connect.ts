@@ -1,0 +1,54 @@
+import { AGENT_CARD_PATH, type AgentCard } from '@a2a-js/sdk'
+import {
+  type Client,
+  ClientFactory,
+  DefaultAgentCardResolver,
+  JsonRpcTransportFactory,
+  RestTransportFactory
+} from '@a2a-js/sdk/client'
+import { MeshError } from '../../../protocols/errors.ts'
+
+export interface RemoteEndpoint {
+  readonly url: string
+  readonly token?: string | undefined
+  /** The size limit of one HTTP response. */
+  readonly maxBytes: number
+}
+
+/** Fetches a remote agent's card, and creates a client for the version and binding that it offers. */
+export async function connect(
+  endpoint: RemoteEndpoint,
+  signal: AbortSignal
+): Promise<{ client: Client; card: AgentCard }> {
+  const url = new URL(endpoint.url)
+  if (!url.pathname.endsWith('.json')) url.pathname = url.pathname.replace(/\/?$/, `/${AGENT_CARD_PATH}`)
+  const options = { fetchImpl: confinedFetch(endpoint), legacyCompat: { enabled: true } }
+  const fetchImpl: typeof fetch = (input, init) => options.fetchImpl(input, { ...init, signal })
+  const card = await new DefaultAgentCardResolver({ ...options, fetchImpl }).resolve(url.href, '')
+  const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)]
+  return { card, client: await new ClientFactory({ transports }).createFromAgentCard(card) }
+}
+
+/** Neither a card nor a redirect can direct the node's requests, or its token, to another origin. */
+function confinedFetch({ url, token, maxBytes }: RemoteEndpoint): typeof fetch {
+  const { origin } = new URL(url)
+  return async (input, init) => {
+    const target = new URL(String(input))
+    if (target.origin !== origin) {
+      const problem = `The A2A card at ${origin} points to ${target.origin}. Use that origin in a2a.agents.`
+      throw new MeshError('ERR_CONFIG', problem, { details: { key: 'a2a.agents' } })
+    }
+    const headers = new Headers(init?.headers)
+    if (token !== undefined) headers.set('authorization', `Bearer ${token}`)
+    const response = await fetch(target, { ...init, headers, redirect: 'error' })
+    let bytes = 0
+    const limiter = new TransformStream<Uint8Array, Uint8Array>({
+      transform(chunk, controller) {
+        bytes += chunk.length
+        if (bytes <= maxBytes) return controller.enqueue(chunk)
+        throw new MeshError('ERR_MESSAGE_TOO_LARGE', `The response from ${origin} exceeds ${maxBytes} bytes.`)
+      }
+    })
+    return new Response(response.body?.pipeThrough(limiter) ?? null, response)
+  }
+}
