@@ -1,6 +1,6 @@
 /** Encodes and decodes Plumtree broadcast frames. */
 
-import { hash } from 'node:crypto'
+import nodeCrypto from 'node:crypto'
 import { MeshError } from '../errors.ts'
 import { ID_BYTES, MAX_ANNOUNCEMENTS, MAX_CHANNEL_BYTES, MAX_HOPS, MAX_PAYLOAD_BYTES } from './constants.ts'
 import type { Announcement } from './messages.ts'
@@ -50,7 +50,7 @@ export class Gossip {
 
 /** Returns the first 16 bytes of the payload's SHA-256 as latin1. A relay cannot substitute a payload under that id. */
 export function idOf(payload: Uint8Array): string {
-  return hash('sha256', payload, 'binary').slice(0, ID_BYTES)
+  return nodeCrypto.hash('sha256', payload, 'binary').slice(0, ID_BYTES)
 }
 
 function readId(bytes: Uint8Array): string {

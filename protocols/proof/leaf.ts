@@ -1,6 +1,6 @@
 /** Hashes messages into Merkle leaves for signing. */
 
-import { createHash, hash } from 'node:crypto'
+import nodeCrypto, { createHash } from 'node:crypto'
 import canonicalize from 'canonicalize'
 import type { AttributeSet } from '../envelope/attributes.ts'
 import { isoTime } from '../envelope/iso-time.ts'
@@ -58,7 +58,7 @@ export function leafOfMessage(message: Stated): Buffer {
 
 /** Returns the leaf hash of a proof's statement. */
 export function leafOf({ shared, own, code, data }: Statement): Buffer {
-  scratch.write(hash('sha256', shared, 'binary'), 1, HASH_BYTES, 'latin1')
+  scratch.write(nodeCrypto.hash('sha256', shared, 'binary'), 1, HASH_BYTES, 'latin1')
   last = undefined
   return Buffer.from(hashWith(own, code, data), 'latin1')
 }
@@ -80,7 +80,7 @@ function hashWith(own: string, code: number, data: Uint8Array): string {
 function hashScratch(end: number, code: number, data: Uint8Array): string {
   writeHead(end - HEAD_BYTES, code)
   scratch.set(data, end)
-  return hash('sha256', scratch.subarray(0, end + data.length), 'binary')
+  return nodeCrypto.hash('sha256', scratch.subarray(0, end + data.length), 'binary')
 }
 
 function writeHead(length: number, code: number): void {
@@ -105,7 +105,7 @@ function writeNumbers(ms: number, counter: number): number {
 
 function hashOfSet(set: AttributeSet): string {
   let digest = known.get(set)
-  if (digest === undefined) known.set(set, (digest = hash('sha256', sharedOf(set), 'binary')))
+  if (digest === undefined) known.set(set, (digest = nodeCrypto.hash('sha256', sharedOf(set), 'binary')))
   return digest
 }
 

@@ -1,6 +1,6 @@
 /** The 16-ary Merkle tree that lets one signature cover many messages. */
 
-import { hash } from 'node:crypto'
+import nodeCrypto from 'node:crypto'
 import { ARITY, HASH_BYTES, MAX_LEAVES } from './constants.ts'
 
 const GROUP_BYTES = ARITY * HASH_BYTES
@@ -71,5 +71,5 @@ function above(level: Uint8Array): Uint8Array {
 
 function writeNode(out: Buffer, at: number, children: Uint8Array): void {
   node.set(children, 1)
-  out.write(hash('sha256', node.subarray(0, 1 + children.length), 'binary'), at, HASH_BYTES, 'latin1')
+  out.write(nodeCrypto.hash('sha256', node.subarray(0, 1 + children.length), 'binary'), at, HASH_BYTES, 'latin1')
 }

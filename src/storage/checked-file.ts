@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib'
+import zlib from 'node:zlib'
 import type { Disk } from '../base/ports.ts'
 import { corruptError, pathOf } from './errors.ts'
 
@@ -39,5 +39,5 @@ export async function readCheckedFile(disk: Disk, name: string): Promise<Buffer 
 }
 
 function trailerOf(content: Uint8Array): Buffer {
-  return Buffer.concat([TAG, Buffer.from(crc32(content).toString(16).padStart(8, '0'))])
+  return Buffer.concat([TAG, Buffer.from(zlib.crc32(content).toString(16).padStart(8, '0'))])
 }

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib'
+import zlib from 'node:zlib'
 
 /**
  * The segment file format: a header, then records. All numbers are little-endian.
@@ -27,14 +27,14 @@ export function segmentHeader(first: number): Buffer {
   header.writeUInt32LE(SEGMENT_MAGIC, 0)
   header.writeUInt32LE(FORMAT, 8)
   header.writeDoubleLE(first, 16)
-  header.writeUInt32LE(crc32(header.subarray(8)), 4)
+  header.writeUInt32LE(zlib.crc32(header.subarray(8)), 4)
   return header
 }
 
 /** Returns undefined if the header is damaged. */
 export function readSegmentHeader(bytes: Buffer): { format: number; first: number } | undefined {
   if (bytes.length < HEADER_BYTES || bytes.readUInt32LE(0) !== SEGMENT_MAGIC) return undefined
-  if (crc32(bytes.subarray(8, HEADER_BYTES)) !== bytes.readUInt32LE(4)) return undefined
+  if (zlib.crc32(bytes.subarray(8, HEADER_BYTES)) !== bytes.readUInt32LE(4)) return undefined
   return { format: bytes.readUInt32LE(8), first: bytes.readDoubleLE(16) }
 }
 
@@ -44,7 +44,7 @@ export function sealRecord(target: Buffer, at: number, index: number, behind: nu
   target.writeUInt32LE(end - at - HEADER_BYTES, at + 8)
   target.writeUInt32LE(Math.min(behind, 0xffff_ffff), at + 12)
   target.writeDoubleLE(index, at + 16)
-  target.writeUInt32LE(crc32(target.subarray(at + 8, end)), at + 4)
+  target.writeUInt32LE(zlib.crc32(target.subarray(at + 8, end)), at + 4)
 }
 
 /** The payload length in the header at `at`, or undefined if the magic is missing. */
@@ -54,7 +54,7 @@ export function announcedLength(bytes: Buffer, at: number): number | undefined {
 
 /** Verifies the checksum of the record at `at`, which must be entirely within `bytes`. */
 export function isIntact(bytes: Buffer, at: number, length: number): boolean {
-  return crc32(bytes.subarray(at + 8, at + HEADER_BYTES + length)) === bytes.readUInt32LE(at + 4)
+  return zlib.crc32(bytes.subarray(at + 8, at + HEADER_BYTES + length)) === bytes.readUInt32LE(at + 4)
 }
 
 export function indexAt(bytes: Buffer, at: number): number {

@@ -1,6 +1,6 @@
 /** Distinguishes an interrupted write at the end of a log from later corruption. */
 
-import { crc32 } from 'node:zlib'
+import zlib from 'node:zlib'
 import { announcedLength, HEADER_BYTES, isIntact } from './record.ts'
 
 /** The unit that a disk writes atomically. */
@@ -45,7 +45,7 @@ function hasOnlyWrongLength(bytes: Buffer): boolean {
   const length = Buffer.alloc(4)
   length.writeUInt32LE(bytes.length - HEADER_BYTES)
   if (length.equals(bytes.subarray(8, 12))) return false
-  return crc32(bytes.subarray(12), crc32(length)) === bytes.readUInt32LE(4)
+  return zlib.crc32(bytes.subarray(12), zlib.crc32(length)) === bytes.readUInt32LE(4)
 }
 
 /**
@@ -54,7 +54,7 @@ function hasOnlyWrongLength(bytes: Buffer): boolean {
  */
 function locateWrongByte(record: Buffer, singleBit: boolean): number | undefined {
   const fits = (error: number): boolean => !singleBit || (error & (error - 1)) === 0
-  let register = crc32(record.subarray(8)) ^ record.readUInt32LE(4)
+  let register = zlib.crc32(record.subarray(8)) ^ record.readUInt32LE(4)
   // The stored checksum may be what changed.
   for (let i = 0; i < 4; i++) if ((register & ~(0xff << (8 * i))) === 0 && fits(register)) return 4 + i
   for (let at = record.length - 1; at >= 8; at--) {

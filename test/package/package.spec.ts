@@ -112,7 +112,13 @@ describe('the packed package in an empty project', function () {
     await inProject('npm', 'pack', '--prefer-offline', '--loglevel=error', `git+file://${project}/repository`)
     const tarball = (await readdir(project)).find((name) => name.endsWith('.tgz'))
     const files = { 'package.json': '{ "private": true, "type": "module" }', 'five-lines.js': fiveLines }
-    const more = { 'features.js': features, 'simulation.js': simulation, 'subpaths.js': subpaths, 'typed.ts': typed }
+    const more = {
+      'import.js': "import 'phoenix-mesh'",
+      'features.js': features,
+      'simulation.js': simulation,
+      'subpaths.js': subpaths,
+      'typed.ts': typed
+    }
     for (const [name, text] of Object.entries({ ...files, ...more })) await writeFile(join(project, name), text)
     await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--no-fund', `./${tarball}`)
     await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--prefix', 'oldest', `node@${OLDEST_NODE}`)
@@ -153,9 +159,10 @@ describe('the packed package in an empty project', function () {
   })
 
   it('tells an older Node.js which version it needs', async () => {
-    const older = 'data:text/javascript,Object.defineProperty(process.versions, "node", { value: "20.19.0" })'
-    for (const entry of ['five-lines.js', 'simulation.js', 'node_modules/.bin/phoenix']) {
-      await assert.rejects(inProject(process.execPath, '--import', older, entry), /needs Node\.js 22.*this is 20\.19/)
+    await inProject('npm', 'install', '--prefer-offline', '--no-audit', '--prefix', 'older', 'node@18.20.8')
+    const older = join(project, 'older', 'node_modules', '.bin', 'node')
+    for (const entry of ['import.js', 'simulation.js', 'node_modules/.bin/phoenix']) {
+      await assert.rejects(inProject(older, entry), /needs Node\.js 22.*this is 18/)
     }
   })
 

@@ -1,6 +1,6 @@
 /** Reads totally ordered publications from a consensus group's log. */
 
-import { crc32 } from 'node:zlib'
+import zlib from 'node:zlib'
 import type { FollowValue } from '../../../protocols/consensus/messages.ts'
 import { unpack } from '../../../protocols/envelope/messagepack.ts'
 import type { Clock, Timer } from '../../base/ports.ts'
@@ -36,7 +36,7 @@ export interface SequenceMark {
 }
 
 export function markOf({ sequence, index, publication }: Sequenced): SequenceMark {
-  return { sequence, index, checksum: crc32(publication.bytes) }
+  return { sequence, index, checksum: zlib.crc32(publication.bytes) }
 }
 
 export interface ReaderComponents {
@@ -208,7 +208,7 @@ function contradicts([snapshot, ...entries]: FollowValue, { sequence, index, che
     if (at !== index) return false
     const [{ data }] = unpack(record) as [{ data?: unknown }]
     const publication = publicationOf(data)
-    return publication !== undefined && crc32(publication.bytes) === checksum
+    return publication !== undefined && zlib.crc32(publication.bytes) === checksum
   })
 }
 

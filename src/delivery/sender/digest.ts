@@ -1,8 +1,8 @@
-import { hash } from 'node:crypto'
+import nodeCrypto from 'node:crypto'
 
 /** A 128-bit SHA-256 digest for message ids and contents. It is cryptographic because callers choose the input. */
 export function digestOf(text: string | Uint8Array): Buffer {
-  return hash('sha256', text, 'buffer').subarray(0, DIGEST_BYTES)
+  return nodeCrypto.hash('sha256', text, 'buffer').subarray(0, DIGEST_BYTES)
 }
 
 export const DIGEST_BYTES = 16

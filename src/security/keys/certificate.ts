@@ -1,6 +1,6 @@
 /** Parses and verifies agent key certificates, which are signed by the agent's host. */
 
-import { createPublicKey, hash, type KeyObject, verify } from 'node:crypto'
+import nodeCrypto, { createPublicKey, type KeyObject, verify } from 'node:crypto'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import type { Certificate, SigningAlgorithm } from '../../../protocols/keys/messages.ts'
@@ -39,7 +39,7 @@ export function certificateOf(said: Certificate, blob: Uint8Array): KeyCertifica
 
 /** The id covers the holder, because any host could certify another agent's public keys. */
 function idOf({ peer, agent, verification, agreement }: Certificate): string {
-  const digest = hash('sha256', pack([peer, agent, verification, agreement]), 'buffer')
+  const digest = nodeCrypto.hash('sha256', pack([peer, agent, verification, agreement]), 'buffer')
   return digest.subarray(0, ID_BYTES).toString('base64url')
 }
 

@@ -1,6 +1,6 @@
 /** Derives group keys, grants them to authorized readers, and fetches other publishers' keys. */
 
-import { hash, hkdfSync } from 'node:crypto'
+import nodeCrypto, { hkdfSync } from 'node:crypto'
 import { pack } from '../../../protocols/envelope/messagepack.ts'
 import { MeshError } from '../../../protocols/errors.ts'
 import { GROUP_ID_BYTES, KEY_BYTES, MAX_SEALED, NONCE_BYTES } from '../../../protocols/sealed/constants.ts'
@@ -225,5 +225,5 @@ function infoOf(publisher: string, { id }: KeyCertificate): Uint8Array {
 }
 
 function coverOf({ agent, topic }: Group, id: Uint8Array): Uint8Array {
-  return hash('sha256', pack([agent, topic, id]), 'buffer')
+  return nodeCrypto.hash('sha256', pack([agent, topic, id]), 'buffer')
 }
