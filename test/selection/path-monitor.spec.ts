@@ -150,7 +150,7 @@ describe('PathMonitor', () => {
     const linkOver = (transport: string) => ({
       peer: 'b',
       direction: 'outbound',
-      ofAgents: true,
+      carriesAgentTraffic: true,
       lane: 'control',
       attached: true,
       lastActive: clockwork.now,

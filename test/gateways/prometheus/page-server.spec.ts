@@ -17,7 +17,7 @@ describe('PageServer', () => {
     accepted = []
     const gate = {
       guardServer: () => {},
-      proxyAgent: (socket: Socket) => accepted.push(socket)
+      trackSocket: (socket: Socket) => accepted.push(socket)
     } as unknown as Gatekeeper
     const place = { gate, host: '127.0.0.1', port: 0, path: '/page', token: undefined }
     server = new PageServer(
