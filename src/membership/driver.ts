@@ -2,6 +2,7 @@ import { MeshError } from '../../protocols/errors.ts'
 import type { SignedRecord } from '../../protocols/overlay/messages.ts'
 import { pack, unpack } from '../../protocols/overlay/pack.ts'
 import type { Timer, WaitOptions } from '../base/ports.ts'
+import { DIAL_TIMED_OUT } from '../network/errors.ts'
 import type { BootstrapSource } from './bootstrap.ts'
 import type { MembershipEffect, MembershipInput } from './core/effects.ts'
 import { estimateSize } from './core/encoded-size.ts'
@@ -258,7 +259,7 @@ export class SwimDriver implements MembershipDriver {
     const timer = clock.after(2 * this.#options.failureTimeout, () => abort.abort())
     const options = { signal: abort.signal, detour: this.#needsDetour(target) }
     const reached = await host.dial(target, options).catch((cause: unknown) => {
-      this.#dialFailed(target, abort.signal.aborted ? 'no answer in time' : reasonOf(cause), cause)
+      this.#dialFailed(target, abort.signal.aborted ? DIAL_TIMED_OUT : reasonOf(cause), cause)
       return undefined
     })
     if (reached !== undefined) this.#diagnostics.record(target, { reached })

@@ -44,7 +44,7 @@ export class JoinDiagnostics {
     const outcome = this.#outcomes.get(target)
     const peer = outcome !== undefined && 'reached' in outcome ? outcome.reached : target.split('/p2p/').at(-1)
     if (members.some(({ record }) => record.peer === peer)) return 'joined'
-    if (outcome === undefined) return 'no answer yet'
+    if (outcome === undefined) return 'no handshake yet; if this lasts, check firewalls and privateNetwork'
     if ('reason' in outcome) return outcome.reason
     return 'connected, but the peer sent no membership; check that it is a mesh node and admits this one'
   }

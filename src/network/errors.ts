@@ -12,10 +12,14 @@ export function unreachable(peer: string, cause: unknown): MeshError {
   })
 }
 
+/** With different pre-shared keys, both sides can wait for the rest of a garbled message. */
+export const DIAL_TIMED_OUT = 'no handshake in time; check firewalls and privateNetwork'
+
 /** Explanations of common dial errors, matched against the error's name and message. */
 const DIAL_FAILURES: readonly (readonly [RegExp, string])[] = [
   [/ECONNREFUSED/, 'the connection was refused'],
   [/ENOTFOUND|EAI_AGAIN/, 'the name does not resolve'],
+  [/TimeoutError/, DIAL_TIMED_OUT],
   [/dial self/, 'the address leads to this node itself'],
   [/UnexpectedPeer|does not match expected|but connected to/, 'the node there has a different peer ID'],
   [/NoValidAddresses/, 'no enabled transport supports the address'],

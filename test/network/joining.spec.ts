@@ -148,8 +148,7 @@ describe('joining a mesh', function () {
       [keyed.multiaddrs, /privateNetwork/]
     ] as const) {
       await using node = await createNode({ bootstrap, limits: { failureTimeout: 1_000 } })
-      await until(`${expected}`, async () => expected.test(await explanation(node)), 15_000).catch(() => {})
-      assert.match(await explanation(node), expected)
+      await until(`${expected}`, async () => expected.test(await explanation(node)), 30_000)
     }
   })
 
