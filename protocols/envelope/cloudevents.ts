@@ -4,6 +4,7 @@ import { isDate, isUint8Array } from 'node:util/types'
 import { MeshError } from '../errors.ts'
 import { parseText, toJson, toText } from './json.ts'
 import type { ExtensionValue, Message } from './message.ts'
+import { isAnyBytes } from './realm.ts'
 import { isExtensionName } from './syntax.ts'
 import { base64, checkDepth, fromBase64, lower } from './tags.ts'
 import { receivedTrace } from './trace.ts'
@@ -70,7 +71,7 @@ export function toContext(message: Message): Record<string, ExtensionValue> {
 
 function dataOf(data: unknown): Record<string, unknown> {
   if (data === undefined) return {}
-  if (isUint8Array(data)) return { data_base64: base64(data) }
+  if (isAnyBytes(data)) return { data_base64: base64(data) }
   const { value, tagged } = toJson(data, '$.data')
   return tagged ? { data: value, phoenixdata: TAGGED } : { data: value }
 }

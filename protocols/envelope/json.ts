@@ -73,6 +73,7 @@ export function stringify(value: unknown): Uint8Array {
 
 /** Throws `ERR_MALFORMED` for invalid UTF-8, invalid JSON, excessive nesting or an invalid tagged form. */
 export function parse(bytes: Uint8Array): unknown {
+  if (bytes[0] === 0xef) throw new MeshError('ERR_MALFORMED', 'JSON on a link must not start with a byte order mark')
   return lower(parsePlain(bytes))
 }
 

@@ -1,6 +1,6 @@
-import { isDate, isUint8Array } from 'node:util/types'
+import { isDate } from 'node:util/types'
 import { isBytes, MAX_WIRE_DEPTH, refuse } from './kinds.ts'
-import { containerOf } from './realm.ts'
+import { containerOf, isAnyBytes } from './realm.ts'
 
 /**
  * Key of the method that converts a received message to a plain object. Its attributes are lazy getters, which encoders
@@ -45,7 +45,7 @@ class PlainForm {
 
   #convert(value: object): unknown {
     if (isBytes(value)) return value
-    if (isUint8Array(value)) return this.#begin(value, new Uint8Array(value.buffer, value.byteOffset, value.length))
+    if (isAnyBytes(value)) return this.#begin(value, new Uint8Array(value.buffer, value.byteOffset, value.length))
     if (isDate(value)) return this.#begin(value, new Date(value.getTime()))
     if (PLAIN_FORM in value) return this.#replace(value, value[PLAIN_FORM] as () => unknown)
     return this.#useToJson && needsToJson(value) ? this.#replace(value, value.toJSON) : this.#copy(value)

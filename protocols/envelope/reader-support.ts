@@ -10,7 +10,7 @@ import { TYPED_ARRAY_KEY, TYPED_ARRAYS_FEATURE } from './typed-arrays.ts'
 
 const MARKER = Buffer.from(TYPED_ARRAY_KEY)
 
-export function readsTypedArrays({ features }: Pick<Hello, 'features'>): boolean {
+export function supportsTypedArrays({ features }: Pick<Hello, 'features'>): boolean {
   return Array.isArray(features) && features.includes(TYPED_ARRAYS_FEATURE)
 }
 

@@ -36,11 +36,13 @@ const VIEWS = new Map<unknown, ViewType>(
 )
 const BIG_ENDIAN = endianness() === 'BE'
 
-/** Accepts values of any realm. A detached buffer is rejected, because it would pass for an empty one. */
+/** Accepts values of any realm. Rejects subclasses, and a detached buffer, which would pass for an empty one. */
 export function isTypedArray(value: object): value is TypedArray {
   // The property test spares plain objects a call into native code.
   if (!ArrayBuffer.isView(value)) return 'detached' in value && isArrayBuffer(value) && !value.detached
-  return VIEWS.has(nameOf(value)) && !(value.buffer as ArrayBuffer).detached
+  return (
+    VIEWS.has(nameOf(value)) && value.constructor?.name === nameOf(value) && !(value.buffer as ArrayBuffer).detached
+  )
 }
 
 /** Returns the wire form. It may share memory with `value`. */

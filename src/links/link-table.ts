@@ -1,7 +1,7 @@
 /** Owns all links of a node: opens them on demand, accepts inbound ones, and enforces limits and timeouts. */
 
 import type { Compression, Format } from '../../protocols/envelope/message.ts'
-import { readsTypedArrays } from '../../protocols/envelope/reader-support.ts'
+import { supportsTypedArrays } from '../../protocols/envelope/reader-support.ts'
 import { TYPED_ARRAYS_FEATURE } from '../../protocols/envelope/typed-arrays.ts'
 import { MeshError } from '../../protocols/errors.ts'
 import { FRAMING_VERSION, FREE_FRAMES, LANES, type Lane, RUNTIME } from '../../protocols/framing/constants.ts'
@@ -207,7 +207,7 @@ export class LinkTable implements Links, LinkOwner {
     }
     this.#hellos.set(peer, hello)
     for (const known of this.#outdated) if (!this.#hellos.has(known)) this.#outdated.delete(known)
-    if (hello.runtime === RUNTIME && !readsTypedArrays(hello)) this.#outdated.add(peer)
+    if (hello.runtime === RUNTIME && !supportsTypedArrays(hello)) this.#outdated.add(peer)
     else this.#outdated.delete(peer)
   }
 

@@ -3,7 +3,7 @@
 import type { AttributeSet } from '../../protocols/envelope/attributes.ts'
 import type { Compression } from '../../protocols/envelope/message.ts'
 import type { DataCode } from '../../protocols/envelope/outgoing.ts'
-import { readsTypedArrays } from '../../protocols/envelope/reader-support.ts'
+import { supportsTypedArrays } from '../../protocols/envelope/reader-support.ts'
 import type { Hello } from '../../protocols/framing/messages.ts'
 import type { Choice } from '../base/core/choice.ts'
 import { chooseFormat, type FormatRules } from '../selection/core/format.ts'
@@ -77,7 +77,7 @@ export class DataFormats {
       evolving: this.#choose(true, peer).chosen as LinkFormat,
       compressions: compressions.filter((one) => peer?.compressions?.includes(one)),
       maxFrame: peer?.maxFrame ?? 0,
-      outdated: peer !== undefined && !readsTypedArrays(peer)
+      outdated: peer !== undefined && !supportsTypedArrays(peer)
     }
   }
 
