@@ -6,12 +6,14 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import type { Client } from '@modelcontextprotocol/client'
 import { toNodeHandler } from '@modelcontextprotocol/node'
+import { McpServer as McpServerV1 } from '@modelcontextprotocol/sdk/server/mcp.js'
+import { SSEServerTransport } from '@modelcontextprotocol/sdk/server/sse.js'
 import { createMcpHandler } from '@modelcontextprotocol/server'
 import { createNode, type Node } from '../../../src/index.ts'
 import { temporaryFolder } from '../../kit/folder.ts'
 import { until } from '../../kit/until.ts'
 import { fixtureServer } from './fixture-server.ts'
-import { FIXTURE, HTTP, officialProgram, Scope, toolNames } from './kit.ts'
+import { FIXTURE, HTTP, INFO, officialProgram, Scope, toolNames } from './kit.ts'
 
 const text = (value: string): unknown => [{ type: 'text', text: value }]
 
@@ -168,6 +170,28 @@ describe('a hosted MCP server', () => {
     up = true
     await hosts('remote', 1)
     assert.deepEqual((await client.callTool({ name: 'remote_simple_text' })).content, text('simple'))
+  })
+
+  it('connects to a URL with the older HTTP+SSE transport', async () => {
+    await using scope = new Scope()
+    const old = new McpServerV1(INFO)
+    old.registerTool('age', {}, () => ({ content: [{ type: 'text', text: 'old' }] }))
+    let transport: SSEServerTransport
+    const server = createServer((request, response) => {
+      if (request.headers['x-key'] !== 'k') return void response.writeHead(403).end()
+      if (request.method === 'POST') return void transport.handlePostMessage(request, response)
+      transport = new SSEServerTransport('/messages', response)
+      void old.connect(transport)
+    }).listen(0, '127.0.0.1')
+    scope.defer(() => server.close().closeAllConnections())
+    await once(server, 'listening')
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    await scope.node({
+      bootstrap: gateway.multiaddrs,
+      mcp: { servers: { old: { type: 'sse', url, headers: { 'x-key': 'k' } } } }
+    })
+    await hosts('old', 1)
+    assert.deepEqual((await client.callTool({ name: 'old_age' })).content, text('old'))
   })
 
   it('fails the start if its command does not exist', async () => {

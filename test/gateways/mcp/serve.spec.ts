@@ -155,6 +155,17 @@ describe('the mesh as an MCP server', () => {
     assert.deepEqual(received, [{ job: 7 }])
   })
 
+  it('does not round a large integer', async () => {
+    const params = '{"name":"plain_message","arguments":{"id":9007199254740993}}'
+    const response = await fetch(urlOf(gateway), {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', accept: 'application/json, text/event-stream' },
+      body: `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":${params}}`
+    })
+    assert.match(await response.text(), /delivered/)
+    assert.deepEqual(received.pop(), { id: 9007199254740993n })
+  })
+
   it('keeps the references of a wrapped schema valid', async () => {
     const { tools } = await (await shared.client(gateway)).listTools()
     assert.match(
