@@ -5,6 +5,7 @@ import { Kind as Causality } from '../protocols/causality/constants.ts'
 import { Kind as Consensus } from '../protocols/consensus/constants.ts'
 import { Content, ENTRY as DATAGRAM, Kind as Datagram } from '../protocols/datagram/constants.ts'
 import { NEED_KEY } from '../protocols/directory/constants.ts'
+import { DIGEST_KEY } from '../protocols/discovery/constants.ts'
 import { formatId } from '../protocols/envelope/id.ts'
 import { Kind as Framing } from '../protocols/framing/constants.ts'
 import { FRAME as Gossip, ENTRY_PREFIX as MAP_PREFIX } from '../protocols/gossip/constants.ts'
@@ -76,6 +77,7 @@ describe('the documents', () => {
     const documented = cells.flatMap((cell) => Array.from(cell.matchAll(/`([^`]+)`/g), ([, key]) => key!))
     assert.deepEqual(documented, [
       agentKey('<name>', '<instance>'),
+      DIGEST_KEY,
       candidateKey('<name>'),
       NEED_KEY,
       OVERLAY_KEY,
