@@ -2,7 +2,8 @@ import { measurePair } from '../harness/pair.ts'
 import type { Job } from '../harness/types.ts'
 import { type Case, job, rate } from './types.ts'
 
-const calls = (contender: string): Job => job({ contender, pattern: 'requests', messages: 5_000, inFlight: 16 })
+const calls = (contender: string): Job =>
+  job({ contender, pattern: 'requests', warmUp: 2_000, messages: 3_000, inFlight: 16 })
 
 /** Compares a tool call through the MCP bridge and one mesh hop with the SDK's own HTTP server. */
 export const mcpToolCalls: Case = {

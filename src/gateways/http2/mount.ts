@@ -16,9 +16,10 @@ export interface HttpCaller {
 /**
  * A web-standard handler behind the listener's Host and Origin checks, authentication, size limit and timeouts.
  *
- * The request body is already buffered, and the response body is streamed with backpressure. If the client disconnects,
- * `request.signal` is aborted and the response body is cancelled. A thrown error becomes problem details. A drain waits
- * for the responses to POST requests and refuses new ones with 503. Other methods are served until the node stops.
+ * The request body is already buffered, and a response other than JSON is streamed with backpressure. If the client
+ * disconnects, `request.signal` is aborted and the response body is cancelled. A thrown error becomes problem details.
+ * A drain waits for the responses to POST requests and refuses new ones with 503. Other methods are served until the
+ * node stops.
  */
 export interface HttpMount {
   /** Exact paths such as `/mcp`, or prefixes with a trailing slash such as `/a2a/`. Built-in routes take precedence. */
@@ -57,6 +58,11 @@ export async function serveMount(
   if (response.body === null || exchange.method === 'HEAD' || exchange.over) {
     exchange.answer(response.status, headers, '')
     await response.body?.cancel()
+    return
+  }
+  if (headers['content-type'] === 'application/json') {
+    // One write is much cheaper than a pipe, and a JSON body is complete already.
+    exchange.answer(response.status, headers, new Uint8Array(await response.arrayBuffer()))
     return
   }
   exchange.open(response.status, headers)

@@ -12,6 +12,7 @@ import { MeshError, propertyOf } from '../../../protocols/errors.ts'
 import type { GatewayComponents } from '../gateway.ts'
 import type { HttpCaller, HttpMount } from '../http2/mount.ts'
 import { Catalog } from './catalog.ts'
+import { withKeepAlive } from './keep-alive.ts'
 import { createMeshServer, createNotifyingServer, parseErrorOf } from './mesh-server.ts'
 import type { ToolCallSettings } from './tool-call.ts'
 
@@ -68,8 +69,7 @@ class CallerEndpoint {
   constructor(catalog: Catalog, settings: ToolCallSettings) {
     this.#catalog = catalog
     this.#settings = settings
-    // An event stream has keep-alives. Proxies and `fetch` give up on a JSON response that takes minutes to start.
-    this.#handler = createMcpHandler(({ requestInfo }) => this.#serverFor(requestInfo), { responseMode: 'sse' })
+    this.#handler = createMcpHandler(({ requestInfo }) => this.#serverFor(requestInfo))
     catalog.onChange((list) => this.#handler.notify[`${list}Changed`]())
   }
 
@@ -99,7 +99,7 @@ class CallerEndpoint {
     } else if (session !== null) {
       this.#requestKeys.set(request, keyOf(session, propertyOf(parsedBody, 'id')))
     }
-    const response = await this.#handler.fetch(request, { parsedBody })
+    const response = await withKeepAlive(this.#handler.fetch(request, { parsedBody }), this.#settings.clock)
     if (method === 'initialize' && response.ok) response.headers.set(SESSION_HEADER, randomUUID())
     return response
   }
